@@ -223,6 +223,20 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 	return settings, err
 }
 
+var (
+	drawsID = regexp.MustCompile(`\$\([^()]*random-uuid[^()]*\)|` + "`[^`]*random-uuid[^`]*`")
+	formats = regexp.MustCompile(`(kafka-storage(?:\.sh)?\s+format)\b`)
+)
+
+// formatOnce lets a command that formats the storage at each start take the one that is there.
+func formatOnce(words []string, clusterID string) []string {
+	words = slices.Clone(words)
+	for i, word := range words {
+		words[i] = formats.ReplaceAllString(drawsID.ReplaceAllLiteralString(word, Command(clusterID)), "$1 --ignore-formatted")
+	}
+	return words
+}
+
 // absolute returns a path of the container as its command finds it.
 func (b *Broker) absolute(file string) string {
 	if file == "" || path.IsAbs(file) {

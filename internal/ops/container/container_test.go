@@ -163,6 +163,7 @@ func TestRecordsOnNoVolumeAreCopied(t *testing.T) {
 		"a volume above":                    {queue("bitnami/kafka", "    volumes: ['./data:/bitnami']\n"), "", ""},
 		"Debezium's has the node's id":      {queue("debezium/kafka", "      - NODE_ID=7\n"), "/kafka/data/7", ""},
 		"in memory":                         {queue("apache/kafka", dirs+"    tmpfs: ['/var/lib/kafka/data:size=1g']\n"), "", "in memory"},
+		"ZooKeeper in the same container":   {"services: {a: {image: own, command: [sh, -c, 'zookeeper-server-start.sh z & kafka-server-start.sh config/server.properties']}}", "", "in its own container"},
 		"relative":                          {queue("apache/kafka", "      - KAFKA_LOG_DIRS=logs\n"), "", "is relative"},
 	} {
 		b, settings, err := read(t, writeFiles(t, "compose.yaml", c.file), "")
@@ -189,7 +190,7 @@ func moveOf(t *testing.T, b *Broker) Move {
 		t.Fatal(err)
 	}
 	lines := kafkaconf.Properties{"listeners": "PLAINTEXT://lockstep-broker:19092", "advertised.listeners": "PLAINTEXT://lockstep-broker:19092"}
-	return Move{Records: records, Settings: settings, Lines: lines, Relay: "/relay", Copies: "/copies", Starter: "/starter",
+	return Move{Records: records, Settings: settings, Lines: lines, ClusterID: "c2hvcA", Relay: "/relay", Copies: "/copies", Starter: "/starter",
 		Node: Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, Published: 29092}}, OwnPorts: []int{7400},
 			Broker: &Fresh{Image: DefaultImage, Settings: lines, At: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
 }
@@ -211,13 +212,15 @@ func moved(t *testing.T, b *Broker) (broker, node *Broker) {
 func TestEachImageGetsItsListenersInItsWay(t *testing.T) {
 	const told = "--override advertised.listeners=PLAINTEXT://lockstep-broker:19092 --override listeners=PLAINTEXT://lockstep-broker:19092"
 	for service, want := range map[string]struct{ command, variable, value string }{
-		"image: apache/kafka":                                              {"/etc/kafka/docker/run", "KAFKA_LOG_DIRS", "/tmp/kraft-combined-logs"},
-		"image: bitnami/kafka":                                             {"/opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh " + told, "KAFKA_CFG_LISTENERS", ""},
-		"image: debezium/kafka":                                            {"/docker-entrypoint.sh start", "KAFKA_LISTENERS", "PLAINTEXT://lockstep-broker:19092"},
-		"image: wurstmeister/kafka, hostname: h":                           {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-h"},
-		"image: wurstmeister/kafka":                                        {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-" + oldHostname},
-		"image: own, command: 'kafka-server-start /a'":                     {"kafka-server-start /a " + told, "KAFKA_LISTENERS", ""},
-		"image: own, command: [sh, -c, 'kafka-server-start.sh /a & wait']": {"sh -c kafka-server-start.sh /a " + told + " & wait", "KAFKA_LISTENERS", ""},
+		"image: apache/kafka":                                                  {"/etc/kafka/docker/run", "KAFKA_LOG_DIRS", "/tmp/kraft-combined-logs"},
+		"image: bitnami/kafka":                                                 {"/opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh " + told, "KAFKA_CFG_LISTENERS", ""},
+		"image: debezium/kafka":                                                {"/docker-entrypoint.sh start", "KAFKA_LISTENERS", "PLAINTEXT://lockstep-broker:19092"},
+		"image: wurstmeister/kafka, hostname: h":                               {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-h"},
+		"image: wurstmeister/kafka":                                            {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-" + oldHostname},
+		"image: own, command: 'kafka-server-start /kraft'":                     {"kafka-server-start /kraft " + told, "KAFKA_LISTENERS", ""},
+		"image: own, command: [sh, -c, 'kafka-server-start.sh /kraft & wait']": {"sh -c kafka-server-start.sh /kraft " + told + " & wait", "KAFKA_LISTENERS", ""},
+		"image: own, command: [sh, -c, 'kafka-storage.sh format -t $(kafka-storage.sh random-uuid) && kafka-server-start.sh kraft']": {
+			"sh -c kafka-storage.sh format --ignore-formatted -t c2hvcA && kafka-server-start.sh kraft " + told, "A", ""},
 		"image: ghcr.io/lspecian/chronik-stream, command: start --bind 0.0.0.0": {
 			"chronik-server start --bind=lockstep-broker --advertise=lockstep-broker:19092", "CHRONIK_PRODUCE_PROFILE", "extreme"},
 		"image: redpandadata/redpanda, command: [redpanda, start, --kafka-addr 0.0.0.0:9092, --smp 1]": {
@@ -235,9 +238,10 @@ func TestEachImageGetsItsListenersInItsWay(t *testing.T) {
 }
 
 const ofDockerRun = `[{"Id": "4f1c", "Name": "/queue",
- "Config": {"Image": "apache/kafka:4.3.1", "Hostname": "4f1c", "User": "appuser", "Cmd": ["/etc/kafka/docker/run"],
+ "Config": {"Image": "apache/kafka:4.3.1", "Hostname": "4f1c", "User": "appuser", "Healthcheck": {"Test": ["CMD", "true"]}, "Cmd": ["/etc/kafka/docker/run"],
   "Env": ["KAFKA_PROCESS_ROLES=broker,controller", "KAFKA_LOG_DIRS=/var/lib/kafka/data", "KAFKA_OPTS=-Dprice=$5"]},
- "HostConfig": {"NetworkMode": "shop", "PortBindings": {"9092/tcp": [{"HostIp": "", "HostPort": "29092"}], "9999/tcp": [{"HostPort": "9999"}]}},
+ "HostConfig": {"ExtraHosts": ["keeper:10.0.0.1"], "Memory": 1000000000, "Ulimits": [{"Name": "nofile", "Soft": 1, "Hard": 2}], "LogConfig": {"Type": "local", "Config": {}},
+  "NetworkMode": "shop", "PortBindings": {"9092/tcp": [{"HostIp": "", "HostPort": "29092"}], "9999/tcp": [{"HostPort": "9999"}]}},
  "Mounts": [{"Type": "volume", "Name": "queue-data", "Source": "/var/lib/docker/volumes/queue-data/_data", "Destination": "/var/lib/kafka/data", "RW": true}],
  "NetworkSettings": {"Networks": {"shop": {"Aliases": ["events"], "IPAMConfig": null}}}}]`
 
@@ -252,6 +256,23 @@ func TestContainerOfDockerRun(t *testing.T) {
 		broker.Published(9092).Port != 0 || broker.Published(9999).Port != 9999 || broker.Env["KAFKA_OPTS"] != "-Dprice=$5" ||
 		!slices.Equal(slices.Sorted(maps.Keys(node.Networks)), []string{privateNetwork, "shop"}) || broker.Mounts[0] != b.Mounts[0] {
 		t.Errorf("%+v\n%+v", broker, node)
+	}
+}
+
+func TestOptionsOfDockerRun(t *testing.T) {
+	b, _, _ := read(t, writeFiles(t, "inspect.json", ofDockerRun), "")
+	text, _, _ := b.First(moveOf(t, b))
+	for _, want := range []string{"keeper:10.0.0.1", `mem_limit: "1000000000"`, "nofile:", "driver: local", `- "true"`} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("%s is lost:\n%s", want, text)
+		}
+	}
+	removed := strings.Replace(ofDockerRun, `"Memory"`, `"AutoRemove": true, "Memory"`, 1)
+	for name, refused := range map[string]bool{"queue-data": false, strings.Repeat("9f", 32): true} {
+		b, settings, _ := read(t, writeFiles(t, "inspect.json", strings.Replace(removed, "queue-data", name, 1)), "")
+		if _, _, err := b.Records(settings); (err != nil) != refused {
+			t.Errorf("with --rm and the volume %s: %v", name, err)
+		}
 	}
 }
 

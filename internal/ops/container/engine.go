@@ -87,12 +87,16 @@ func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 
 // running is what the engine knows of a broker's container, and its file may not.
 type running struct {
-	id                  string
-	Entrypoint, Command []string
-	hostname            string
-	labels              map[string]string
-	addresses           []string
-	readFile            func(file string) ([]byte, error) // nil without an engine
+	id                   string
+	Entrypoint, Command  []string
+	hostname             string
+	labels               map[string]string
+	autoRemove           bool
+	options, healthCheck map[string]any
+	// keeper is the settings file of a ZooKeeper in the same container.
+	keeper    kafkaconf.Properties
+	addresses []string
+	readFile  func(file string) ([]byte, error) // nil without an engine
 	// java is the command line of Kafka, and settings is the file that it names.
 	java     string
 	settings kafkaconf.Properties
@@ -101,6 +105,8 @@ type running struct {
 }
 
 var kafkaProcess = regexp.MustCompile(`(?m)^.*\s(?:kafka\.Kafka|io\.confluent\.support\.metrics\.SupportedKafka)\s+(\S+).*$`)
+
+var keeperProcess = regexp.MustCompile(`\.(?:QuorumPeerMain|ZooKeeperServerMain) +(\S+)`)
 
 var kafkaHome = regexp.MustCompile(`[\s:]([^\s:]*?)(?:\./)?bin/\.\./libs/`)
 
@@ -112,6 +118,9 @@ func (b *Broker) look(ctx context.Context, e Engine) {
 	if found := kafkaProcess.FindSubmatch(processes); found != nil {
 		r.java = string(found[0])
 		r.settings, _ = b.readSettings(b.absolute(string(found[1])))
+	}
+	if found := keeperProcess.FindSubmatch(processes); found != nil {
+		r.keeper, _ = b.readSettings(b.absolute(string(found[1]))) // without it the container is refused
 	}
 	if found := kafkaHome.FindStringSubmatch(r.java); found != nil {
 		r.starter = b.absolute(found[1] + "bin/kafka-server-start.sh")

@@ -20,6 +20,7 @@ type Move struct {
 	// The broker has Settings. It gets Lines, and loses Unset.
 	Settings, Lines kafkaconf.Properties
 	Unset           []string
+	ClusterID       string   // with which its storage was formatted
 	Files           []string // of the node's directory
 	// Relay is lockstep on the machine, Copies the directory for records that are on no volume, and
 	// Starter the place of the script that First may return.
@@ -76,6 +77,7 @@ func (b *Broker) First(m Move) (file, starter []byte, err error) {
 		starter = []byte(strings.ReplaceAll(b.running.starterText, startsKafka, startsKafka+" "+Command(args...)))
 		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Starter, Target: b.running.starter, ReadOnly: true})
 	}
+	words = formatOnce(words, m.ClusterID)
 	m.keepRecords(p, s)
 	s.mountFiles(m.Files)
 	if !b.HostNetwork {
@@ -90,7 +92,7 @@ func (b *Broker) First(m Move) (file, starter []byte, err error) {
 
 // describe writes what an override takes from the user's file.
 func (b *Broker) describe(p *project, s *service) {
-	p.Name = b.Project.Name
+	p.Name, s.Options, s.HealthCheck = b.Project.Name, b.running.options, b.running.healthCheck
 	s.Image, s.Hostname, s.User, s.WorkingDir, s.Entrypoint, s.Command = b.Image, b.Hostname, b.User, b.WorkingDir, b.Entrypoint, b.Command
 	for name, value := range b.Env {
 		s.Environment[name] = &value
@@ -142,7 +144,10 @@ func (b *Broker) setNetworks(p *project, m Move) {
 	ofNode := map[string]Network{privateNetwork: {Aliases: []string{nodeHost}}}
 	ofBroker := map[string]Network{privateNetwork: {Aliases: []string{BrokerHost}}}
 	for name, place := range b.Networks {
-		if ofNode[name], ofBroker[name] = (Network{Aliases: distinct(m.Alias)}), (Network{}); len(b.Files) == 0 {
+		if ofNode[name], ofBroker[name] = (Network{}), (Network{}); b.Project.owns(name) { // other projects may use the machine's name
+			ofNode[name] = Network{Aliases: distinct(m.Alias)}
+		}
+		if len(b.Files) == 0 {
 			place.Aliases = distinct(slices.Concat(place.Aliases, b.Names)...)
 			ofBroker[name] = place
 		}

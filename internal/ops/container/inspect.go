@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // The labels with which Compose marks its containers.
@@ -27,7 +28,12 @@ type inspected struct {
 	Config struct {
 		Image, Hostname, User, WorkingDir string
 		Env, Cmd, Entrypoint              []string
-		Labels                            map[string]string
+		Healthcheck                       *struct {
+			Test                           []string
+			Interval, Timeout, StartPeriod time.Duration
+			Retries                        int
+		}
+		Labels map[string]string
 	}
 	HostConfig struct {
 		NetworkMode  string
@@ -35,7 +41,18 @@ type inspected struct {
 			HostIP   string `json:"HostIp"`
 			HostPort string
 		}
-		Tmpfs map[string]string
+		Tmpfs           map[string]string
+		AutoRemove      bool
+		ExtraHosts, DNS []string
+		Memory          int64
+		Ulimits         []struct {
+			Name       string
+			Soft, Hard int64
+		}
+		LogConfig struct {
+			Type   string
+			Config map[string]string
+		}
 	}
 	Mounts []struct {
 		Type, Name, Source, Destination string
@@ -69,7 +86,8 @@ func (c *inspected) broker() *Broker {
 	b := &Broker{Service: strings.TrimPrefix(c.Name, "/"), Image: c.Config.Image, Hostname: c.Config.Hostname, User: c.Config.User,
 		Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, Env: map[string]string{}, Networks: map[string]Network{},
 		HostNetwork: c.HostConfig.NetworkMode == "host", WorkingDir: c.Config.WorkingDir,
-		running: &running{id: c.ID, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels}}
+		running: &running{id: c.ID, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels,
+			autoRemove: c.HostConfig.AutoRemove, options: c.options(), healthCheck: c.healthCheck()}}
 	if b.HostNetwork {
 		b.Hostname = "" // the machine's
 	}
@@ -100,6 +118,35 @@ func (c *inspected) broker() *Broker {
 	}
 	c.addNetworks(b)
 	return b
+}
+
+// options returns those of docker run that a Compose file keeps, by Compose's names.
+func (c *inspected) options() map[string]any {
+	all, host, limits := map[string]any{}, c.HostConfig, map[string]any{}
+	for _, u := range host.Ulimits {
+		limits[u.Name], all["ulimits"] = map[string]int64{"soft": u.Soft, "hard": u.Hard}, limits
+	}
+	for name, list := range map[string][]string{"extra_hosts": host.ExtraHosts, "dns": host.DNS} {
+		if len(list) > 0 {
+			all[name] = list
+		}
+	}
+	if host.Memory > 0 {
+		all["mem_limit"] = strconv.FormatInt(host.Memory, 10)
+	}
+	if host.LogConfig.Type != "" {
+		all["logging"] = map[string]any{"driver": host.LogConfig.Type, "options": host.LogConfig.Config}
+	}
+	return all
+}
+
+func (c *inspected) healthCheck() map[string]any {
+	h := c.Config.Healthcheck
+	if h == nil || len(h.Test) == 0 {
+		return nil
+	}
+	// Zero means the default, also to Compose.
+	return map[string]any{"test": h.Test, "interval": h.Interval.String(), "timeout": h.Timeout.String(), "start_period": h.StartPeriod.String(), "retries": h.Retries}
 }
 
 func (c *inspected) addNetworks(b *Broker) {

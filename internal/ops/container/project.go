@@ -14,6 +14,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"lockstep/internal/ops/kafkaconf"
 )
 
 // Project is the Compose project of a broker, as its owner runs it.
@@ -145,6 +147,11 @@ func (p *Project) passes(variable string) bool {
 	return p.model != nil && p.model.Environment[variable] != ""
 }
 
+// owns reports whether a network is the project's own.
+func (p *Project) owns(network string) bool {
+	return p.model != nil && !bool(p.model.Networks[network].External)
+}
+
 // loadsOverride reports whether docker compose would read an override beside the project's file by itself.
 func (p *Project) loadsOverride() bool {
 	return p.plain && len(p.files) == 1 && !p.passes(consts.ComposeFilePath)
@@ -187,10 +194,10 @@ func (b *Broker) Mentions(host string) bool {
 
 // CheckNeighbours refuses a project whose applications could not reach other machines, and returns
 // notes on the services around the broker.
-func (b *Broker) CheckNeighbours() (notes []string, err error) {
+func (b *Broker) CheckNeighbours(settings kafkaconf.Properties) (notes []string, err error) {
 	model := b.Project.model
 	if model == nil {
-		return nil, nil
+		return []string{"The broker's Compose file keeps its variables, mounts, networks, hosts, health check, memory limit, ulimits and logging. Add any other option of docker run to it."}, nil
 	}
 	closed := func(networks map[string]*types.ServiceNetworkConfig) bool {
 		return len(networks) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(networks)), func(name string) bool { return !model.Networks[name].Internal })
@@ -206,6 +213,10 @@ func (b *Broker) CheckNeighbours() (notes []string, err error) {
 		}
 		if s.NetworkMode == types.NetworkModeServicePrefix+b.Service {
 			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. Start it again after the move, with docker compose up --detach.", s.Name))
+		}
+		if names := []string{s.Name, s.ContainerName, s.Hostname}; !slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }) &&
+			slices.ContainsFunc(metadataHosts(settings), func(host string) bool { return host != "" && slices.Contains(names, host) }) {
+			notes = append(notes, fmt.Sprintf("The service %q has the broker's metadata on no named volume. After docker compose down the broker would not start: exchange it before that.", s.Name))
 		}
 		if needed && !restarts(s) && own.DependsOn[s.Name].Condition != types.ServiceConditionCompletedSuccessfully {
 			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. After a reboot it waits until you start that.", s.Name))

@@ -81,13 +81,20 @@ func (b *Broker) begin(purpose string) *script {
 // MoveScript returns the commands that put the node in front of the broker.
 func (b *Broker) MoveScript(m Move) []byte {
 	w := b.begin("Puts the node in front of the broker. Clients pause while the broker restarts.")
-	w.line("\n# A second run only starts the containers.")
-	w.line(`if [ ! -e "$file" ] || ! grep -q '^ *` + movedMark + `:' "$file"; then`)
-	w.line(`[ ! -e "$file" ] || fail "$file exists, so nothing is changed: run lockstep init again"`)
+	w.line(`inspect() { docker inspect --format "$1" "$old"; }`)
+	w.line(`run() { inspect '` + runMark + `{{.Id}} {{.State.StartedAt}}'; }`)
+	w.line("\nif [ ! -e \"$file\" ]; then")
 	b.checks(w, m)
-	b.copyOut(w, m)
-	w.line(`mv "$file.new" "$file"`)
-	w.line("trap - EXIT")
+	b.checkRecords(w, m)
+	b.replace(w, m)
+	w.line("else # a second run only starts the containers")
+	w.line(`grep -q '^ *` + movedMark + `:' "$file" || fail "$file exists, so nothing is changed: run lockstep init again"`)
+	if m.Records.copied != nil {
+		w.line(`old=$(sed -n 's/^` + runMark + `\([^ ]*\) .*/\1/p' "$file")`)
+		w.line(`if last=$(run 2>/dev/null) && ! grep -Fqx -e "$last" "$file"; then`)
+		w.line(`  fail "the old container has run since its records were copied: if the node has never run, move $file and" %s "away, and run this again"`, m.Copies)
+		w.line("fi")
+	}
 	w.line("fi")
 	if p := b.Project; p.plain && filepath.Base(b.Installed()) == "compose.lockstep.yaml" {
 		var names []string
@@ -109,16 +116,20 @@ func (b *Broker) MoveScript(m Move) []byte {
 	return []byte(w.String())
 }
 
+const (
+	again = `so nothing is changed: run lockstep init again while the broker runs, without --offline"`
+	// runMark begins a comment in the Compose file, which names the last run of the old container.
+	runMark = "# It replaces "
+)
+
 // checks compares the running container with what the files were made for, before anything stops.
 func (b *Broker) checks(w *script, m Move) {
-	const again = `so nothing is changed: run lockstep init again while the broker runs, without --offline"`
 	if len(b.Files) == 0 {
 		w.line("old=%s", b.Service)
 	} else {
 		w.line("old=$(before ps --quiet %s)", b.Service)
 		w.line(`[ -n "$old" ] || fail "the broker does not run in this project, ` + again)
 	}
-	w.line(`inspect() { docker inspect --format "$1" "$old"; }`)
 	w.line(`host=$(inspect '{{.Config.Hostname}}')`)
 	w.line(`[ -e %s ] || fail "run lockstep init install first"`, m.Config)
 	w.line(`docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, m.Image)
@@ -127,7 +138,16 @@ func (b *Broker) checks(w *script, m Move) {
 		w.line(`[ "${started#/__cacert_entrypoint.sh }" = %s ] ||`, strings.TrimRight(strings.Join(slices.Concat(b.start()), " "), "\n"))
 		w.line(`  fail "the image starts in another way than its family, ` + again)
 	}
+}
+
+// checkRecords looks for the records where the files expect them.
+func (b *Broker) checkRecords(w *script, m Move) {
 	for _, dir := range m.Records.dirs {
+		// The image may declare a volume below the user's.
+		for inner := dir; b.running == nil && b.holder(dir) != nil && inner != path.Clean(b.holder(dir).Target); inner = path.Dir(inner) {
+			w.line(`if inspect '{{range .Mounts}}{{println .Destination}}{{end}}' | grep -Fqx -e %s; then`, inner)
+			w.line(`  fail %s "is a volume that the file does not name, `+again+"\nfi", inner)
+		}
 		if b.Kind() == "" {
 			w.line(`docker cp "$old":%s - >/dev/null ||`, dir+"/meta.properties")
 			w.line(`  fail "the broker's records are not in" %s "of its container, `+again, dir)
@@ -140,14 +160,12 @@ func (b *Broker) checks(w *script, m Move) {
 		w.line(`inspect '{{range .Mounts}}{{or .Name .Source}} {{println .Destination}}{{end}}' | grep -Fqx -e %s ||`, path.Clean(kept.Source)+" "+path.Clean(kept.Target))
 		w.line(`  fail "the running container does not mount" %s "as its file does, and a new one would not have its records, so nothing is changed: make the file agree with docker inspect"`, kept.Source)
 	}
-	w.line(`(umask 077 && sed "s/`+oldHostname+`/$host/g" "$folder"/%s >"$file.new")`, b.File())
-	w.line(`trap 'rm -f "$file.new"' EXIT`)
-	w.line(`before --file "$file.new" config --quiet`)
 }
 
-// copyOut stops the broker, and copies the records that would go with its container.
-func (b *Broker) copyOut(w *script, m Move) {
-	if m.Records.copied != nil {
+// replace stops the broker, and makes the new containers. If that fails, it starts the old one again.
+func (b *Broker) replace(w *script, m Move) {
+	copies := m.Records.copied != nil
+	if copies {
 		w.line("\n# The records are on no volume. Only root can keep their owner.")
 		w.line(`root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }`)
 		w.line("copies=%s", m.Copies)
@@ -155,29 +173,52 @@ func (b *Broker) copyOut(w *script, m Move) {
 		w.line(`root rm -rf "$copies.part"`)
 		w.line(`root mkdir -p -m 700 "$copies.part"`)
 	}
+	w.line(`trap 'rm -f "$file.new"' EXIT`)
+	w.line(`(umask 077 && { sed "s/`+oldHostname+`/$host/g" "$folder"/%s && run; } >"$file.new")`, b.File())
+	w.line(`before --file "$file.new" config --quiet`)
 	if f := b.image().flags; f != nil {
 		for _, words := range f.before {
 			fmt.Fprintf(w, "docker exec \"$old\" %s\n", Command(words...))
 		}
 	}
-	w.line(`trap 'rm -f "$file.new"; docker start "$old"' EXIT`)
+	undo := `rm -f "$file.new"; if run >/dev/null 2>&1; then rm -f "$file"; docker start "$old"; `
+	if copies {
+		undo += `root rm -rf "$copies" "$copies.part"; `
+	}
+	w.line("trap '" + undo + "fi' EXIT")
 	w.line(`docker stop -t 120 "$old"`)
-	for _, dir := range m.Records.copied {
-		from := `docker cp "$old":%[1]s`
-		if len(b.Files) > 0 {
-			from = "before cp " + Command(b.Service) + ":%[1]s"
-		}
-		w.line(`root mkdir -p "$copies.part"%s`, path.Dir(dir))
-		w.line(`{ `+from+` - || rm -f "$file.new"; } | root tar -x --numeric-owner -p -C "$copies.part"%[2]s`, dir, path.Dir(dir))
+	if copies {
+		b.copyOut(w, m)
 	}
-	if m.Records.copied != nil {
-		w.line(`[ -e "$file.new" ] || fail "the records were not copied, and the broker starts again as it was"`)
-		w.line(`root mv "$copies.part" "$copies"`)
-		w.line("sync")
-	}
-	if len(b.Files) == 0 {
+	w.line(`mv "$file.new" "$file"`)
+	w.line("compose up --no-start --no-deps %s "+NodeService, b.Service)
+	if len(b.Files) == 0 && !b.running.autoRemove {
 		w.line(`docker update --restart no "$old"`)
 	}
+	w.line("trap - EXIT")
+}
+
+// copyOut copies the records that would go with the container.
+func (b *Broker) copyOut(w *script, m Move) {
+	const failed = `fail "the records were not copied, and the broker starts again as it was"`
+	for _, dir := range m.Records.copied {
+		w.line(`root mkdir -p "$copies.part"%s`, dir)
+		// The dot follows a link.
+		if len(b.Files) > 0 {
+			w.line(`{ before cp %s - || rm -f "$file.new"; } |`, b.Service+":"+dir+"/.")
+		} else {
+			w.line(`{ docker cp "$old":%s - || rm -f "$file.new"; } |`, dir+"/.")
+		}
+		w.line(`  root tar -x --numeric-owner -p -C "$copies.part"%s`, dir)
+	}
+	w.line(`[ -e "$file.new" ] || ` + failed)
+	for _, dir := range m.Records.dirs {
+		if b.Kind() == "" && slices.ContainsFunc(m.Records.copied, func(copied string) bool { return below(dir, copied) }) {
+			w.line(`root test -f "$copies.part"%s || `+failed, dir+"/meta.properties")
+		}
+	}
+	w.line(`root mv "$copies.part" "$copies"`)
+	w.line("sync")
 }
 
 // ExchangeScript returns the commands that replace the first broker by an empty one.
@@ -193,6 +234,7 @@ func (b *Broker) ExchangeScript(m Move) []byte {
 	w.line(`  before --file "$file.new" config --quiet`)
 	w.line(`  node exchange begin "$@"`)
 	w.line(`  compose stop --timeout 120 %s`, b.Service)
+	w.line(`  compose rm --force %s # or the new container would inherit mounts; volumes stay`, b.Service)
 	w.line(`  mv "$file.new" "$file"`)
 	w.line("fi")
 	w.line("compose up --detach --no-deps %s", b.Service)

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,11 +13,14 @@ import (
 // the directory $RECORDS/logs. deploy/compose-move-check runs the scripts on real engines.
 const fakeDocker = `#!/bin/sh
 echo "$*" >>"$RECORDS/asked"
-case "$*" in *" cp bus:"*) tar -c -C "$RECORDS" logs ;; esac
+case "$*" in *" cp bus:"*) tar -c -C "$RECORDS/logs" . ;; esac
 case "$*" in
 *"$FAIL"*) exit 1 ;;
 *" ps "*) echo c1 ;;
 *Hostname*) echo 4f1c ;;
+*StartedAt*) echo "# It replaces c1 $(cat "$RECORDS/started")" ;;
+*.Source*) echo "shop_data /var" ;;
+*.Destination*) echo /var; echo /var/lib/kafka/data ;;
 *.Path*) echo "/__cacert_entrypoint.sh /etc/kafka/docker/run" ;;
 esac
 `
@@ -28,9 +32,12 @@ type scripted struct {
 	home string
 }
 
-func newScripted(t *testing.T) *scripted {
-	file := writeFiles(t, "it's $here/compose.yaml", "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: /tmp/logs}}}")
-	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "sudo", "#!/bin/sh\nexec \"$@\"", "logs/0.log", "records"))}
+const withoutVolume = "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: /tmp/logs}}}"
+
+func newScripted(t *testing.T, text string) *scripted {
+	file := writeFiles(t, "it's $here/compose.yaml", text)
+	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "sudo", "#!/bin/sh\nexec \"$@\"",
+		"logs/0.log", "records", "logs/meta.properties", "", "started", "at noon"))}
 	s.m = moveOf(t, s.b)
 	s.m.Config, s.m.Copies = file, filepath.Join(t.TempDir(), "the copies")
 	first, _, err := s.b.First(s.m)
@@ -66,11 +73,11 @@ func (s *scripted) run(script, fail string, succeeds bool) (asked, installed str
 }
 
 func TestMoveReplacesTheContainerOnlyAfterAWholeCopy(t *testing.T) {
-	s := newScripted(t)
-	for fail, restarted := range map[string]bool{" ps ": false, ".Path": false, "meta.properties": false, " config ": false, " cp bus:": true} {
+	s := newScripted(t, withoutVolume)
+	for fail, restarted := range map[string]bool{" ps ": false, ".Path": false, "meta.properties": false, " config ": false, " cp bus:": true, "--no-start": true} {
 		asked, installed := s.run(MoveScript, fail, false)
 		left, _ := os.ReadDir(s.b.Project.Dir)
-		if installed != "" || len(left) != 1 || strings.Contains(asked, " up ") || strings.Contains(asked, "stop ") != restarted || strings.Contains(asked, "start c1") != restarted {
+		if installed != "" || len(left) != 1 || strings.Contains(asked, " up --detach") || strings.Contains(asked, "stop ") != restarted || strings.Contains(asked, "start c1") != restarted {
 			t.Errorf("where %s fails, %v is left of\n%s", fail, left, asked)
 		}
 	}
@@ -82,10 +89,22 @@ func TestMoveReplacesTheContainerOnlyAfterAWholeCopy(t *testing.T) {
 	if asked, _ := s.run(MoveScript, "nothing", true); strings.Contains(asked, "cp ") || strings.Contains(asked, "stop ") {
 		t.Errorf("a second run asks\n%s", asked)
 	}
+	if err := os.WriteFile(filepath.Join(s.home, "started"), []byte("again"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if asked, _ := s.run(MoveScript, "nothing", false); strings.Contains(asked, " up ") {
+		t.Errorf("an outdated copy is mounted by\n%s", asked)
+	}
+}
+
+func TestVolumeOfTheImageBelowTheUsersStopsTheMove(t *testing.T) {
+	const file = "{name: shop, volumes: {data: {}}, services: {bus: {image: apache/kafka, volumes: ['data:/var'], environment: {KAFKA_LOG_DIRS: %s}}}}"
+	newScripted(t, fmt.Sprintf(file, "/var/logs")).run(MoveScript, "nothing", true)
+	newScripted(t, fmt.Sprintf(file, "/var/lib/kafka/data/logs")).run(MoveScript, "nothing", false)
 }
 
 func TestRefusedExchangeStopsNothing(t *testing.T) {
-	s := newScripted(t)
+	s := newScripted(t, withoutVolume)
 	s.run(ExchangeScript, "nothing", false)
 	_, before := s.run(MoveScript, "nothing", true)
 	if asked, installed := s.run(ExchangeScript, "exchange begin", false); installed != before || strings.Contains(asked, " stop ") {

@@ -82,6 +82,9 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 	if call != nil {
 		maps.Copy(settings, call.overrides())
 	}
+	if settings[keyRoles] != "" {
+		delete(settings, keyZooKeeper)
+	}
 	// A script would fill it in. The running broker tells the result.
 	if strings.Contains(settings[kafkaconf.KeyAdvertised], "_{") {
 		delete(settings, kafkaconf.KeyAdvertised)
@@ -105,7 +108,7 @@ func (b *Broker) calledFile(file string) (kafkaconf.Properties, error) {
 	case strings.Contains(file, "kraft"):
 		return maps.Clone(stock), nil
 	}
-	return kafkaconf.Properties{}, nil
+	return kafkaconf.Properties{keyZooKeeper: "localhost:2181"}, nil
 }
 
 func (b *Broker) readSettings(file string) (kafkaconf.Properties, error) {

@@ -2,8 +2,11 @@ package container
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"net"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,9 +15,10 @@ import (
 
 // Records says where a broker's records are. The move replaces its container.
 type Records struct {
-	// dirs are its log directories. Those of copied are on no volume, and kept has the mounts of the others.
-	dirs, copied []string
-	kept         []Mount
+	dirs []string // its log directories
+	// Those of copied are on no volume, and kept has the mounts of the rest.
+	copied []string
+	kept   []Mount
 	// pinned is log.dirs, if a new container would have another.
 	pinned string
 }
@@ -39,12 +43,18 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 	if strings.Contains(b.image().logDir, "HOSTNAME") {
 		r.pinned = strings.Join(dirs, ",")
 	}
-	for _, dir := range slices.Concat(dirs, settings.List("metadata.log.dir")) {
+	dirs = append(dirs, settings.List("metadata.log.dir")...)
+	others, err := b.metadataInside(settings)
+	if err != nil {
+		return r, nil, err
+	}
+	for i, dir := range slices.Concat(dirs, others) {
 		if !path.IsAbs(dir) && b.WorkingDir == "" {
 			return r, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: write the whole path, or let init ask the engine", dir)
 		}
-		dir = path.Clean(b.absolute(dir))
-		r.dirs = append(r.dirs, dir)
+		if dir = path.Clean(b.absolute(dir)); i < len(dirs) {
+			r.dirs = append(r.dirs, dir)
+		}
 		if strings.Contains(dir, oldHostname) {
 			dir = path.Dir(dir)
 		}
@@ -52,6 +62,9 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 		case m != nil && m.Type == tmpfs:
 			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the move would lose them: "+
 				"make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
+		case b.running != nil && b.running.autoRemove && (m == nil || engineNamed.MatchString(m.Source)):
+			return r, nil, fmt.Errorf("the container was started with --rm, so %s goes when it stops: docker pause it, copy that out with docker cp, "+
+				"and start another without --rm that mounts the copy", dir)
 		case m != nil && m.Source != "":
 			r.kept = append(r.kept, *m)
 		case !slices.ContainsFunc(r.copied, func(above string) bool { return below(dir, above) }):
@@ -60,6 +73,40 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 		}
 	}
 	return r, notes, nil
+}
+
+var engineNamed = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// metadataHosts returns those of the broker's ZooKeeper or of its separate controller.
+func metadataHosts(settings kafkaconf.Properties) (hosts []string) {
+	if slices.Contains(settings.List(keyRoles), "controller") {
+		return nil
+	}
+	for _, key := range []string{keyZooKeeper, "controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
+		for _, addr := range settings.List(key) {
+			addr, _, _ = strings.Cut(addr[strings.Index(addr, "@")+1:], "/")
+			host, _, err := net.SplitHostPort(addr)
+			if err != nil {
+				host = addr
+			}
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// metadataInside returns the directories of a ZooKeeper that shares the broker's container. Without them the
+// broker would not know its topics.
+func (b *Broker) metadataInside(settings kafkaconf.Properties) ([]string, error) {
+	if b.running != nil && b.running.keeper["dataDir"] != "" {
+		return distinct(b.running.keeper["dataDir"], b.running.keeper["dataLogDir"]), nil
+	}
+	inside := func(host string) bool { return !b.HostNetwork && (kafkaconf.IsLoopback(host) || b.IsKnownAs(host)) }
+	if slices.ContainsFunc(metadataHosts(settings), inside) {
+		return nil, errors.New("the broker's ZooKeeper or controller runs in its own container, and where that keeps its data is not known: " +
+			"run init while the broker runs, without --offline and as a user of docker; a controller needs a service of its own first")
+	}
+	return nil, nil
 }
 
 // sharedFiles returns the paths of the first machine that brokers of the same image need too, such as plug-ins.

@@ -86,6 +86,7 @@ type service struct {
 	Ports       any            `yaml:"ports,omitempty"`
 	Volumes     []Mount        `yaml:"volumes,omitempty"`
 	HealthCheck map[string]any `yaml:"healthcheck,omitempty"`
+	Options     map[string]any `yaml:",inline"`
 }
 
 // environment has nil for a variable that is not set.

@@ -77,7 +77,7 @@ func (p *Plan) brokerStores(n Node) []string {
 // putMove adds the files of the first machine.
 func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
 	c, n := p.Containers, p.Nodes[0]
-	m := container.Move{Node: node, Records: c.records, Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
+	m := container.Move{Node: node, Records: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
 		Relay: p.path(n, "usr/local/lib/lockstep/relay"), Copies: p.path(n, "var/lib/lockstep-records"), Starter: p.installed(n, starterFile)}
 	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
 		if conflicts(key, c.settings, lines) {

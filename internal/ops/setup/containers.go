@@ -26,8 +26,9 @@ type Containers struct {
 	Aliased bool `json:"aliased,omitempty"`
 
 	// These only concern the broker in service.
-	records  container.Records
-	settings kafkaconf.Properties
+	records   container.Records
+	settings  kafkaconf.Properties
+	clusterID string
 }
 
 // readContainer reads the broker from a Compose file, or from the output of docker inspect.
@@ -82,7 +83,7 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 		return nil, fmt.Errorf("the broker is of the kind %s, and init does not know how to change the address in its image %s: see docs/start/by-hand.md", b.Kind, c.Image)
 	}
 	p.Version = newestVersion
-	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings}
+	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings, clusterID: b.ClusterID}
 	if p.Moved {
 		if p.Containers.records, notes, err = c.Records(b.Settings); err != nil {
 			return nil, err
@@ -107,7 +108,7 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 			return nil, fmt.Errorf("the service %q publishes port %d: choose another %s", service, port, flag)
 		}
 	}
-	around, err := c.CheckNeighbours()
+	around, err := c.CheckNeighbours(b.Settings)
 	return append(notes, around...), errors.Join(err, forgetAddresses(b))
 }
 

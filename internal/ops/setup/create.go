@@ -129,7 +129,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if p.resolveNames(o.Resolve); p.Moved {
+	if notes = append(notes, p.resolveNames(o.Resolve)...); p.Moved {
 		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
 	}
 	p.Settings = append(p.Settings, o.Sets...)

@@ -52,9 +52,10 @@ func (p *Plan) privateNotes() (notes []string) {
 }
 
 // resolveNames finds the machines' addresses, if their names are to lead to containers.
-func (p *Plan) resolveNames(resolve func(string) ([]string, error)) {
+// It returns notes for the operator.
+func (p *Plan) resolveNames(resolve func(string) ([]string, error)) (notes []string) {
 	if p.Containers == nil || !p.Containers.Aliased || resolve == nil {
-		return
+		return nil
 	}
 	for i, n := range p.Nodes {
 		if _, err := netip.ParseAddr(n.Name); err == nil || n.Witness {
@@ -64,6 +65,11 @@ func (p *Plan) resolveNames(resolve func(string) ([]string, error)) {
 			p.Nodes[i].Addresses = slices.DeleteFunc(found, kafkaconf.IsLoopback)
 		}
 	}
+	if first := p.Nodes[0]; p.aliased(first) {
+		notes = append(notes, fmt.Sprintf("In the project's networks %s will lead to the node. If a service reaches anything else by that name, delete the alias in %s of %s.",
+			first.Name, p.Containers.Broker.File(), first.Folder()))
+	}
+	return notes
 }
 
 func (p *Plan) allowedClients(n Node) (all []string) {
