@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/pbkdf2"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -79,6 +80,13 @@ func newExchangeRun(t *testing.T, version, settings string) *exchangeRun {
 	r.hosts = newHosts(t, r.dir)
 	r.first = r.hosts[hostName(1)]
 	r.first.installWithZooKeeper(dist, zooKeeperSettings+settings)
+	r.await("the first broker", func(ctx context.Context) error { // it has started before its controller tells it of itself
+		md, err := harness.RawCall[*kmsg.MetadataResponse](ctx, firstBroker, &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}})
+		if err == nil && len(md.Brokers) == 0 {
+			err = errors.New("it knows no broker yet")
+		}
+		return err
+	})
 	return r
 }
 
