@@ -1,9 +1,11 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -15,13 +17,13 @@ import (
 func takeoverCommand() *cobra.Command {
 	var t kubemove.Takeover
 	var users []string
-	var passwords string
+	var passwords, brokers string
 	var checkOnly bool
 	cmd := &cobra.Command{
-		Use:       "takeover check|move|rollback",
+		Use:       "takeover check|settings|move|rollback",
 		Short:     "Take the place of a broker in Kubernetes, for the Helm chart",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
-		ValidArgs: []string{"check", "move", "rollback"},
+		ValidArgs: []string{"check", "settings", "move", "rollback"},
 		Hidden:    true,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			t.Node, err = loadConfig(cmd, []string{"node.id=1"})
@@ -36,11 +38,17 @@ func takeoverCommand() *cobra.Command {
 			if t.Passwords, err = kubemove.ReadPasswords(users, passwords); err != nil {
 				return failed(err)
 			}
+			if err := readBrokers(brokers, &t.Values); err != nil {
+				return failed(err)
+			}
 			t.Log = newLogger(t.Node.Log, cmd.ErrOrStderr())
 			ctx, cancel := interruptible()
 			defer cancel()
-			if args[0] == "move" {
+			switch args[0] {
+			case "move":
 				return failed(kubemove.New(t).Move(ctx))
+			case "settings":
+				return failed(kubemove.New(t).CheckSettings(ctx))
 			}
 			found, err := kubemove.New(t).Check(ctx)
 			return failed(showCheck(cmd.OutOrStdout(), found, err, checkOnly))
@@ -52,8 +60,24 @@ func takeoverCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&t.RequirePolicy, "require-network-policy", true, "refuse unless a NetworkPolicy keeps other pods from the broker")
 	cmd.Flags().StringArrayVar(&users, "scram-user", nil, "user whose password is set again through the node (may be repeated)")
 	cmd.Flags().StringVar(&passwords, "scram-passwords", "", "file with their passwords, separated by commas")
+	cmd.Flags().StringVar(&t.Values.NodesFile, "nodes", "", "the configuration of the other nodes")
+	cmd.Flags().StringVar(&brokers, "brokers", "", "file with the settings of the chart's brokers, as a JSON object")
+	cmd.Flags().StringArrayVar(&t.Values.Changed, "changed", nil, "setting that may differ from the old broker's (may be repeated)")
 	cmd.Flags().BoolVar(&checkOnly, "only", false, "fail after the check, so that Helm installs nothing")
 	return cmd
+}
+
+// readBrokers completes the values. The Job has the nodes' variables.
+func readBrokers(file string, v *kubemove.Values) error {
+	v.Environ = os.Environ()
+	raw, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(raw, &v.Brokers)
+	}
+	if err != nil {
+		return fmt.Errorf("--brokers: %w", err)
+	}
+	return nil
 }
 
 // showCheck returns an error if the installation is to stop.

@@ -222,6 +222,9 @@ func TestManual(t *testing.T) {
 		if !strings.Contains(values, "tls:") {
 			values += withSecret
 		}
+		if strings.Contains(values, "takeover:") {
+			values += "replicas: 1\n" // the page has it on the command line
+		}
 		render(t, chart, values).pods(t)
 	}
 }

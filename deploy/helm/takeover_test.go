@@ -3,19 +3,23 @@
 package helm
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
 )
 
-// bitnami returns the values of the manual, for a Service that the release kafka does not have itself.
+// bitnami returns the values of the manual's first step, for a Service that the release kafka does not have itself.
 func bitnami(t *testing.T) string {
 	t.Helper()
 	values, err := os.ReadFile("takeover-bitnami.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Replace(string(values), "service: kafka\n", "service: old\n", 1) + withSecret + "clusterId: of-the-old\n"
+	if strings.Contains(string(values), "replicas:") {
+		t.Fatal("the file has replicas, so a later use of it shrinks the cluster")
+	}
+	return strings.Replace(string(values), "service: kafka\n", "service: old\n", 1) + withSecret + "clusterId: of-the-old\nreplicas: 1\n"
 }
 
 func TestTakeover(t *testing.T) {
@@ -40,7 +44,7 @@ func TestTakeover(t *testing.T) {
 	equal(t, "before a rollback to this revision", r.steps("pre-rollback"), "not-exchanged remove add")
 	equal(t, "the pod", r["StatefulSet/kafka"].at("spec", "template"), pod)
 	for name := range r {
-		if strings.Contains(name, "takeover") {
+		if strings.Contains(name, "takeover") && !strings.HasSuffix(name, "-check") {
 			t.Errorf("%s is left when the cluster has grown", name)
 		}
 	}
@@ -56,12 +60,36 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
+func TestEachStepComparesSettings(t *testing.T) {
+	t.Parallel()
+	const changes = `--set=broker.config.log\.retention\.hours=1,config.groups.offsets_retention=1h,takeover.changedSettings={num.partitions},` +
+		`broker.extraEnv[0].name=KAFKA_LOG_CLEANUP_POLICY,broker.extraEnv[0].value=compact,node.extraEnv[0].name=LOCKSTEP_LIMITS_IDLE_TIMEOUT,node.extraEnv[0].value=1m`
+	dir := chart
+	for _, step := range [][2]string{{"replicas=1", "check"}, {"replicas=3", "settings"}, {"replicas=3,takeover.exchanged=true", "settings"}} {
+		r := render(t, dir, bitnami(t), changes, "--set="+step[0])
+		job := r["Job/kafka-takeover-check"]
+		equal(t, "the order of the hooks", []object{r["Role/kafka-takeover-check"].at("metadata", "annotations", "helm.sh/hook-weight"),
+			job.at("metadata", "annotations", "helm.sh/hook-weight"), r["Job/kafka-pre-upgrade"].at("metadata", "annotations", "helm.sh/hook-weight")}, "[-2 -1 null]")
+		pod := job.at("spec", "template")
+		all := fmt.Sprint(pod.at("metadata", "annotations", "lockstep/brokers"), pod.at("metadata", "annotations", "lockstep/nodes"), pod.at("spec", "containers", 0))
+		for _, want := range []string{`"takeover","` + step[1], `"log.retention.hours":"1"`, `"log.cleanup.policy":"compact"`, "offsets_retention: 1h", "--changed=num.partitions", "IDLE_TIMEOUT"} {
+			if !strings.Contains(all, want) {
+				t.Errorf("%s: the Job lacks %s: %s", step[0], want, all)
+			}
+		}
+		dir = after(t, r)
+	}
+	equal(t, "the Job after the exchange", render(t, dir, bitnami(t), "--set=replicas=3,takeover.exchanged=true")["Job/kafka-takeover-check"], "null")
+	equal(t, "the nodes without takeover", len(render(t, dir, bitnami(t), "--set=replicas=3,takeover=null").pods(t)), "3")
+}
+
 func TestTakeoverMistakes(t *testing.T) {
 	t.Parallel()
 	values := bitnami(t)
 	alone := after(t, render(t, chart, values))
 	grown := after(t, render(t, alone, values, "--set=replicas=3"))
 	exchanged := after(t, render(t, grown, values, "--set=replicas=3,takeover.exchanged=true"))
+	uninstalled := after(t, release{"PersistentVolumeClaim/node-kafka-2": {map[string]any{"kind": "PersistentVolumeClaim"}}})
 	empty := after(t, render(t, chart, withSecret+"replicas: 1\nclusterId: of-the-old"))
 	for _, c := range []struct{ chart, set, want string }{
 		{chart, "takeover.service=kafka", "another name"},
@@ -82,7 +110,10 @@ func TestTakeoverMistakes(t *testing.T) {
 		{alone, "takeover.exchanged=true", "needs other brokers"},
 		{alone, "takeover.exchanged=true,replicas=3", "needs other brokers"},
 		{grown, "replicas=3,takeover.service=", "still has the old broker"},
-		{exchanged, "replicas=3", "cannot be taken back"},
+		{exchanged, "replicas=1", "remove takeover from the values and keep replicas"},
+		{exchanged, "takeover.exchanged=true", "would remove all other nodes"},
+		{chart, "replicas=3,join=true,takeover.exchanged=true", "remove takeover from the values"},
+		{uninstalled, "replicas=1", "the claim node-kafka-2"},
 	} {
 		if _, err := helm(t, values, "template", "kafka", c.chart, withImage, "--set="+c.set); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.set, err, c.want)

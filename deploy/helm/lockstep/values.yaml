@@ -96,6 +96,8 @@ takeover:
     key: passwords
   # Refuse unless a NetworkPolicy is seen to keep other pods from that broker.
   requireNetworkPolicy: true
+  # Settings that are meant to differ from that broker's: [log.retention.ms, groups.offsets_retention].
+  changedSettings: []
   # Stop the installation after its checks.
   checkOnly: false
   # Node 1 leaves that broker for one of its own. Refused until the other brokers have everything.

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
+	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/doctor"
 )
 
@@ -26,6 +28,7 @@ type Takeover struct {
 	Release string
 	Service string         // by which clients find the broker
 	Node    configs.Config // of node 1
+	Values  Values
 	// Passwords are those of the broker's SCRAM users, by name.
 	Passwords     map[string]string
 	RequirePolicy bool
@@ -43,7 +46,7 @@ func New(t Takeover) *Takeover {
 	return &t
 }
 
-// planKey is the annotation of the clients' Service that has the plan.
+// planKey is the annotation that has the plan: of the clients' Service, and after the move of node 1's too.
 const planKey = "lockstep/takeover"
 
 // private is the name of the Service by which node 1 reaches the broker, and of the policy that keeps others out.
@@ -53,8 +56,10 @@ func (t *Takeover) private() string { return t.Release + "-old-broker" }
 // Clients notice nothing of it.
 func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
 	p, begun, err := t.prepare(ctx)
-	if err != nil || begun {
+	if err != nil {
 		return nil, err
+	} else if begun {
+		return nil, p.Settings.compare(t.Values)
 	}
 	bc, err := t.asNode(p.IP)
 	if err != nil {
@@ -64,6 +69,26 @@ func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
 		return nil, err
 	}
 	return doctor.ExamineBroker(ctx, t.Node, bc, slices.Collect(maps.Keys(t.Passwords)))
+}
+
+// CheckSettings is asked before each upgrade, up to the exchange. It changes nothing.
+func (t *Takeover) CheckSettings(ctx context.Context) error {
+	moved := false
+	for _, name := range []string{t.private(), t.Service} {
+		s, err := get[service](ctx, t.API, "services/"+name)
+		if err != nil && !errors.Is(err, errGone) {
+			return err
+		}
+		var p plan
+		if json.Unmarshal([]byte(s.Metadata.Annotations[planKey]), &p) == nil && p.Settings.Set != nil {
+			return p.Settings.compare(t.Values)
+		}
+		moved = moved || name == t.private() && len(s.Spec.Selector) > 0
+	}
+	if moved {
+		return fmt.Errorf("the old broker's settings are not known, because the Services %s and %s have lost the annotation %s: restore it on either", t.private(), t.Service, planKey)
+	}
+	return nil // the move has not begun, and will compare them itself
 }
 
 // MayRollBack is asked before a rollback to a revision with the old broker. Node has the present settings.
@@ -98,8 +123,29 @@ func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) 
 		return p, false, err
 	}
 	p, err = makePlan(s, wish{service: t.Service, clusterID: t.Node.Cluster.ID, protocol: t.Node.Listeners[0].SecurityProtocol(),
-		port: portOf(t.Node.Broker.ClientServer), requirePolicy: t.RequirePolicy})
+		port: portOf(t.Node.Broker.ClientServer), requirePolicy: t.RequirePolicy, login: t.Node.Broker.SASL.Username != "", values: t.Values})
+	if err == nil {
+		t.nameChanges(s)
+	}
 	return p, false, err
+}
+
+// nameChanges logs the settings whose effect no value keeps.
+func (t *Takeover) nameChanges(s *survey) {
+	listeners, _, _ := s.settings.Listeners() // the plan has checked them
+	m := brokersettings.Move{Settings: s.set(), Nodes: 3}
+	for _, l := range listeners {
+		if l.Bound.Port == portOf(t.Node.Broker.ClientServer) {
+			m.Listeners = append(m.Listeners, l.Name)
+		}
+	}
+	v := brokersettings.Judge(m)
+	for _, note := range v.Notes {
+		t.Log.Warn("the effect of a setting changes", "note", note)
+	}
+	for _, key := range slices.Sorted(maps.Keys(v.Lines)) {
+		t.Log.Warn("a limit of the old broker will bind node 1", "setting", key, "next", "remove it from the old broker")
+	}
 }
 
 // look asks Kubernetes and the broker.
@@ -149,7 +195,14 @@ func (s *survey) askBroker(ctx context.Context, bc broker.Config) (err error) {
 	if len(nodes) != 1 {
 		return fmt.Errorf("%w: it has %d; move all partitions to one, and remove the others", errNotSingle, len(nodes))
 	}
-	if s.settings, err = admin.Settings(ctx, slices.Collect(maps.Keys(nodes))[0]); err != nil {
+	id := slices.Collect(maps.Keys(nodes))[0]
+	if s.settings, err = admin.Settings(ctx, id); err != nil {
+		return err
+	}
+	if s.builtIn, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDefaultConfig); err != nil {
+		return err
+	}
+	if s.hidden, err = admin.HiddenSettings(ctx, id); err != nil {
 		return err
 	}
 	s.users, _ = admin.Users(ctx) // a broker before 2.7 does not tell, and the doctor says so

@@ -63,8 +63,19 @@ func (t *Takeover) cutOff(ctx context.Context, p plan, begun bool, nodes, privat
 	if err := t.restart(ctx, p); err != nil {
 		return err
 	}
+	// Upgrades need the plan, and the clients' Service is not the chart's to keep.
+	noted, err := p.annotation()
+	if err != nil {
+		return err
+	}
 	t.Log.Info("letting node 1 reach the broker", "service", t.private())
-	return t.API.do(ctx, http.MethodPatch, "services/"+t.private(), object{"spec": object{"selector": p.Selector}}, nil)
+	return t.API.do(ctx, http.MethodPatch, "services/"+t.private(), object{"metadata": noted, "spec": object{"selector": p.Selector}}, nil)
+}
+
+// annotation returns the metadata of a patch that stores the plan.
+func (p plan) annotation() (object, error) {
+	text, err := json.Marshal(p)
+	return object{"annotations": labels{planKey: string(text)}}, err
 }
 
 // await has no limit: giving up would help no client. It logs what is missing whenever that changes.
@@ -107,11 +118,11 @@ func (t *Takeover) moveService(ctx context.Context, p plan, s movedService, node
 		patch["spec"] = object{"selector": selector, "ports": s.Ports}
 	}
 	if s.Name == t.Service {
-		noted, err := json.Marshal(p)
+		noted, err := p.annotation()
 		if err != nil {
 			return err
 		}
-		patch["metadata"] = object{"annotations": labels{planKey: string(noted)}}
+		patch["metadata"] = noted
 	}
 	t.Log.Info("leading a Service to the nodes", "service", s.Name)
 	return t.API.do(ctx, http.MethodPatch, "services/"+s.Name, patch, nil)
@@ -145,23 +156,11 @@ const cachedFor = 60
 
 // restart ends the connections that were open before: neither a Service nor a policy does that.
 func (t *Takeover) restart(ctx context.Context, p plan) error {
-	t.Log.Info("restarting the broker, to close its connections", "pod", p.Pod)
-	err := t.await(ctx, "the broker's pod has gone", func(ctx context.Context) error {
-		old, err := get[pod](ctx, t.API, "pods/"+p.Pod)
-		if errors.Is(err, errGone) || err == nil && old.Metadata.UID != p.UID {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		if err := t.API.remove(ctx, "pods/"+p.Pod, object{"preconditions": object{"uid": p.UID}}); err != nil {
-			return err
-		}
-		return errors.New("it is stopping")
-	})
+	addresses, err := t.deletePods(ctx, p)
 	if err != nil || t.RequirePolicy {
 		return err
 	}
-	// Without a policy, a client that has kept the address must not find the new pod there.
+	// Without a policy, a client that has kept an address must not find the new pod there.
 	var pods []pod
 	err = t.await(ctx, "the broker has a new pod", func(ctx context.Context) (err error) {
 		if pods, err = t.runningPods(ctx, p.Selector); err == nil && (len(pods) == 0 || pods[0].Status.PodIP == "") {
@@ -169,18 +168,46 @@ func (t *Takeover) restart(ctx context.Context, p plan) error {
 		}
 		return err
 	})
-	if err != nil || pods[0].Status.PodIP != p.IP {
+	if err != nil || !slices.Contains(append(addresses, p.IP), pods[0].Status.PodIP) {
 		return err
 	}
-	return t.restartLater(ctx, p, &pods[0])
-}
-
-// restartLater is for a pod that has the address of the one before. Clients may have connected to it again.
-func (t *Takeover) restartLater(ctx context.Context, p plan, again *pod) error {
-	t.Log.Warn("the new pod has the old address, so it is restarted again when clients have forgotten that", "pod", again.Metadata.Name)
+	t.Log.Warn("the new pod has the old address, so it is restarted again when clients have forgotten that", "pod", pods[0].Metadata.Name)
 	if !watch.Pause(ctx, cachedFor*t.every) {
 		return ctx.Err()
 	}
-	p.Pod, p.UID, p.IP = again.Metadata.Name, again.Metadata.UID, ""
-	return t.restart(ctx, p)
+	_, err = t.deletePods(ctx, p)
+	return err
+}
+
+// deletePods deletes the broker's pod of this moment, and returns its address when it has gone. That need
+// not be the pod of the plan: one that has replaced it since may have been found by clients, too.
+func (t *Takeover) deletePods(ctx context.Context, p plan) (addresses []string, err error) {
+	var pods []pod
+	err = t.await(ctx, "the broker's pod is known", func(ctx context.Context) (err error) {
+		pods, err = list[pod](ctx, t.API, "pods"+p.Selector.query())
+		return err
+	})
+	for _, old := range pods {
+		if err != nil || old.Status.Phase == "Failed" || old.Status.Phase == "Succeeded" {
+			continue
+		}
+		addresses = append(addresses, old.Status.PodIP)
+		t.Log.Info("restarting the broker, to close its connections", "pod", old.Metadata.Name)
+		err = t.await(ctx, "the broker's pod has gone", func(ctx context.Context) error { return t.deletePod(ctx, old.Metadata) })
+	}
+	return addresses, err
+}
+
+// deletePod returns nil once the pod has gone.
+func (t *Takeover) deletePod(ctx context.Context, old metadata) error {
+	now, err := get[pod](ctx, t.API, "pods/"+old.Name)
+	if errors.Is(err, errGone) || err == nil && now.Metadata.UID != old.UID {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if err := t.API.remove(ctx, "pods/"+old.Name, object{"preconditions": object{"uid": old.UID}}); err != nil {
+		return err
+	}
+	return errors.New("it is stopping")
 }

@@ -56,7 +56,7 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (c *cluster) object(path string) string {
-	ip := map[bool]string{true: "10.0.0.5", false: "10.0.0.6"}[c.sameAddress]
+	ip := map[bool]string{true: "10.0.0.5", false: fmt.Sprint("10.0.0.", 5+c.restarts)}[c.sameAddress]
 	broker := fmt.Sprintf(`{"metadata": {"name": "kafka-0", "uid": "old%s"}, "status": {"phase": "Running", "podIP": %q}}`, strings.Repeat("er", c.restarts), ip)
 	switch path {
 	case "pods":
@@ -71,7 +71,7 @@ func (c *cluster) object(path string) string {
 
 func (c *cluster) takeover(t *testing.T, requirePolicy bool) *Takeover {
 	t.Helper()
-	c.services = map[string]string{"lockstep": `{"spec": {"clusterIP": "10.1.0.1", "selector": {"node": "yes"}}}`, "lockstep-old-broker": "{}"}
+	c.services = map[string]string{"lockstep": `{"spec": {"clusterIP": "10.1.0.1", "selector": {"node": "yes"}}}`, "lockstep-old-broker": "{}", "kafka": "{}"}
 	to := &Takeover{API: &API{URL: "https://api.invalid", Namespace: "prod", TokenFile: os.DevNull, Client: &http.Client{Transport: c}},
 		Release: "lockstep", Service: "kafka", RequirePolicy: requirePolicy, Log: hclog.NewNullLogger(), every: time.Microsecond}
 	to.Node.Broker.BootstrapServer = "lockstep-old-broker.prod.svc.cluster.local:9094"
@@ -134,9 +134,48 @@ func TestInterruptedMoveContinues(t *testing.T) {
 				t.Fatalf("change %d: %v", n, err)
 			}
 		}
-		if c.tried == len(c.changes) || c.restarts != 1 || !c.shut || c.changes[len(c.changes)-1] != "PATCH services/lockstep-old-broker" {
+		// After the last change has failed, nothing tells that the pod was restarted late enough.
+		if c.tried == len(c.changes) || c.restarts != 1+n/9 || !c.shut || c.changes[len(c.changes)-1] != "PATCH services/lockstep-old-broker" {
 			t.Errorf("change %d: %q", n, c.changes)
 		}
+	}
+}
+
+func TestPodThatWasReplacedEarlyIsRestarted(t *testing.T) {
+	for _, policy := range []bool{false, true} {
+		c := &cluster{enforces: policy, failAt: 3} // the pod's name still leads to it
+		to := c.takeover(t, policy)
+		if err := begin(t, to); err == nil {
+			t.Fatal("the move was not interrupted")
+		}
+		c.restarts, c.changes = 1, nil
+		if err := to.Move(t.Context()); err != nil || slices.Index(c.changes, "DELETE pods/kafka-0") != len(c.changes)-2 {
+			t.Errorf("policy %v: %v, after %q", policy, err, c.changes)
+		}
+	}
+}
+
+func TestUpgradeComparesSettings(t *testing.T) {
+	c := &cluster{enforces: true}
+	to := c.takeover(t, true)
+	to.Values.Brokers = map[string]string{"authorizer.class.name": "another"}
+	if err := errors.Join(to.CheckSettings(t.Context()), begin(t, to)); err != nil { // the move would compare them
+		t.Fatal(err)
+	}
+	_, reinstalled := to.Check(t.Context())
+	c.services["kafka"] = "{}"
+	for _, err := range []error{reinstalled, to.CheckSettings(t.Context())} {
+		if err == nil || !strings.Contains(err.Error(), `authorizer.class.name: ""`) {
+			t.Errorf("other values: %v", err)
+		}
+	}
+	to.Values.Brokers = nil
+	if err := to.CheckSettings(t.Context()); err != nil {
+		t.Errorf("the same values: %v", err)
+	}
+	c.services["lockstep-old-broker"] = `{"spec": {"selector": {"app": "kafka"}}}`
+	if err := to.CheckSettings(t.Context()); err == nil || !strings.Contains(err.Error(), "not known") {
+		t.Errorf("without the plan: %v", err)
 	}
 }
 

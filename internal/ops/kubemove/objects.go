@@ -49,6 +49,14 @@ type pod struct {
 			IP        string
 			Hostnames []string
 		}
+		NodeSelector labels
+		Affinity     struct {
+			NodeAffinity struct {
+				Required struct {
+					NodeSelectorTerms []struct{ MatchExpressions, MatchFields []expression }
+				} `json:"requiredDuringSchedulingIgnoredDuringExecution"`
+			}
+		}
 		Containers []container
 		Volumes    []volume
 	}
@@ -73,8 +81,9 @@ func (p *pod) port(ref any) int {
 	return 0
 }
 
-// keeps reports whether a directory outlives the pod, in every container that has a volume there.
-func (p *pod) keeps(dir string) (yes bool) {
+// keeps reports whether a directory outlives the pod, in every container that has a volume there,
+// and whether it does so only on the pod's machine.
+func (p *pod) keeps(dir string) (yes, onMachine bool) {
 	for _, c := range p.Spec.Containers {
 		at, name := "", ""
 		for _, m := range c.VolumeMounts {
@@ -88,10 +97,33 @@ func (p *pod) keeps(dir string) (yes bool) {
 		if yes = slices.ContainsFunc(p.Spec.Volumes, func(v volume) bool {
 			return v.Name == name && (v.PersistentVolumeClaim != nil || v.HostPath != nil || v.NFS != nil)
 		}); !yes {
+			return false, false
+		}
+		onMachine = onMachine || slices.ContainsFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == name && v.HostPath != nil })
+	}
+	return yes, onMachine
+}
+
+const hostnameLabel = "kubernetes.io/hostname"
+
+// pinned reports whether the next pod must run on the same machine. nodeName does not tell: the scheduler sets it too.
+func (p *pod) pinned() bool {
+	if p.Spec.NodeSelector[hostnameLabel] != "" {
+		return true
+	}
+	terms := p.Spec.Affinity.NodeAffinity.Required.NodeSelectorTerms
+	machines := make(map[string]bool)
+	for _, term := range terms { // any of them is enough for the scheduler
+		all := slices.Concat(term.MatchExpressions, term.MatchFields)
+		i := slices.IndexFunc(all, func(e expression) bool {
+			return (e.Key == hostnameLabel || e.Key == "metadata.name") && e.Operator == "In" && len(e.Values) == 1
+		})
+		if i < 0 {
 			return false
 		}
+		machines[all[i].Values[0]] = true
 	}
-	return yes
+	return len(machines) == 1
 }
 
 type labels map[string]string
@@ -108,12 +140,14 @@ func (l labels) query() string {
 	return "?labelSelector=" + url.QueryEscape(strings.Join(terms, ","))
 }
 
+type expression struct {
+	Key, Operator string
+	Values        []string
+}
+
 type selector struct {
 	MatchLabels      labels
-	MatchExpressions []struct {
-		Key, Operator string
-		Values        []string
-	}
+	MatchExpressions []expression
 }
 
 func (s selector) selects(p *pod) bool {

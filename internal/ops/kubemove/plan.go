@@ -24,6 +24,8 @@ type survey struct {
 	policies  []policy  // all but the move's own
 	clusterID string
 	settings  kafkaconf.Properties
+	builtIn   kafkaconf.Properties // those of settings that nobody has set
+	hidden    []string             // the names of those that the broker does not tell
 	users     []kafkawire.User
 }
 
@@ -32,17 +34,19 @@ type wish struct {
 	service, clusterID, protocol string
 	port                         int // of the broker's listener for clients
 	requirePolicy                bool
+	login                        bool // node 1 logs in
+	values                       Values
 }
 
 // plan is all that the move must know once it cannot ask the broker. The clients' Service keeps it.
 type plan struct {
 	Selector labels           `json:"selector"` // of that Service, before
 	Pod      string           `json:"pod"`
-	UID      string           `json:"uid"`
 	IP       string           `json:"ip"`
 	Hostname string           `json:"hostname,omitempty"`
 	Services []movedService   `json:"services"` // the clients' one first
 	Users    []kafkawire.User `json:"users,omitempty"`
+	Settings oldSettings      `json:"settings"`
 }
 
 type movedService struct {
@@ -68,7 +72,7 @@ func (p *planner) refuse(format string, args ...any) {
 // makePlan changes nothing.
 func makePlan(s *survey, w wish) (plan, error) {
 	p := &planner{survey: s, wish: w,
-		plan: plan{Pod: s.pod.Metadata.Name, UID: s.pod.Metadata.UID, IP: s.pod.Status.PodIP, Hostname: s.pod.Spec.Hostname, Users: s.users}}
+		plan: plan{Pod: s.pod.Metadata.Name, IP: s.pod.Status.PodIP, Hostname: s.pod.Spec.Hostname, Users: s.users}}
 	var err error
 	if p.listeners, _, err = s.settings.Listeners(); err != nil {
 		return plan{}, fmt.Errorf("the broker's settings: %w", err)
@@ -82,7 +86,8 @@ func makePlan(s *survey, w wish) (plan, error) {
 	p.checkAdvertised()
 	p.checkOwnNames()
 	p.checkPolicies()
-	return p.plan, errors.Join(p.obstacles...)
+	p.plan.Settings = s.oldSettings(p.listenerAt(w.port), w.login)
+	return p.plan, errors.Join(append(p.obstacles, p.plan.Settings.compare(w.values))...)
 }
 
 func (p *planner) listenerAt(port int) *kafkaconf.Listener {
@@ -119,7 +124,9 @@ func (p *planner) checkPod() {
 		dirs = []string{p.settings["log.dir"]}
 	}
 	for _, dir := range append(dirs, p.settings.List("metadata.log.dir")...) {
-		if !p.pod.keeps(dir) {
+		if kept, onMachine := p.pod.keeps(dir); kept && onMachine && !p.pod.pinned() {
+			p.refuse("pod %s must be restarted, and on another machine would lose %q, which is on a hostPath: give it nodeSelector: {%s: ITS_MACHINE}", name, dir, hostnameLabel)
+		} else if !kept {
 			p.refuse("pod %s must be restarted, and would lose %q, which is on no persistent volume: install an empty cluster, and copy the topics", name, dir)
 		}
 	}

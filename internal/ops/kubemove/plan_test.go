@@ -67,6 +67,11 @@ func TestPlanMovesWhatLeadsToTheBroker(t *testing.T) {
 
 func TestObstacles(t *testing.T) {
 	const jmxOnly, client, internal = `[{"protocol": "TCP", "port": "jmx"}]`, "CLIENT://" + fullName + ":9092", "INTERNAL://" + fullName
+	onHostPath := func(placement string) []string {
+		return []string{`"persistentVolumeClaim"`, `"hostPath"`, `"hostAliases"`, placement + `, "hostAliases"`}
+	}
+	const affinity = `"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [%s]}}}`
+	const onA = `{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["a"]}]}`
 	for _, c := range []struct {
 		want    string // empty: none
 		changes []string
@@ -77,6 +82,13 @@ func TestObstacles(t *testing.T) {
 		{"no persistent volume", []string{"/bitnami/kafka/data", "/bitnami/kafka-data"}},
 		{`"/tmp/kafka-logs"`, []string{`"log.dirs"`, `"unset"`}},
 		{`"/tmp/meta"`, []string{`"log.dir"`, `"metadata.log.dir": "/tmp/meta", "log.dir"`}},
+		{"on a hostPath", onHostPath(`"nodeName": "a", "nodeSelector": {"disk": "ssd"}`)},
+		{"", onHostPath(`"nodeSelector": {"kubernetes.io/hostname": "a"}`)},
+		{"", onHostPath(fmt.Sprintf(affinity, onA))},
+		{"on a hostPath", onHostPath(fmt.Sprintf(affinity, onA+", {}"))},
+		{"on a hostPath", onHostPath(fmt.Sprintf(affinity, onA+","+strings.Replace(onA, `"a"`, `"b"`, 1)))},
+		{"on a hostPath", onHostPath(fmt.Sprintf(affinity, strings.Replace(onA, `"a"`, `"a", "b"`, 1)))},
+		{"on a hostPath", onHostPath(fmt.Sprintf(affinity, strings.Replace(onA, "In", "NotIn", 1)))},
 		{"no StatefulSet", []string{"StatefulSet", "StrimziPodSet"}},
 		{"no StatefulSet", []string{`{"kind": "StatefulSet"}`, ""}},
 		{"hostPort", []string{`"containerPort": 9092`, `"containerPort": 9092, "hostPort": 9092`}},

@@ -72,14 +72,23 @@ transaction.state.log.replication.factor: "1"
 transaction.state.log.min.isr: "1"
 {{- end }}
 
-{{- define "lockstep.brokerEnv" -}}
+{{/* The lines of server.properties, as a JSON object of strings. */}}
+{{- define "lockstep.brokerSettings" -}}
 {{- $defaults := dict "listeners" "PLAINTEXT://127.0.0.1:19092,CONTROLLER://127.0.0.1:19093"
   "listener.security.protocol.map" "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT" -}}
+{{- $lines := dict }}
+{{- range $key, $value := mergeOverwrite $defaults .Values.broker.config (include "lockstep.ownBrokerSettings" . | fromYaml) }}
+{{- $_ := set $lines $key (kindIs "string" $value | ternary $value (toJson $value)) }}
+{{- end }}
+{{- toJson $lines }}
+{{- end }}
+
+{{- define "lockstep.brokerEnv" -}}
 {{- /* The broker's own cluster has one member. Clients never see its id. */ -}}
 - {name: CLUSTER_ID, value: bG9ja3N0ZXAtYnJva2VyMQ}
 - {name: KAFKA_HEAP_OPTS, value: "-Xms{{ .Values.broker.heap }} -Xmx{{ .Values.broker.heap }}"}
-{{- range $key, $value := mergeOverwrite $defaults .Values.broker.config (include "lockstep.ownBrokerSettings" . | fromYaml) }}
+{{- range $key, $value := include "lockstep.brokerSettings" . | fromJson }}
 - name: {{ print "KAFKA_" ($key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper) | quote }}
-  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+  value: {{ quote $value }}
 {{- end }}
 {{- end }}

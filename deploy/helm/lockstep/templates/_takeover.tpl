@@ -32,6 +32,19 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{- set $settings "broker" (merge (include "lockstep.oldBroker" (index . 0) | fromYaml) $rest) | toYaml }}
 {{- end }}
 
+{{/* What the chart's brokers get, with the settings that broker.extraEnv gives their image. */}}
+{{- define "lockstep.allBrokerSettings" -}}
+{{- $lines := dict }}
+{{- range .Values.broker.extraEnv }}
+{{- if hasPrefix "KAFKA_" .name }}
+{{- $key := trimPrefix "KAFKA_" .name | lower | replace "_" "." | replace "..." "-" | replace ".." "_" }}
+{{- $_ := set $lines $key (hasKey . "value" | ternary (toString .value) (printf "$(%s)" .name)) }}
+{{- end }}
+{{- end }}
+{{- range $key, $value := include "lockstep.brokerSettings" . | fromJson }}{{ $_ := set $lines $key $value }}{{ end }}
+{{- toJson $lines }}
+{{- end }}
+
 {{- define "lockstep.checkTakeover" -}}
 {{- $v := .Values }}{{ $t := $v.takeover | default dict }}{{ $members := include "lockstep.members" . | fromJson }}
 {{- $now := include "lockstep.takeover" . }}{{ $before := $members.installedTakeover }}
@@ -48,15 +61,23 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{- fail "takeover.checkOnly is for the installation, and would not stop this upgrade: set it to false" }}
 {{- end }}
 {{- if and (eq $now "old-broker") (eq $before "exchanged") }}
-{{- fail "takeover.exchanged cannot be taken back, because the old broker lacks what was written since: set it to true" }}
+{{- fail "the exchange is done, and cannot be taken back, because the old broker lacks what was written since: do not repeat the installation; upgrade with --reset-then-reuse-values, or remove takeover from the values and keep replicas as the cluster has them" }}
 {{- end }}
 {{- if and (eq $now "exchanged") (not $members.installed) }}
-{{- fail "takeover.exchanged is the last step, and needs the installed release: install without it, raise replicas, and then set it with helm upgrade" }}
+{{- fail "takeover.exchanged is the last step, and needs the installed release: to install an exchanged cluster again, remove takeover from the values, all of it, and keep replicas as the cluster had them; a new takeover begins with step 1 of docs/reference/kubernetes-takeover.md" }}
+{{- end }}
+{{- if and (eq $now "exchanged") (eq $before "exchanged") (lt (int $v.replicas) 2) }}
+{{- fail "takeover.exchanged with replicas=1 would remove all other nodes: keep replicas as the cluster has them; to shrink it on purpose, remove takeover from the values" }}
 {{- end }}
 {{- if and (eq $now "exchanged") (eq $before "old-broker") (or (lt (int $v.replicas) 2) $members.adds $members.removes) }}
 {{- fail "takeover.exchanged needs other brokers that have everything: set replicas=3 with one upgrade, wait until all pods are ready, then exchange with another" }}
 {{- end }}
 {{- if eq $now "old-broker" }}
+{{- /* Volumes outlive the release, and its note of the exchange. */}}
+{{- $second := printf "node-%s-2" .Release.Name }}
+{{- if and (not $members.installed) (include "lockstep.existing" (list . "PersistentVolumeClaim" $second) | fromJson) }}
+{{- fail (printf "takeover.service: the claim %s is of a cluster that has grown, and the old broker may lack its records: if that was exchanged, remove takeover from the values, and keep replicas as the cluster had them; if clients have gone back to the old broker, delete the claims of release %s" $second .Release.Name) }}
+{{- end }}
 {{- if has $t.service (list .Release.Name (print .Release.Name "-nodes") (print .Release.Name "-old-broker")) }}
 {{- fail (printf "takeover.service: the release %s makes a Service %s itself: give the release another name, such as lockstep" .Release.Name $t.service) }}
 {{- end }}

@@ -17,21 +17,23 @@ spec:
 {{- /*
 The check is a hook, so that a refusal leaves nothing installed. The move is none: it needs the pod of
 node 1, and helm --wait would first wait until that is ready. Its rights go when the cluster grows.
+Up to the exchange, upgrades compare their values with the old broker's settings, before any other hook.
 */}}
 {{- $steps := list }}
 {{- if not $members.installed }}{{ $steps = append $steps "check" }}{{ end }}
+{{- if eq $members.installedTakeover "old-broker" }}{{ $steps = append $steps "settings" }}{{ end }}
 {{- if not $members.join }}{{ $steps = append $steps "move" }}{{ end }}
 {{- $settings := include "lockstep.settings" . | fromYaml }}
 {{- $_ := set $settings.raft "peers" $members.peers }}
 {{- range $step := $steps }}
-{{- $check := eq $step "check" }}{{ $name := printf "%s-takeover-%s" $.Release.Name $step }}
+{{- $check := ne $step "move" }}{{ $name := printf "%s-takeover-%s" $.Release.Name ($check | ternary "check" "move") }}
 {{- $meta := dict "name" $name "namespace" $.Release.Namespace "labels" (include "lockstep.labels" $ | fromYaml) }}
 {{- /* A Job cannot be changed, so each revision has its own. */}}
 {{- $job := merge (dict "name" (printf "%s-takeover-%d" $.Release.Name $.Release.Revision)) $meta }}
 {{- if $check }}
 {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" }}
-{{- $_ = set $meta "annotations" (merge (dict "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed") $hook) }}
-{{- $job = merge (dict "annotations" (merge (dict "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed") $hook)) (omit $meta "annotations") }}
+{{- $_ = set $meta "annotations" (merge (dict "helm.sh/hook-weight" "-2" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed") $hook) }}
+{{- $job = merge (dict "annotations" (merge (dict "helm.sh/hook-weight" "-1" "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed") $hook)) (omit $meta "annotations") }}
 {{- end }}
 ---
 apiVersion: v1
@@ -43,8 +45,10 @@ kind: Role
 metadata: {{ toJson $meta }}
 rules:
   - {apiGroups: [""], resources: [services, pods], verbs: [get, list]}
+  {{- if ne $step "settings" }}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, create]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], resourceNames: [{{ $.Release.Name }}-old-broker], verbs: [update, delete]}
+  {{- end }}
   {{- if not $check }}
   - {apiGroups: [""], resources: [services], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [delete]}
@@ -71,6 +75,8 @@ spec:
       annotations:
         {{- /* A hook runs before the ConfigMap exists. */}}
         lockstep/node-1: {{ include "lockstep.firstSettings" (list $ $settings) | quote }}
+        lockstep/nodes: {{ toYaml $settings | quote }}
+        lockstep/brokers: {{ include "lockstep.allBrokerSettings" $ | quote }}
     spec:
       {{- omit (include "lockstep.podBasics" $ | fromYaml) "automountServiceAccountToken" | toYaml | nindent 6 }}
       serviceAccountName: {{ $name }}
@@ -84,6 +90,11 @@ spec:
             - takeover
             - {{ $step }}
             - --config=/etc/lockstep/lockstep.yaml
+            - --nodes=/etc/lockstep/nodes.yaml
+            - --brokers=/etc/lockstep/brokers.json
+            {{- range $t.changedSettings }}
+            - --changed={{ . }}
+            {{- end }}
             - --release={{ $.Release.Name }}
             - --service={{ $t.service }}
             - --require-network-policy={{ $t.requireNetworkPolicy }}
@@ -96,6 +107,12 @@ spec:
             - {{ print "--scram-user=" . | replace "$" "$$" | quote }}
             {{- end }}
             {{- end }}
+          env:
+            {{- range $.Values.node.extraEnv }}
+            {{- if and (regexMatch "^LOCKSTEP_(TOPICS|GROUPS|LIMITS|RAFT_MAX)_" .name) (hasKey . "value") }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- end }}
           resources: {requests: {cpu: 10m, memory: 128Mi}, limits: {memory: 1Gi}}
           volumeMounts: [{name: config, mountPath: /etc/lockstep, readOnly: true}]
       volumes:
@@ -103,7 +120,11 @@ spec:
           projected:
             defaultMode: 288 # 0440
             sources:
-              - downwardAPI: {items: [{path: lockstep.yaml, fieldRef: {fieldPath: "metadata.annotations['lockstep/node-1']"}}]}
+              - downwardAPI:
+                  items:
+                    - {path: lockstep.yaml, fieldRef: {fieldPath: "metadata.annotations['lockstep/node-1']"}}
+                    - {path: nodes.yaml, fieldRef: {fieldPath: "metadata.annotations['lockstep/nodes']"}}
+                    - {path: brokers.json, fieldRef: {fieldPath: "metadata.annotations['lockstep/brokers']"}}
               {{- if $t.login.username }}
               - {{ include "lockstep.oldPassword" $ }}
               {{- end }}

@@ -1,0 +1,25 @@
+package broker
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// HiddenSettings names the settings that are set, and whose values the broker does not tell: its
+// secrets, and those that only a plug-in or the authorizer reads, such as super.users.
+func (a *Admin) HiddenSettings(ctx context.Context, node int32) (names []string, err error) {
+	resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(node))}, nil)
+	for _, r := range resources {
+		if err := codeError(r.ErrorCode, r.ErrorMessage); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			if c.IsSensitive && c.Source != kmsg.ConfigSourceDefaultConfig {
+				names = append(names, c.Name)
+			}
+		}
+	}
+	return names, err
+}

@@ -1,0 +1,254 @@
+package kubemove
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/broker/synonyms"
+	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+const (
+	keyAuthorizer = "authorizer.class.name"
+	keySuperUsers = "super.users"
+	keyEveryone   = "allow.everyone.if.no.acl.found"
+	keyOffsets    = "offsets.retention.minutes"
+	anonymous     = "User:ANONYMOUS"
+	// hidden stands for a value that the broker does not tell.
+	hidden = "COPY_FROM_THE_OLD_BROKER"
+)
+
+// Values is what the chart gives its own brokers and its nodes.
+type Values struct {
+	Brokers   kafkaconf.Properties
+	NodesFile string
+	Environ   []string // of the nodes
+	Changed   []string // the settings that are meant to differ from the old broker's
+}
+
+// oldSettings are those of the old broker that the cluster must keep, as its clients' listener sees
+// them, and by Kafka 4's names. The plan has them, because later no Job reaches that broker.
+type oldSettings struct {
+	Set      kafkaconf.Properties `json:"set"`
+	Defaults kafkaconf.Properties `json:"defaults"` // of its release, for the others
+	SASL     bool                 `json:"sasl"`     // clients log in
+	Login    bool                 `json:"login"`    // node 1 does
+}
+
+// fateOf is for a name without its listener's prefix.
+func fateOf(key string) brokersettings.Fate {
+	return brokersettings.FateOf(kafkaconf.Prefix("any")+key, []string{"any"})
+}
+
+func ofSASL(key string) bool {
+	return strings.Contains(key, "sasl.") || strings.HasSuffix(key, "connections.max.reauth.ms")
+}
+
+// set returns the settings that somebody has given the broker.
+func (s *survey) set() kafkaconf.Properties {
+	set := maps.Clone(s.settings)
+	maps.DeleteFunc(set, func(key, _ string) bool {
+		_, builtIn := s.builtIn[key]
+		return builtIn && key != "log."+synonyms.TimestampDifference // Kafka 4 has another default
+	})
+	return set
+}
+
+func (s *survey) oldSettings(clients *kafkaconf.Listener, login bool) oldSettings {
+	set := kafkaconf.Properties(brokersettings.ForKafka4(s.set()))
+	for _, key := range s.hidden {
+		if key != "sasl.jaas.config" { // a broker reads it only with a listener's prefix
+			set[key] = hidden
+		}
+	}
+	old := oldSettings{Set: set.Of(clients.Name), Defaults: kafkaconf.Properties{}, SASL: configs.Authenticated(clients.Protocol), Login: login}
+	maps.Copy(old.Defaults, s.builtIn)
+	for _, all := range []kafkaconf.Properties{old.Set, old.Defaults} {
+		maps.DeleteFunc(all, func(key, _ string) bool {
+			return !old.shares(key) && !slices.Contains(brokersettings.Translated(), key)
+		})
+	}
+	return old
+}
+
+// shares reports whether all brokers need the same value. What a config provider gives is told as a value.
+func (o oldSettings) shares(key string) bool {
+	fate := fateOf(key)
+	return fate == brokersettings.Copied || fate == brokersettings.Access && !strings.HasPrefix(key, kafkaconf.KeyProviders) && (o.SASL || !ofSASL(key))
+}
+
+// comparison collects the values that the chart lacks.
+type comparison struct {
+	old      oldSettings
+	values   Values
+	nodes    configs.Config
+	listener string               // of the chart's brokers, for clients
+	has      kafkaconf.Properties // as that listener sees them
+	lines    kafkaconf.Properties // to add to broker.config
+	sets     []string             // to add to config
+}
+
+// compare returns an error with the values to add, unless the cluster will do what the old broker did.
+func (o oldSettings) compare(v Values) (err error) {
+	c := &comparison{old: o, values: v, listener: configs.ProtocolPlaintext, lines: kafkaconf.Properties{}}
+	if c.nodes, err = c.readNodes(); err != nil {
+		return err
+	}
+	listeners, _, err := v.Brokers.Listeners()
+	if err != nil {
+		return fmt.Errorf("broker.config: %w", err)
+	}
+	for _, l := range listeners {
+		if l.Bound.Port == portOf(c.nodes.Broker.ClientServer) {
+			c.listener = l.Name
+		}
+	}
+	c.has = v.Brokers.Of(c.listener)
+	settings := maps.Clone(o.Set)
+	if settings[keyOffsets] == "" && o.Defaults[keyOffsets] != "" { // config may have a shorter one
+		settings[keyOffsets] = o.Defaults[keyOffsets]
+	}
+	verdict := brokersettings.Judge(brokersettings.Move{Settings: settings, Nodes: 3, Sets: []string{"limits.memory_budget=" + c.nodes.Limits.MemoryBudget.String()}})
+	c.compareBrokers(verdict.Lines)
+	return errors.Join(c.compareNodes(verdict.Sets), c.compareRights(), c.missing())
+}
+
+func (c *comparison) readNodes(sets ...string) (configs.Config, error) {
+	return configs.Read(c.values.NodesFile, append(sets, "node.id=1"), c.values.Environ)
+}
+
+func (c *comparison) compareNodes(sets []string) error {
+	for _, set := range sets {
+		with, err := c.readNodes(set)
+		if err != nil {
+			return err
+		}
+		key, _, _ := strings.Cut(set, "=")
+		roomier := with.Raft.MaxEntryBytes < c.nodes.Raft.MaxEntryBytes // a topic may need that
+		if !reflect.DeepEqual(with, c.nodes) && !roomier && !slices.Contains(c.values.Changed, key) {
+			c.sets = append(c.sets, set)
+		}
+	}
+	return nil
+}
+
+// compareBrokers looks at what either side sets. The nodes keep the limits that are lifted.
+func (c *comparison) compareBrokers(lifted map[string]string) {
+	inEffect := kafkaconf.Properties{keyAuthorizer: "", keyEveryone: "false"}
+	maps.Copy(inEffect, c.old.Defaults)
+	delete(inEffect, synonyms.ReplicationFactor) // it counts only if it is set
+	maps.Copy(inEffect, c.old.Set)
+	maps.Copy(inEffect, lifted)
+	oldTopics, newTopics := synonyms.DefaultsOf(inEffect), synonyms.DefaultsOf(c.has)
+	for _, key := range slices.Concat(slices.Collect(maps.Keys(c.old.Set)), slices.Collect(maps.Keys(c.has))) {
+		want, known := inEffect[key]
+		got, given := c.has[key]
+		_, isLifted := lifted[key]
+		idle := key == keyEveryone && inEffect[keyAuthorizer] == ""
+		if !c.old.shares(key) || key == keySuperUsers || idle || isLifted && !given || slices.Contains(c.values.Changed, key) {
+			continue
+		}
+		// Of several names for one default of topics, the one that overrules the others is asked for.
+		for name := range synonyms.DefaultsOf(map[string]string{key: ""}) {
+			want, known = oldTopics[name]
+			key, got = synonyms.BrokerSettingOf(name), newTopics[name]
+		}
+		if known && !same(want, got) {
+			c.add(key, want)
+		}
+	}
+}
+
+func (c *comparison) add(key, value string) {
+	name := key
+	if ofSASL(key) {
+		name = kafkaconf.Prefix(c.listener) + key
+	}
+	if !slices.Contains(c.values.Changed, name) {
+		c.lines[name] = value
+	}
+}
+
+// same can tell of a hidden value only that one is given. Blanks around commas mean nothing.
+func same(want, got string) bool {
+	if want == hidden {
+		return got != "" && !strings.Contains(got, hidden)
+	}
+	return slices.Equal(split(want, ","), split(got, ","))
+}
+
+func split(list, separator string) (items []string) {
+	for item := range strings.SplitSeq(list, separator) {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// compareRights makes sure that with an authorizer each node and broker is a super user, and no client becomes one.
+func (c *comparison) compareRights() error {
+	if cmp.Or(c.old.Set[keyAuthorizer], c.has[keyAuthorizer]) == "" {
+		return nil
+	}
+	own := []string{"User:" + cmp.Or(c.nodes.Broker.SASL.Username, "ANONYMOUS")}
+	if own[0] != anonymous && !strings.Contains(c.has[kafkaconf.KeyProtocols], "CONTROLLER:SASL") {
+		own = append(own, anonymous)
+	}
+	if slices.Contains(c.values.Changed, keyAuthorizer) && c.has[keyAuthorizer] == "" {
+		return nil
+	}
+	users := split(cmp.Or(c.has[keySuperUsers], c.old.Set[keySuperUsers]), ";")
+	for _, user := range own {
+		if !slices.Contains(users, user) {
+			users = append(users, user)
+		}
+	}
+	if !slices.Equal(users, split(c.has[keySuperUsers], ";")) || slices.Contains(users, hidden) {
+		c.add(keySuperUsers, strings.Join(users, ";"))
+	}
+	// If node 1 needs no login, these clients are super users already.
+	if !c.old.SASL && c.old.Login && slices.Contains(users, anonymous) && !slices.Contains(c.values.Changed, keySuperUsers) {
+		return fmt.Errorf("clients do not log in, and %s is a super user of the chart's brokers, so no ACL would bind them: "+
+			"move them to a listener with SASL, or name %s in takeover.changedSettings", anonymous, keySuperUsers)
+	}
+	return nil
+}
+
+// missing writes a file of values. The keys of the nodes have two parts.
+func (c *comparison) missing() error {
+	var out []string
+	if len(c.lines) > 0 {
+		out = append(out, "broker:", "  config:")
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.lines)) {
+		out = append(out, fmt.Sprintf("    %s: %q", key, c.lines[key]))
+	}
+	if len(c.sets) > 0 {
+		out = append(out, "config:")
+	}
+	last := ""
+	for _, set := range slices.Sorted(slices.Values(c.sets)) {
+		section, rest, _ := strings.Cut(set, ".")
+		if section != last {
+			out, last = append(out, "  "+section+":"), section
+		}
+		out = append(out, "    "+strings.Replace(rest, "=", ": ", 1))
+	}
+	if out == nil {
+		return nil
+	}
+	advice := "add these values, or name those that are meant to change in takeover.changedSettings"
+	text := strings.Join(out, "\n")
+	if strings.Contains(text, hidden) {
+		advice += "; the broker does not tell the value of " + hidden + ", so take it from its file"
+	}
+	return fmt.Errorf("the cluster would not keep the old broker's settings: %s:\n---\n%s\n---", advice, text)
+}
