@@ -89,6 +89,11 @@ spec:
             - {name: KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR, value: "1"}
             - {name: KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR, value: "1"}
             - {name: KAFKA_TRANSACTION_STATE_LOG_MIN_ISR, value: "1"}
+            # The chart's brokers and nodes lack these, until the check has asked for them.
+            - {name: KAFKA_LOG_RETENTION_MS, value: "-1"}
+            - {name: KAFKA_OFFSETS_RETENTION_MINUTES, value: "525600"}
+            - {name: KAFKA_AUTHORIZER_CLASS_NAME, value: org.apache.kafka.metadata.authorizer.StandardAuthorizer}
+            - {name: KAFKA_SUPER_USERS, value: "User:inter_broker_user;User:user1;User:ANONYMOUS"}
             # As in values.yaml.
             - {name: KAFKA_NUM_PARTITIONS, value: "6"}
             - {name: KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS, value: "2"}

@@ -4,14 +4,23 @@ takeover_page=docs/reference/kubernetes-takeover.md
 # Kafka 4 refuses the SCRAM of librdkafka before 2.6.1.
 as_user=(-X security.protocol=SASL_PLAINTEXT -X sasl.mechanisms=PLAIN -X sasl.username=user1 -X sasl.password=for-clients)
 
+# commands HEADING HELM runs the first commands under a heading, with HELM as the body of helm.
+commands() {
+  {
+    echo "helm() { $2; }"
+    awk -v heading="$1" 'index($0, heading) == 1 { here = 1 } here && /^```$/ { exit } inside { print } here && /^```sh$/ { inside = 1 }' "$takeover_page"
+  } >"$work/step.bash"
+  mkdir -p "$work/page" # they write a file
+  ln -sfn "$PWD/deploy" "$work/page/deploy"
+  (cd "$work/page" && bash -e "$work/step.bash")
+}
+
 # page STEP [HELM OPTIONS...] runs the commands of a step, with this machine's images and sizes.
 page() {
-  {
-    echo "helm() { command helm \"\$@\" --values deploy/kubernetes/values.yaml --set-string image.repository=check.invalid/lockstep,image.tag=1 --timeout 8m ${*:2}; }"
-    awk -v heading="## $1." 'index($0, heading) == 1 { here = 1 } here && /^```$/ { exit } inside { print } here && /^```sh$/ { inside = 1 }' "$takeover_page"
-  } >"$work/step.bash"
-  bash -e "$work/step.bash"
+  commands "## $1." "command helm \"\$@\" --values deploy/kubernetes/values.yaml --set-string image.repository=check.invalid/lockstep,image.tag=1 --timeout 8m ${*:2}"
 }
+
+restore_policy() { commands "### If the check refuses" false >/dev/null; }
 
 # refused JOB TEXT STEP [HELM OPTIONS...]
 refused() {
@@ -38,13 +47,26 @@ start_old_broker() {
   done
 }
 
-# user_configs POD CONTAINER MECHANISM MODULE OPTIONS... is kafka-configs.sh for user1, at the old bootstrap address.
-user_configs() {
+# user_tool POD CONTAINER MECHANISM MODULE CLASS OPTIONS... runs a tool of Kafka as user1.
+user_tool() {
   printf '%s\n' security.protocol=SASL_PLAINTEXT "sasl.mechanism=$3" \
     "sasl.jaas.config=org.apache.kafka.common.security.$4 required username=user1 password=\"for-clients\";" |
     kubectl exec -i "$1" -c "$2" -- sh -c 'sed -n p >/tmp/client && exec "$@"' - /opt/java/bin/java -XX:TieredStopAtLevel=1 -cp '/opt/kafka/libs/*' \
-      kafka.admin.ConfigCommand --bootstrap-server kafka:9092 --command-config /tmp/client --entity-type users --entity-name user1 "${@:5}"
+      "$5" --command-config /tmp/client "${@:6}"
 }
+
+# user_configs POD CONTAINER MECHANISM MODULE OPTIONS... is kafka-configs.sh for user1, at the old bootstrap address.
+user_configs() { user_tool "${@:1:4}" kafka.admin.ConfigCommand --bootstrap-server kafka:9092 --entity-type users --entity-name user1 "${@:5}"; }
+
+# old_commits prints each partition with the offset that the group has last committed to the old broker itself.
+old_commits() {
+  user_tool kafka-controller-0 kafka PLAIN plain.PlainLoginModule org.apache.kafka.tools.consumer.group.ConsumerGroupCommand \
+    --bootstrap-server 127.0.0.1:9092 --timeout 60000 --describe --group readers | awk '$2 == "numbers" && $4 ~ /^[0-9]+$/ { print $3, $4 }'
+}
+
+# wrongly_again COMMITS LAST has lines of NUMBER PARTITION OFFSET that were read twice. It prints those that were
+# committed to the old broker, or came after the number LAST.
+wrongly_again() { awk -v last="$2" 'NR == FNR { committed[$1] = $2; next } $3 < committed[$2] || $1 > last' "$1" -; }
 
 enforce_policies() {
   deploy/kubernetes/enforce-policies "$work/api.crt" "$work/tokens.csv" >"$work/logs/policies.log" 2>&1 &
@@ -78,36 +100,44 @@ broker_signal() {
 }
 
 scenario_takeover() {
-  local via=(-b kafka.default.svc.cluster.local:9092 "${as_user[@]}") consumer before committed joined grown
+  local via=(-b kafka.default.svc.cluster.local:9092 "${as_user[@]}") consumer before joined grown
   need nft python3
   uninstall
   release=lockstep written=0
   start_old_broker
   await 60 "the old broker takes records" sh -c "echo before | timeout 20 kcat -P -t direct ${via[*]}"
   start_load
-  kcat -G readers -E -u "${via[@]}" -X auto.offset.reset=earliest -f '%s\n' numbers \
+  kcat -G readers -E -u "${via[@]}" -X auto.offset.reset=earliest -f '%s %p %o\n' numbers \
     >"$work/consumed" 2>"$work/logs/consumer.log" &
   consumer=$!
   goes_on
-  committed=$(wc -l <"$work/consumed") # long before the takeover
+
+  step "settings that would be lost are named"
+  refused takeover-check "would not keep the old broker's settings" 1
+  restore_policy
+  kubectl logs job/lockstep-takeover-check | awk '/^---/ { inside = !inside; next } inside' | tee /dev/stderr |
+    sed 's/COPY_FROM_THE_OLD_BROKER/User:inter_broker_user;User:user1/' >"$work/kept.yaml"
+  expect "the values to add" "$(grep -c -e 'log.retention.ms: "-1"' -e 'offsets_retention: 525600m' -e StandardAuthorizer -e 'user1;User:ANONYMOUS' "$work/kept.yaml")" 4
 
   step "a policy that is not enforced is found out"
-  refused takeover-check "does not keep other pods" 1
+  refused takeover-check "does not keep other pods" 1 --values "$work/kept.yaml"
   enforce_policies
   step "so is one that admits all"
-  kubectl apply -f deploy/kubernetes/old-broker.yaml >/dev/null
+  restore_policy
   kubectl get networkpolicy kafka -o yaml | sed 's/^  name: kafka$/  name: second/' | kubectl create -f - >/dev/null
-  refused takeover-check "NetworkPolicy second lets clients reach" 1
+  refused takeover-check "NetworkPolicy second lets clients reach" 1 --values "$work/kept.yaml"
   kubectl delete networkpolicy second >/dev/null
-  kubectl apply -f deploy/kubernetes/old-broker.yaml >/dev/null
+  restore_policy
   stranger kcat -L -b "$(old_address):9092" "${as_user[@]}" >/dev/null || fail "the refusals have shut clients out"
 
   step "1. take over"
-  page 1
+  page 1 --values "$work/kept.yaml"
   kubectl logs --selector app.kubernetes.io/component=takeover --tail -1
   await 120 "the group's member joins again" awk '/assigned:/ { n++ } END { exit n < 2 }' "$work/logs/consumer.log"
   goes_on
-  joined=$(sort -n "$work/consumed" | tail -n 1)
+  joined=$(sort -n "$work/consumed" | awk 'END { print $1 }')
+  old_commits >"$work/commits"
+  expect "partitions with a commit at the old broker" "$(wc -l <"$work/commits")" 6
   says "lockstep-1.lockstep-nodes" kcat -L "${via[@]}" >/dev/null || fail "the old bootstrap address does not lead to node 1"
   says dGhlLW9sZC1icm9rZXItMQ kcat -L -d metadata "${via[@]}" >/dev/null || fail "the cluster id has changed"
   ! stranger timeout 5 bash -c ": </dev/tcp/$(old_address)/9092" || fail "a client reaches the old pod"
@@ -118,6 +148,9 @@ scenario_takeover() {
   refused pre-upgrade "needs other brokers that have everything" 3
 
   step "2. grow"
+  echo 'broker: {config: {log.retention.ms: 1000}}' >"$work/shorter.yaml"
+  refused takeover-check 'log.retention.ms: "-1"' 2 --values "$work/shorter.yaml"
+  expect "members after the refusal" "$(members 1)" 1
   page 2
   grown=$(helm get metadata lockstep | awk '$1 == "REVISION:" { print $2 }')
   expect "members" "$(members 3)" "1 2 3"
@@ -140,12 +173,18 @@ scenario_takeover() {
   expect "the old broker's records" "$(old_logs)" "$before"
   expect "records of the client at the old pod" "$(timeout 60 kcat -C -e -q -t direct "${via[@]}" | sort | xargs)" "after before"
   says SCRAM-SHA-512 user_configs lockstep-3 broker SCRAM-SHA-256 scram.ScramLoginModule --describe || fail "the SCRAM user cannot log in"
+  user_tool lockstep-3 broker PLAIN plain.PlainLoginModule kafka.admin.ConfigCommand --bootstrap-server kafka:9092 \
+    --describe --all --topic numbers | grep ' retention.ms=-1' || fail "the topic has lost its retention"
   await 120 "the group has read everything" group_has_more_than $((written - 1))
   kill "$consumer"
   wait "$consumer" || true
   ignore_policies
   # At the takeover a member reads again what it could not commit before it joined again. Nothing else comes twice.
   sort -n "$work/consumed" | uniq -d >"$work/again"
-  expect "other records that the group has read again" "$(awk -v from="$committed" -v to="$joined" '$1 <= from || $1 > to' "$work/again" | wc -l)" 0
+  expect "other records that the group has read again" "$(wrongly_again "$work/commits" "$joined" <"$work/again" | wc -l)" 0
   echo "the group has read all, and $(wc -l <"$work/again") again that it had not committed at the takeover"
+
+  step "the way back gives the Services their selectors"
+  commands "## The way back" "cat deploy/kubernetes/old-broker.yaml" >/dev/null
+  expect "the clients' Service" "$(kubectl get service kafka -o 'jsonpath={.spec.selector.*} {.spec.ports[0].targetPort}')" "kafka kafka kafka client"
 }
