@@ -14,14 +14,20 @@ import (
 )
 
 // TopicDefaults returns what the broker's settings give to topics without own settings,
-// by the name of the topic's setting, and where its limits of timestamps come from.
+// by the name of the topic's setting, and where its limits of timestamps and its retention come from.
 func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	node, err := a.nodeID(ctx)
 	if err != nil {
 		return nil, err
 	}
+	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
+	if err != nil {
+		return nil, fmt.Errorf("ask for the broker's cluster id: %w", err)
+	}
 	var unset []string
+	described := make(map[string]bool)
 	config, err := a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		described[c.Name] = true
 		if name := strings.TrimPrefix(c.Name, "log."); c.Source == kmsg.ConfigSourceDefaultConfig && slices.Contains(synonyms.TimestampLimits, name) {
 			unset = append(unset, name)
 		}
@@ -34,10 +40,36 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	}
 	earlier := synonyms.SplitTimestampDifference(config, "log.")
 	defaults := synonyms.DefaultsOf(config)
-	if slices.Sort(unset); earlier {
+	isKafka, truthful := judgeDefaults(meta.ClusterID, described)
+	if !isKafka {
+		for _, name := range synonyms.TimestampLimits {
+			if defaults[name] == "" || !earlier && slices.Contains(unset, name) {
+				defaults[name] = synonyms.NoLimit
+			}
+		}
+	}
+	if !truthful || defaults["retention.ms"] == "" {
+		defaults[synonyms.RetentionUnknown] = "true"
+	}
+	if slices.Sort(unset); earlier || !isKafka {
 		defaults[synonyms.BeforeKafka4] = "true"
 	} else if len(unset) > 0 {
 		defaults[synonyms.Unset] = strings.Join(unset, ",")
 	}
 	return defaults, nil
+}
+
+// judgeDefaults tells whether a broker is Kafka, and whether it does what its settings say. No request
+// can examine that: Chronik reports Kafka's 168 hours, and keeps records for ever. Every Kafka describes
+// log.dir and broker.id, and one that was formatted with another broker's cluster id has process.roles.
+func judgeDefaults(clusterID *string, described map[string]bool) (isKafka, truthful bool) {
+	begins := func(prefix string) bool { return clusterID != nil && strings.HasPrefix(*clusterID, prefix) }
+	switch {
+	case described["process.roles"]:
+		return true, true
+	case begins("redpanda."):
+		return false, true
+	}
+	isKafka = !begins("chronik-stream") && (described["log.dir"] || described["broker.id"])
+	return isKafka, isKafka
 }

@@ -1,6 +1,7 @@
 package topicdefaults
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -35,8 +36,17 @@ func (k knowledge) inherited() map[string]string {
 	return out
 }
 
-// inherit gives the inherited limits to the brokers that have none set.
+// inherit gives the inherited limits to the brokers that have none set. A broker whose retention is
+// unknown gets the one in force, and in a new cluster an unlimited one: a guess must delete nothing.
 func (k knowledge) inherit() {
+	for id, settings := range k.nodes {
+		if settings[synonyms.RetentionUnknown] != "" {
+			k.nodes[id] = maps.Clone(settings)
+			for _, name := range []string{"retention.ms", "retention.bytes"} {
+				k.nodes[id][name] = cmp.Or(k.kept.InForce[name], "-1")
+			}
+		}
+	}
 	for name, value := range k.inherited() {
 		for id, settings := range k.nodes {
 			if slices.Contains(splitList(settings[synonyms.Unset]), name) {

@@ -1,9 +1,12 @@
 package topicdefaults
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 	"lockstep/internal/broker/synonyms"
 )
 
@@ -45,5 +48,31 @@ func TestTimestampsOfAnEarlierKafkaOutliveIt(t *testing.T) {
 	}
 	if replicable("log." + synonyms.TimestampDifference) {
 		t.Error("Kafka 4 would get a setting that it lacks")
+	}
+}
+
+func TestAnUnknownRetentionDeletesNothing(t *testing.T) {
+	const name, week = "retention.ms", "604800000"
+	unknown, kafka := map[string]string{name: week, synonyms.RetentionUnknown: "true"}, map[string]string{name: week}
+	for what, c := range map[string]struct {
+		nodes map[int32]map[string]string
+		kept  fsm.Defaults
+		want  string
+	}{
+		"alone":                      {map[int32]map[string]string{1: unknown}, fsm.Defaults{}, "-1"},
+		"beside two Kafkas":          {map[int32]map[string]string{1: unknown, 2: kafka, 3: kafka}, fsm.Defaults{InForce: map[string]string{name: "-1"}}, "-1"},
+		"in a cluster that has one":  {map[int32]map[string]string{1: unknown}, fsm.Defaults{InForce: map[string]string{name: "5"}}, "5"},
+		"when the operator sets one": {map[int32]map[string]string{1: unknown}, edited(fsm.Defaults{}, broker.SettingsChange{Settings: lacking(map[string]string{"log." + name: "7"}, nil)}), "7"},
+	} {
+		d := New(Config{})
+		d.nodes, d.kept = c.nodes, &c.kept
+		ids := slices.Collect(maps.Keys(c.nodes))
+		for _, id := range ids {
+			d.reports[id] = &report{}
+		}
+		*d.kept = d.knowledge(ids, ids).next()
+		if all, _ := d.knowledge(ids, ids).defaults(); all[name] != c.want {
+			t.Errorf("%s: %v, want %s", what, all, c.want)
+		}
 	}
 }

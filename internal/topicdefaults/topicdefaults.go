@@ -21,6 +21,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 	"lockstep/transport"
@@ -189,7 +190,7 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 		case known:
 			return askEvery
 		}
-		got = map[string]string{} // topics keep the broker's built-in defaults
+		got = map[string]string{synonyms.RetentionUnknown: "true"} // else topics keep Kafka's defaults
 	}
 	if refused := d.cfg.RefusedCodecs(); len(refused) > 0 {
 		got = maps.Clone(got)

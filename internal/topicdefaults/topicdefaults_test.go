@@ -134,8 +134,8 @@ func TestSilentBroker(t *testing.T) {
 	}
 }
 
-// A broker that refuses to send its settings is not awaited: its topics keep its built-in
-// defaults.
+// A broker that refuses to send its settings is not awaited: its topics keep Kafka's
+// defaults, but all their records.
 func TestRefusingBroker(t *testing.T) {
 	d := New(Config{Self: 1, Logger: hclog.NewNullLogger(), Nodes: func() []int32 { return []int32{1} },
 		RefusedCodecs: func() []string { return nil },
@@ -143,7 +143,7 @@ func TestRefusingBroker(t *testing.T) {
 		Up:            func() (bool, <-chan struct{}) { return true, nil }})
 	d.Open()
 	defer d.Close()
-	if s := until(t, d, "sure", func(s *State) bool { return s.Complete }); len(s.Merged) != 0 {
+	if s := until(t, d, "sure", func(s *State) bool { return s.Complete }); len(s.Merged) != 2 || s.Merged["retention.ms"] != "-1" {
 		t.Errorf("%+v", s)
 	}
 }

@@ -137,7 +137,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, kindNotes(p.Kind), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b))
+	notes = slices.Concat(notes, p.kindNotes(), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {

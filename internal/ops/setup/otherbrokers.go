@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -38,6 +39,12 @@ const (
 	kindOther    = "other"
 )
 
+const keyRetention = "log.retention.ms"
+
+// lenient are the defaults of every kind, unless it reports others: what is unknown must neither delete
+// a record nor refuse one.
+var lenient = kafkaconf.Properties{keyRetention: "-1", "log.message.timestamp.after.max.ms": synonyms.NoLimit}
+
 const startNode = "systemctl enable --now lockstep"
 
 var kinds = map[string]kind{
@@ -53,7 +60,7 @@ var kinds = map[string]kind{
 		},
 		notes: []string{
 			"Until Chronik is exchanged, the cluster takes no transactions, and each partition has one batch in flight on node 1. Node 1 refuses lookups by timestamp, and lz4 is stored as gzip.",
-			"Chronik keeps no configs of topics: it compacts and deletes by its own settings. A deleted topic's name can be used again only after it has restarted.",
+			"Chronik keeps no configs of topics: it compacts by its own settings. A deleted topic's name can be used again only after it has restarted.",
 		},
 		cares: []string{
 			"Chronik's HTTP API, at port 6092, moves to {host} too. What is written through it reaches no other broker: only read there. It ends with the exchange.",
@@ -95,7 +102,7 @@ var kinds = map[string]kind{
 		notes: []string{
 			"The broker is not Apache Kafka, and init does not know it. lockstep doctor examines it, and names what the cluster cannot do until it is exchanged, such as transactions.",
 			"Close every other way to write to the broker, such as an HTTP API: what is written past the node reaches no other broker.",
-			"The broker's defaults for topics are not copied. Topics that set none of their own may get those of Kafka, which deletes records after 7 days.",
+			"The broker's defaults for topics are not copied. Topics that set none of their own get those of Kafka, but for the retention and the limits of timestamps.",
 		},
 	},
 }
@@ -104,7 +111,14 @@ var kinds = map[string]kind{
 func BrokerKinds() []string { return append([]string{kindKafka}, slices.Sorted(maps.Keys(kinds))...) }
 
 // kindNotes says what differs until a broker of this kind is exchanged.
-func kindNotes(name string) []string { return kinds[name].notes }
+func (p *Plan) kindNotes() []string {
+	notes := kinds[p.Kind].notes
+	if p.Kind == "" || p.Shared[keyRetention] != lenient[keyRetention] {
+		return notes
+	}
+	return append(slices.Clone(notes), "No limit of the broker's retention is known, so the cluster's default is unlimited, also after the exchange: topics without a retention.ms keep all records, until the disks are full. "+
+		"To set one, run against a node: kafka-configs.sh --alter --entity-type brokers --entity-default --add-config log.retention.ms=604800000 (7 days; older records are deleted at once).")
+}
 
 // movesOtherBroker reports whether the broker in service is not Kafka, and runs in no container.
 func (p *Plan) movesOtherBroker() bool { return p.Moved && p.Kind != "" && p.Containers == nil }

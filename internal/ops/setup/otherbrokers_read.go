@@ -42,8 +42,10 @@ func (b *Broker) become(name string) error {
 		return fmt.Errorf("the broker is of the kind %s, and --broker-config is not its file: leave that out, or name its redpanda.yaml if it has one", name)
 	}
 	b.Kind = name
-	for key, value := range kinds[name].defaults {
-		b.Settings[key] = cmp.Or(b.Settings[key], value)
+	for _, defaults := range []kafkaconf.Properties{kinds[name].defaults, lenient} {
+		for key, value := range defaults {
+			b.Settings[key] = cmp.Or(b.Settings[key], value)
+		}
 	}
 	return nil
 }

@@ -131,6 +131,23 @@ func TestAnUnknownBrokerIsToldWhatToDo(t *testing.T) {
 	}
 }
 
+func TestAnUnknownRetentionIsUnlimited(t *testing.T) {
+	for name, s := range map[string]*site{"Chronik": runningSite(t, "", weakbroker.Chronik), "another": runningSite(t, "other"),
+		"Redpanda's file": newSite(t, redpandaYAML), "Redpanda": runningSite(t, "", weakbroker.Redpanda)} {
+		s.create()
+		unknown := name != "Redpanda"
+		if strings.Contains(s.steps, "default is unlimited") != unknown {
+			t.Errorf("%s: the steps are:\n%s", name, s.steps)
+		}
+		for id := range int32(3) {
+			got := must(kafkaconf.Read(s.file(id+1, freshFile)))
+			if (got["log.retention.ms"] == "-1") != unknown || got["log.message.timestamp.after.max.ms"] != "9223372036854775807" {
+				t.Errorf("%s: broker %d gets %v", name, id+1, got)
+			}
+		}
+	}
+}
+
 func FuzzRedpandaFile(f *testing.F) {
 	f.Add([]byte(redpandaYAML))
 	f.Add([]byte("redpanda:\n  kafka_api: &a {address: '::', port: 1}\n  advertised_kafka_api: *a\n"))
