@@ -102,6 +102,7 @@ type Enforcer struct {
 	made                  time.Time
 	confirmed             watch.Value[*confirmation] // the newest; nil before the first
 	aclsLease, usersLease lease
+	outdated              watch.Value[*outdatedUsers] // nil before the first comparison
 
 	compared atomic.Pointer[comparison]
 	peers    watch.Value[map[int32]*Holdings]
@@ -190,6 +191,7 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
 	err := a.enforceUsers(ctx, want, s)
 	if err == nil {
+		a.outdated.Set(&outdatedUsers{s.run, s.outdated})
 		a.usersLease.applied.Set(want.Revision)
 	} else if !a.acls.Get().valid() { // clients are let in once the ACLs are known
 		return err

@@ -83,18 +83,6 @@ func (a *Enforcer) awaitConfirmation(ctx context.Context) bool {
 	}
 }
 
-// KnowsUsers reports whether the broker has the catalog's SCRAM users. If not, it may let in a user who
-// was deleted, or refuse a new password.
-func (a *Enforcer) KnowsUsers(ctx context.Context) bool {
-	if !a.cfg.Authenticates {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, aclsWait)
-	defer cancel()
-	_, err := a.usersLease.until.Wait(ctx, uint64(time.Since(a.made)))
-	return err == nil
-}
-
 // unconfirmed returns the problem of a node whose leases have ended for want of a confirmation.
 func (a *Enforcer) unconfirmed() []string {
 	if c := a.confirmed.Get(); c == nil || time.Since(c.asked) < a.cfg.CurrentFor || !a.judgesClients() {

@@ -38,7 +38,8 @@ func TestRightsEndWithoutACurrentCatalog(t *testing.T) {
 		t.Helper()
 		for {
 			soon, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-			acls, users := a.HostRules(soon) != nil, a.KnowsUsers(soon)
+			acls := a.HostRules(soon) != nil
+			_, users := a.OutdatedUsers(soon)
 			cancel()
 			if problems, _ := a.Findings(); acls == grants && users == grants && (len(problems) == 0) == grants {
 				return

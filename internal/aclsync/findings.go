@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"lockstep/internal/watch"
+	"lockstep/kafkawire"
 )
 
 // maxNamed is how many ACLs, quotas or users a finding names.
@@ -27,8 +28,9 @@ func (f *findings) warn(format string, args ...any) {
 type comparison struct {
 	Holdings
 	findings
-	whole bool            // the broker took every change
-	run   <-chan struct{} // closed when the broker goes down: it may come back from a backup
+	outdated map[kafkawire.User]bool // the users whose last change the broker did not take
+	whole    bool                    // the broker took every change
+	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
 }
 
 func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }

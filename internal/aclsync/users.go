@@ -25,6 +25,7 @@ func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *compar
 	if len(want.Users) == 0 && !a.cfg.Authenticates {
 		return nil
 	}
+	s.outdated = make(map[kafkawire.User]bool)
 	users, err := a.cfg.Broker.Users(ctx)
 	if err == nil {
 		s.Users = direct(slices.Values(users), want.Users, kafkawire.User.String)
@@ -34,7 +35,10 @@ func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *compar
 	case len(want.Users) == 0: // the broker may have no SCRAM at all
 		return nil
 	case broker.IsPermanent(err):
-		s.problem("its broker does not accept SCRAM users, and the cluster has some: %v", err)
+		for u := range want.Users {
+			s.outdated[u] = true
+		}
+		s.problem("its broker does not accept SCRAM users, and the cluster has some: %v; those who were set or deleted through a node cannot log in there until the broker is upgraded or exchanged", err)
 		return nil
 	}
 	return err
@@ -58,6 +62,7 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	var names []string
 	for _, c := range changes {
 		if delete(a.written.revisions, c.User); refused[c.User] != nil {
+			s.outdated[c.User] = true
 			names = append(names, fmt.Sprintf("%s: %v", c.User, refused[c.User]))
 		} else if !c.Delete {
 			a.written.revisions[c.User] = want.Users[c.User].Revision

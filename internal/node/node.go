@@ -127,7 +127,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
-	cfg.KnowsUsers = n.access.KnowsUsers
+	cfg.OutdatedUsers = n.access.OutdatedUsers
 	cfg.Transactions, cfg.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	var err error

@@ -82,6 +82,9 @@ func (c *conn) readToken() ([]byte, *memory.Hold, error) {
 // no place for one, and a Kafka broker closes the connection, too.
 func (c *conn) passToken(token []byte, s *slot) (answer []byte, over bool, err error) {
 	r := c.newRequest(kafkawire.RequestHeader{Key: s.key}, kmsg.NameForKey(s.key), nil, nil, s)
+	if err := r.mayJudge(token); err != nil {
+		return nil, false, err
+	}
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.SASLAuthBytes = token
 	req.SetVersion(c.BrokerVersion(s.key, 1))

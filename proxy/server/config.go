@@ -52,9 +52,9 @@ type Config struct {
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
 
-	// KnowsUsers reports whether the broker is known to have the cluster's SCRAM users before ctx
-	// ends. nil: the cluster has none.
-	KnowsUsers func(ctx context.Context) bool
+	// OutdatedUsers returns the SCRAM users of whom the broker may have an earlier credential, and false if
+	// they are not known before ctx ends. nil: there are none.
+	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
 
 	// Quotas returns the clients' quotas. It is called for every Produce.
 	Quotas func() *quota.Table

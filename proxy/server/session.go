@@ -136,8 +136,10 @@ func (r *request) mayLogIn(mechanism string) error {
 	if err := r.May().Ready(r.Context); err != nil {
 		return r.Unanswered(err)
 	}
-	if knows := r.c.srv.cfg.KnowsUsers; knows != nil && strings.HasPrefix(mechanism, "SCRAM-") && !knows(r.Context) {
-		return r.Unanswered(errUsersUnknown)
+	if ask := r.c.srv.cfg.OutdatedUsers; ask != nil && strings.HasPrefix(mechanism, "SCRAM-") {
+		if _, known := ask(r.Context); !known {
+			return r.Unanswered(errUsersUnknown)
+		}
 	}
 	return nil
 }
@@ -146,6 +148,9 @@ func (r *request) mayLogIn(mechanism string) error {
 // session ends, though it is not told when.
 func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Response, error) {
 	if err := r.mayLogIn(r.c.session.mechanism); err != nil {
+		return nil, err
+	}
+	if err := r.mayJudge(req.SASLAuthBytes); err != nil {
 		return nil, err
 	}
 	if r.Version == 0 {
