@@ -163,7 +163,8 @@ broker:
   # The broker's log directories (log.dirs), as this node sees them. The node
   # flushes what the broker has acknowledged to disk with syncfs, and can trim the
   # Raft log soon after. Not needed if the node can read them at the path that the
-  # broker reports. Without them the node waits for trust_after.
+  # broker reports. Without them the node waits for trust_after. It does so too if
+  # it sees that they lack the broker's partitions, and status says so.
   log_dirs: []
 
   # If the node cannot flush the broker's files: how long after the broker's

@@ -26,7 +26,10 @@ const (
 	limitCheck = time.Second
 )
 
-var errOtherDirs = errors.New("the broker that runs now is not known to use them")
+var (
+	errOtherDirs   = errors.New("the broker that runs now is not known to use them")
+	errForeignDirs = errors.New("broker.log_dirs do not hold the partitions of the broker that runs now")
+)
 
 // flusher decides for all groups when the broker's files are on disk. Only its goroutine uses
 // its fields, except wake.
@@ -150,14 +153,18 @@ func (fl *flusher) search(now time.Time) {
 func (fl *flusher) flush(now time.Time) {
 	fl.count++
 	fl.startedAt, fl.running = now, true
-	dirs, found := fl.dirs, !fl.searchedAt.IsZero()
+	dirs, found, foreign := fl.dirs, !fl.searchedAt.IsZero(), errors.Is(fl.err, errForeignDirs)
 	go func() {
 		failpoint.Hit(failpoint.FlushBefore)
 		err := fl.sync(dirs)
 		failpoint.Hit(failpoint.FlushAfter)
 		// After an exchange the old broker's directories are still there, perhaps on another disk.
-		if err == nil && found && !slices.Equal(fl.a.findLogDirs(fl.a.ctx), dirs) {
+		switch {
+		case err != nil:
+		case found && !slices.Equal(fl.a.findLogDirs(fl.a.ctx), dirs):
 			err = errOtherDirs
+		case !found && fl.a.foreignLogDirs(fl.a.ctx, dirs, foreign):
+			err = errForeignDirs
 		}
 		fl.done <- err
 	}()
@@ -165,8 +172,8 @@ func (fl *flusher) flush(now time.Time) {
 
 // flushed handles the result of a flush. It covers what was applied before the flush began.
 func (fl *flusher) flushed(err error) {
-	fl.running = false
-	fl.err = err
+	again := fl.err != nil
+	fl.running, fl.err = false, err
 	fl.a.counts.flushes.Add(1)
 	fl.a.counts.unflushed.Store(err != nil)
 	if err == nil {
@@ -188,6 +195,9 @@ func (fl *flusher) flushed(err error) {
 		next = "check the disk of the broker's log directories; this node does not flush it again until it restarts"
 	}
 	fl.a.log.Error("cannot flush the broker's log directories: acknowledged batches count as durable by age instead", "error", err, "next", next)
+	if again && !fl.broken { // attempts come sooner than TrustAfter, so nothing would ever be old enough
+		return
+	}
 	for _, f := range fl.a.feeders { // their age counts from now, because the failed write may be lost
 		f.checkpoints.invalidations.Add(1)
 	}

@@ -15,6 +15,8 @@ const (
 	findLimit = 10 * time.Second
 	// findAmong is how many topics a search tries.
 	findAmong = 8
+	// lookAt is how many partitions of a topic are looked for after each flush of configured directories.
+	lookAt = 2
 )
 
 // findLogDirs returns the log directories of a broker on this machine, nil if it does not find
@@ -39,4 +41,32 @@ func (a *Applier) findLogDirs(ctx context.Context) []string {
 		}
 	}
 	return nil
+}
+
+// foreignLogDirs reports whether configured directories are known to be another broker's. It looks
+// twice, because the topic may be deleted between the broker's response and the look at the disk.
+// While the broker does not say, they stay what they were.
+func (a *Applier) foreignLogDirs(ctx context.Context, configured []string, were bool) bool {
+	if !a.brokerUp() {
+		return were
+	}
+	ctx, cancel := context.WithTimeout(ctx, findLimit)
+	defer cancel()
+	look := func() bool {
+		for _, t := range a.topics.Newest(findAmong) {
+			b, _ := a.topics.Binding(t.ID)
+			info, err := a.cfg.Broker.Topic(ctx, b.Name)
+			if err != nil {
+				continue
+			}
+			dirs, err := a.cfg.Broker.LogDirs(ctx, b.Name, min(info.Partitions, lookAt))
+			if err != nil {
+				break
+			}
+			return brokerdisk.Foreign(configured, dirs, b.Name, info.UUID)
+		}
+		return were
+	}
+	first := look()
+	return first && look()
 }

@@ -3,11 +3,14 @@ package apply
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/broker"
 )
@@ -76,6 +79,13 @@ func TestLogDirsAreFound(t *testing.T) {
 			}
 			w.await("the log is trusted", func() bool { return len(w.logs[1].trusts()) > 0 })
 
+			stale := newFlusher(w.applier)
+			stale.dirs, stale.sync = []string{t.TempDir()}, func([]string) error { return nil }
+			stale.flush(time.Now())
+			if err := <-stale.done; !errors.Is(err, errForeignDirs) {
+				t.Errorf("a flush of configured directories that are not the broker's ends with %v", err)
+			}
+
 			// Another broker has taken its place: the directory is still there, with the old one's topic.
 			if err := os.WriteFile(filepath.Join(part, "partition.metadata"), []byte("version: 0\n"), 0o600); err != nil {
 				t.Fatal(err)
@@ -87,5 +97,17 @@ func TestLogDirsAreFound(t *testing.T) {
 				t.Errorf("a flush of %v still counts", fl.dirs)
 			}
 		})
+	}
+}
+
+// A failure that lasts must let batches grow old, or the Raft log would never be trimmed.
+func TestOnlyTheFirstFailedFlushResetsTheAge(t *testing.T) {
+	a := New(Config{Logger: hclog.NewNullLogger()})
+	f := new(feeder)
+	a.feeders = map[uint32]*feeder{1: f}
+	a.flusher.flushed(errForeignDirs)
+	a.flusher.flushed(errForeignDirs)
+	if n := f.checkpoints.invalidations.Load(); n != 1 {
+		t.Errorf("the age was reset %d times", n)
 	}
 }

@@ -22,13 +22,23 @@ func PathsHere(dirs []broker.LogDir, topic string, uuid [16]byte) (paths []strin
 	for _, d := range dirs {
 		paths = append(paths, d.Path)
 		for _, p := range d.Partitions {
-			here = here || topicAt(filepath.Join(d.Path, fmt.Sprintf("%s-%d", topic, p))) == uuid
+			here = here || isPartition(partitionDir(d.Path, topic, p), uuid)
 		}
 	}
 	if !here {
 		return nil
 	}
 	return paths
+}
+
+func partitionDir(logDir, topic string, partition int32) string {
+	return filepath.Join(logDir, fmt.Sprintf("%s-%d", topic, partition))
+}
+
+// isPartition reports whether a directory exists and has the topic's id, which is zero before Kafka 2.8.
+func isPartition(dir string, uuid [16]byte) bool {
+	_, err := os.Stat(dir)
+	return err == nil && topicAt(dir) == uuid
 }
 
 // topicAt returns the topic id in a partition's directory, zero if that cannot be read.
