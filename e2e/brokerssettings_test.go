@@ -272,7 +272,6 @@ func sameJudgement(ctx context.Context, t *testing.T, bare, node string) {
 		"leader.replication.throttled.replicas": {"*", "0:1,1:2", "none", "", "0:1, 1:2", "0:1,*"},
 		"remote.storage.enable":                 {"FALSE"},
 		"max.compaction.lag.ms":                 {"0", "1"},
-		"message.format.version":                {"3.0"},
 	} {
 		for _, value := range values {
 			config := map[string]string{name: value}

@@ -181,6 +181,9 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		i.ResourceType, i.ResourceName = res.kind, nameOf(res)
 		a.ResourceType, a.ResourceName = res.kind, nameOf(res)
 		for _, e := range res.edits {
+			if res.kind == kmsg.ConfigResourceTypeTopic && topicsettings.Retired(e.Name) {
+				continue // the node judges it, because Kafka 4 would refuse it
+			}
 			i.Configs = append(i.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: e.Name, Op: e.Op, Value: e.Value})
 			a.Configs = append(a.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: e.Name, Value: e.Value})
 		}
@@ -270,6 +273,7 @@ func (c *configChange) changed(config map[string]string, edits []proxy.SettingEd
 	if c.replace {
 		config = make(map[string]string)
 	}
+	topicsettings.ForgetDifference(config, edits)
 	for _, e := range edits {
 		if p := c.r.Settings.Edit(config, e); p != nil {
 			return nil, p

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/broker/synonyms"
 	"lockstep/proxy"
 )
 
@@ -19,11 +20,16 @@ func ReadAll(config map[string]string) (map[string]string, *proxy.KafkaError) {
 	out := make(map[string]string, len(config))
 	for _, name := range slices.Sorted(maps.Keys(config)) {
 		read, problem := Read(name, config[name])
+		if Retired(name) {
+			read, problem = readBy(retired[name], name, config[name])
+		}
 		if problem != "" {
 			return nil, proxy.Errorf(kerr.InvalidConfig, "%s", problem)
 		}
 		out[name] = read
 	}
+	synonyms.SplitTimestampDifference(out, "")
+	maps.DeleteFunc(out, func(name, _ string) bool { return Retired(name) })
 	return out, conflict(out)
 }
 

@@ -76,7 +76,11 @@ func Read(name, value string) (read, problem string) {
 	if !ok {
 		return "", fmt.Sprintf("unknown topic setting %q", name)
 	}
-	if read, problem = s.read(trim(value)); problem != "" {
+	return readBy(s.read, name, value)
+}
+
+func readBy(reader func(string) (string, string), name, value string) (read, problem string) {
+	if read, problem = reader(trim(value)); problem != "" {
 		return "", fmt.Sprintf("topic setting %q: %s", name, problem)
 	}
 	return read, ""

@@ -1,0 +1,45 @@
+package topicsettings
+
+import (
+	"math"
+	"regexp"
+	"slices"
+
+	"lockstep/internal/broker/synonyms"
+	"lockstep/proxy"
+)
+
+// retired are the topic settings that Kafka 4 has dropped, and how Kafka 3 read them. Applications that
+// send them worked before the move, so they are taken. The limit of timestamps becomes its successors.
+// The others have no effect, because all batches are stored in the newest format.
+var retired = map[string]func(string) (value, problem string){
+	synonyms.TimestampDifference:    number(0, math.MaxInt64),
+	"message.downconversion.enable": boolean,
+	"message.format.version":        release,
+}
+
+// Retired reports whether only brokers before Kafka 4 know a topic setting.
+func Retired(name string) bool { return retired[name] != nil }
+
+var releaseName = regexp.MustCompile(`^[0-9]+(\.[0-9]+){1,3}(-IV[0-9]+)?$`)
+
+func release(v string) (string, string) {
+	if !releaseName.MatchString(v) {
+		return "", "must be a release of Kafka, such as 2.8"
+	}
+	return v, ""
+}
+
+// ForgetDifference prepares a topic's settings for edits. If one of them sets or deletes the retired limit
+// of timestamps, it removes the successors that an earlier value has become. Those are equal.
+func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
+	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == synonyms.TimestampDifference }) {
+		return
+	}
+	first := config[synonyms.TimestampLimits[0]]
+	if !slices.ContainsFunc(synonyms.TimestampLimits, func(name string) bool { return config[name] != first }) {
+		for _, name := range synonyms.TimestampLimits {
+			delete(config, name)
+		}
+	}
+}
