@@ -77,6 +77,9 @@ func TestEachStepComparesSettings(t *testing.T) {
 				t.Errorf("%s: the Job lacks %s: %s", step[0], want, all)
 			}
 		}
+		if step[0] != "replicas=3,takeover.exchanged=true" {
+			equal(t, "the Job's node 1", pod.at("metadata", "annotations", "lockstep/node-1").String()+"\n", r["ConfigMap/kafka"].at("data", "node-1.yaml").String())
+		}
 		dir = after(t, r)
 	}
 	equal(t, "the Job after the exchange", render(t, dir, bitnami(t), "--set=replicas=3,takeover.exchanged=true")["Job/kafka-takeover-check"], "null")

@@ -115,8 +115,9 @@ scenario_takeover() {
   step "settings that would be lost are named"
   refused takeover-check "would not keep the old broker's settings" 1
   restore_policy
-  kubectl logs job/lockstep-takeover-check | awk '/^---/ { inside = !inside; next } inside' | tee /dev/stderr |
+  kubectl logs job/lockstep-takeover-check | awk '/^---/ { inside = !inside; next } inside' |
     sed 's/COPY_FROM_THE_OLD_BROKER/User:inter_broker_user;User:user1/' >"$work/kept.yaml"
+  cat "$work/kept.yaml"
   expect "the values to add" "$(grep -c -e 'log.retention.ms: "-1"' -e 'offsets_retention: 525600m' -e StandardAuthorizer -e 'user1;User:ANONYMOUS' "$work/kept.yaml")" 4
 
   step "a policy that is not enforced is found out"

@@ -25,6 +25,7 @@ Up to the exchange, upgrades compare their values with the old broker's settings
 {{- if not $members.join }}{{ $steps = append $steps "move" }}{{ end }}
 {{- $settings := include "lockstep.settings" . | fromYaml }}
 {{- $_ := set $settings.raft "peers" $members.peers }}
+{{- $_ = set $settings.raft "join" $members.join }}
 {{- range $step := $steps }}
 {{- $check := ne $step "move" }}{{ $name := printf "%s-takeover-%s" $.Release.Name ($check | ternary "check" "move") }}
 {{- $meta := dict "name" $name "namespace" $.Release.Namespace "labels" (include "lockstep.labels" $ | fromYaml) }}
