@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/broker/synonyms"
 	"lockstep/proxy"
 )
 
@@ -28,8 +27,7 @@ func ReadAll(config map[string]string) (map[string]string, *proxy.KafkaError) {
 		}
 		out[name] = read
 	}
-	synonyms.SplitTimestampDifference(out, "")
-	maps.DeleteFunc(out, func(name, _ string) bool { return Retired(name) })
+	replaceRetired(out)
 	return out, conflict(out)
 }
 

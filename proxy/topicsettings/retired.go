@@ -1,19 +1,26 @@
 package topicsettings
 
 import (
+	"maps"
 	"math"
 	"regexp"
 	"slices"
 
-	"lockstep/internal/broker/synonyms"
 	"lockstep/proxy"
+)
+
+// timestampDifference was the one limit of timestamps, in both directions.
+const (
+	timestampDifference = "message.timestamp.difference.max.ms"
+	timestampAfter      = "message.timestamp.after.max.ms"
+	timestampBefore     = "message.timestamp.before.max.ms"
 )
 
 // retired are the topic settings that Kafka 4 has dropped, and how Kafka 3 read them. Applications that
 // send them worked before the move, so they are taken. The limit of timestamps becomes its successors.
 // The others have no effect, because all batches are stored in the newest format.
 var retired = map[string]func(string) (value, problem string){
-	synonyms.TimestampDifference:    number(0, math.MaxInt64),
+	timestampDifference:             number(0, math.MaxInt64),
 	"message.downconversion.enable": boolean,
 	"message.format.version":        release,
 }
@@ -33,13 +40,22 @@ func release(v string) (string, string) {
 // ForgetDifference prepares a topic's settings for edits. If one of them sets or deletes the retired limit
 // of timestamps, it removes the successors that an earlier value has become. Those are equal.
 func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
-	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == synonyms.TimestampDifference }) {
+	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == timestampDifference }) {
 		return
 	}
-	first := config[synonyms.TimestampLimits[0]]
-	if !slices.ContainsFunc(synonyms.TimestampLimits, func(name string) bool { return config[name] != first }) {
-		for _, name := range synonyms.TimestampLimits {
-			delete(config, name)
+	if config[timestampAfter] == config[timestampBefore] {
+		delete(config, timestampAfter)
+		delete(config, timestampBefore)
+	}
+}
+
+// replaceRetired removes the retired settings. As in Kafka 3.6, the limit of timestamps counts for each
+// successor that is no limit.
+func replaceRetired(config map[string]string) {
+	for _, name := range []string{timestampAfter, timestampBefore} {
+		if both, set := config[timestampDifference]; set && (config[name] == "" || config[name] == forever) {
+			config[name] = both
 		}
 	}
+	maps.DeleteFunc(config, func(name, _ string) bool { return Retired(name) })
 }
