@@ -52,7 +52,7 @@ func (p *Plan) newController(n Node) kafkaconf.Listener {
 	if len(p.Controllers) > 0 && p.Controllers[0].Bound.Port != 0 {
 		l.Bound.Port = p.Controllers[0].Bound.Port
 	}
-	for p.uses(l.Bound.Port) { // a broker with ZooKeeper often has clients at 9093
+	for p.uses(l.Bound.Port) || slices.Contains(p.QuorumPorts, l.Bound.Port) { // a broker with ZooKeeper often has clients at 9093
 		l.Bound.Port++
 	}
 	for slices.ContainsFunc(p.Listeners, func(other Listener) bool { return other.Name == l.Name }) {
@@ -63,6 +63,27 @@ func (p *Plan) newController(n Node) kafkaconf.Listener {
 		l.Protocol = configs.ProtocolSASLPlaintext
 	}
 	return l
+}
+
+// quorumPorts returns the ports at which a broker dials ZooKeeper or controllers, but for its own. Any name
+// may be one of this machine.
+func quorumPorts(settings kafkaconf.Properties, own []kafkaconf.Listener) (ports []int) {
+	zooKeeper, _, _ := strings.Cut(settings["zookeeper.connect"], "/")
+	for _, addr := range slices.Concat(strings.Split(zooKeeper, ","), settings.List("controller.quorum.voters"), settings.List("controller.quorum.bootstrap.servers")) {
+		port := looseEndpoint(strings.TrimSpace(addr)).Port
+		if port != 0 && !slices.ContainsFunc(own, func(l kafkaconf.Listener) bool { return l.Bound.Port == port }) {
+			ports = append(ports, port)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(ports)))
+}
+
+// controllerNote says what a separate controller needs, if the broker has one that authorizes.
+func controllerNote(settings kafkaconf.Properties, user string) []string {
+	if settings["process.roles"] != "broker" || settings[keyAuthorizer] == "" || user == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("The broker's controller decides who may create topics and ACLs. Before the broker restarts, add User:%s to super.users in the controller's file, and restart the controller.", user)}
 }
 
 // uses reports whether a node or its broker has a port for anything but a controller.

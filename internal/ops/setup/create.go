@@ -311,6 +311,9 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 	if len(p.Nodes) == 2 {
 		notes = append(notes, "Two nodes stop when either fails. Add a third, or a small machine as --witness.")
 	}
+	if p.Moved {
+		notes = append(notes, controllerNote(b.Settings, p.User)...)
+	}
 	if len(b.Users) > 0 {
 		notes = append(notes, fmt.Sprintf("No broker reveals SCRAM passwords. Before the other nodes join, set those of %s again through node 1, with kafka-configs.sh.", strings.Join(b.Users, ", ")))
 	}

@@ -239,11 +239,11 @@ func (in *installer) place(name string, data []byte) error {
 	case replace == nil:
 	case in.Certificates:
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
+	case in.NewBroker.Kafka != "" && in.installed(): // an exchange may come long after the move: Force is for the broker then
+		in.notes = append(in.notes, c.path+" has changed since it was installed, and stays.")
 	case in.Force || name == configFile && unfilled(c.path):
 		c.path = replace[1].path
 		in.changes = append(in.changes, replace[0], c)
-	case in.NewBroker.Kafka != "" && in.installed(): // an exchange may come long after the move
-		in.notes = append(in.notes, c.path+" has changed since it was installed, and stays.")
 	default:
 		return fmt.Errorf("%s exists and differs, so nothing is changed: --certificates installs renewed certificates; --force replaces all files, and keeps copies", c.path)
 	}
@@ -279,16 +279,14 @@ func (in *installer) editBroker() error {
 		return fmt.Errorf("nothing is changed: %s: %w", in.BrokerFile, err)
 	}
 	if key := firstChange(settings, raw); key != "" && blockMark.Match(old) && !in.Force {
-		return fmt.Errorf("%s has Lockstep's lines already, and its %q differs from the folder's, so nothing is changed: leave out --broker-config; --force replaces the lines, and keeps a copy", in.BrokerFile, key)
+		return fmt.Errorf("%s has Lockstep's lines already, and its %q differs from the folder's, so nothing is changed: leave out --broker-config; --force replaces the lines and all files of the node that differ, and keeps copies", in.BrokerFile, key)
 	}
 	replace, err := replacing(in.BrokerFile, raw)
 	if err != nil {
 		return err
 	}
 	in.changes = append(in.changes, replace...)
-	if settings["process.roles"] == "broker" && settings[keyAuthorizer] != "" && in.cfg.Broker.SASL.Username != "" {
-		in.notes = append(in.notes, fmt.Sprintf("The broker's controller decides who may create topics and ACLs. Before the broker restarts, add User:%s to super.users in the controller's file, and restart the controller.", in.cfg.Broker.SASL.Username))
-	}
+	in.notes = append(in.notes, controllerNote(settings, in.cfg.Broker.SASL.Username)...)
 	// The mode stays: the broker may read its file only as one of the others.
 	if info, _ := os.Stat(in.BrokerFile); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
 		in.notes = append(in.notes, fmt.Sprintf("%s now has the password of a super user, and every user of this machine can read it. Let only the broker's user read it.", shellWord(in.BrokerFile)))

@@ -27,7 +27,7 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Controllers = controllersOnLoopback(b.Settings, controllers)
+	p.Controllers, p.QuorumPorts = controllersOnLoopback(b.Settings, controllers), quorumPorts(b.Settings, controllers)
 	for _, name := range o.Listeners {
 		if kafkaconf.Find(all, name) == nil {
 			return nil, fmt.Errorf("--listeners %q: the broker has no such listener for clients, only %s", name, names(all))
@@ -181,7 +181,7 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 			if port > 65535 || port < 1024 {
 				port = 1024 + (port+65536)%(65536-1024)
 			}
-			if _, used := taken[port]; !used {
+			if _, used := taken[port]; !used && !slices.Contains(p.QuorumPorts, port) {
 				taken[port] = ""
 				return port
 			}

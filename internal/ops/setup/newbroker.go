@@ -11,6 +11,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -108,7 +109,7 @@ func (in *installer) planNewBroker() error {
 		return err
 	}
 	file := filepath.Join(in.dir, b.Unit+".properties")
-	again := exists(file)
+	own := dirsIn(file)
 	text = append(bytes.TrimPrefix(text, []byte(freshFileHead)), "\n"+kafkaconf.Line("log.dirs", b.LogDir)+"\n"...)
 	if text, err = in.placeBrokerFile(file, text); err != nil {
 		return err
@@ -122,7 +123,7 @@ func (in *installer) planNewBroker() error {
 		if err := in.format(s, storageTool(b.Kafka), lookUpAccount(b.User)); err != nil {
 			return err
 		}
-	case !again || !exists(filepath.Join(used, metaFile)):
+	case !slices.Equal(own, s.dirs) || !exists(filepath.Join(used, metaFile)):
 		return fmt.Errorf("%s is not empty, so nothing is changed: a new broker gets a directory of its own; name one with --log-dir", used)
 	}
 	in.storage, in.brokerFile = s.dirs, file

@@ -130,6 +130,9 @@ num.partitions=4`)
 func TestSeparateControllerStays(t *testing.T) {
 	s := newSite(t, "process.roles=broker\nnode.id=2\nlisteners=PLAINTEXT://:9092\ncontroller.listener.names=QUORUM\ncontroller.quorum.voters=1@other.example:9093\n"+
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,QUORUM:SSL\nauthorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n").create()
+	if !strings.Contains(s.steps, s.config(1).Broker.SASL.Username+" to super.users in the controller's file") {
+		t.Errorf("the steps of init:\n%s", s.steps)
+	}
 	if steps := must(Install(InstallOptions{Folder: s.file(1, ""), Group: -1, BrokerFile: s.Source.File})); !strings.Contains(steps, s.config(1).Broker.SASL.Username+" to super.users in the controller's file") {
 		t.Errorf("the steps:\n%s", steps)
 	}
@@ -162,4 +165,32 @@ func TestOwnFileGetsItsEmptyStorageFormatted(t *testing.T) {
 	}
 	must(Install(o))
 	same(t, formatted, contents(data))
+}
+
+func TestAnotherLogDirHarmsNeitherTheOldBrokerNorTheNode(t *testing.T) {
+	s := newSite(t, zooKeeperBroker).create()
+	old, link := s.onMachine(1, "old"), s.onMachine(1, "link")
+	write(t, filepath.Join(old, metaFile), "cluster.id=old")
+	write(t, filepath.Join(old, "orders-0/0.log"), "records")
+	if err := os.Symlink(filepath.Join(old, "orders-0"), link); err != nil {
+		t.Fatal(err)
+	}
+	o := s.withKafka(1)
+	must(Install(o))
+	edited := string(must(os.ReadFile(s.installed(1, configFile)))) + "log: {level: debug}\n"
+	write(t, s.installed(1, configFile), edited)
+	o.Force = true
+	for dir, want := range map[string]string{old: "is not empty", old + "/new": "is inside", old + "/a/b": "is inside", link + "/new": "is inside"} {
+		o.NewBroker.LogDir = dir
+		before := contents(s.Root)
+		_, err := Install(o)
+		wantError(t, err, want)
+		same(t, before, contents(s.Root))
+	}
+	o.NewBroker.LogDir = old + "-not"
+	must(Install(o))
+	wantLines(t, must(kafkaconf.Read(s.installed(1, "lockstep-kafka.properties"))), "log.dirs="+o.NewBroker.LogDir)
+	if string(must(os.ReadFile(s.installed(1, configFile)))) != edited {
+		t.Error("the node has its first file again")
+	}
 }

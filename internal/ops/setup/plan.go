@@ -46,6 +46,8 @@ type Plan struct {
 	ClientAuth string     `json:"client_auth"`
 	// Controllers are the first broker's.
 	Controllers []kafkaconf.Listener `json:"controllers,omitempty"`
+	// QuorumPorts are those of the first broker's ZooKeeper or of its other controllers, which may run beside it.
+	QuorumPorts []int `json:"quorum_ports,omitempty"`
 	// OwnPort is the brokers' port for their nodes. AnonymousPort, if not 0, is for clients of a
 	// listener that asks for a certificate, if they show none.
 	OwnPort       int `json:"own_port"`

@@ -72,6 +72,28 @@ func (s *storage) used() string {
 	return ""
 }
 
+// dirsIn returns the directories that a broker's file names, nil if it cannot be read.
+func dirsIn(file string) []string {
+	text, _ := kafkaconf.ReadFile(file) // without it no directory is known to be that broker's
+	if s, err := storageOf(text); err == nil {
+		return s.dirs
+	}
+	return nil
+}
+
+// storageAbove returns a broker's directory that has dir inside it, "" if there is none.
+func storageAbove(dir string) string {
+	for dir != filepath.Dir(dir) {
+		if target, err := filepath.EvalSymlinks(dir); err == nil { // else it is still to be made
+			dir = target
+		}
+		if dir = filepath.Dir(dir); exists(filepath.Join(dir, metaFile)) {
+			return dir
+		}
+	}
+	return ""
+}
+
 func storageTool(kafka string) string { return filepath.Join(kafka, "bin/kafka-storage.sh") }
 
 func ownerOf(info fs.FileInfo) account {
@@ -82,6 +104,11 @@ func ownerOf(info fs.FileInfo) account {
 // format plans the files of empty storage. Kafka's tool writes them elsewhere, so a failure leaves
 // nothing behind. It does not run as root unless the broker does.
 func (in *installer) format(s *storage, tool string, as account) error {
+	for _, dir := range s.dirs {
+		if above := storageAbove(dir); above != "" {
+			return fmt.Errorf("%s is inside %s, so nothing is changed: that is a broker's log directory, and Kafka does not start with a foreign directory in it; choose one outside", dir, above)
+		}
+	}
 	work, err := os.MkdirTemp("", "lockstep-format-")
 	if err != nil {
 		return err
