@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/configs"
 	"lockstep/internal/demo/weakbroker"
 )
 
@@ -60,7 +61,7 @@ func TestExchangeAndTheWayBack(t *testing.T) {
 
 	c.nodes[1].stopBroker()
 	c.awaitOutput(1, exchangeCommand, finishNow, exitFailed, "no broker responds", "To go back")
-	c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained") // a script that is run again
+	c.prints(1, exchangeCommand, beginNow, exitFailed, "its broker is down", "run lockstep exchange finish") // a script that is run again
 	join(want, c.produce(cl, "orders", "between", 3, 5))
 	c.startBroker(1, t.TempDir())
 	c.prints(1, exchangeCommand, []string{"finish"}, 0, "has everything")
@@ -170,4 +171,42 @@ func TestExchangeNeedsANodeWithABrokerAndTheRoute(t *testing.T) {
 		}
 		s.Close()
 	}
+}
+
+func TestExchangeKeepsTheRetention(t *testing.T) {
+	c := startInCluster(t)
+	c.awaitCatalog(1)
+	keepAll := func(id int32) { // stands for a line in the broker's file
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "0",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "log.retention.ms", Value: new("-1")}}}}
+		c.stop(id) // it reads the settings when it starts
+		if resp, err := req.RequestWith(c.ctx, c.client(c.nodes[id].cfg.Broker.BootstrapServer)); err != nil || resp.Resources[0].ErrorCode != 0 {
+			t.Fatal(resp, err)
+		}
+		c.start(id)
+	}
+	keepAll(1)
+	c.awaitOutput(1, exchangeCommand, beginNow, exitFailed, "log.retention.ms from -1 to 604800000.*kafka-configs.sh.*--leave-behind defaults")
+	c.awaitOutput(1, exchangeCommand, append(slices.Clone(beginNow), "--leave-behind", "defaults"), 0, "node 1 is drained")
+	keepAll(2)
+	c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained")
+}
+
+func TestExchangeLooksAfresh(t *testing.T) {
+	c := startConfigured(t, 0, func(cfg *configs.Config) { cfg.Recovery.Rebuild = "manual" })
+	c.awaitCatalog(1)
+	c.createTopic(1, "orders", 1)
+	c.produce(c.client(c.kafka(1)), "orders", "first", 1, 5)
+	c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained")
+	c.prints(2, undrainCommand, []string{"1"}, 0)
+	c.awaitOutput(1, exchangeCommand, finishNow, exitFailed, "no exchange is under way")
+
+	// Another broker's proof is still new when it loses the beginning of its log.
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 4}}}}
+	if resp, err := req.RequestWith(c.ctx, c.client(c.nodes[2].cfg.Broker.BootstrapServer)); err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	c.prints(1, exchangeCommand, beginNow, exitFailed, "node 2") // lacks offsets, or has noticed that itself
 }

@@ -22,6 +22,9 @@ import (
 // catchUpFor is how long the other brokers get for what was applied when the question was asked.
 const catchUpFor = 3 * time.Second
 
+// LogEnd asks the local broker where a log starts and ends.
+type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+
 // Standing is this node's place in the cluster.
 type Standing struct {
 	Drained bool
@@ -63,8 +66,9 @@ func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 }
 
 // OthersHaveAll returns nil if all other members are healthy, and each of their brokers has verified its
-// replicas up to the log ends of now. It takes as long as they need to read what they have not verified lately.
-func (c *Controller) OthersHaveAll(ctx context.Context) error {
+// replicas from the log starts to the log ends of now. It takes as long as they need to read what they have not
+// verified lately.
+func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 	_, nodes := c.node.CatalogNodes()
 	others := raftnode.Without(c.node.Catalog().Voters(), c.cfg.Self)
 	fit := func() error { return errors.Join(c.unfit(others, c.view.Announcements())...) }
@@ -82,15 +86,26 @@ func (c *Controller) OthersHaveAll(ctx context.Context) error {
 		}
 	}
 	return c.proveTopics(ctx, fit, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition) error {
-		return c.othersProve(ctx, t.ID, local)
+		starts, err := c.othersProve(ctx, t.ID, local)
+		if err != nil {
+			return err
+		}
+		return c.compareStarts(ctx, t, starts, logEnd)
 	})
 }
 
-func (c *Controller) othersProve(ctx context.Context, topic uint64, local []localPartition) error {
+// peerStart is where a log starts on a node's broker.
+type peerStart struct {
+	node   int32
+	offset int64
+}
+
+// othersProve returns the highest log start of each partition.
+func (c *Controller) othersProve(ctx context.Context, topic uint64, local []localPartition) (map[int32]peerStart, error) {
 	shared := make(map[int32][]localPartition)
 	for _, p := range local {
 		if len(p.others) == 0 {
-			return fmt.Errorf("no other broker has partition %d", p.number)
+			return nil, fmt.Errorf("no other broker has partition %d", p.number)
 		}
 		for _, id := range p.others {
 			shared[id] = append(shared[id], p)
@@ -98,11 +113,35 @@ func (c *Controller) othersProve(ctx context.Context, topic uint64, local []loca
 	}
 	ids := slices.Sorted(maps.Keys(shared))
 	copies := watch.Gather(ids, func(id int32) map[int32]peerCopy { return c.askProof(ctx, id, topic, shared[id]) })
+	starts := make(map[int32]peerStart)
 	for _, id := range ids {
 		for _, p := range shared[id] {
 			if got := copies[id][p.number]; got.is != copyVerified {
-				return fmt.Errorf("node %d: %w", id, got.why)
+				return nil, fmt.Errorf("node %d: %w", id, got.why)
+			} else if got.start > starts[p.number].offset {
+				starts[p.number] = peerStart{id, got.start}
 			}
+		}
+	}
+	return starts, nil
+}
+
+// compareStarts fails if another broker has lost first records that this one still has, and that are not deleted.
+// A proof does not show that: it may be older than the loss.
+func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, starts map[int32]peerStart, logEnd LogEnd) error {
+	local, err := c.localPartitions(t.ID) // again, because retention has gone on
+	if err != nil {
+		return err
+	}
+	for _, p := range local {
+		other := starts[p.number]
+		if other.offset <= p.start {
+			continue
+		}
+		if own, _, err := logEnd(ctx, t.Name, p.number); err != nil {
+			return err
+		} else if other.offset > own {
+			return fmt.Errorf("node %d: partition %d: its broker lacks offsets %d to %d", other.node, p.number, max(own, p.start), other.offset-1)
 		}
 	}
 	return nil
@@ -110,7 +149,7 @@ func (c *Controller) othersProve(ctx context.Context, topic uint64, local []loca
 
 // HasAll returns nil if this node is healthy, and its broker has verified replicas up to the log ends of
 // now. logEnd asks that broker: just after an exchange, the node may still remember the old one's logs.
-func (c *Controller) HasAll(ctx context.Context, logEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)) error {
+func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
 		for i := 0; own != nil && i < len(own.Groups); i++ {

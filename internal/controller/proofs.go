@@ -109,7 +109,7 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) pee
 	case p.Ready && p.Verified < want.end:
 		return peerCopy{why: fmt.Errorf("partition %d: verified up to offset %d of %d", want.number, p.Verified, want.end)}
 	case p.Ready:
-		return peerCopy{is: copyVerified}
+		return peerCopy{is: copyVerified, start: p.Start}
 	}
 	out := peerCopy{is: copyWrong, why: fmt.Errorf("partition %d: its replica is not complete: %s", want.number, p.Reason)}
 	if p.Dispensable {
@@ -123,6 +123,7 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) pee
 // localPartition is a partition whose group this node holds.
 type localPartition struct {
 	number int32
+	start  int64   // its committed log start
 	end    int64   // its log end offset in this node's state machine
 	others []int32 // the other voters of its group that have a broker
 }
@@ -150,7 +151,7 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 		h := localPartition{number: int32(n), others: raftnode.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
-				h.end = p.NextOffset
+				h.start, h.end = p.LogStart, p.NextOffset
 			}
 		})
 		local = append(local, h)

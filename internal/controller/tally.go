@@ -35,6 +35,8 @@ const (
 type peerCopy struct {
 	is  copyState
 	why error // it is not verified; nil before the node's answer
+
+	start int64 // where a verified log starts
 }
 
 // errOnlyCopy is returned when no other node has a copy.

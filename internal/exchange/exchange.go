@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/controller"
+	"lockstep/internal/topicdefaults"
 )
 
 // askTimeout bounds the questions to the local broker.
@@ -29,16 +30,18 @@ const (
 	Users  = "users"
 	ACLs   = "acls"
 	Quotas = "quotas"
+	// Defaults are the settings by which only the old broker makes topics keep records.
+	Defaults = "defaults"
 )
 
 // Kinds are all of those.
-var Kinds = []string{Topics, Users, ACLs, Quotas}
+var Kinds = []string{Topics, Users, ACLs, Quotas, Defaults}
 
 // Cluster is the node's controller.
 type Cluster interface {
 	Standing(ctx context.Context) (controller.Standing, error)
-	OthersHaveAll(ctx context.Context) error
-	HasAll(ctx context.Context, logEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)) error
+	OthersHaveAll(ctx context.Context, logEnd controller.LogEnd) error
+	HasAll(ctx context.Context, logEnd controller.LogEnd) error
 	Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error)
 }
 
@@ -67,6 +70,10 @@ type Config struct {
 	Foreign func(ctx context.Context) (*adopt.ForeignReport, error)
 	Bound   func(limit int) []topics.Bound
 	Logger  hclog.Logger
+
+	Defaults func() *topicdefaults.State
+	// Drained reads this node's copy of the catalog. The channel is closed when that changes.
+	Drained func() (drained bool, changed <-chan struct{})
 }
 
 // Exchange is one node's. Any goroutine may call its methods.
@@ -98,7 +105,7 @@ func (a *Answer) unless(err error) bool {
 }
 
 // Begin drains the node if its broker has nothing that the others lack, but for the Kinds in leave.
-// It may be repeated at any time until Finish.
+// It may be repeated until Finish, and looks afresh each time: a broker that is down may have anything.
 func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error) {
 	s, err := e.cfg.Cluster.Standing(ctx)
 	if !a.unless(err) || !a.unless(a.judge(s)) {
@@ -111,13 +118,15 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error
 	if !s.Drained { // an earlier exchange was called off
 		old = nil
 	}
-	if h := e.cfg.Health(); h.Up {
-		if !a.unless(e.lookAtBroker(ctx, &a, s, leave)) {
-			return a, nil
+	if h := e.cfg.Health(); !h.Up {
+		next := "If it is lost for good, start an empty one, which needs no command"
+		if old != nil {
+			next = "If you have stopped it after exchange begin had succeeded, start the new one, and run lockstep exchange finish"
 		}
-	} else if old == nil {
-		a.Waiting = fmt.Sprintf("its broker is down (%s), so nobody can tell what only that one has: start it. "+
-			"If it is lost for good, start an empty one, which needs no command", h.Err)
+		a.Waiting = fmt.Sprintf("its broker is down (%s), so nobody can tell what only that one has: start it. %s", h.Err, next)
+		return a, nil
+	}
+	if !a.unless(e.lookAtBroker(ctx, &a, s, leave)) {
 		return a, nil
 	}
 	if old == nil {
@@ -125,7 +134,7 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error
 			return a, nil
 		}
 	}
-	if !a.unless(e.cfg.Cluster.OthersHaveAll(ctx)) {
+	if !a.unless(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
 		return Answer{Waiting: a.Waiting}, nil // nothing is left behind yet
 	}
 	return a, e.drain(ctx, &a, old)
@@ -183,7 +192,12 @@ func (e *Exchange) lookAtBroker(ctx context.Context, a *Answer, s controller.Sta
 			found(k.kind, fmt.Sprintf("the broker has %s that were not set through a node, and a new one would lack them: %s", k.name, k.Names), k.next)
 		}
 	}
-	return nil
+	changes, err := shortened(e.cfg.Defaults(), s.Brokers)
+	if changes != "" {
+		found(Defaults, "the other brokers keep less, so topics without a value of their own would lose records by a change of "+changes,
+			"set the present value for all brokers, through a node, with kafka-configs.sh --alter --entity-type brokers --entity-default --add-config")
+	}
+	return err
 }
 
 // foreignTopics names some of the local broker's topics that are not the cluster's.
@@ -263,9 +277,7 @@ func (e *Exchange) Finish(ctx context.Context) (a Answer, _ error) {
 	if _, err := e.cfg.Cluster.Standing(ctx); !a.unless(err) { // so that this node's status shows it
 		return a, nil
 	}
-	if dirs := e.cfg.LogDirs; len(dirs) > 0 {
-		a.Warnings = append(a.Warnings, fmt.Sprintf("the node flushes and watches broker.log_dirs, %s: if the new broker has other directories, name those, and restart the node", strings.Join(dirs, ", ")))
-	}
+	a.Warnings = append(a.Warnings, e.checkLogDirs(ctx)...)
 	e.cfg.Logger.Info("the broker was exchanged", "old", old.Kind, "new", h.Kind)
 	return a, removeNote(e.cfg.DataDir)
 }

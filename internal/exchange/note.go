@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
@@ -19,6 +20,8 @@ const (
 	noteFile = "exchange.json"
 	// notedTopics is how many topics a note has. One that is left is enough.
 	notedTopics = 8
+	// callOffAgain is the pause after a failure to remove it.
+	callOffAgain = time.Second
 )
 
 // note says how to recognise the old broker. A cluster id is not enough: images have a fixed one.
@@ -70,6 +73,41 @@ func (e *Exchange) compare(ctx context.Context, a *Answer, old *note) error {
 	return nil
 }
 
+// Run removes the note when the node is undrained, which calls the exchange off. A later drain must not
+// find it. Run returns when the context ends.
+func (e *Exchange) Run(ctx context.Context) {
+	for {
+		drained, changed := e.cfg.Drained()
+		var again <-chan time.Time
+		if !drained {
+			if err := e.callOff(ctx); err != nil {
+				e.cfg.Logger.Debug("cannot end an exchange that was called off", "error", err)
+				again = time.After(callOffAgain)
+			}
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (e *Exchange) callOff(ctx context.Context) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if old, err := readNote(e.cfg.DataDir); old == nil && err == nil {
+		return nil
+	}
+	// The node's own copy of the catalog is old after a restart.
+	if s, err := e.cfg.Cluster.Standing(ctx); err != nil || s.Drained {
+		return err
+	}
+	e.cfg.Logger.Info("the exchange is called off, because the node is not drained")
+	return removeNote(e.cfg.DataDir)
+}
+
 // readNote returns nil if there is none.
 func readNote(dir string) (*note, error) {
 	file := filepath.Join(dir, noteFile)
@@ -110,7 +148,7 @@ func writeNote(dir string, n *note) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// removeNote need not be durable: a note of a node that is not drained is replaced by the next Begin.
+// removeNote need not be durable: a note of a node that is not drained is removed again.
 func removeNote(dir string) error {
 	if err := os.Remove(filepath.Join(dir, noteFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -59,6 +59,7 @@ type Node struct {
 
 	retention *retention.Enforcer
 	safe      *safekeeping
+	exchange  *exchange.Exchange
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
 	stopPassing context.CancelFunc // ends passTopicDefaults and passLeader
@@ -163,8 +164,8 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	}
 	cfg.Holes, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Holes, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
-	cfg.Exchange = exchange.New(exchange.Config{Self: n.cfg.Node.ID, DataDir: n.cfg.DataDir, LogDirs: n.cfg.Broker.LogDirs, Cluster: n.parts.Controller, Broker: n.broker, Access: n.access,
-		Health: n.broker.health.State, Foreign: n.parts.Adopter.Foreign, Bound: n.applier.BoundTopics, Logger: n.log.Named("exchange")})
+	n.exchange = n.newExchange()
+	cfg.Exchange = n.exchange
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.Queues, n.parts.StateSize)
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
@@ -271,6 +272,7 @@ func (n *Node) Open() error {
 		return err
 	}
 	n.passing.Go(func() { n.allowed.Run(ctx) })
+	n.passing.Go(func() { n.exchange.Run(ctx) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ type PartitionProof struct {
 	// Verified is the offset below which the broker's log was read not long ago and is right.
 	Verified int64  `json:"verified"`
 	Reason   string `json:"reason,omitempty"` // why Verified is not higher
+	// Start is where the broker's log starts. It is asked for each report, whatever the proof's age.
+	Start int64 `json:"start,omitempty"`
 	// Filling and Dispensable say more of a copy that is not ready: it is being copied, or it is
 	// quarantined and only outdated or without records.
 	Filling     bool `json:"filling,omitempty"`
@@ -26,7 +28,7 @@ type PartitionProof struct {
 // continues the read. Any goroutine may call it.
 func (s *Scrubber) Verify(ctx context.Context, p ScrubTarget) PartitionProof {
 	got, err := s.prove(ctx, p)
-	out := PartitionProof{Partition: p.TP().Partition, Ready: err == nil, Verified: got.to}
+	out := PartitionProof{Partition: p.TP().Partition, Ready: err == nil, Verified: got.to, Start: got.start}
 	if err != nil {
 		out.Reason = err.Error()
 	}
@@ -59,6 +61,7 @@ func (s *Scrubber) prove(ctx context.Context, p ScrubTarget) (proof, error) {
 		p.AwaitAppends(ctx) // so that the log can be compared up to its end
 		more, err := s.step(ctx, sl, scrubBytes)
 		if got := s.proofOf(sl); err == nil && sl.complete && got.to >= want.NextOffset {
+			got.start = sl.start
 			return got, nil
 		}
 		if (err != nil || !more) && !watch.Pause(ctx, 20*time.Millisecond) {

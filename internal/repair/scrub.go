@@ -143,6 +143,7 @@ type scrubbedLog struct {
 	view       View
 	read       *reading // nil: begin again
 	saved      reading  // the newest state of read that was proved
+	start      int64    // the broker's log start at the last step
 	complete   bool     // read reached the log end, and continues with new batches
 	suspicion  *finding
 	timesFound int       // how often suspicion was found in a row
@@ -161,6 +162,8 @@ type proof struct {
 	at   time.Time // when the read reached the log end
 	size int64     // in bytes
 	gap  *int64    // see reading
+
+	start int64 // only prove sets it
 }
 
 // holds reports whether a proof is new enough that another node may delete its copy.

@@ -66,6 +66,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		sl.read = nil
 		return false, errNotServed
 	}
+	sl.start = start
 	p.NoteLogStart(start)
 	if f != nil && f.gap { // the read that confirms it then knows every lost range
 		if err := s.cfg.AwaitLost(ctx); err != nil {
