@@ -173,23 +173,31 @@ func TestExchangeNeedsANodeWithABrokerAndTheRoute(t *testing.T) {
 	}
 }
 
+func (c *inCluster) setRetention(addr, broker, ms string) {
+	c.t.Helper()
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "log.retention.ms", Value: &ms}}}}
+	if resp, err := req.RequestWith(c.ctx, c.client(addr)); err != nil || resp.Resources[0].ErrorCode != 0 {
+		c.t.Fatal(resp, err)
+	}
+}
+
+// startWithRetention restarts a node as if its broker's file had that line. An embedded broker has no file.
+func (c *inCluster) startWithRetention(id int32, ms string) {
+	c.t.Helper()
+	c.stop(id)
+	c.setRetention(c.nodes[id].cfg.Broker.BootstrapServer, "0", ms)
+	c.start(id)
+}
+
 func TestExchangeKeepsTheRetention(t *testing.T) {
 	c := startInCluster(t)
 	c.awaitCatalog(1)
-	keepAll := func(id int32) { // stands for a line in the broker's file
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "0",
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "log.retention.ms", Value: new("-1")}}}}
-		c.stop(id) // it reads the settings when it starts
-		if resp, err := req.RequestWith(c.ctx, c.client(c.nodes[id].cfg.Broker.BootstrapServer)); err != nil || resp.Resources[0].ErrorCode != 0 {
-			t.Fatal(resp, err)
-		}
-		c.start(id)
-	}
-	keepAll(1)
+	c.startWithRetention(1, "-1")
 	c.awaitOutput(1, exchangeCommand, beginNow, exitFailed, "log.retention.ms from -1 to 604800000.*kafka-configs.sh.*--leave-behind defaults")
 	c.awaitOutput(1, exchangeCommand, append(slices.Clone(beginNow), "--leave-behind", "defaults"), 0, "node 1 is drained")
-	keepAll(2)
+	c.setRetention(c.kafka(2), "", "-1") // the remedy
 	c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained")
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/testkit/testaddr"
 	"lockstep/internal/watch"
 )
@@ -63,8 +64,8 @@ func TestInitMovesAnotherBroker(t *testing.T) {
 				t.Fatalf("node 1 of %s has its broker at %s, and the steps say %q", cfg.Cluster.ID, cfg.Broker.BootstrapServer, moved[0])
 			}
 			c.weak = nil
-			c.install(2)
-			c.install(3)
+			c.installWithRetention(2)
+			c.installWithRetention(3)
 			c.onFirst("members", "set", "--wait", "1m")
 			c.onFirst("status", "--wait", "1m")
 			cl := c.client(oldAddr)
@@ -113,6 +114,17 @@ func (c *initCluster) startFirstBroker() (addr string, args []string) {
 	c.startBroker(1, filepath.Join(c.root, "broker1"))
 	return addr, append(args, "--broker", addr, "--dir", c.dir, "--root", c.root, "--set", "raft.groups=1", "--broker-port-offset", strconv.Itoa(moved-old),
 		"--raft-port", strconv.Itoa(first.FreePort(c.t)), "--admin-port", strconv.Itoa(first.FreePort(c.t)))
+}
+
+// installWithRetention gives the new broker the retention that init has written for it.
+func (c *initCluster) installWithRetention(id int32) {
+	c.t.Helper()
+	c.install(id)
+	settings, err := kafkaconf.Read(filepath.Join(c.folder(id), "server.properties"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.startWithRetention(id, settings["log.retention.ms"])
 }
 
 func (c *initCluster) onFirst(args ...string) string {
