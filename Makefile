@@ -169,7 +169,7 @@ one-to-three: ## the commands of docs/start/from-one-to-three.md while clients r
 
 .PHONY: exchange
 exchange: ## the way off ZooKeeper by the manual's commands; needs root: make exchange ONLY=Logins
-	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(or $(ONLY),ZooKeeper)$$' ./e2e/compat
+	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(ONLY)' ./e2e/compat
 
 exactly-once: ## delayed commits of every client, changes of the coordinator, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestLibrdkafkaWithoutItsCoordinator|TestKafkaJSAfterAHandOver|TestStreamsThroughKills)$$)' ./e2e/compat

@@ -42,7 +42,7 @@ func table(root fs.FS) ([]step, error) {
 			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
 			{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
-			{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange"},
+			{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange ONLY=ZooKeeper"},
 			{"compose/zookeeper", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check zookeeper"},
 			{"compose/no-volume", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
 			{"compose/three", 8 * minute, engine, "deploy/compose-check"},
