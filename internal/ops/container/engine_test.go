@@ -61,13 +61,13 @@ func TestHomeMadeImageIsReadFromItsContainer(t *testing.T) {
 	e := engineWith(t, map[string]any{"Entrypoint": []string{"/start"}, "Labels": labels("other", file)},
 		[]map[string]any{{"Type": "volume", "Name": "9f3a", "Destination": "/srv", "RW": true}},
 		"java -cp /k/bin/../libs/a.jar:/k/bin/../libs/b.jar -Djava.security.auth.login.config=/k/jaas kafka.Kafka /tmp/made\n8 java org.apache.zookeeper.server.quorum.QuorumPeerMain /zoo.cfg",
-		map[string]string{"/tmp/made": "log.dirs=/srv/logs\nsuper.users=User:root\n", "/k/jaas": "KafkaServer {};", "/zoo.cfg": "dataDir=/tmp/zookeeper",
+		map[string]string{"/tmp/made": "log.dirs=/srv/logs\nsuper.users=User:root\nssl.key.credentials=word\n", "/k/jaas": "KafkaServer {};", "/zoo.cfg": "dataDir=/tmp/zookeeper",
 			"/k/bin/kafka-server-start.sh": "exec $base_dir/kafka-run-class.sh $EXTRA_ARGS kafka.Kafka \"$@\"\n"})
 	b := readWith(t, file, e)
 	m := moveOf(t, b)
 	text, starter, err := b.First(m)
 	jaas, _ := b.JAAS()
-	if err != nil || b.Project.Name != "other" || m.Settings["super.users"] != "User:root" || !slices.Equal(m.Records.copied, []string{"/tmp/zookeeper"}) || jaas != "KafkaServer {};" ||
+	if err != nil || b.Project.Name != "other" || m.Settings["super.users"] != "User:root" || len(m.Settings) != 2 || !slices.Equal(m.Records.copied, []string{"/tmp/zookeeper"}) || jaas != "KafkaServer {};" ||
 		!strings.Contains(string(starter), `kafka.Kafka "$@" --override advertised.listeners=`) || !strings.Contains(string(text), "name: 9f3a\n    external: true") {
 		t.Fatalf("%v, %+v:\n%s\n%s", err, m, text, starter)
 	}

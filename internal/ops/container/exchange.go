@@ -24,7 +24,7 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 	}
 	img := cmp.Or(b.freshImage(m.Broker.Image), apache)
 	words := slices.Concat(img.entrypoint, img.command)
-	if m.Broker.Image == b.Image {
+	if m.Broker.Image == "" {
 		words = slices.Concat(b.start())
 	}
 	if s.Entrypoint, s.Command = words[:1], words[1:]; !b.HostNetwork {

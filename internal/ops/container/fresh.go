@@ -16,7 +16,7 @@ import (
 
 // Fresh is an empty Kafka that is its own controller.
 type Fresh struct {
-	Image    string
+	Image    string               // empty: the first broker's, with its command and its mounted files
 	Settings kafkaconf.Properties // all but log.dirs
 	At       kafkaconf.Endpoint   // where its node reaches it
 	Files    []string             // of the node's directory
@@ -24,14 +24,15 @@ type Fresh struct {
 }
 
 // CheckImage refuses an image that cannot be that of new brokers, and returns notes for the operator.
+// The name is as in Fresh.
 func (b *Broker) CheckImage(name string, hasUsers bool) (notes []string, err error) {
 	img := b.freshImage(name)
 	switch {
-	case img == nil || img.data == "" || name == b.Image && b.call() != nil && b.call().own:
-		return nil, fmt.Errorf("--broker-image %q: new brokers need an image of Apache, Confluent or Bitnami with KRaft, or the first broker's if it was made from one", name)
+	case img == nil || img.data == "" || name == "" && b.call() != nil && b.call().own:
+		return nil, fmt.Errorf("--broker-image %q: new brokers need an image of Apache, Confluent or Bitnami with KRaft, or the first broker's if it was made from one", b.imageName(name))
 	case img.takesOverrides && hasUsers:
-		return nil, fmt.Errorf("--broker-image %q: its script writes the logins by itself, so a node cannot get one: leave the flag out", name)
-	case name != b.Image:
+		return nil, fmt.Errorf("--broker-image %q: its script writes the logins by itself, so a node cannot get one: leave the flag out", b.imageName(name))
+	case name != "":
 		return nil, nil
 	}
 	for _, m := range b.sharedFiles() {
@@ -40,8 +41,10 @@ func (b *Broker) CheckImage(name string, hasUsers bool) (notes []string, err err
 	return notes, nil
 }
 
+func (b *Broker) imageName(name string) string { return cmp.Or(name, b.Image) }
+
 func (b *Broker) freshImage(name string) *image {
-	if name == b.Image {
+	if name == "" {
 		return b.image()
 	}
 	return imageNamed(name)
@@ -82,7 +85,7 @@ func (b *Broker) freshService(f *Fresh) (*service, error) {
 	img, id := cmp.Or(b.freshImage(f.Image), apache), make([]byte, 16)
 	_, _ = rand.Read(id) // it does not fail
 	id[0] &= 0x7f        // Kafka's tools take a dash for a flag
-	s := &service{Image: f.Image, Restart: restarting, StopGrace: "2m",
+	s := &service{Image: b.imageName(f.Image), Restart: restarting, StopGrace: "2m",
 		Environment: environment{movedMark: new("yes"), "CLUSTER_ID": new(base64.RawURLEncoding.EncodeToString(id))},
 		Volumes:     []Mount{{Type: volume, Source: brokerVolume, Target: img.data}}}
 	if heap := b.Env["KAFKA_HEAP_OPTS"]; heapOnly.MatchString(heap) {
@@ -91,7 +94,7 @@ func (b *Broker) freshService(f *Fresh) (*service, error) {
 	if f.JAAS != "" {
 		s.Environment["KAFKA_OPTS"] = new(jaasOption + f.JAAS)
 	}
-	if f.Image == b.Image { // with its agents and plug-ins
+	if f.Image == "" { // with its agents and plug-ins
 		s.Entrypoint, s.Command, s.Volumes = b.Entrypoint, b.Command, append(s.Volumes, b.sharedFiles()...)
 		for name, value := range b.Env {
 			if img.key(name) == "" && img.aliases[name] == "" && !strings.HasSuffix(name, "CLUSTER_ID") {

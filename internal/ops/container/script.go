@@ -228,7 +228,7 @@ func (b *Broker) ExchangeScript(m Move) []byte {
 	w.line(`[ -e "$file" ] || fail "run ` + MoveScript + ` first"`)
 	w.line("\n# A second run only starts the new broker, and waits.")
 	w.line(`if ! grep -Fqx -e %s "$file"; then`, exchangeMark)
-	w.line(`  docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, m.Broker.Image)
+	w.line(`  docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, b.imageName(m.Broker.Image))
 	w.line(`  (umask 077 && cat "$file" "$folder"/%s >"$file.new")`, ExchangeFile)
 	w.line(`  trap 'rm -f "$file.new"' EXIT`)
 	w.line(`  before --file "$file.new" config --quiet`)

@@ -71,6 +71,10 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 	switch {
 	case b.running != nil && b.running.settings != nil:
 		settings = maps.Clone(b.running.settings)
+		// The scripts write their own variables into the file too.
+		maps.DeleteFunc(settings, func(key, _ string) bool {
+			return ofTheScripts.MatchString(apache.prefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")))
+		})
 	case call != nil && call.own:
 		settings, err = b.calledFile(call.file())
 	default:

@@ -43,7 +43,7 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 			Private: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), Guarded: l.Allowed != nil})
 	}
 	if !n.Witness {
-		node.Broker = &container.Fresh{Image: cmp.Or(c.BrokerImage, c.Broker.Image), Settings: p.freshBroker(n, password, storePassword),
+		node.Broker = &container.Fresh{Image: c.BrokerImage, Settings: p.freshBroker(n, password, storePassword),
 			At: p.brokerAddress(n, p.OwnPort), Files: p.brokerStores(n)}
 		if c.JAAS != "" {
 			t[jaasFile], node.Broker.JAAS = []byte(c.JAAS), p.installed(n, jaasFile)

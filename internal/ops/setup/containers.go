@@ -84,6 +84,9 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 	}
 	p.Version = newestVersion
 	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings, clusterID: b.ClusterID}
+	if o.BrokerImage != "" && o.BrokerImage == c.Image {
+		p.Containers.BrokerImage = ""
+	}
 	if p.Moved {
 		if p.Containers.records, notes, err = c.Records(b.Settings); err != nil {
 			return nil, err

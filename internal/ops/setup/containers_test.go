@@ -176,6 +176,19 @@ func TestSameImageOnAllMachines(t *testing.T) {
 	wantError(t, s.try(), "new brokers need an image of")
 }
 
+// Its mounts and its command are the first broker's own, although the image is that of new ones.
+func TestFirstBrokerWithTheDefaultImageIsNotCopied(t *testing.T) {
+	own := strings.Replace(shopCompose, "    container_name:", "    command: kafka-server-start.sh config/kraft/server.properties\n    container_name:", 1)
+	for _, text := range []string{shopCompose, own} {
+		s := newComposeSite(t, text).create()
+		broker := loadCompose(t, s.file(2, "compose.yaml")).Services["lockstep-broker"]
+		exchange := string(must(os.ReadFile(s.file(1, "compose.exchange.yaml"))))
+		if len(broker.Volumes) != 1 || broker.Command != nil || strings.Contains(exchange, "jaas.conf") || strings.Contains(exchange, "kafka-server-start") {
+			t.Errorf("%+v\n%s", broker, exchange)
+		}
+	}
+}
+
 // Every user of a machine reads the command lines of its containers.
 func TestNoPasswordOnACommandLine(t *testing.T) {
 	s := newComposeSite(t, "services: {bus: {image: bitnami/kafka, environment: {KAFKA_CFG_ZOOKEEPER_CONNECT: k, KAFKA_CFG_LISTENERS: 'SASL_PLAINTEXT://:9092'}}}").create()
