@@ -178,6 +178,9 @@ func (b *localBroker) findLimitations(ctx context.Context) {
 		b.log.Debug("the broker's handling of topics is not known yet", "error", err)
 		return
 	}
+	if b.profile.Get() != profile { // the broker was exchanged meanwhile, and the new one has its own examination
+		return
+	}
 	for _, l := range found {
 		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "limitation", l.What, "effect", l.Effect)
 	}
