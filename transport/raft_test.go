@@ -55,7 +55,7 @@ func startRaft(t *testing.T, group uint32, nodes ...*testNode) ([]*member, <-cha
 			t.Fatal(err)
 		}
 		started := make(chan struct{})
-		m.trans.UsePipelines(noLinger(func() uint64 { <-started; return m.raft.CurrentTerm() }))
+		m.trans.UsePipelines(pipelineConfig(func() uint64 { <-started; return m.raft.CurrentTerm() }))
 		store := raft.NewInmemStore()
 		snaps := raft.NewInmemSnapshotStore()
 		if err := raft.BootstrapCluster(conf, store, store, snaps, m.trans, raft.Configuration{Servers: servers}); err != nil {

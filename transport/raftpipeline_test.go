@@ -12,8 +12,8 @@ import (
 	"lockstep/transport/pipeline"
 )
 
-func noLinger(term func() uint64) pipeline.Config {
-	return pipeline.Config{MaxEntries: 8, Term: term, Voters: func() []int32 { return nil }}
+func pipelineConfig(term func() uint64) pipeline.Config {
+	return pipeline.Config{MaxEntries: 8, Term: term}
 }
 
 // raftPair returns the Raft transports of two nodes.
@@ -27,7 +27,7 @@ func raftPair(t *testing.T) (from, to *GroupTransport, at raft.ServerAddress) {
 		if ends[i], err = n.RaftTransport(0, n.log); err != nil {
 			t.Fatal(err)
 		}
-		ends[i].UsePipelines(noLinger(func() uint64 { return 1 }))
+		ends[i].UsePipelines(pipelineConfig(func() uint64 { return 1 }))
 	}
 	return ends[0], ends[1], raft.ServerAddress(y.Addr().String())
 }

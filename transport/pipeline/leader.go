@@ -1,6 +1,6 @@
-// Package pipeline sends a Raft leader's entries to its followers, at other times than hashicorp/raft
-// would: while the leader still writes them, and to the followers that no majority needs a little
-// later, several at once.
+// Package pipeline sends a Raft leader's entries to its followers, earlier than hashicorp/raft
+// would: while the leader still writes them. Every follower gets them at once, so a commit takes as
+// long as the fastest majority.
 //
 // Raft asks for an entry to be sent only after its own fsync. By then the follower has mostly stored
 // it, and Raft gets that answer. So Raft counts no copy before it is on disk, the leader's included
@@ -11,7 +11,6 @@ package pipeline
 import (
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -23,20 +22,14 @@ type Config struct {
 	MaxEntries int
 	// Term returns Raft's current term.
 	Term func() uint64
-	// Voters returns the nodes that vote, the leader among them. If it returns none, no follower gets
-	// entries late.
-	Voters func() []int32
 }
 
 // Leader is the open pipelines of a Raft group. Any goroutine may call its methods.
 type Leader struct {
 	cfg Config
 
-	// One lock for all pipelines, because whether one of them waits depends on the others.
-	mu sync.Mutex
-	// open is ordered: the first voters get entries at once.
-	open   []*Pipeline
-	voters []int32
+	mu   sync.Mutex // guards the pipelines too
+	open []*Pipeline
 }
 
 // NewLeader returns a Leader without pipelines.
@@ -48,7 +41,6 @@ func (l *Leader) Open(node int32, s Stream) *Pipeline {
 	l.mu.Lock()
 	l.open = append(l.open, p)
 	l.mu.Unlock()
-	l.askVoters()
 	go p.write() // both end when the pipeline is closed
 	go p.read()
 	return p
@@ -59,11 +51,10 @@ func (l *Leader) Open(node int32, s Stream) *Pipeline {
 func (l *Leader) SendAhead(entries []*raft.Log, commit uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := time.Now()
 	for _, p := range l.open {
 		last := entries[len(entries)-1]
 		if p.next.Term == last.Term && p.queuedBytes < fullBytes && last.Index <= p.reported+uint64(2*l.cfg.MaxEntries) {
-			p.queue(entries, commit, now)
+			p.queue(entries, commit)
 		}
 	}
 }
@@ -83,5 +74,4 @@ func (l *Leader) NoteFailure(node int32) {
 // remove is called with l.mu held.
 func (l *Leader) remove(p *Pipeline) {
 	l.open = slices.DeleteFunc(l.open, func(o *Pipeline) bool { return o == p })
-	l.rank()
 }

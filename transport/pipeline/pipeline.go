@@ -18,9 +18,13 @@ type Stream interface {
 	Close() error
 }
 
-// freshFor is how long an answer may be kept for Raft, which takes it for a contact with the follower
-// at that moment.
-const freshFor = 50 * time.Millisecond
+const (
+	// freshFor is how long an answer may be kept for Raft, which takes it for a contact with the follower
+	// at that moment.
+	freshFor = 50 * time.Millisecond
+	// fullBytes make a request worth its fsync. A follower for which as much is queued gets nothing ahead.
+	fullBytes = 64 << 10
+)
 
 // Pipeline implements raft.AppendPipeline. Two requests are on their way at most, as with
 // raft.DefaultMaxRPCsInFlight. The memory budget counts on that.
@@ -41,9 +45,7 @@ type Pipeline struct {
 	// Guarded by leader.mu.
 	next        raft.AppendEntriesRequest // what is queued; its Term is 0 before Raft's first request
 	queuedBytes int
-	queuedAt    time.Time // of the oldest queued entry
-	due         bool      // next is sent at once, even without entries
-	lingers     bool
+	due         bool   // next is sent even without entries
 	taken       uint64 // requests, from the queue
 	toldCommit  uint64 // by the last of them; 0: the follower may have forgotten it
 	reported    uint64 // Raft knows that the follower has the log up to here
@@ -54,9 +56,8 @@ type Pipeline struct {
 // request is one that goes to the follower.
 type request struct {
 	*raft.AppendEntriesRequest
-	number   uint64 // from 1
-	at       time.Time
-	lingered bool
+	number uint64 // from 1
+	at     time.Time
 }
 
 type answer struct {
@@ -93,7 +94,7 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	if watch.Closed(p.done) {
 		return nil, raft.ErrPipelineShutdown
 	}
-	p.accept(f, awaited)
+	p.accept(f)
 	for awaited && len(p.waiting) > 0 || p.crowded() {
 		mu.Unlock()
 		select {
@@ -109,7 +110,7 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 }
 
 // accept queues what was not sent ahead, and answers at once if it can.
-func (p *Pipeline) accept(f *future, due bool) {
+func (p *Pipeline) accept(f *future) {
 	req := f.req
 	if p.next.Term == 0 {
 		p.next, p.reported = *req, req.PrevLogEntry
@@ -121,19 +122,16 @@ func (p *Pipeline) accept(f *future, due bool) {
 		return
 	}
 	if len(req.Entries) == 0 || p.answer.stored >= lastIndex(req) && f.start.Sub(p.answer.at) > freshFor {
-		f.after, due = p.taken, true
-	}
-	p.waiting = append(p.waiting, f)
-	p.queue(req.Entries, req.LeaderCommitIndex, f.start)
-	if due && (len(p.next.Entries) > 0 || f.after == p.taken) {
-		p.due = true
+		f.after, p.due = p.taken, true
 		watch.Signal(p.wake)
 	}
+	p.waiting = append(p.waiting, f)
+	p.queue(req.Entries, req.LeaderCommitIndex)
 	p.report()
 }
 
 // queue adds the entries that follow those before.
-func (p *Pipeline) queue(entries []*raft.Log, commit uint64, now time.Time) {
+func (p *Pipeline) queue(entries []*raft.Log, commit uint64) {
 	p.next.LeaderCommitIndex = max(p.next.LeaderCommitIndex, commit)
 	had := len(p.next.Entries)
 	for _, e := range entries {
@@ -141,13 +139,7 @@ func (p *Pipeline) queue(entries []*raft.Log, commit uint64, now time.Time) {
 			p.next.Entries, p.queuedBytes = append(p.next.Entries, e), p.queuedBytes+len(e.Data)
 		}
 	}
-	if len(p.next.Entries) == had {
-		return
-	}
-	if had == 0 {
-		p.queuedAt = now
-	}
-	if had == 0 || p.lingerLeft(now) == 0 {
+	if len(p.next.Entries) > had {
 		watch.Signal(p.wake)
 	}
 }
@@ -183,20 +175,14 @@ func (p *Pipeline) report() {
 	}
 }
 
-// write sends what is queued when it is due.
+// write sends what is queued.
 func (p *Pipeline) write() {
 	defer func() { _ = p.Close() }()
-	timer := time.NewTimer(linger)
-	defer timer.Stop()
 	for {
-		r, wait := p.take()
-		if r.number == 0 {
-			if wait > 0 {
-				timer.Reset(wait)
-			}
+		r, ok := p.take()
+		if !ok {
 			select {
 			case <-p.wake:
-			case <-timer.C:
 			case <-p.done:
 				return
 			}
@@ -213,16 +199,12 @@ func (p *Pipeline) write() {
 	}
 }
 
-// take returns the next request, or else how long its entries linger.
-func (p *Pipeline) take() (r request, wait time.Duration) {
+// take returns the next request, if there is one.
+func (p *Pipeline) take() (r request, ok bool) {
 	p.leader.mu.Lock()
 	defer p.leader.mu.Unlock()
-	now := time.Now()
 	if len(p.next.Entries) == 0 && !p.due {
-		return r, 0
-	}
-	if wait = p.lingerLeft(now); wait > 0 {
-		return r, wait
+		return r, false
 	}
 	req, n := p.next, min(len(p.next.Entries), p.leader.cfg.MaxEntries)
 	req.Entries, p.next.Entries = req.Entries[:n], slices.Clone(req.Entries[n:])
@@ -233,13 +215,12 @@ func (p *Pipeline) take() (r request, wait time.Duration) {
 	}
 	p.due = p.due && len(p.next.Entries) > 0
 	p.taken, p.toldCommit = p.taken+1, req.LeaderCommitIndex
-	return request{&req, p.taken, now, p.lingers && n > 0}, 0
+	return request{&req, p.taken, time.Now()}, true
 }
 
 // read receives the follower's answers.
 func (p *Pipeline) read() {
 	defer func() { _ = p.Close() }()
-	asked := time.Now() // for the voters
 	for {
 		select {
 		case r := <-p.sent:
@@ -249,10 +230,6 @@ func (p *Pipeline) read() {
 			}
 			if p.noteAnswer(r, resp); !resp.Success {
 				return
-			}
-			if r.at.Sub(asked) > votersFor {
-				asked = r.at
-				p.leader.askVoters()
 			}
 		case <-p.done:
 			return
@@ -266,8 +243,6 @@ func (p *Pipeline) noteAnswer(r request, resp raft.AppendEntriesResponse) {
 	p.answer = answer{resp, r.number, lastIndex(r.AppendEntriesRequest), time.Now()}
 	if p.report(); !resp.Success {
 		p.end()
-	} else if r.lingered {
-		p.leader.noteLateAnswer(p, r.PrevLogEntry+1)
 	}
 }
 

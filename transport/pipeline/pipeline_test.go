@@ -60,8 +60,8 @@ func (e end) Close() error {
 }
 
 // followers opens pipelines to nodes 2 and up, which have the log up to entry 1.
-func followers(t *testing.T, n int, voters ...int32) (*Leader, []*follower) {
-	l := NewLeader(Config{MaxEntries: maxEntries, Term: func() uint64 { return term }, Voters: func() []int32 { return voters }})
+func followers(t *testing.T, n int) (*Leader, []*follower) {
+	l := NewLeader(Config{MaxEntries: maxEntries, Term: func() uint64 { return term }})
 	var all []*follower
 	for i := range int32(n) {
 		f := &follower{t: t, closed: make(chan struct{}), stall: make(chan struct{}, 1), asked: 1}
@@ -167,65 +167,21 @@ func TestOldAnswerIsNotReported(t *testing.T) {
 	})
 }
 
-func TestOnlyAMajorityGetsEntriesAtOnce(t *testing.T) {
-	for name, c := range map[string]struct {
-		voters []int32
-		atOnce []bool
-	}{
-		"three":     {[]int32{1, 2, 3}, []bool{true, false}},
-		"five":      {[]int32{1, 2, 3, 4, 5}, []bool{true, true, false, false}},
-		"a learner": {[]int32{1, 3, 4}, []bool{true, true, false}},
-		"a witness": {nil, []bool{true, true}},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			l, all := followers(t, len(c.atOnce), c.voters...)
-			for index := uint64(2); index <= 4; index++ {
-				write(l, all, index)
-				synctest.Wait()
-			}
-			for i, f := range all {
-				if got := f.reportedUpTo() == 4; got != c.atOnce[i] {
-					t.Errorf("%s: follower %d has the entries at once: %t", name, i, got)
-				}
-			}
-			<-time.After(linger)
-			for i, f := range all {
-				if got := f.got(); f.reportedUpTo() != 4 || !c.atOnce[i] && (len(got) != 1 || got[0].LeaderCommitIndex != 3) {
-					t.Errorf("%s: follower %d later got %+v", name, i, got)
-				}
-			}
-		})
-	}
-}
-
-func TestSecondFollowerTakesOver(t *testing.T) {
-	for name, fault := range map[string]func(*follower){
-		"stalled": func(f *follower) { f.stall <- struct{}{} },
-		"gone":    func(f *follower) { _ = f.Close() },
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			l, all := followers(t, 2, 1, 2, 3)
-			fault(all[0])
-			if write(l, all[1:], 2); name == "stalled" {
-				<-time.After(linger)
-				synctest.Wait()
-			}
-			if write(l, all[1:], 3); all[1].reportedUpTo() != 3 {
-				t.Errorf("the first follower is %s, and the second one's entries still linger", name)
-			}
-		})
-	}
-}
-
-func TestFullRequestDoesNotLinger(t *testing.T) {
+// A follower that was late once may be the near one.
+func TestEveryFollowerGetsEntriesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, all := followers(t, 2, 1, 2, 3)
-		l.SendAhead(entries(2, 1+maxEntries), 1)
-		if all[1].ask(1+maxEntries, 1); len(all[1].got()) != 1 {
-			t.Error("a request with the most entries waits")
-		}
-		if l.SendAhead([]*raft.Log{{Index: 2 + maxEntries, Term: term, Data: make([]byte, fullBytes)}}, 1); len(all[1].got()) != 1 {
-			t.Error("a large entry waits")
+		l, all := followers(t, 4)
+		all[0].stall <- struct{}{}
+		write(l, all, 2)
+		<-time.After(200 * time.Millisecond)
+		<-all[0].stall
+		for index := uint64(3); index <= 5; index++ {
+			write(l, all, index)
+			for _, f := range all {
+				if f.reportedUpTo() != index {
+					t.Errorf("node %d counts up to %d, without a pause after entry %d", f.node, f.known, index)
+				}
+			}
 		}
 	})
 }
@@ -263,12 +219,11 @@ func TestStalledFollowerGetsFewEntries(t *testing.T) {
 
 func TestCommitIndexIsToldOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, all := followers(t, 2, 1, 2, 3)
+		l, all := followers(t, 2)
 		f := all[1]
 		write(l, all, 2)
-		if f.ask(2, 9); f.reportedUpTo() != 2 {
-			t.Error("an empty request does not end the linger")
-		}
+		f.got()
+		f.ask(2, 9)
 		if got := f.got(); len(got) != 1 || got[0].LeaderCommitIndex != 2 {
 			t.Errorf("the commit index is missing, or beyond the entries: %+v", got)
 		}
