@@ -29,20 +29,23 @@ func TestBench(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the clients share the cores with what is measured
 	b := newBench(t)
 	of := func(kinds ...report.Kind) []report.Row {
-		return slices.DeleteFunc(slices.Clone(b.rows), func(r report.Row) bool { return !slices.Contains(kinds, r.Kind) })
+		return report.Keep(b.rows, func(r report.Row) bool { return slices.Contains(kinds, r.Kind) })
 	}
 	// Idle comes before any load, and what leaves a cold JVM or many partitions after all of it.
 	b.oneByOne(of(report.Idle), b.idle)
 	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
-	b.warmUp(append(loads, of(report.CatchUp)...))
-	b.alternate(slices.DeleteFunc(slices.Clone(loads), func(r report.Row) bool { return r.TLS }))
-	b.withTLS(slices.DeleteFunc(loads, func(r report.Row) bool { return !r.TLS }))
+	b.warmUp(append(loads, of(report.CatchUp, report.Refill)...))
+	b.alternate(report.Keep(loads, func(r report.Row) bool { return !r.TLS && r.Apart == 0 }))
+	b.withDistance(report.Keep(loads, func(r report.Row) bool { return r.Apart > 0 }))
+	b.withTLS(report.Keep(loads, func(r report.Row) bool { return r.TLS }))
 	b.oneByOne(of(report.QueueHang), b.briefly(b.hang))
 	b.oneByOne(of(report.QueueDeath), b.briefly(b.death))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
 	b.oneByOne(of(report.Traffic), b.traffic)
+	b.refills(of(report.Refill))
 	b.oneByOne(of(report.Kill), b.kill)
 	b.oneByOne(of(report.QueueKill), b.briefly(b.queueKill))
+	b.oneByOne(of(report.RefillOffsets), b.refillOffsets)
 
 	b.run.Whole = b.whole && !t.Failed()
 	b.save()
@@ -59,18 +62,19 @@ func TestBench(t *testing.T) {
 
 // bench is a run. Its methods are called from the test goroutine only.
 type bench struct {
-	t        *testing.T
-	run      *report.Run
-	rows     []report.Row
-	only     string // the sides that take part
-	whole    bool
-	span     time.Duration
-	begin    time.Time
-	dir      string           // of the samples
-	sides    map[string]*side // those that were started
-	counter  *requestCounter
-	topics   int
-	profiles string // how the profiles of the next sample are named; empty: there are none
+	t         *testing.T
+	run       *report.Run
+	rows      []report.Row
+	only      string // the sides that take part
+	whole     bool
+	span      time.Duration
+	begin     time.Time
+	dir       string           // of the samples
+	sides     map[string]*side // those that were started
+	counter   *requestCounter
+	topics    int
+	peerPorts map[int]int // where the native brokers listen for each other
+	profiles  string      // how the profiles of the next sample are named; empty: there are none
 }
 
 func newBench(t *testing.T) *bench {
@@ -78,7 +82,7 @@ func newBench(t *testing.T) *bench {
 	if os.Getenv("BENCH_OLD") != "" {
 		rounds, span = 12, 1
 	}
-	b := &bench{t: t, whole: true, begin: time.Now(), sides: map[string]*side{},
+	b := &bench{t: t, whole: true, begin: time.Now(), sides: map[string]*side{}, peerPorts: map[int]int{},
 		run: &report.Run{Commit: commitHere(), Older: os.Getenv("BENCH_OLD"), Machine: machine(harness.Kafka(t)),
 			Rounds: harness.EnvInt(t, "BENCH_ROUNDS", rounds), Span: harness.EnvInt(t, "BENCH_SECONDS", span)}}
 	b.span = time.Duration(b.run.Span) * time.Second
@@ -101,7 +105,7 @@ func newBench(t *testing.T) *bench {
 	}
 	for i, row := range b.rows {
 		// A whole run has no time for the plain broker's throughput.
-		if row.Kind <= report.Latency && (more || os.Getenv("BENCH_ONLY") != "") {
+		if row.Kind <= report.Latency && row.Apart == 0 && (more || os.Getenv("BENCH_ONLY") != "") {
 			b.rows[i].Sides += report.Plain
 		}
 	}
@@ -149,6 +153,8 @@ func warmingLoads(rows []report.Row, key string) (loads []report.Load) {
 		load := report.FirstLoad
 		if row.Kind == report.Throughput || row.Kind == report.Transactions {
 			load = row.Load
+		} else if row.Kind == report.Refill {
+			load = report.LargeLoad
 		}
 		if strings.Contains(row.Sides, key) && !slices.Contains(loads, load) {
 			loads = append(loads, load)
@@ -206,7 +212,7 @@ func (b *bench) alternate(rows []report.Row) {
 			for _, row := range rows {
 				if strings.Contains(row.Sides, key) {
 					b.profileAs(s, row)
-					b.note(s, row, measure[row.Kind](s, row))
+					b.note(s, row, b.apart(s, row, measure[row.Kind]))
 				}
 			}
 		}

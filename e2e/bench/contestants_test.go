@@ -17,6 +17,7 @@ import (
 
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/links"
 	"lockstep/internal/testkit/testcert"
 )
 
@@ -26,6 +27,7 @@ type side struct {
 	frozen   bool
 	verified map[report.Load]bool
 	backlogs map[report.Load]*topicLog // what consumers read
+	net      *links.Network            // while the machines are apart
 	perfRate float64                   // records a second of the last producer-perf-test
 }
 
@@ -78,10 +80,12 @@ func (b *bench) start(key string) *harness.Contestant {
 	if twin := cmp.Or(b.sides[report.Native], b.sides[report.Flushed]); twin != nil {
 		k = *twin.Contestant
 	} else {
-		k = *harness.Native(t, key, "", nil, func(int) []string {
-			return append([]string{"broker.heartbeat.interval.ms=2000", // Kafka's default, like the replicas below
+		k = *harness.NativeOf(t, key, "", nil, func(broker *harness.Broker) {
+			b.peerPorts[broker.NodeID] = harness.FreePort(t)
+			b.namePeers(broker, b.peerPorts[broker.NodeID])
+			broker.Settings = slices.Concat(broker.Settings, []string{"broker.heartbeat.interval.ms=2000", // Kafka's default, like the replicas below
 				"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2", "share.coordinator.state.topic.num.partitions=6",
-				"transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2", "transaction.state.log.num.partitions=6"}, promptDeletion...)
+				"transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2", "transaction.state.log.num.partitions=6"}, promptDeletion)
 		})
 	}
 	k.Config = nil
@@ -119,7 +123,13 @@ func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) 
 
 // secure restarts a side's nodes with TLS between them, as lockstep init sets it up, until undo is called.
 func (b *bench) secure(s *side) (undo func()) {
-	ca, plain := testcert.NewCA(b.t, "bench"), map[*harness.Node][]string{}
+	ca := testcert.NewCA(b.t, "bench")
+	return b.restartWith(s, func(n *harness.Node) []string { return harness.RaftTLS(n.CertificateOf(b.t, ca), ca.CertFile) })
+}
+
+// restartWith restarts a side's nodes with more settings, and undo without them.
+func (b *bench) restartWith(s *side, more func(*harness.Node) []string) (undo func()) {
+	plain := map[*harness.Node][]string{}
 	restart := func(settings func(*harness.Node) []string) {
 		b.wake(s.Name)
 		for _, n := range s.nodes() {
@@ -133,7 +143,7 @@ func (b *bench) secure(s *side) (undo func()) {
 	}
 	restart(func(n *harness.Node) []string {
 		plain[n] = n.Settings
-		return slices.Concat(n.Settings, harness.RaftTLS(n.CertificateOf(b.t, ca), ca.CertFile))
+		return slices.Concat(n.Settings, more(n))
 	})
 	return func() { restart(func(n *harness.Node) []string { return plain[n] }) }
 }

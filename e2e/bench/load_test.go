@@ -6,17 +6,16 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sys/unix"
 
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/links"
 )
 
 // batchHeader is what a batch has beside its records, which franz-go does not count.
@@ -188,26 +187,18 @@ func (p *producers) pace(ctx context.Context, burst int) (stop func()) {
 	var over atomic.Bool
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		// Go's timers wake an idle process up to a millisecond late, which would be added to
-		// every side's latency and so hide a part of the difference.
-		fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+		timer, err := links.NewTimer() // a late one would be added to every side's latency, and hide the difference
 		if err != nil {
-			p.done(nil, fmt.Errorf("make a timer: %w", err))
+			p.done(nil, err)
 			return
 		}
-		timer := os.NewFile(uintptr(fd), "timer")
 		defer timer.Close()
 		random, due, done := rand.New(rand.NewPCG(1, 1)), time.Now(), p.done
 		for turn := 0; !over.Load(); turn++ {
 			due = due.Add(time.Duration(random.ExpFloat64() * float64(burst) / p.load.Rate * float64(time.Second)))
-			if wait := time.Until(due); wait > 0 {
-				if err = unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(wait))}, nil); err == nil {
-					_, err = timer.Read(make([]byte, 8))
-				}
-				if err != nil {
-					p.done(nil, fmt.Errorf("wait for a timer: %w", err))
-					return
-				}
+			if err := timer.Until(due); err != nil {
+				p.done(nil, fmt.Errorf("wait for a timer: %w", err))
+				return
 			}
 			i, first := turn%len(p.clients), turn/len(p.clients)*burst
 			p.clients[i].Produce(ctx, p.record(i, first), p.timed(due))

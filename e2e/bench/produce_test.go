@@ -54,7 +54,7 @@ func (b *bench) throughput(s *side, row report.Row) (sample report.Sample) {
 	return sample
 }
 
-// latency sends single records at a rate. With a slow follower, it leaves out the partitions
+// latency sends single records at a rate. With a slow or far follower, it leaves out the partitions
 // that this one leads.
 func (b *bench) latency(s *side, row report.Row) (sample report.Sample) {
 	b.on(s, row.Load.Partitions, func(ctx context.Context, l *topicLog) {
@@ -65,6 +65,10 @@ func (b *bench) latency(s *side, row report.Row) (sample report.Sample) {
 			id, follows, err := l.firstLeader(ctx)
 			b.must(err)
 			slow, p.to = s.machine(id), follows
+		}
+		if row.Far > 0 {
+			b.pauseNear(ctx, p)
+			p.to = b.ledNear(ctx, l)
 		}
 		sample = b.measured(ctx, p, func(d time.Duration) {
 			defer b.stutter(ctx, slow)()

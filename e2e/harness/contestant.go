@@ -45,23 +45,31 @@ func Native(t *testing.T, name, what string, config map[string]string, with ...f
 // NativeOn is Native with brokers on machines 1 to 3.
 func NativeOn(t *testing.T, machines Machines, name, what string, config map[string]string, with ...func(id int) []string) *Contestant {
 	t.Helper()
+	return NativeOf(t, name, what, config, func(b *Broker) {
+		b.Machine = machines[b.NodeID]
+		for _, more := range with {
+			b.Settings = append(b.Settings, more(b.NodeID)...)
+		}
+	})
+}
+
+// NativeOf is Native with brokers that prepare may change before they start.
+func NativeOf(t *testing.T, name, what string, config map[string]string, prepare func(*Broker)) *Contestant {
+	t.Helper()
 	dir := filepath.Join(RunDir(t), name)
 	var brokers []*Broker
 	var voters []string
 	for id := 1; id <= 3; id++ {
 		b := NewBenchBroker(t, filepath.Join(dir, strconv.Itoa(id)), id)
-		b.Machine = machines[id]
+		b.Settings = []string{"offsets.topic.replication.factor=3", "default.replication.factor=3", "min.insync.replicas=2", "broker.session.timeout.ms=9000"}
+		prepare(b)
 		brokers = append(brokers, b)
 		voters = append(voters, fmt.Sprintf("%d@%s", id, b.Machine.Addr(b.ControllerPort)))
 	}
 	id := newClusterID()
 	for _, b := range brokers {
 		b.clusterID = id
-		b.Settings = []string{"controller.quorum.voters=" + strings.Join(voters, ","), "offsets.topic.replication.factor=3",
-			"default.replication.factor=3", "min.insync.replicas=2", "broker.session.timeout.ms=9000"}
-		for _, more := range with {
-			b.Settings = append(b.Settings, more(b.NodeID)...)
-		}
+		b.Settings = append(b.Settings, "controller.quorum.voters="+strings.Join(voters, ","))
 	}
 	StartBrokers(t, brokers...)
 	k := &Contestant{Name: name, What: what, Config: config, Copies: 3, Natives: brokers}

@@ -24,6 +24,13 @@ func (l *Latencies) Add(d time.Duration) {
 	l.ds = append(l.ds, d.Seconds()*1000)
 }
 
+// Reset forgets the times so far.
+func (l *Latencies) Reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ds = nil
+}
+
 func (l *Latencies) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -32,6 +32,9 @@ func example() *Run {
 	add("large-one", Flushed, MiB, nil, 1)
 	add("latency", Lockstep, P50, Sample{P99: 90}, 4)
 	add("latency", Native, P50, Sample{P99: 10}, 2)
+	add("apart200", Lockstep, P50, Sample{P99: 90}, 4)
+	add("apart200", Native, P50, Sample{P99: 10}, 2)
+	add("far", Lockstep, P50, nil, 7)
 	add("sessions", Lockstep, Bytes, nil, 300)
 	add("sessions", Plain, Bytes, nil, 200)
 	add("catch-up", Lockstep, Wait, nil, 16)
@@ -56,12 +59,13 @@ func TestMedian(t *testing.T) {
 func TestTable(t *testing.T) {
 	hasLines(t, example().Table(),
 		"| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio | Goal | Met |",
-		"| 64 producers, 100 B, 64 records under way each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 | ≥ 2.5 | **no** |",
+		"| 64 producers, 100 B, 64 records under way each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 | ≥ 3 | **no** |",
 		// Rounding meets no goal, and an extra row does not count for the median.
 		"| 8 producers, 1 KiB, 2,048 under way each | – | MiB/s | 79.9 | 100 | 79.9 | – | 0.80 | ≥ 0.8 | **no** |",
 		"| Median of these rows, against `flush.messages=1` | – |  | – | – | – | – | 3.50 | ≥ 2 | yes |",
 		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 | ≤ 1.5 | **no** |",
 		"| 1,000 single records a second: p99 | – | ms | 90.0 | 10.0 | – | – | 9.00 | ≤ 1 | **no** |",
+		"| The same, over that without a far machine | – | ms | 7.00 | – | – | – | 1.75 | ≤ 1.5 | **no** |",
 		"| A consumer of 600 idle partitions: traffic for each record | – | B | 300 | – | – | 200 | 1.50 | ≤ 2 | yes |",
 		"| A node that was away for 60 s under half of the first row's load catches up | – | s | 16.0 | – | – | – | – | ≤ 15 s | **no** |",
 		"| Most memory of a node in any row; the goal is `limits.memory_budget` | – | MiB | 1100 | – | – | – | – | ≤ 1024 MiB | **no** |")

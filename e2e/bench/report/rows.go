@@ -44,6 +44,8 @@ const (
 	QueueHang
 	QueueDeath
 	QueueKill
+	Refill
+	RefillOffsets
 )
 
 // Load is what a row's producers send.
@@ -69,6 +71,8 @@ type Row struct {
 	Extra bool   // not in a whole run, unless MORE or ROWS asks for it
 	Poll  int32  // records that a share consumer asks for
 	Lines []Line
+	// Apart is the round trip between the machines, and Far that to one of them if it is longer.
+	Apart, Far time.Duration
 }
 
 // Line is a line of the table: one figure of a row.
@@ -80,7 +84,8 @@ type Line struct {
 	Against string // the side that the ratio and the goal refer to; empty: the goal is in Unit
 	AtLeast float64
 	AtMost  float64
-	InUnit  bool // the goal is, although there is a ratio
+	Over    string // in place of Against: the row whose figure for Lockstep they refer to
+	InUnit  bool   // the goal is, although there is a ratio
 }
 
 // FirstLoad is the load of the first row, which other rows refer to.
@@ -102,9 +107,15 @@ const BudgetMiB = 1024
 // AwaySpans is how many spans the node of the row catch-up is away.
 const AwaySpans = 20
 
+// RefillMiBPerSecond is how much a wiped broker is refilled with, for each second of the span.
+const RefillMiBPerSecond = 512
+
+// HighOffset is where the partitions of the row refill-offsets begin.
+const HighOffset = 1_000_000_000
+
 // Rows are all rows, for samples of so many seconds.
 func Rows(span int) []Row {
-	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), queueRows(), otherRows(span))
+	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), distanceRows(), queueRows(), otherRows(span), refillRows(span))
 }
 
 func throughputRows() []Row {
@@ -121,7 +132,7 @@ func throughputRows() []Row {
 	perf := row("perf-test", "Kafka's `producer-perf-test`, 1 KiB, defaults", "producer-perf-test, 1 KiB", 1, Load{Partitions: 6, Record: 1024})
 	perf.Kind = PerfTest
 	return []Row{
-		row(FirstRow, "64 producers, 100 B, 64 records under way each", "64 producers, 100 B, 64 under way", 2.5, FirstLoad),
+		row(FirstRow, "64 producers, 100 B, 64 records under way each", "64 producers, 100 B, 64 under way", 3, FirstLoad),
 		row(smallestRow, "The same with 4 under way", "with 4 under way", 2, few),
 		row("partitions48", "The first row with 48 partitions", "with 48 partitions", 1.5, wide),
 		row("snappy", "The first row with snappy", "with snappy", 1.2, snappy),
@@ -148,22 +159,59 @@ func transactionRows() []Row {
 	}
 }
 
+// The loads of single records.
+var (
+	calm = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 200}
+	busy = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
+)
+
 func latencyRows() []Row {
-	busy := Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
-	calm := busy
-	calm.Rate = 200
 	costs := []Line{{Title: "The same: the nodes' CPU for each record", Figure: RecordCPU, Unit: "ms"},
 		{Title: "The same: the nodes' context switches for each record", Figure: RecordSwitches}}
 	return []Row{
 		{ID: "latency200", Kind: Latency, Load: calm, Sides: "bco", Lines: append([]Line{
-			{Title: "200 single records a second: p50", Short: "200 records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
+			{Title: "200 single records a second: p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
 		{ID: "latency-tls", Kind: Latency, Load: calm, Sides: "bo", TLS: true, Lines: []Line{
 			{Title: "The same with TLS between the nodes: p50", Figure: P50, Unit: "ms"}, costs[0]}},
 		{ID: "latency", Kind: Latency, Load: busy, Sides: "bco", Lines: append([]Line{
-			{Title: "1,000 single records a second: p50", Short: "1,000 records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
-			{Title: "1,000 single records a second: p99", Short: "1,000 records/s, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
+			{Title: "1,000 single records a second: p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
+			{Title: "1,000 single records a second: p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
 		{ID: "slow", Kind: SlowFollower, Load: busy, Sides: "bco", Lines: []Line{
 			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
+	}
+}
+
+func distanceRows() []Row {
+	const near = 2 * time.Millisecond
+	latency := func(id, rate string, load Load) Row {
+		return Row{ID: id, Kind: Latency, Load: load, Sides: "bco", Apart: near, Lines: []Line{
+			{Title: "Machines 2 ms apart, " + rate + " single records a second: p50", Short: "2 ms apart, " + rate + " records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 0.8},
+			{Title: "The same: p99", Short: "2 ms apart, " + rate + " records/s, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5}}}
+	}
+	return []Row{
+		latency("apart200", "200", calm),
+		latency("apart1000", "1,000", busy),
+		{ID: "far", Kind: Latency, Load: calm, Sides: "bco", Apart: near, Far: 20 * time.Millisecond, Lines: []Line{
+			{Title: "One of them 20 ms away, 200 records a second to the others, after their pause: p50", Short: "one 20 ms away, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 0.3},
+			{Title: "The same, over that without a far machine", Figure: P50, Unit: "ms", Over: "apart200", AtMost: 1.5}}},
+		{ID: "apart64", Load: FirstLoad, Sides: "bco", Apart: near, Lines: []Line{
+			{Title: "Machines 2 ms apart, the first row's 64 producers", Short: "2 ms apart, 64 producers", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 3}}},
+		{ID: "apart-large", Load: LargeLoad, Sides: "bco", Apart: 30 * time.Millisecond, Lines: []Line{
+			{Title: "Machines 30 ms apart, large batches", Short: "30 ms apart, large batches", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
+	}
+}
+
+func refillRows(span int) []Row {
+	nobody := Load{Partitions: busy.Partitions, Record: busy.Record}
+	return []Row{
+		{ID: "refill", Kind: Refill, Load: nobody, Sides: "bco", Lines: []Line{
+			{Title: fmt.Sprintf("A wiped broker is refilled with %d MiB, without clients", span*RefillMiBPerSecond), Short: "refilling a broker", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
+		{ID: "refill-load", Kind: Refill, Load: busy, Sides: "bco", Lines: []Line{
+			{Title: "The same beside 1,000 single records a second", Figure: MiB, Unit: "MiB/s", Against: Native},
+			{Title: "Their p99 meanwhile", Short: "p99 during a refill", Figure: P99, Unit: "ms", Against: Native, AtMost: 1},
+			{Title: "The same, over that without a refill", Figure: P99, Unit: "ms", Over: "latency", AtMost: 2}}},
+		{ID: "refill-offsets", Kind: RefillOffsets, Load: Load{Partitions: 2}, Sides: "b", Lines: []Line{
+			{Title: "An empty broker gets two partitions that begin at offset 10⁹", Figure: Wait, Unit: "s"}}},
 	}
 }
 
@@ -215,16 +263,16 @@ func otherRows(span int) []Row {
 // those with the pattern in a title. The empty pattern selects the rows of a whole run.
 func Select(rows []Row, pattern string, more bool) ([]Row, error) {
 	if pattern == "" {
-		return keep(rows, func(r Row) bool { return more || !r.Extra }), nil
+		return Keep(rows, func(r Row) bool { return more || !r.Extra }), nil
 	}
 	inTitle, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, fmt.Errorf("ROWS: %w", err)
 	}
 	inTitle.Longest()
-	found := keep(rows, func(r Row) bool { return inTitle.FindString(r.ID) == r.ID })
+	found := Keep(rows, func(r Row) bool { return inTitle.FindString(r.ID) == r.ID })
 	if len(found) == 0 {
-		found = keep(rows, func(r Row) bool {
+		found = Keep(rows, func(r Row) bool {
 			return (more || !r.Extra) && slices.ContainsFunc(r.Lines, func(l Line) bool { return inTitle.MatchString(l.Title) })
 		})
 	}
@@ -238,6 +286,7 @@ func Select(rows []Row, pattern string, more bool) ([]Row, error) {
 	return found, nil
 }
 
-func keep(rows []Row, ok func(Row) bool) []Row {
+// Keep returns the rows that are ok.
+func Keep(rows []Row, ok func(Row) bool) []Row {
 	return slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !ok(r) })
 }

@@ -38,6 +38,10 @@ func (r *Run) results() (all []result) {
 				x.of[side] = r.Median(row.ID, side, line.Figure)
 			}
 			x.ratio, x.older = x.at(Lockstep)/x.at(line.Against), r.ratiosToOlder(row.ID, line.Figure)
+			if line.Over != "" {
+				x.of = map[string]float64{Lockstep: x.at(Lockstep)}
+				x.ratio = x.at(Lockstep) / r.Median(line.Over, Lockstep, line.Figure)
+			}
 			if v := x.at(Lockstep) / x.at(Flushed); produces && !row.Extra && !math.IsNaN(v) {
 				overFlushed = append(overFlushed, v)
 			}
@@ -93,7 +97,7 @@ func (x result) at(side string) float64 {
 // goal returns the goal as text, and whether it is met.
 func (x result) goal() (goal, met string) {
 	got, unit := x.ratio, ""
-	if x.Against == "" || x.InUnit {
+	if x.Against == "" && x.Over == "" || x.InUnit {
 		got, unit = x.at(Lockstep), " "+x.Unit
 	}
 	var ok bool
@@ -153,7 +157,7 @@ func (r *Run) Table() string {
 		goal, met := x.goal()
 		lines = append(lines, append(cells, ratio(x.ratio), goal, met))
 	}
-	return fmt.Sprintf("%s. Medians of %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's.\n\n%s",
+	return fmt.Sprintf("%s. Medians of %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's; or over what the row names.\n\n%s",
 		r.Machine, r.Rounds, r.Span, markdown(lines))
 }
 

@@ -111,6 +111,7 @@ type Link struct {
 	target string
 	wg     sync.WaitGroup
 	felt   atomic.Int64
+	oneWay atomic.Int64 // the distance, as a time.Duration
 
 	mu      sync.Mutex
 	shut    [2]int // how many faults hold back what goes to the target, and what comes from it
@@ -124,7 +125,16 @@ type Link struct {
 
 func Start(t *testing.T, target string) *Link {
 	t.Helper()
-	ln, err := net.Listen("tcp", harness.Loopback(harness.FreePort(t)))
+	return StartAt(t, harness.Loopback(harness.FreePort(t)), target)
+}
+
+// Felt is Network.Felt of one link.
+func (l *Link) Felt() int64 { return l.felt.Load() }
+
+// StartAt is Start with the address to listen on.
+func StartAt(t *testing.T, addr, target string) *Link {
+	t.Helper()
+	ln, err := net.Listen("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +184,9 @@ func (l *Link) accept() {
 // pump copies one direction until either side ends, then ends both.
 func (l *Link) pump(dir int, to, from net.Conn) {
 	defer l.drop(to, from)
-	b := make([]byte, 64<<10)
+	line := &line{link: l, to: to}
+	defer line.end()
+	b := make([]byte, chunkBytes)
 	for {
 		n, err := from.Read(b)
 		if l.swallowed(dir, from) {
@@ -184,7 +196,7 @@ func (l *Link) pump(dir int, to, from net.Conn) {
 			if !l.pass(dir) {
 				return
 			}
-			if _, err := to.Write(b[:n]); err != nil {
+			if line.write(b[:n]) != nil {
 				return
 			}
 		}
