@@ -247,7 +247,6 @@ func Default() Config {
 		},
 		Replication: Replication{Factor: 3},
 		Recovery: Recovery{
-			CopyBytesPerSecond:  32 * MiB,
 			ScrubInterval:       time.Hour,
 			ScrubBytesPerSecond: 8 * MiB,
 			Rebuild:             RebuildAuto,

@@ -45,6 +45,9 @@ func (c Config) LargestBatch() Size {
 // ReadAheadBytes returns the memory for the batches that are read for share groups.
 func (c Config) ReadAheadBytes() int { return int(c.Limits.MemoryBudget / 32) }
 
+// CopyBytes returns the memory for the batches that are copied from peers.
+func (c Config) CopyBytes() int64 { return int64(c.Limits.MemoryBudget) / 8 }
+
 // FetchSessionBytes returns the memory for consumers' fetch sessions.
 func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) / 16 }
 

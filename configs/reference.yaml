@@ -317,9 +317,10 @@ replication:
   factor: 3
 
 recovery:
-  # How much a node copies from other nodes' brokers in a second, to complete its
-  # own broker's data. Incomplete partitions are not served.
-  copy_bytes_per_second: 32MiB
+  # The most that a node copies from other nodes' brokers in a second, to complete
+  # its own broker's data. 0: no limit. Either way a copy slows down while
+  # producers wait longer than usual. Incomplete partitions are not served.
+  copy_bytes_per_second: 0
 
   # The most time for one round of the scrub, which reads the whole log of this
   # node's broker and compares it with the committed data. 0s turns the scrub off.
@@ -373,7 +374,8 @@ limits:
   # together: max_inflight_bytes plus raft.groups x followers x 2 x max_append_entries
   # x max_entry_bytes. Settings that do not fit are refused at start. Replication
   # needs that much only if nodes catch up on entries of the largest size.
-  # Consumers' fetch sessions may take a sixteenth of this size.
+  # Consumers' fetch sessions may take a sixteenth of this size, and copies from
+  # other brokers an eighth.
   memory_budget: 1GiB
 
 topics:

@@ -372,7 +372,9 @@ func (c Config) validateRest(p *problems) {
 		p.add("replication.factor", f, "an even number tolerates no more failures than the odd number below it", fmt.Sprintf("set it to %d or %d", f-1, f+1))
 	}
 	r := c.Recovery
-	between(p, "recovery.copy_bytes_per_second", r.CopyBytesPerSecond, 64*KiB, maxLogBytes)
+	if r.CopyBytesPerSecond != 0 {
+		between(p, "recovery.copy_bytes_per_second", r.CopyBytesPerSecond, 64*KiB, maxLogBytes)
+	}
 	between(p, "recovery.scrub_bytes_per_second", r.ScrubBytesPerSecond, 64*KiB, maxLogBytes)
 	if r.ScrubInterval != 0 {
 		between(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)

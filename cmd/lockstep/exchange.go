@@ -147,7 +147,7 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 		bar.Set(0, 0, answer.Waiting)
 		if st, _, err := client.Status(ctx, s.addr); err == nil {
 			if n := ownNode(&st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
-				bar.Set(int64(n.Recovery.Copy.Percent), 100, "the broker copies "+copyText(n.Recovery.Copy))
+				bar.SetPercent(int64(n.Recovery.Copy.Percent), "the broker copies "+copyText(n.Recovery.Copy))
 			}
 		}
 		if !watch.Pause(ctx, statusAskEvery) {

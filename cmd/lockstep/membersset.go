@@ -145,7 +145,7 @@ func (f *membersSet) run(ctx context.Context, cmd *cobra.Command, client *admin.
 	bar := progress.Start(cmd.ErrOrStderr(), "members")
 	defer bar.Done()
 	members, err := roster.Run(ctx, client, roster.Config{Goal: goal, Addrs: f.addrs, Every: statusAskEvery,
-		Waiting: func(what string, percent int) { bar.Set(int64(percent), 100, what) },
+		Waiting: func(what string, percent int) { bar.SetPercent(int64(percent), what) },
 		Ordered: func(step roster.Step, warnings []string) {
 			bar.Printf("accepted: %s", step)
 			for _, w := range warnings {

@@ -275,11 +275,7 @@ func copyText(c *monitor.CopyReport) string {
 	if c == nil {
 		return "-"
 	}
-	left := "time left unknown"
-	if c.Seconds >= 0 {
-		left = (time.Duration(c.Seconds) * time.Second).String() + " left"
-	}
-	return fmt.Sprintf("%.0f%% of %d partitions, %.1fMiB/s, %s", c.Percent, c.Partitions, c.BytesPerSecond/(1<<20), left)
+	return fmt.Sprintf("%.0f%% of %d partitions, %.1fMiB/s, %s", c.Percent, c.Partitions, c.BytesPerSecond/(1<<20), c.TimeLeft())
 }
 
 func headline(st *status.Cluster) string {

@@ -39,7 +39,7 @@ func awaitHealthy(ctx context.Context, client *admin.Client, f *adminFlags, wait
 		} else if percent, what := unfinished(&st); what == "" {
 			return nil
 		} else {
-			bar.Set(percent, 100, what)
+			bar.SetPercent(percent, what)
 		}
 		select {
 		case <-tick:

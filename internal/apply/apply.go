@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -33,8 +34,11 @@ import (
 
 // Config of an Applier. Sizes that are zero get their defaults.
 type Config struct {
-	Self       int32 // this node's id
-	Broker     Broker
+	Self   int32 // this node's id
+	Broker Broker
+	// CopySession returns one of CopySessions connections for copies. nil: they use Broker.Session.
+	CopySession func(ctx context.Context, n int) (Session, error)
+
 	DataDir    string // has bindings.db
 	LaneBytes  int64  // above it, a lane reads the log again later (default 4 MiB)
 	GroupBytes int64  // for all lanes of a group (default 64 MiB)
@@ -92,9 +96,10 @@ type Applier struct {
 	topics *topics.Keeper
 	notes  notes
 
-	flusher *flusher
-	counts  counts
-	lost    lostRanges
+	flusher  *flusher
+	counts   counts
+	lost     lostRanges
+	copyTurn atomic.Uint32 // spreads copies over their sessions
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc

@@ -21,6 +21,7 @@ import (
 type attachment struct {
 	p              *pipe
 	sess           Session
+	copies         *copySession // nil before the first copied batch
 	revoked        <-chan struct{}
 	results        chan broker.Result // answers, in the order of the appends; nil before the first
 	end            int64

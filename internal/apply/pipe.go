@@ -139,7 +139,7 @@ func (p *pipe) work(ctx context.Context, at *attachment) (awaited <-chan struct{
 	if p.oldRefusal {
 		_, awaited = p.l.f.leaderApplied.Changed()
 	}
-	if settings, err := p.send(at); settings != nil || err != nil {
+	if settings, err := p.send(ctx, at); settings != nil || err != nil {
 		return settings, err
 	}
 	return awaited, at.checkEnd(ctx)
@@ -196,7 +196,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 
 // send sends as many batches as may be in flight. If the broker must get the topic's settings first,
 // it returns a channel to wait on.
-func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
+func (p *pipe) send(ctx context.Context, at *attachment) (settings <-chan struct{}, err error) {
 	l, now := p.l, time.Now()
 	for p.sent < queue.MaxInFlight {
 		if p.sent == len(p.pending) {
@@ -216,6 +216,9 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 		it := &p.pending[p.sent]
 		if p.mayBeTruncated(it) {
 			return nil, nil
+		}
+		if ready, err := at.route(ctx, it, now); !ready || err != nil {
+			return nil, err
 		}
 		if err := p.noteFlatEnd(it); err != nil {
 			return nil, err
@@ -242,7 +245,7 @@ func (p *pipe) hand(at *attachment, a broker.Append) {
 	}
 	results := at.results
 	a.Topic, a.Partition = p.l.name, p.l.tp.Partition
-	at.sess.Append(a, func(r broker.Result) { results <- r })
+	at.inUse().Append(a, func(r broker.Result) { results <- r })
 }
 
 // canPipeline reports whether the broker would refuse the next batch if it refused the one
@@ -319,7 +322,7 @@ func (p *pipe) drain(at *attachment) {
 			if p.markers.note(&r); r.Err != nil {
 				p.noLateAppends = false
 			}
-		case <-at.sess.Done():
+		case <-at.inUse().Done():
 			if len(at.results) > 0 {
 				p.markers.note(new(<-at.results)) // a marker that never left keeps its attempt
 			}

@@ -40,6 +40,9 @@ type Content struct {
 	// Only the node that read the topic has them.
 	Senders [][]fsm.AdoptedBatch `json:"-"`
 	Bytes   int64                `json:"-"`
+	// Batches were read, and Fillers are the offsets below the log ends that no record has. Likewise.
+	Batches int64 `json:"-"`
+	Fillers int64 `json:"-"`
 }
 
 // Scan reads a whole topic, as it would be adopted under a topic id of the catalog. Scans
@@ -141,6 +144,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	}
 	for n, r := range read {
 		out.Partitions, out.Stamped, out.Bytes = append(out.Partitions, r.p), out.Stamped || r.stamped, out.Bytes+r.total
+		out.Batches, out.Fillers = out.Batches+r.batches, out.Fillers+r.p.End-r.records
 		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
 		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
 			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
@@ -201,16 +205,17 @@ func (s *Scanner) read(ctx context.Context, name string, topic uint64, n int32, 
 
 // partitionScan is the read of one partition. It belongs to one goroutine.
 type partitionScan struct {
-	topic     uint64
-	compacted bool
-	p         fsm.AdoptedPartition
-	pos       int64 // after the last batch
-	stamped   bool  // the broker set some timestamps
-	bytes     int64 // since the newest hash point
-	spacing   int64 // bytes between two hash points
-	total     int64 // all bytes
-	senders   senders
-	problem   string
+	topic            uint64
+	compacted        bool
+	p                fsm.AdoptedPartition
+	pos              int64 // after the last batch
+	stamped          bool  // the broker set some timestamps
+	bytes            int64 // since the newest hash point
+	spacing          int64 // bytes between two hash points
+	total            int64 // all bytes
+	batches, records int64
+	senders          senders
+	problem          string
 
 	transactions, idTaken bool // as in Content
 }
@@ -241,7 +246,7 @@ func (r *partitionScan) take(raw []byte) string {
 			r.addHashPoint()
 		}
 	}
-	r.total += int64(len(b))
+	r.total, r.batches, r.records = r.total+int64(len(b)), r.batches+1, r.records+min(int64(b.Count()), partlog.LastOffset(b)+1-r.p.Start)
 	r.senders.note(b)
 	r.transactions = r.transactions || partlog.NeedsFlatCopy(b) || !r.compacted && (b.IsFiller() || emptiedFiller(b))
 	if sender := partlog.SenderOf(b); sender.Of(r.topic) {

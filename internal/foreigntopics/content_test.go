@@ -101,3 +101,11 @@ func TestFillerOfALossIsAdoptedFlat(t *testing.T) {
 		}
 	}
 }
+
+// The doctor estimates a copy from these.
+func TestScanCountsBatchesAndRecords(t *testing.T) {
+	r := partitionScan{topic: 1, p: fsm.AdoptedPartition{Start: 4, End: 10}, pos: 4}
+	if why := r.take(kafkawire.AppendFiller(nil, 10, partlog.ProducerID(7), 0, 0)); why != "" || r.batches != 1 || r.records != 6 {
+		t.Errorf("problem %q, %d batches, %d records above the log start", why, r.batches, r.records)
+	}
+}

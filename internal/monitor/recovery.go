@@ -1,8 +1,11 @@
 package monitor
 
 import (
+	"time"
+
 	"lockstep/internal/apply"
 	"lockstep/internal/repair"
+	"lockstep/internal/throttle"
 )
 
 // RecoveryReport is a node's report on its Raft logs, on copies from peers and on damage that
@@ -12,6 +15,8 @@ type RecoveryReport struct {
 	Copy *CopyReport `json:"copy,omitempty"` // nil if nothing is copied
 
 	Copied int64 `json:"copied_bytes"` // received from peers
+	// Throttle is nil from a witness, and from a build that has none.
+	Throttle *throttle.Report `json:"throttle,omitempty"`
 
 	Scrub       repair.ScrubStatus      `json:"scrub"`
 	Paths       map[apply.Path]uint64   `json:"paths,omitempty"`       // how often each way of recovery was taken
@@ -36,24 +41,37 @@ type CopyReport struct {
 	Partitions     int     `json:"partitions"` // still to be copied
 	Percent        float64 `json:"percent"`
 	BytesPerSecond float64 `json:"bytes_per_second"`
-	Seconds        float64 `json:"seconds_left"` // at that rate; -1 if not known
+	Seconds        float64 `json:"seconds_left"`        // at that rate; -1 if not known
+	Throttled      bool    `json:"throttled,omitempty"` // the copies give way to clients
 	// UnderWay are the partitions that are being copied. If there are many, some are missing.
 	UnderWay []repair.PartitionCopy `json:"under_way,omitempty"`
+}
+
+// TimeLeft returns Seconds in words.
+func (c *CopyReport) TimeLeft() string {
+	left := "time left unknown"
+	if c.Seconds >= 0 {
+		left = (time.Duration(c.Seconds) * time.Second).String() + " left"
+	}
+	if c.Throttled {
+		left += ", slowed for the clients"
+	}
+	return left
 }
 
 // maxUnderWay bounds the copies that an announcement lists.
 const maxUnderWay = 8
 
-// Report makes a RecoveryReport from the applier's state and a LogReport.
-func Report(a *apply.Applier, log LogReport) RecoveryReport {
+// Report makes a RecoveryReport from the applier's state and the other reports.
+func Report(a *apply.Applier, log LogReport, t throttle.Report) RecoveryReport {
 	m := a.Metrics()
-	r := RecoveryReport{Log: log, Scrub: a.Scrub(), Paths: m.Recoveries, Quarantines: a.Quarantines(),
+	r := RecoveryReport{Log: log, Throttle: &t, Scrub: a.Scrub(), Paths: m.Recoveries, Quarantines: a.Quarantines(),
 		Flushes: m.Flushes, FlushErrors: m.FlushErrors, Unflushed: m.Unflushed}
 	p := a.CopyProgress()
 	r.Copied = p.TotalBytes
 	if len(p.Partitions) > 0 {
 		r.Copy = &CopyReport{Partitions: len(p.Partitions), Percent: p.Percent, BytesPerSecond: p.BytesPerSecond,
-			Seconds: -1, UnderWay: p.Partitions[:min(maxUnderWay, len(p.Partitions))]}
+			Seconds: -1, Throttled: t.Holds, UnderWay: p.Partitions[:min(maxUnderWay, len(p.Partitions))]}
 		if p.Left >= 0 {
 			r.Copy.Seconds = p.Left.Seconds()
 		}

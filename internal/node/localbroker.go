@@ -46,6 +46,7 @@ type localBroker struct {
 	queues   *broker.Readers // for share groups, which never wait behind a copy or a scan
 	space    *broker.Admin   // asks for its free space, and never waits behind a change of topics
 	appender *broker.Appender
+	copies   *copyConnections
 	health   *broker.Health
 	examiner *examine.Examiner // owned by the health's goroutine
 	log      hclog.Logger
@@ -70,6 +71,7 @@ func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
 		queues: broker.NewReaders(cfg, queueReaders), appender: broker.NewAppender(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
+	b.copies = newCopyConnections(cfg)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
 }
@@ -92,7 +94,7 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.queues.Close(), b.space.Close())
+	return errors.Join(b.health.Close(), b.appender.Close(), b.copies.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.queues.Close(), b.space.Close())
 }
 
 // watch reads the broker's features and changes its settings whenever it comes up. Kafka
@@ -125,6 +127,7 @@ func (b *localBroker) watch(ctx context.Context) {
 		} else {
 			// A hung connection would otherwise block for the whole request timeout.
 			b.appender.Drop(errUnhealthy)
+			b.copies.drop(errUnhealthy)
 		}
 		select {
 		case <-changed:
@@ -146,6 +149,7 @@ func (b *localBroker) examine(ctx context.Context) error {
 	changed := b.profile.Get() != p
 	b.profile.Set(p)
 	b.appender.SetMode(p.AppendMode)
+	b.copies.setMode(p.AppendMode)
 	if changed && p.Reason != "" {
 		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "append-mode", p.AppendMode, "reason", p.Reason, "effect", p.Effect)
 	}

@@ -33,6 +33,7 @@ import (
 	"lockstep/internal/requests"
 	"lockstep/internal/retention"
 	"lockstep/internal/status"
+	"lockstep/internal/throttle"
 	"lockstep/internal/topicdefaults"
 	"lockstep/proxy/server"
 	"lockstep/transport"
@@ -60,6 +61,7 @@ type Node struct {
 	retention *retention.Enforcer
 	safe      *safekeeping
 	exchange  *exchange.Exchange
+	throttle  *throttle.Throttle
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
 	stopPassing context.CancelFunc // ends passTopicDefaults and passLeader
@@ -70,6 +72,7 @@ type Node struct {
 // New creates the parts of a node. recentLog returns the newest lines of log.
 func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (*Node, error) {
 	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}, stopLinger: func() {}}
+	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
@@ -89,8 +92,8 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 		return nil, err
 	}
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
-		GroupBytes: cfg.ApplierBytes(),
-		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
+		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copies.session,
+		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The cluster needs the applier, so it exists later. It is only asked once both
 		// are open.
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
@@ -103,7 +106,8 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	}
 	n.connectParts(nodeCfg.Groups)
 	n.retention = n.newRetention()
-	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
+	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
+		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(),
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, HolesKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
 		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,
@@ -218,7 +222,9 @@ func (w brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.
-func (n *Node) recovery() monitor.RecoveryReport { return monitor.Report(n.applier, logReport(n.raft)) }
+func (n *Node) recovery() monitor.RecoveryReport {
+	return monitor.Report(n.applier, logReport(n.raft), n.throttle.Report())
+}
 
 func logReport(raft *raftnode.Node) (l monitor.LogReport) {
 	for _, g := range raft.Groups() {
@@ -272,6 +278,7 @@ func (n *Node) Open() error {
 		return err
 	}
 	n.passing.Go(func() { n.allowed.Run(ctx) })
+	n.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports) })
 	n.passing.Go(func() { n.exchange.Run(ctx) })
 	if err := n.proxy.Listen(); err != nil {
 		return err

@@ -59,6 +59,7 @@ type state struct {
 	done, total int64 // total 0: unknown
 	what        string
 	steps       bool // done and total count steps of different length
+	uneven      bool // the share that is done says nothing of the time left
 }
 
 // Start shows the progress of the work called name until Done. On a terminal the bar has
@@ -107,6 +108,13 @@ func (b *Bar) Set(done, total int64, what string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.state = state{done: done, total: total, what: what}
+}
+
+// SetPercent is Set for work whose pace changes. The bar then estimates no time.
+func (b *Bar) SetPercent(percent int64, what string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.state = state{done: percent, total: 100, what: what, uneven: true}
 }
 
 // SetStep sets which of several steps is being done, from 1 up.
@@ -193,7 +201,7 @@ func (s state) words(name string, elapsed time.Duration) []string {
 		out = append(out, strings.Map(printable, s.what))
 	}
 	out = append(out, elapsed.Round(time.Second).String())
-	if s.total > 0 && !s.steps && s.share() >= minForETA && s.done < s.total {
+	if s.total > 0 && !s.steps && !s.uneven && s.share() >= minForETA && s.done < s.total {
 		left := time.Duration(float64(elapsed) * (1 - s.share()) / s.share())
 		out = append(out, "about "+left.Round(time.Second).String()+" left")
 	}

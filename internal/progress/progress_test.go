@@ -129,3 +129,13 @@ func TestFileIsNoTerminal(t *testing.T) {
 		t.Errorf("%q, %v", raw, err)
 	}
 }
+
+func TestUnevenWorkGetsNoEstimate(t *testing.T) {
+	got := shown(t, style{}, func(b *Bar) {
+		b.SetPercent(50, "5m0s left")
+		b.show()
+	}, state{})
+	if !strings.HasSuffix(got, "verify, 50%, 5m0s left, 10s\n") {
+		t.Error(got)
+	}
+}

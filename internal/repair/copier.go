@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/throttle"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -39,6 +40,10 @@ type CopyConfig struct {
 	Broker         CopyBroker
 	Method         uint8 // Serve is registered under it on every node
 	BytesPerSecond int64 // for all copies to this node; 0: no limit
+	// Reads and Writes give way to the clients. nil: they do not.
+	Reads, Writes *throttle.Gate
+	// Memory is for the batches of all copies, until they are pushed. 0: nothing is read ahead.
+	Memory int64
 	// Room returns when the broker's disk may get that many bytes. It tells show why it waits, and "" afterwards.
 	// nil: there is always room. Any goroutine may call it.
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
@@ -58,8 +63,8 @@ type CopyConfig struct {
 }
 
 const (
-	copyingLanes  = 4 // copying at the same time; others wait in order
-	answersAtOnce = 2 // requests of other nodes answered at the same time
+	// AnswersAtOnce is how many requests of other nodes are answered at the same time.
+	AnswersAtOnce = 4
 
 	// maxBufferedBytes may wait in memory for the hash point that proves them. In a large partition,
 	// hash points are further apart. Then batches are appended before they are proved, and the
@@ -79,20 +84,23 @@ type Copier struct {
 	answering chan struct{} // one token for each request that is being answered
 	comparing chan struct{} // a token while keys are compared
 
-	mu         sync.Mutex // guards what follows
-	runs       map[fsm.TP]*copyRun
-	salvaged   map[fsm.TP]*salvaged
-	logStarts  map[fsm.TP]int64 // where copied logs began at the peer, since the start
-	total      int64            // bytes received since the start
-	ended      int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
-	byteRate   meter            // of received bytes
-	offsetRate meter            // of copied offsets
+	mu        sync.Mutex // guards what follows
+	runs      map[fsm.TP]*copyRun
+	salvaged  map[fsm.TP]*salvaged
+	logStarts map[fsm.TP]int64 // where copied logs began at the peer, since the start
+	total     int64            // bytes received since the start
+	ended     int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
+	byteRate  meter            // of received bytes
+	costRate  meter            // of pushed batches, by throttle.Cost
+	read      sample           // of all answers since no copy ran
 }
 
 // NewCopier returns a Copier that answers other nodes until ctx ends.
 func NewCopier(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Copier {
-	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
-		slots: make(chan struct{}, copyingLanes), answering: make(chan struct{}, answersAtOnce), comparing: make(chan struct{}, 1),
+	limiter := newRateLimiter(cfg.BytesPerSecond)
+	limiter.gate = cfg.Reads
+	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
+		slots: make(chan struct{}, cfg.lanes()), answering: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 
@@ -253,15 +261,20 @@ func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (
 	if err != nil {
 		return copyAnswer{}, err
 	}
+	return answer, r.received(ctx, &answer)
+}
+
+// received counts an answer, and notes what it says of holes.
+func (r *copyRun) received(ctx context.Context, answer *copyAnswer) error {
 	size := copyAnswerLen + len(answer.batches)
 	r.showBytes(size)
 	if err := r.c.limiter.take(ctx, int64(size)); err != nil {
-		return copyAnswer{}, err
+		return err
 	}
 	if answer.status.hasHoles() {
-		return answer, r.p.AllowHoles(answer.status == copyHoles)
+		return r.p.AllowHoles(answer.status == copyHoles)
 	}
-	return answer, nil
+	return nil
 }
 
 // ask sends one request to a node. It returns an error if the node does not serve the partition.

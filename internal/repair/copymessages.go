@@ -27,7 +27,7 @@ const (
 	copyRequestLen = 25
 	copyAnswerLen  = 18
 
-	// copyBytes is the size of an answer, unless a single batch is larger.
+	// copyBytes is the usual size of an answer, unless a single batch is larger.
 	copyBytes = 1 << 20
 )
 

@@ -25,7 +25,7 @@ type CopyProgress struct {
 	Partitions     []PartitionCopy `json:"partitions,omitempty"` // ordered by topic and partition
 	Percent        float64         `json:"percent"`              // of the offsets of the copies since none ran
 	BytesPerSecond float64         `json:"bytes_per_second"`     // over the last 10 s
-	Left           time.Duration   `json:"left"`                 // time left at that rate, -1 if unknown
+	Left           time.Duration   `json:"left"`                 // see timeLeft; -1 if unknown
 	TotalBytes     int64           `json:"total_bytes"`          // received since the start of the process
 }
 
@@ -49,10 +49,7 @@ func (c *Copier) progress(now time.Time) CopyProgress {
 		p.Percent = 100 * float64(done) / float64(all)
 	}
 	if done < all {
-		p.Left = -1
-		if rate := c.offsetRate.perSecond(now); rate > 0 {
-			p.Left = time.Duration(min(float64(all-done)/rate, 1e9) * float64(time.Second))
-		}
+		p.Left = c.timeLeft(now)
 	}
 	return p
 }
@@ -64,6 +61,7 @@ func (r *copyRun) register(from int64) {
 	defer r.c.mu.Unlock()
 	r.shown = PartitionCopy{Topic: r.p.Topic(), TopicID: r.p.TP().Topic, Partition: r.p.TP().Partition, Peer: -1,
 		From: from, At: from, To: r.want.NextOffset, Started: time.Now()}
+	r.logStart, r.committed = r.want.LogStart, committedSample(r.want)
 	r.c.runs[r.p.TP()] = r
 }
 
@@ -75,7 +73,7 @@ func (r *copyRun) unregister() {
 		r.c.ended += r.shown.At - r.shown.From
 	}
 	if len(r.c.runs) == 0 {
-		r.c.ended = 0
+		r.c.ended, r.c.read = 0, sample{}
 	}
 }
 
@@ -93,9 +91,16 @@ func (r *copyRun) showBytes(n int) {
 	r.c.byteRate.add(time.Now(), int64(n))
 }
 
-func (r *copyRun) showAt(offset int64) {
+func (r *copyRun) showSample(s sample) {
 	r.c.mu.Lock()
 	defer r.c.mu.Unlock()
-	r.c.offsetRate.add(time.Now(), offset-r.shown.At)
+	r.read.add(s)
+	r.c.read.add(s)
+}
+
+func (r *copyRun) showAt(offset, cost int64) {
+	r.c.mu.Lock()
+	defer r.c.mu.Unlock()
+	r.c.costRate.add(time.Now(), cost)
 	r.shown.At = offset
 }

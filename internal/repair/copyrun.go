@@ -8,11 +8,12 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/throttle"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 
-// copyRun is one partition's copy. It belongs to the goroutine of Fill, except shown.
+// copyRun is one partition's copy. It belongs to the goroutine of Fill, except what c.mu guards.
 type copyRun struct {
 	c    *Copier
 	p    CopyTarget
@@ -26,20 +27,25 @@ type copyRun struct {
 	hashPoint partlog.HashPoint // the newest one at or below at.Offset; at.Hash continues it
 	proved    bool              // everything between hashPoint and at.Offset is known to be right
 
-	shown PartitionCopy // guarded by c.mu
+	// c.mu guards what follows.
+	shown           PartitionCopy
+	logStart        int64 // the committed one
+	read, committed sample
 }
 
-// whenRoom makes push wait at the disk's reserve. A copy holds nothing that a deletion needs.
+// whenRoom makes push wait for the throttle, and at the disk's reserve. A copy holds nothing that a
+// deletion needs.
 func (r *copyRun) whenRoom(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
-	if r.c.cfg.Room == nil {
-		return push
-	}
 	show := func(why string) {
 		r.showPeer(r.shown.Peer, why)
 		r.p.ShowCopyError(why)
 	}
 	return func(base int64, b kafkawire.Batch) error {
-		if err := r.c.cfg.Room(ctx, int64(len(b)), show); err != nil {
+		err := r.c.cfg.Writes.Take(ctx, throttle.Cost(len(b), int64(b.Count())))
+		if err == nil && r.c.cfg.Room != nil {
+			err = r.c.cfg.Room(ctx, int64(len(b)), show)
+		}
+		if err != nil {
 			return err
 		}
 		return push(base, b)

@@ -45,7 +45,7 @@ func (c *Copier) answer(ctx context.Context, req copyRequest, p CopySource) (cop
 	if !ready {
 		return c.answerSalvaged(ctx, req, p)
 	}
-	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, good, min(req.max, copyBytes))
+	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, good, min(req.max, mostCopyBytes))
 	switch {
 	case err == nil && req.from >= good:
 		return a, nil

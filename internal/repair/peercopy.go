@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/throttle"
 	"lockstep/kafkawire"
 )
 
@@ -33,8 +34,10 @@ type bufferedBatch struct {
 // run takes batches from the peer until the copy is complete.
 func (s *peerCopy) run(ctx context.Context) error {
 	end := s.r.want.NextOffset
+	peer := readAhead{r: s.r, node: s.node, size: copyBytes}
+	defer peer.stop()
 	for s.at.Offset < end && s.nextAsk < end {
-		answer, err := s.r.ask(ctx, s.node, s.nextAsk, copyBytes)
+		answer, err := peer.read(ctx, s.nextAsk)
 		if err != nil {
 			return err
 		}
@@ -197,7 +200,7 @@ func (s *peerCopy) flush() error {
 			return &pushError{err}
 		}
 		s.r.at = h.after
-		s.r.showAt(h.after.Offset)
+		s.r.showAt(h.after.Offset, throttle.Cost(h.Length, int64(h.Count)))
 	}
 	clear(s.buffered)
 	s.buffered, s.bytes = s.buffered[:0], 0

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/throttle"
 	"lockstep/internal/watch"
 )
 
@@ -13,6 +14,7 @@ import (
 type rateLimiter struct {
 	rate int64
 	now  func() time.Time
+	gate *throttle.Gate // is passed too; may be nil
 
 	mu   sync.Mutex // guards what follows
 	have float64    // bytes; negative after a large request
@@ -28,7 +30,7 @@ func (b *rateLimiter) take(ctx context.Context, n int64) error {
 	if wait := b.reserve(n); wait > 0 && !watch.Pause(ctx, wait) {
 		return context.Cause(ctx)
 	}
-	return nil
+	return b.gate.Take(ctx, n)
 }
 
 // reserve takes n bytes and returns how long the caller must wait for the refill.

@@ -1,7 +1,11 @@
 package requests
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/internal/throttle"
 )
 
 // stages measures how long acknowledged batches took, by stage. Any goroutine.
@@ -18,6 +22,18 @@ func newStages() stages {
 		commit:  stage("produce_commit_seconds", "From a batch's proposal to its verdict: the wait for an entry, the log, a majority."),
 		visible: stage("produce_visible_seconds", "From a batch's verdict until this node's broker has it."),
 	}
+}
+
+// noteAcknowledged tells the throttle of appends that became one batch. The first has waited longest.
+func (c *Requests) noteAcknowledged(appends []*pendingAppend) {
+	if c.cfg.Acknowledged == nil || len(appends) == 0 {
+		return
+	}
+	bytes, records := 0, int64(0)
+	for _, a := range appends {
+		bytes, records = bytes+len(a.Part.Batch), records+int64(a.Part.Batch.Count())
+	}
+	c.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
 }
 
 // Metrics returns this package's collectors. Any goroutine.

@@ -204,6 +204,9 @@ func (ga *groupAppends) answerWhenVisible(w *brokerWaiter, stored func()) {
 		}
 		ws.remove(w)
 		waited := time.Since(w.since).Seconds()
+		if err == nil {
+			ga.c.noteAcknowledged(w.appends)
+		}
 		for _, a := range w.appends {
 			if err != nil {
 				a.notVisible(err, w.alone)

@@ -42,6 +42,9 @@ type Config struct {
 	// SealUsers is aclsync.Enforcer.Seal.
 	SealUsers func(context.Context, []kafkawire.UserChange) ([]fsm.SealedUser, []*aclsync.Refusal, error)
 
+	// Acknowledged is throttle.Throttle.Acknowledged. It may be nil.
+	Acknowledged func(waited time.Duration, answers int, cost int64)
+
 	Logger hclog.Logger
 
 	IdleAfter time.Duration // 0: the constant idleAfter; shorter in tests

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"fmt"
+	"maps"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
@@ -60,6 +61,9 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		}
 		return func(topic uint64) bool { return restored(topic) && left[topic] }
 	}
+	if err := fillAll(logs, func(at format.Place) int64 { return s.Partitions[at].Start }); err != nil {
+		return err
+	}
 	for f, err := range a.Frames(ctx, chain, wanted) {
 		for i := 0; err == nil && i < len(f.Sections); i++ {
 			if section := f.Sections[i]; logs[section.Place] != nil {
@@ -71,9 +75,19 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		}
 		done(f.Frame)
 	}
-	for at, l := range logs {
-		if err := l.fill(s.Partitions[at].End + skip); err != nil {
-			return err
+	return fillAll(logs, func(at format.Place) int64 { return s.Partitions[at].End + skip })
+}
+
+// fillAll gives the logs one filler each in turn, so that the broker can write them side by side.
+func fillAll(logs map[format.Place]*Log, to func(format.Place) int64) error {
+	for short := maps.Clone(logs); len(short) > 0; {
+		for at, l := range short {
+			if err := l.fill(min(to(at), l.At+kafkawire.MaxFillerCount)); err != nil {
+				return err
+			}
+			if l.At >= to(at) || l.note != nil {
+				delete(short, at)
+			}
 		}
 	}
 	return nil

@@ -2,10 +2,14 @@ package restore
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/kafkawire"
 )
@@ -61,5 +65,30 @@ func TestOffsetsOfAnotherTypeOfGroupAreNamed(t *testing.T) {
 	got := l.otherTypes("t", []fsm.AdoptedOffset{{Group: []byte("queue")}, {Group: []byte("queue"), Partition: 1}, {Group: []byte("plain")}, {Group: []byte("new"), Share: true}})
 	if len(got) != 1 || !strings.HasPrefix(got[0], `consumer group "queue" gets no offsets of topic t, because a share group has`) {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestFillersGoSideBySide(t *testing.T) {
+	const start = 3*kafkawire.MaxFillerCount + 5
+	s, logs := &format.State{Partitions: map[format.Place]format.Partition{}}, map[format.Place]*Log{}
+	written := map[format.Place]int{}
+	for n := range int32(3) {
+		at := format.Place{Topic: 1, Partition: n}
+		s.Partitions[at], written[at] = format.Partition{Start: start, End: start}, 0
+		logs[at] = &Log{Append: func(partlog.Item) error {
+			if written[at] > slices.Min(slices.Collect(maps.Values(written))) {
+				return fmt.Errorf("partition %d is ahead: %v", n, written)
+			}
+			written[at]++
+			return nil
+		}}
+	}
+	if err := Replay(t.Context(), &archive.Archive{}, nil, s, logs, start, func(int64) {}); err != nil {
+		t.Fatal(err)
+	}
+	for at, l := range logs {
+		if l.At != 2*start {
+			t.Errorf("%v ends at offset %d", at, l.At)
+		}
 	}
 }

@@ -10,32 +10,58 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/throttle"
 )
 
 const (
 	// pipeBytes may be on their way to the broker. Each item counts for at least itemBytes.
 	pipeBytes = 8 << 20
 	itemBytes = 1 << 10
+	// A broker works on one request of a connection at a time, so the partitions are spread over several.
+	connections = 4
 )
 
 // pipe appends to the broker without waiting for each answer. A broker takes the copier's batches only in
 // their order, so after a failure the restore goes on from the log ends.
 type pipe struct {
-	session *broker.Session
-	room    *semaphore.Weighted
+	appenders []*broker.Appender
+	sessions  []*broker.Session // a partition keeps to one
+	gate      *throttle.Gate
+	room      *semaphore.Weighted
 
 	mu  sync.Mutex
 	err error // the first
 }
 
-func newPipe(s *broker.Session) *pipe {
-	return &pipe{session: s, room: semaphore.NewWeighted(pipeBytes)}
+func newPipe(gate *throttle.Gate) *pipe {
+	return &pipe{gate: gate, room: semaphore.NewWeighted(pipeBytes)}
 }
 
-func (p *pipe) append(ctx context.Context, topic string, partition int32, it partlog.Item) error {
+func (p *pipe) connect(ctx context.Context, b Broker) error {
+	for i := range connections {
+		p.appenders = append(p.appenders, b.NewAppender())
+		s, err := p.appenders[i].Session(ctx)
+		if err != nil {
+			return err
+		}
+		p.sessions = append(p.sessions, s)
+	}
+	return nil
+}
+
+func (p *pipe) close() {
+	for _, a := range p.appenders {
+		_ = a.Close() // drain has told of every append
+	}
+}
+
+func (p *pipe) append(ctx context.Context, session *broker.Session, topic string, partition int32, it partlog.Item) error {
+	if err := p.gate.Take(ctx, throttle.Cost(it.Length, int64(it.Count))); err != nil {
+		return err
+	}
 	// A broker reads every record, so an offset counts as a byte.
 	size := min(int64(max(it.Length, int(it.Count), itemBytes)), pipeBytes)
-	if !p.session.Fences() {
+	if !session.Fences() {
 		size = pipeBytes
 	}
 	if err := p.wait(ctx, size); err != nil {
@@ -43,7 +69,7 @@ func (p *pipe) append(ctx context.Context, topic string, partition int32, it par
 	}
 	a := broker.Append{Topic: topic, Partition: partition}
 	a.Head, a.Body = it.Wire(noTopic)
-	p.session.Append(a, func(r broker.Result) {
+	session.Append(a, func(r broker.Result) {
 		defer p.room.Release(size)
 		switch {
 		case r.Err != nil:

@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
+	"lockstep/internal/throttle"
 	"lockstep/internal/watch"
 )
 
@@ -32,7 +33,9 @@ type Config struct {
 	// Whole reports whether a running broker is known to have all of a partition.
 	Whole func(fsm.TP) bool
 	// Take is diskspace.Guard.Take.
-	Take    func(ctx context.Context, bytes int64, show func(why string)) error
+	Take func(ctx context.Context, bytes int64, show func(why string)) error
+	// Gate gives way to the clients. nil: the restore does not.
+	Gate    *throttle.Gate
 	Adopter Adopter
 	Broker  Broker
 	Access  Access

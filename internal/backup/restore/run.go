@@ -218,13 +218,12 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 	if err != nil {
 		return err
 	}
-	appender := a.cfg.Broker.NewAppender()
-	defer func() { _ = appender.Close() }() // drain has told of every append
-	session, err := appender.Session(ctx)
-	if err != nil {
+	out := newPipe(a.cfg.Gate)
+	defer out.close()
+	if err := out.connect(ctx, a.cfg.Broker); err != nil {
 		return fmt.Errorf("connect to the broker: %w", err)
 	}
-	s, out, logs := a.state, newPipe(session), make(map[format.Place]*Log)
+	s, logs := a.state, make(map[format.Place]*Log)
 	for _, t := range topics {
 		ends, err := a.ownEnds(ctx, t.Name, t.Partitions)
 		if err != nil {
@@ -234,6 +233,7 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 		for n := range t.Partitions {
 			at := format.Place{Topic: t.ID, Partition: n}
 			a.bytes.Add(min(ends[n], s.Partitions[at].Start) / fillersPerByte)
+			session := out.sessions[len(logs)%len(out.sessions)]
 			logs[at] = &Log{At: ends[n], Stamps: stamps, last: last[at], Append: func(it partlog.Item) error {
 				if err := a.cfg.Take(ctx, int64(it.Length), a.show); err != nil {
 					return err
@@ -246,7 +246,7 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 				} else if t.Compact {
 					a.bytes.Add(int64(it.Length))
 				}
-				return out.append(ctx, t.Name, n, it)
+				return out.append(ctx, session, t.Name, n, it)
 			}}
 		}
 	}

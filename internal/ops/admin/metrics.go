@@ -51,6 +51,7 @@ var metrics = []struct {
 	{"copy_partitions", "Partitions that are still copied from a peer's broker.", nil},
 	{"copy_received_bytes_total", "Bytes received for copies.", nil},
 	{"copy_percent", "How much of the copies in progress is done, 100 if there are none.", nil},
+	{"copy_throttled", "1 if the copies are slowed for the clients.", nil},
 	{"copy_seconds_left", "Time left at the present rate, 0 if nothing is copied, -1 if not known.", nil},
 	{"recoveries_total", "How often each way of recovery was taken.", []string{"path"}},
 	{"quarantines_total", "Partitions taken out of service, by cause.", []string{"cause"}},
@@ -182,6 +183,7 @@ func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	}
 	emit("copy_partitions", float64(copies.Partitions))
 	emit("copy_percent", copies.Percent)
+	emit("copy_throttled", flag(copies.Throttled))
 	emit("copy_seconds_left", copies.Seconds)
 	emit("copy_received_bytes_total", float64(r.Copied))
 	for path, n := range r.Paths {

@@ -331,6 +331,9 @@ func (p *page) addCopies(n *status.Node) {
 	if c.Seconds >= 0 {
 		left = "about " + shortSpan(time.Duration(c.Seconds*float64(time.Second))) + " left"
 	}
+	if c.Throttled {
+		left += ", slowed for the clients"
+	}
 	var offsets, bytes int64
 	for i := range c.UnderWay {
 		w := &c.UnderWay[i]

@@ -154,7 +154,7 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 	}
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
 	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
-		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled,
+		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled, CopyRate: int64(cfg.Recovery.CopyBytesPerSecond),
 		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1, Profile: profile}
 	if file, exists := cfg.NewClusterFile(); !exists {
 		m.NewClusterFile = file
@@ -186,6 +186,7 @@ func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInf
 	}
 	if t.Err = err; err == nil {
 		t.Bytes, t.Config, t.Problem, t.Transactions, t.Open = content.Bytes, content.Config, content.Problem, content.Transactions, content.Open != ""
+		t.Batches, t.Fillers = content.Batches, content.Fillers
 		_, t.Dropped = topicsettings.Adoptable(content.Config)
 	}
 	return t

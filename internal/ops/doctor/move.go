@@ -22,6 +22,7 @@ type Move struct {
 	Topics  []MovedTopic
 	Reading time.Duration // of all topics
 
+	CopyRate      int64 // recovery.copy_bytes_per_second
 	MaxPartitions int
 	MaxBatchBytes int64 // that the node takes from a client
 	// Transactions is transactions.enabled, and KeyFile says that scram.key_file is set.
@@ -49,6 +50,8 @@ type MovedTopic struct {
 	Name       string
 	Partitions int
 	Bytes      int64
+	Batches    int64
+	Fillers    int64             // offsets that no record has
 	Config     map[string]string // its own
 	Dropped    []string          // settings that the cluster cannot keep
 	Problem    string            // why it cannot be adopted
@@ -64,6 +67,7 @@ const longPause = 20 * time.Second
 func moveChecks(m *Move) []Check {
 	return []Check{
 		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
+		{"time to copy", func(context.Context) []Finding { return m.copyTime() }},
 		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
 		{"transactions", m.transactions},
 		{"cluster id", m.clusterID},

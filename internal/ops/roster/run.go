@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/status"
 )
@@ -79,10 +81,12 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Mem
 	case step == Step{}:
 		return members, step, nil
 	case step.Order == "":
-		if percent, copies := copied(ctx, client, addr, step.Node.ID); copies {
-			cfg.filled[step.Node.ID] = percent
+		what := step.Wait
+		if c := copied(ctx, client, addr, step.Node.ID); c != nil {
+			cfg.filled[step.Node.ID] = int(c.Percent)
+			what = cfg.filled.timeLeft(step.Node.ID, c) + ": " + what // a terminal cuts the end off
 		}
-		cfg.Waiting(step.Wait, cfg.filled.percent())
+		cfg.Waiting(what, cfg.filled.percent())
 		return members, step, nil
 	case step.Order == admin.OrderAdd && !cfg.Goal.NoWait:
 		if err := readyToGrow(ctx, client, addr); err != nil {
@@ -164,15 +168,15 @@ func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
 }
 
-// copied returns how far a node's broker is filled, if it is being filled.
-func copied(ctx context.Context, client *admin.Client, addr string, id int32) (percent int, copies bool) {
+// copied returns how far a node's broker is filled, nil if it is not being filled.
+func copied(ctx context.Context, client *admin.Client, addr string, id int32) *monitor.CopyReport {
 	st, _, _ := client.Status(ctx, addr) // only for the bar
 	for _, n := range st.Nodes {
 		if n.ID == id && n.Recovery != nil && n.Recovery.Copy != nil {
-			return int(n.Recovery.Copy.Percent), true
+			return n.Recovery.Copy
 		}
 	}
-	return 0, false
+	return nil
 }
 
 // filling has the percentage of each new node with a broker. One bar shows them all, and does not
@@ -188,6 +192,17 @@ func (f filling) note(nodes []Node, members []status.Member) {
 			f[n.ID] = 100
 		}
 	}
+}
+
+// timeLeft says what a node has measured of its copy. Nothing is known yet of those that come after it.
+func (f filling) timeLeft(id int32, c *monitor.CopyReport) string {
+	left := c.TimeLeft()
+	for _, next := range slices.Sorted(maps.Keys(f)) {
+		if next != id && f[next] == 0 {
+			left += fmt.Sprintf(", then node %d copies too", next)
+		}
+	}
+	return left
 }
 
 func (f filling) percent() (sum int) {

@@ -1,0 +1,136 @@
+// Package throttle gives copies and restores what the clients leave. Every node measures how long its
+// producers wait, and announces whether that is longer than usual. A node that heals lowers its rate
+// while any node says so, and raises it otherwise.
+package throttle
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// step is how often the latency is judged and the rate is set.
+	step = 500 * time.Millisecond
+
+	// leastRate is what healing always gets, beyond what the clients write. So it ends.
+	leastRate = 8 << 20
+	// blindRate is the most while a node does not report on its clients. It is the default of the
+	// builds that do not.
+	blindRate = 32 << 20
+
+	// With these the rate stays level if one step in four is slow.
+	up, down = 1.125, 0.7
+)
+
+// Report is what a node announces.
+type Report struct {
+	Clients bool  `json:"clients,omitempty"` // it has answered producers in the last seconds
+	Slow    bool  `json:"slow,omitempty"`    // they waited longer than usual, or what is usual is not known yet
+	Written int64 `json:"written,omitempty"` // the Cost of their batches in a second
+	Healing bool  `json:"healing,omitempty"` // it heals above the least rate, so no latency is usual now
+	Holds   bool  `json:"holds,omitempty"`   // the rate has made its healing wait
+}
+
+// Throttle is one node's. Any goroutine may use it.
+type Throttle struct {
+	// Reads and Writes both have the rate. The first spares the peers, the second the local broker.
+	Reads, Writes *Gate
+
+	bounded bool
+	latency latency
+	rate    atomic.Int64 // Cost in a second; 0: no limit
+
+	mu     sync.Mutex // guards what follows
+	report Report
+}
+
+// New returns a Throttle at the least rate. bounded says that the operator has set a limit, which
+// takes the place of blindRate.
+func New(bounded bool) *Throttle {
+	t := &Throttle{bounded: bounded}
+	t.rate.Store(leastRate)
+	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
+	return t
+}
+
+// Acknowledged notes that producers got their answers for one batch of the log, and how long they waited.
+func (t *Throttle) Acknowledged(waited time.Duration, answers int, cost int64) {
+	t.latency.observe(waited, answers, cost)
+}
+
+// Report returns what the node announces.
+func (t *Throttle) Report() Report {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.report
+}
+
+// Run sets the rate until ctx ends. others returns the reports of the other nodes with a broker, and
+// nil for one that sends none.
+func (t *Throttle) Run(ctx context.Context, others func() []*Report) {
+	for tick := time.Tick(step); ; {
+		select {
+		case <-tick:
+			t.step(others())
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (t *Throttle) step(others []*Report) {
+	all, blind := Report{Healing: t.Report().Healing}, false
+	for _, r := range others {
+		if r == nil {
+			blind = true
+		} else {
+			all.add(r)
+		}
+	}
+	own := t.latency.judge(!all.Healing)
+	all.add(&own)
+
+	read, readsHeld := t.Reads.passed()
+	written, writesHeld := t.Writes.passed()
+	used, least := max(read, written)*int64(time.Second/step), leastRate+all.Written
+	own.Holds = readsHeld || writesHeld
+	rate := int64(0)
+	if all.Clients {
+		rate = max(least, nextRate(t.rate.Load(), used, own.Holds, all.Slow))
+	}
+	if blind && !t.bounded && (rate == 0 || rate > blindRate) {
+		rate = max(least, blindRate)
+	}
+	t.rate.Store(rate)
+	own.Healing = used > 0 && (rate == 0 || rate > least)
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.report = own
+}
+
+// maxWritten bounds what one report adds to the rate, so that a wrong one overflows nothing.
+const maxWritten = 1 << 40
+
+func (r *Report) add(o *Report) {
+	r.Clients, r.Slow, r.Healing = r.Clients || o.Clients, r.Slow || o.Slow, r.Healing || o.Healing
+	r.Written += min(max(o.Written, 0), maxWritten)
+}
+
+// nextRate lowers what was used, because a rate far above that would take many steps to be felt.
+func nextRate(rate, used int64, held, slow bool) int64 {
+	if rate == 0 {
+		rate = used
+	}
+	switch {
+	case slow:
+		return int64(down * float64(min(rate, used)))
+	case held:
+		return int64(up * float64(rate))
+	case used == 0: // the next healing begins gently
+		return int64(down * float64(rate))
+	}
+	return rate
+}

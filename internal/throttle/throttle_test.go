@@ -1,0 +1,141 @@
+package throttle
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/watch"
+)
+
+const mib = 1 << 20
+
+// world has a node that heals as fast as it may, up to 200 MiB/s, and another that serves the clients.
+type world struct {
+	ctx            context.Context
+	wg             sync.WaitGroup
+	healer, leader *Throttle
+	healed         atomic.Int64
+	old            atomic.Bool // the leader sends no report
+	// latency is the clients' at a rate of healing in MiB/s; nil: there are none.
+	latency atomic.Pointer[func(rate int64) time.Duration]
+	writes  atomic.Int64 // of the clients, in a second
+}
+
+func inWorld(t *testing.T, bounded bool, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		w := &world{ctx: ctx, healer: New(bounded), leader: New(false)}
+		defer w.wg.Wait()
+		defer cancel()
+		w.wg.Go(func() {
+			w.healer.Run(ctx, func() []*Report {
+				if w.old.Load() {
+					return []*Report{nil}
+				}
+				return []*Report{new(w.leader.Report())}
+			})
+		})
+		w.pass(step / 3)
+		w.wg.Go(func() { w.leader.Run(ctx, func() []*Report { return []*Report{new(w.healer.Report())} }) })
+		w.wg.Go(func() {
+			for before := int64(0); watch.Pause(ctx, 100*time.Millisecond); before = w.healed.Load() {
+				if l := w.latency.Load(); l != nil {
+					w.leader.Acknowledged((*l)((w.healed.Load()-before)*10/mib), 100, w.writes.Load()/10)
+				}
+			}
+		})
+		test(t, w)
+	})
+}
+
+func (w *world) pass(d time.Duration) { watch.Pause(w.ctx, d) }
+
+func (w *world) clients(latency func(rate int64) time.Duration) { w.latency.Store(&latency) }
+
+func (w *world) heal() {
+	w.wg.Go(func() {
+		for w.healer.Writes.Take(w.ctx, mib) == nil && watch.Pause(w.ctx, 5*time.Millisecond) {
+			w.healed.Add(mib)
+		}
+	})
+}
+
+// expect lets some time pass, and then measures ten seconds.
+func (w *world) expect(t *testing.T, what string, after time.Duration, least, most int64) {
+	t.Helper()
+	w.pass(after)
+	before := w.healed.Load()
+	w.pass(10 * time.Second)
+	if got := (w.healed.Load() - before) / 10 / mib; got < least || got > most {
+		t.Errorf("%s: %d MiB/s, want %d to %d", what, got, least, most)
+	}
+}
+
+// hurtAbove is a latency that is five times as long above a rate.
+func hurtAbove(limit int64, usual time.Duration) func(int64) time.Duration {
+	return func(rate int64) time.Duration {
+		if rate > limit {
+			return 5 * usual
+		}
+		return usual
+	}
+}
+
+func TestHealingTakesWhatClientsLeave(t *testing.T) {
+	inWorld(t, false, func(t *testing.T, w *world) {
+		w.pass(time.Second)
+		w.heal()
+		w.expect(t, "without clients", 0, 195, 200)
+		w.clients(hurtAbove(60, 5*time.Millisecond))
+		w.expect(t, "clients that came during the copy", 30*time.Second, 30, 60)
+		w.expect(t, "an hour later, slow has not become usual", time.Hour, 30, 60)
+		w.clients(hurtAbove(1000, 5*time.Millisecond))
+		w.expect(t, "clients that do not notice", 15*time.Second, 195, 200)
+		w.clients(hurtAbove(60, 50*time.Millisecond))
+		w.expect(t, "clients that are slower for another reason", time.Minute, 30, 60)
+		w.latency.Store(nil)
+		w.expect(t, "after the clients", 5*time.Second, 195, 200)
+	})
+}
+
+func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
+	inWorld(t, false, func(t *testing.T, w *world) {
+		w.clients(hurtAbove(60, 5*time.Millisecond))
+		w.pass(time.Minute)
+		w.clients(hurtAbove(60, time.Second))
+		w.pass(time.Second)
+		w.clients(hurtAbove(60, 5*time.Millisecond))
+		w.heal()
+		w.expect(t, "at first", 0, 8, 40)
+		w.expect(t, "later", 10*time.Second, 30, 60)
+	})
+}
+
+func TestHealingOutrunsTheClients(t *testing.T) {
+	inWorld(t, false, func(t *testing.T, w *world) {
+		w.writes.Store(50 * mib)
+		w.clients(hurtAbove(1, 5*time.Millisecond))
+		w.pass(time.Minute)
+		w.heal()
+		w.pass(time.Second)
+		before := w.healed.Load()
+		w.pass(2 * time.Second)
+		if got := (w.healed.Load() - before) / 2 / mib; got < 57 || got > 60 || !w.healer.Report().Holds {
+			t.Errorf("%d MiB/s beside clients that suffer and write 50: %+v", got, w.healer.Report())
+		}
+	})
+}
+
+func TestBesideANodeThatDoesNotReport(t *testing.T) {
+	for bounded, want := range map[bool]int64{false: 32, true: 200} {
+		inWorld(t, bounded, func(t *testing.T, w *world) {
+			w.old.Store(true)
+			w.heal()
+			w.expect(t, "beside an older node", time.Second, want-2, want)
+		})
+	}
+}
