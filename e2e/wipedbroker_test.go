@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -44,6 +45,9 @@ func TestWipedBroker(t *testing.T) {
 	window := time.Duration(min(1+mib/128, 15)) * time.Second
 	before := fg.rate(ctx, window)
 	victim := c.Node(2)
+	if st, err := victim.Status(ctx); err != nil || !slices.ContainsFunc(st.Nodes, func(n harness.NodeStatus) bool { return n.ID != 2 && n.Recovery.Throttle.Written > 0 }) {
+		t.Errorf("the node that will copy hears nothing of the others' producers: %+v, %v", st, err)
+	}
 	c.WipeBrokerOf(ctx, victim)
 	begin := time.Now()
 	complete := make(chan struct{})

@@ -39,6 +39,9 @@ type NodeStatus struct {
 		Kind  string `json:"kind"`
 		Error string `json:"error"`
 	} `json:"broker"`
+	Recovery struct {
+		Throttle struct{ Written int64 } `json:"throttle"`
+	} `json:"recovery"`
 }
 
 // RaftGroupStatus has leader 0 (or null, or -1) when there is none.

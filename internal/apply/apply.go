@@ -19,7 +19,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -96,10 +95,9 @@ type Applier struct {
 	topics *topics.Keeper
 	notes  notes
 
-	flusher  *flusher
-	counts   counts
-	lost     lostRanges
-	copyTurn atomic.Uint32 // spreads copies over their sessions
+	flusher *flusher
+	counts  counts
+	lost    lostRanges
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc

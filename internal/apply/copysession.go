@@ -63,7 +63,7 @@ func (at *attachment) route(ctx context.Context, it *queue.Item, now time.Time) 
 func (at *attachment) chooseSession(ctx context.Context, next int64, small bool) error {
 	l, n := at.p.l, 0
 	if !small {
-		n = int(l.a.copyTurn.Add(1) % CopySessions)
+		n = int((l.tp.Topic + uint64(l.tp.Partition)) % CopySessions)
 	}
 	s, err := l.a.cfg.CopySession(ctx, n)
 	if err != nil {

@@ -11,22 +11,24 @@ import (
 	"lockstep/internal/throttle"
 )
 
-// copyConnections are those over which copies read and write the local broker. No lane waits behind them.
-type copyConnections struct {
-	readers   *broker.Readers
-	appenders [apply.CopySessions]*broker.Appender
+// logConnections write the local broker's logs, and read them for copies. No lane waits behind a copy.
+type logConnections struct {
+	appender    *broker.Appender
+	appenders   []*broker.Appender // those of copies, and then appender
+	copyReaders *broker.Readers
 }
 
-func newCopyConnections(cfg broker.Config) *copyConnections {
-	c := &copyConnections{readers: broker.NewReaders(cfg, repair.AnswersAtOnce)}
-	for i := range c.appenders {
-		c.appenders[i] = broker.NewAppender(cfg)
+func newLogConnections(cfg broker.Config) *logConnections {
+	c := &logConnections{copyReaders: broker.NewReaders(cfg, repair.AnswersAtOnce)}
+	for range apply.CopySessions + 1 {
+		c.appenders = append(c.appenders, broker.NewAppender(cfg))
 	}
+	c.appender = c.appenders[apply.CopySessions]
 	return c
 }
 
-// session implements apply.Config.CopySession.
-func (c *copyConnections) session(ctx context.Context, n int) (apply.Session, error) {
+// copySession implements apply.Config.CopySession.
+func (c *logConnections) copySession(ctx context.Context, n int) (apply.Session, error) {
 	s, err := c.appenders[n].Session(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("open an append session: %w", err)
@@ -34,20 +36,20 @@ func (c *copyConnections) session(ctx context.Context, n int) (apply.Session, er
 	return s, nil
 }
 
-func (c *copyConnections) drop(cause error) {
+func (c *logConnections) dropAppends(cause error) {
 	for _, a := range c.appenders {
 		a.Drop(cause)
 	}
 }
 
-func (c *copyConnections) setMode(m broker.AppendMode) {
+func (c *logConnections) setAppendMode(m broker.AppendMode) {
 	for _, a := range c.appenders {
 		a.SetMode(m)
 	}
 }
 
-func (c *copyConnections) close() error {
-	err := c.readers.Close()
+func (c *logConnections) close() error {
+	err := c.copyReaders.Close()
 	for _, a := range c.appenders {
 		err = errors.Join(err, a.Close())
 	}
@@ -58,11 +60,11 @@ func (c *copyConnections) close() error {
 type copiedBroker struct{ *localBroker }
 
 func (b copiedBroker) Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, error) {
-	return b.copies.readers.Range(ctx, topic, partition, from, to, maxBytes)
+	return b.copyReaders.Range(ctx, topic, partition, from, to, maxBytes)
 }
 
 func (b copiedBroker) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.Fates, error) {
-	return b.copies.readers.RangeWithFates(ctx, topic, partition, from, to, maxBytes)
+	return b.copyReaders.RangeWithFates(ctx, topic, partition, from, to, maxBytes)
 }
 
 // throttleReports returns what the other nodes with a broker say of their clients.

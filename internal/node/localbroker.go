@@ -41,12 +41,11 @@ const (
 type localBroker struct {
 	*broker.Admin
 	*broker.Reader
+	*logConnections
 	cfg      broker.Config
 	scans    *broker.Readers
 	queues   *broker.Readers // for share groups, which never wait behind a copy or a scan
 	space    *broker.Admin   // asks for its free space, and never waits behind a change of topics
-	appender *broker.Appender
-	copies   *copyConnections
 	health   *broker.Health
 	examiner *examine.Examiner // owned by the health's goroutine
 	log      hclog.Logger
@@ -69,9 +68,8 @@ type localBroker struct {
 
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
-		queues: broker.NewReaders(cfg, queueReaders), appender: broker.NewAppender(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
+		queues: broker.NewReaders(cfg, queueReaders), logConnections: newLogConnections(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
-	b.copies = newCopyConnections(cfg)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
 }
@@ -94,7 +92,7 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.appender.Close(), b.copies.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.queues.Close(), b.space.Close())
+	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.queues.Close(), b.space.Close())
 }
 
 // watch reads the broker's features and changes its settings whenever it comes up. Kafka
@@ -126,8 +124,7 @@ func (b *localBroker) watch(ctx context.Context) {
 			}
 		} else {
 			// A hung connection would otherwise block for the whole request timeout.
-			b.appender.Drop(errUnhealthy)
-			b.copies.drop(errUnhealthy)
+			b.dropAppends(errUnhealthy)
 		}
 		select {
 		case <-changed:
@@ -148,8 +145,7 @@ func (b *localBroker) examine(ctx context.Context) error {
 	}
 	changed := b.profile.Get() != p
 	b.profile.Set(p)
-	b.appender.SetMode(p.AppendMode)
-	b.copies.setMode(p.AppendMode)
+	b.setAppendMode(p.AppendMode)
 	if changed && p.Reason != "" {
 		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "append-mode", p.AppendMode, "reason", p.Reason, "effect", p.Effect)
 	}

@@ -63,15 +63,20 @@ type Node struct {
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
 
-	serving     chan error         // what ended the Kafka listeners; nil before Open
-	stopPassing context.CancelFunc // ends passTopicDefaults and passLeader
+	serving chan error // what ended the Kafka listeners; nil before Open
+	background
+}
+
+// background has the goroutines that belong to no part.
+type background struct {
+	stopPassing context.CancelFunc // ends them all
 	stopLinger  context.CancelFunc // ends passLeader
 	passing     sync.WaitGroup
 }
 
 // New creates the parts of a node. recentLog returns the newest lines of log.
 func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (*Node, error) {
-	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}, stopLinger: func() {}}
+	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
@@ -92,7 +97,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 		return nil, err
 	}
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
-		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copies.session,
+		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The cluster needs the applier, so it exists later. It is only asked once both
 		// are open.

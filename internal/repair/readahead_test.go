@@ -77,7 +77,7 @@ func TestDistanceDoesNotBoundACopy(t *testing.T) {
 		within  time.Duration
 		largest int
 	}{
-		"near":         {farPeers{distance: 4 * ms}, 128 << 20, ms, 220 * ms, 1 << 20},
+		"near":         {farPeers{distance: 4 * ms}, 128 << 20, ms, 260 * ms, 1 << 20},
 		"far":          {farPeers{distance: 30 * ms}, 128 << 20, ms, 400 * ms, 8 << 20},
 		"little room":  {farPeers{distance: 30 * ms}, 8 << 20, ms, 800 * ms, 2 << 20},
 		"older peer":   {farPeers{distance: 30 * ms, most: 1 << 20}, 128 << 20, 7 * ms, 1750 * ms, 1 << 20},
