@@ -63,13 +63,13 @@ type Node struct {
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
 
-	serving chan error // what ended the Kafka listeners; nil before Open
 	background
 }
 
 // background has the goroutines that belong to no part.
 type background struct {
-	stopPassing context.CancelFunc // ends them all
+	serving     chan error         // what ended the Kafka listeners; nil before Open
+	stopPassing context.CancelFunc // ends those of passing
 	stopLinger  context.CancelFunc // ends passLeader
 	passing     sync.WaitGroup
 }
