@@ -39,6 +39,14 @@ func (b *bench) refills(rows []report.Row) {
 		p.flood(ctx, samplePatience, b.run.Span*report.RefillMiBPerSecond<<20/load.Record/load.Producers)
 		b.settle(ctx, p)
 		p.close()
+		if s.Cluster != nil { // else its own Raft log would refill the broker
+			harness.WaitFor(b.t, "the checkpoints to pass the records", samplePatience, func(context.Context) error {
+				if held := harness.Metric(b.t, s.Cluster.Node(wipedMachine), "lockstep_raft_log_held_bytes"); held > 32<<20 {
+					return fmt.Errorf("the Raft logs hold %.0f bytes for the broker", held)
+				}
+				return nil
+			})
+		}
 		kept[key] = p
 	}
 	for round := range min(b.run.Rounds, refillRounds) {

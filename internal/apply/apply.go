@@ -28,6 +28,7 @@ import (
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
+	"lockstep/internal/throttle"
 	"lockstep/internal/watch"
 )
 
@@ -37,6 +38,8 @@ type Config struct {
 	Broker Broker
 	// CopySession returns one of CopySessions connections for copies. nil: they use Broker.Session.
 	CopySession func(ctx context.Context, n int) (Session, error)
+	// Refills paces what a broker has lost and gets from the Raft log. nil: nothing does.
+	Refills *throttle.Gate
 
 	DataDir    string // has bindings.db
 	LaneBytes  int64  // above it, a lane reads the log again later (default 4 MiB)

@@ -172,6 +172,9 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 		target = r.pos
 		prev, r.pos, r.last = at.lastAsPrevious(), at.end, at.last
 	}
+	if target > 0 || at.end < acked {
+		r.lostFrom = new(at.end)
+	}
 	p.restarting = false
 	l.mu.Lock()
 	l.progress.prevBatch, l.source.resume, l.copying.target, l.copying.startIndex = prev, r, target, checkpoint.Index

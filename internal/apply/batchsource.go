@@ -43,6 +43,7 @@ type resume struct {
 	truncated *fsm.Partition // that state after later truncations; nil: there are none
 	pos       int64
 	last      kafkawire.Batch // the broker's batch that ends at pos, not compared yet; nil: none
+	lostFrom  *int64          // where the log of a broker that has lost batches ends; nil: it only lags
 }
 
 // state returns the partition's state at the entry of from, nil if the partition begins empty. The

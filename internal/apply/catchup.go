@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/throttle"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -56,7 +57,7 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 				return err
 			}
 		}
-		err := c.readOn(ctx, r.from)
+		err := c.readOn(ctx, r)
 		if !errors.Is(err, errGone) {
 			return err
 		}
@@ -80,7 +81,7 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 		if pos != r.pos {
 			r.last = nil
 		}
-		r = &resume{from: newest.OnlyPartition(l.tp), adopted: r.adopted, pos: pos, last: r.last}
+		r = &resume{from: newest.OnlyPartition(l.tp), adopted: r.adopted, pos: pos, last: r.last, lostFrom: r.lostFrom}
 		r.applyTruncations(l.tp, l.history.truncations)
 		l.copying.startIndex = newest.Index
 		if target := r.end(l.tp); l.source.gen == c.gen && r.pos < target {
@@ -98,9 +99,9 @@ var errSuperseded = errors.New("superseded")
 // errGone means that the log no longer has an entry.
 var errGone = errors.New("the entry is not in the log any more")
 
-// readOn reads the log from the state in from until it meets the feeder.
-func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
-	l, f := c.l, c.l.f
+// readOn reads the log from the state in r until it meets the feeder.
+func (c catchUp) readOn(ctx context.Context, r *resume) error {
+	l, f, from := c.l, c.l.f, r.from
 	for index := from.Index + 1; ; index++ {
 		rejoined, err := c.rejoin(index)
 		if rejoined || err != nil {
@@ -127,11 +128,23 @@ func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
 			}
 			it := queue.Committed(&item)
 			it.HoldIn(len(data), false)
+			if err := c.giveWay(ctx, r, &it); err != nil {
+				return err
+			}
 			if err := c.push(ctx, it); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// giveWay makes a refill from the Raft log wait for the throttle, while another node leads the group.
+// Clients wait for a leader's broker, and one that only lags has nothing to heal.
+func (c catchUp) giveWay(ctx context.Context, r *resume, it *queue.Item) error {
+	if r.lostFrom == nil || it.End() <= *r.lostFrom || !c.l.f.linger.allowed.Load() {
+		return nil
+	}
+	return c.l.a.cfg.Refills.Take(ctx, throttle.Cost(it.Length, int64(it.Count)))
 }
 
 // truncatedInEntry reports whether a later command of the same entry truncated the batch.

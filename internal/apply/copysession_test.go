@@ -2,10 +2,12 @@ package apply
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/throttle"
 )
 
 // countingSession counts the batches that it gets.
@@ -75,5 +77,35 @@ func TestCopySessionReadsTheLogEndAgain(t *testing.T) {
 	})
 	if got := batches[0].Load(); got >= 20 {
 		t.Errorf("%d batches were sent, and the broker had some of the 20", got)
+	}
+}
+
+func TestFollowersRefillFromTheLogIsThrottled(t *testing.T) {
+	for _, follows := range []bool{true, false} {
+		th := throttle.New(false)
+		w := newWorld(t, 1, func(c *Config) { c.Refills = th.Writes })
+		w.open(1, 1, "a", 0)
+		w.send(tpA, 9)
+		w.settled()
+		if err := th.Writes.Take(t.Context(), 1<<50); err != nil { // nothing passes after this
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { th.Run(ctx, func() []*throttle.Report { return []*throttle.Report{{Clients: true}} }) })
+		w.applier.AllowLinger(1, follows)
+		w.broker.stop()
+		w.broker.wipe()
+		w.broker.start()
+		if follows {
+			w.await("the refill waits for the throttle", func() bool { return th.Report().Holds })
+		} else {
+			w.await("the refill of a leader", func() bool {
+				_, end, _ := w.local.LogEnd(t.Context(), "a", 0) // the topic may not be there yet
+				return end == w.end(tpA)
+			})
+		}
+		cancel()
+		running.Wait()
 	}
 }

@@ -97,7 +97,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 		return nil, err
 	}
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
-		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession,
+		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The cluster needs the applier, so it exists later. It is only asked once both
 		// are open.

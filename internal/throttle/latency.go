@@ -10,11 +10,13 @@ import (
 const (
 	// A node has clients for so many steps after its last answer.
 	clientSteps = 6
-	// What is usual rests on the newest usualSteps steps with clients and without healing, and on at
-	// least leastSteps.
+	// What is usual rests on the newest usualSteps steps without healing. At least leastSteps of them
+	// must have had answers.
 	usualSteps, leastSteps = 60, 4
 	// A rise below this is nothing that a client notices.
 	leastRise = 2 * time.Millisecond
+	// The median of fewer answers than this says no more than their p99.
+	leastAnswers = 20
 
 	bucketsPerDoubling = 8
 	buckets            = 26 * bucketsPerDoubling // of microseconds: up to a minute
@@ -25,8 +27,14 @@ type latency struct {
 	counts  [buckets]atomic.Int64
 	written atomic.Int64
 
-	usual   []time.Duration // the p99 of steps, oldest first
+	usual []waits // oldest first
 	clients int             // steps until the node has none
+}
+
+// waits are those of one step.
+type waits struct {
+	answers  int64
+	p50, p99 time.Duration
 }
 
 func (l *latency) observe(waited time.Duration, answers int, cost int64) {
@@ -38,42 +46,52 @@ func (l *latency) observe(waited time.Duration, answers int, cost int64) {
 // judge ends a step. calm says that no node has healed above the least rate. Learning at that rate is
 // how a load that came during a long copy becomes usual.
 func (l *latency) judge(calm bool) Report {
-	p99, answered := l.takeP99()
-	if !answered {
-		l.clients = max(l.clients-1, 0)
-		return Report{Clients: l.clients > 0}
+	w := l.take()
+	r := Report{Written: l.written.Swap(0) * int64(time.Second/step)}
+	if l.clients = max(l.clients-1, 0); w.answers > 0 {
+		l.clients, r.Slow = clientSteps, l.isSlow(w)
 	}
-	l.clients = clientSteps
-	r := Report{Clients: true, Slow: p99 > l.limit(), Written: l.written.Swap(0) * int64(time.Second/step)}
-	if calm {
-		l.usual = append(l.usual[max(0, len(l.usual)+1-usualSteps):], p99)
+	if calm { // also without answers, so that an earlier load is forgotten
+		l.usual = append(l.usual[max(0, len(l.usual)+1-usualSteps):], w)
 	}
+	r.Clients = l.clients > 0
 	return r
 }
 
-// limit is twice the median, so that an election before the copy does not count. If the latency varies
-// more than that by itself, the limit is what nine steps in ten keep.
-func (l *latency) limit() time.Duration {
-	if len(l.usual) < leastSteps {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(l.usual))
-	median := sorted[len(sorted)/2]
-	return max(2*median, median+leastRise, sorted[(len(sorted)-1)*9/10])
-}
-
-// takeP99 empties the buckets.
-func (l *latency) takeP99() (p99 time.Duration, answered bool) {
-	var counts [buckets]int64
-	var all int64
-	for i := range counts {
-		counts[i] = l.counts[i].Swap(0)
-		all += counts[i]
-	}
-	for i, above := buckets-1, all/100; i >= 0; i-- {
-		if above -= counts[i]; above < 0 {
-			return time.Duration(math.Exp2(float64(i+1)/bucketsPerDoubling) * float64(time.Microsecond)), true
+// isSlow compares with quantiles of the usual steps, so that an election before the copy does not count.
+// The p99 varies much by itself, and so has a wide limit. The p50 does not, and is compared with that of
+// the better steps.
+func (l *latency) isSlow(w waits) bool {
+	var p50s, p99s []time.Duration
+	for _, u := range l.usual {
+		if u.answers > 0 {
+			p50s, p99s = append(p50s, u.p50), append(p99s, u.p99)
 		}
 	}
-	return 0, false
+	n := len(p99s)
+	if n < leastSteps {
+		return true
+	}
+	slices.Sort(p50s)
+	slices.Sort(p99s)
+	p50, p99 := p50s[n/4], p99s[n/2]
+	return w.p99 > max(2*p99, p99+leastRise, p99s[(n-1)*9/10]) || w.answers >= leastAnswers && w.p50 > max(p50*3/2, p50+leastRise)
+}
+
+// take empties the buckets.
+func (l *latency) take() (w waits) {
+	var counts [buckets]int64
+	for i := range counts {
+		counts[i] = l.counts[i].Swap(0)
+		w.answers += counts[i]
+	}
+	longest := func(butFor int64) time.Duration {
+		i := buckets - 1
+		for ; i > 0 && counts[i] <= butFor; i-- {
+			butFor -= counts[i]
+		}
+		return time.Duration(math.Exp2(float64(i+1)/bucketsPerDoubling) * float64(time.Microsecond))
+	}
+	w.p50, w.p99 = longest(w.answers/2), longest(w.answers/100)
+	return w
 }

@@ -115,6 +115,33 @@ func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
 	})
 }
 
+// A bulk load has long waits, and the clients that come after it do not.
+func TestAnEarlierLoadIsNotUsual(t *testing.T) {
+	for _, c := range []struct{ pause, light time.Duration }{{30 * time.Second, 3 * time.Second}, {0, 12 * time.Second}} {
+		inWorld(t, false, func(t *testing.T, w *world) {
+			w.clients(hurtAbove(60, time.Second))
+			w.pass(time.Minute)
+			w.latency.Store(nil)
+			w.pass(c.pause)
+			w.clients(hurtAbove(60, 5*time.Millisecond))
+			w.pass(c.light)
+			w.heal()
+			w.expect(t, "after a pause of "+c.pause.String(), 20*time.Second, 30, 60)
+		})
+	}
+}
+
+func TestAFewSlowAnswersAreSlow(t *testing.T) {
+	var l latency
+	for step := range 10 {
+		l.observe(time.Millisecond, 1000, 0)
+		l.observe(time.Second, 1+step/9*20, 0)
+		if got, want := l.judge(true).Slow, step < leastSteps || step == 9; got != want {
+			t.Errorf("step %d: slow is %t", step, got)
+		}
+	}
+}
+
 func TestHealingOutrunsTheClients(t *testing.T) {
 	inWorld(t, false, func(t *testing.T, w *world) {
 		w.writes.Store(50 * mib)
