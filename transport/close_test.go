@@ -29,7 +29,7 @@ func TestCloseJoinsEverything(t *testing.T) {
 	half := dialRaw(t, b) // in the middle of its handshake
 	mustWrite(t, half, []byte(magic))
 	idle := dialAs(t, b, helloOf(1), kindRaft, 0) // Raft waits for the first byte
-	if _, err := groups[0].dial(2); err != nil {
+	if _, _, err := groups[0].dial(2); err != nil {
 		t.Fatal(err)
 	}
 

@@ -17,10 +17,12 @@ type confirmations struct {
 type confirmation struct {
 	term  uint64
 	asked time.Time // before the request was sent
+	until time.Time // the follower helps to elect nobody before
 }
 
-// note must be called before Raft gets the answer.
-func (c *confirmations) note(node int32, asked time.Time, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+// note must be called before Raft gets the answer. lease is that of the connection, because a node
+// may have another after a restart.
+func (c *confirmations) note(node int32, asked time.Time, lease time.Duration, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	if !resp.Success {
 		return
 	}
@@ -30,7 +32,7 @@ func (c *confirmations) note(node int32, asked time.Time, req *raft.AppendEntrie
 		c.newest = make(map[int32]confirmation)
 	}
 	if !asked.Before(c.newest[node].asked) { // answers on different connections overtake each other
-		c.newest[node] = confirmation{req.Term, asked}
+		c.newest[node] = confirmation{req.Term, asked, asked.Add(lease)}
 	}
 }
 
@@ -41,4 +43,16 @@ func (g *GroupTransport) Followed(node int32, term uint64, since time.Time) bool
 	defer c.mu.Unlock()
 	newest := c.newest[node]
 	return newest.term == term && !newest.asked.Before(since)
+}
+
+// LeasedUntil returns until when a node helps to elect no successor of a term's leader. A node that does
+// not tell its read lease may have any, so it grants none.
+func (g *GroupTransport) LeasedUntil(node int32, term uint64) time.Time {
+	c := &g.confirmed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if newest := c.newest[node]; newest.term == term {
+		return newest.until
+	}
+	return time.Time{}
 }

@@ -63,7 +63,7 @@ func (t *Transport) startHandshake(raw net.Conn) {
 		t.logRecovered(warningKey{o.hello.NodeID, o.kind, o.group, true})
 		switch o.kind {
 		case kindRaft:
-			t.serveRaft(c, o.group)
+			t.serveRaft(c, o.group, o.hello)
 		case kindCalls:
 			t.serveCalls(c, o.hello)
 		}

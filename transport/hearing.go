@@ -4,7 +4,19 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/watch"
 )
+
+// A leader's read lease rests on its followers: each helps to elect nobody for a time after it has
+// accepted a request. Both sides of a connection take the shorter Hello.ReadLease for that time. Raft
+// keeps the promise, because its heartbeat timeout is longer. An early election asks StopHearing.
+
+// MaxReadLease limits Hello.ReadLease. A node that starts does not know what it promised before, perhaps
+// with other settings. So it takes no part in an election for this long.
+const MaxReadLease = 250 * time.Millisecond
 
 // errNotHeard answers a leader whose followers are electing another.
 var errNotHeard = errors.New("this node has seen the leader's process end, and waits for an election")
@@ -13,19 +25,26 @@ var errNotHeard = errors.New("this node has seen the leader's process end, and w
 type hearing struct {
 	mu       sync.Mutex
 	last     time.Time
-	deafTo   uint64 // term
+	leased   time.Time // until then a leader may rely on this node
+	deafTo   uint64    // term
 	deafTill time.Time
+	untold   untoldLease
 }
 
 // hears is called for each AppendEntries, and reports whether it may be answered.
-func (h *hearing) hears(term uint64) bool {
+func (g *GroupTransport) hears(a *raft.AppendEntriesRequest, from Hello) bool {
+	h := &g.hearing
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
-	if term == h.deafTo && now.Before(h.deafTill) {
+	if a.Term == h.deafTo && now.Before(h.deafTill) {
 		return false
 	}
 	h.last = now
+	if until := now.Add(min(from.ReadLease, g.t.cfg.Self.ReadLease)); until.After(h.leased) {
+		h.leased = until
+	}
+	g.noteUntold(a, from, now)
 	return true
 }
 
@@ -37,13 +56,34 @@ func (g *GroupTransport) LastHeard() time.Time {
 	return g.hearing.last
 }
 
+// LeaseLeft returns how long a leader may still rely on this node.
+func (g *GroupTransport) LeaseLeft() time.Duration {
+	g.hearing.mu.Lock()
+	defer g.hearing.mu.Unlock()
+	return g.leaseLeftLocked()
+}
+
+func (g *GroupTransport) leaseLeftLocked() time.Duration {
+	return max(0, time.Until(g.hearing.leased), g.hearing.untold.left(), g.formerLeaseLeft())
+}
+
+// formerLeaseLeft returns how long a leader may still rely on this node's previous process.
+func (g *GroupTransport) formerLeaseLeft() time.Duration { return MaxReadLease - time.Since(g.t.made) }
+
+// awaitFormerLease delays the votes that this node gives or asks for.
+func (g *GroupTransport) awaitFormerLease() {
+	if left := g.formerLeaseLeft(); left > 0 {
+		watch.Pause(g.ctx, left) // if it ends early, the streams are closed
+	}
+}
+
 // StopHearing refuses the requests of a term's leader for a time, so that it cannot renew its lease. It
-// reports false, and does nothing, if a leader was heard within lease.
-func (g *GroupTransport) StopHearing(term uint64, lease, d time.Duration) bool {
+// reports false, and does nothing, while a lease lasts.
+func (g *GroupTransport) StopHearing(term uint64, d time.Duration) bool {
 	h := &g.hearing
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.last) < lease {
+	if g.leaseLeftLocked() > 0 {
 		return false
 	}
 	h.deafTo, h.deafTill = term, time.Now().Add(d)

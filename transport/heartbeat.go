@@ -32,10 +32,7 @@ func (g *GroupTransport) answerHeartbeat(req any) *raft.AppendEntriesResponse {
 	if !ok || !isHeartbeat(a) {
 		return nil
 	}
-	g.mu.Lock()
-	follows := g.follows
-	g.mu.Unlock()
-	if follows == nil || !follows(raft.ServerID(a.ID), a.Term) {
+	if !g.followsSender(a) {
 		return nil
 	}
 	select {
@@ -44,6 +41,18 @@ func (g *GroupTransport) answerHeartbeat(req any) *raft.AppendEntriesResponse {
 		return nil
 	}
 	return &raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: a.ProtocolVersion}, Term: a.Term, Success: true}
+}
+
+func (g *GroupTransport) followsSender(a *raft.AppendEntriesRequest) bool {
+	g.mu.Lock()
+	follows := g.follows
+	g.mu.Unlock()
+	return follows != nil && follows(raft.ServerID(a.ID), a.Term)
+}
+
+// heartbeatOf returns a heartbeat of the leader that made a request.
+func heartbeatOf(a *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{RPCHeader: a.RPCHeader, Term: a.Term}
 }
 
 // isHeartbeat reports whether a request carries neither entries nor a commit index.

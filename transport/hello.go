@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 )
 
 // Layout of a handshake, all numbers big-endian:
@@ -63,6 +64,12 @@ type Hello struct {
 	Recovery int16 `json:"recovery,omitempty"`
 	// LargeAnswers says that the node reads answers of up to MaxAnswer. Others would close the connection.
 	LargeAnswers bool `json:"large_answers,omitempty"`
+
+	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not tell.
+	HeartbeatTimeout time.Duration `json:"heartbeat_timeout,omitempty"`
+	// ReadLease is how long the node helps to elect nobody after it has accepted a leader's request, and
+	// the longest lease that it takes as a leader. It is 0 if its build does not tell. See hearing.go.
+	ReadLease time.Duration `json:"read_lease,omitempty"`
 }
 
 // validate checks the limits of every Hello, this node's included.
@@ -70,6 +77,8 @@ func (h Hello) validate() error {
 	switch {
 	case h.Recovery < 0:
 		return fmt.Errorf("recovery number %d is negative", h.Recovery)
+	case h.HeartbeatTimeout < 0, h.ReadLease < 0:
+		return errors.New("a timeout is negative")
 	case h.NodeID < 0:
 		return fmt.Errorf("node id %d is negative", h.NodeID)
 	case h.ClusterID == "":

@@ -90,9 +90,9 @@ func (t *Transport) group(id uint32) (*GroupTransport, error) {
 }
 
 // serveRaft serves an accepted Raft stream until it ends.
-func (t *Transport) serveRaft(c *conn, group uint32) {
+func (t *Transport) serveRaft(c *conn, group uint32, from Hello) {
 	defer func() { _ = c.Close() }()
 	if g, err := t.group(group); err == nil { // it may have closed after the handshake
-		g.serve(c)
+		g.serve(c, from)
 	}
 }

@@ -174,7 +174,7 @@ func TestOthersElectAfterDisableRaft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.dial(next.node.cfg.Self.NodeID); !errors.Is(err, ErrRaftDisabled) {
+	if _, _, err := l.dial(next.node.cfg.Self.NodeID); !errors.Is(err, ErrRaftDisabled) {
 		t.Errorf("dial after DisableRaft: %v", err)
 	}
 }

@@ -39,6 +39,7 @@ type appendStream struct {
 
 // Send implements pipeline.Stream.
 func (s appendStream) Send(req *raft.AppendEntriesRequest) error {
+	s.g.awaitMainLoop()
 	if err := s.SetWriteDeadline(time.Now().Add(raftTimeout)); err != nil {
 		return err
 	}
@@ -53,7 +54,7 @@ func (s appendStream) Receive(req *raft.AppendEntriesRequest, asked time.Time, r
 	if err := readRaftAnswer(s.r, resp); err != nil {
 		return err
 	}
-	s.g.confirmed.note(s.target.node, asked, req, resp)
+	s.g.confirmed.note(s.target.node, asked, s.lease, req, resp)
 	s.g.stored.note(s.target.node, req, resp)
 	return nil
 }

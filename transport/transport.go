@@ -93,6 +93,7 @@ type Transport struct {
 	log      hclog.Logger
 	reg      *registry
 	warnings *warningThrottle
+	made     time.Time
 
 	wg     sync.WaitGroup
 	ctx    context.Context
@@ -128,6 +129,7 @@ func New(cfg Config, gate Gate) *Transport {
 		log:      cfg.Logger,
 		reg:      &registry{conns: make(map[*conn]struct{})},
 		warnings: newWarningThrottle(),
+		made:     time.Now(),
 		ctx:      ctx,
 		cancel:   cancel,
 		peers:    peers,

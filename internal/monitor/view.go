@@ -314,6 +314,12 @@ func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map
 // node's own Raft must agree. If that knows no leader, it is enough that another node hears one.
 func (c *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, said := AnnouncedLeader(g.ID, announced)
+	if g.StandsStill() { // this node's Raft learns of no other leader
+		if leader == c.cfg.Self {
+			return -1, nil
+		}
+		return leader, said
+	}
 	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
 		own := g.Leading.Get() != nil
 		elsewhere := said != nil && announced[leader].noted.relayed && g.Leader.Get() == 0 && !outdatedTerm(g, said)

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/walstore"
+	"lockstep/transport"
 )
 
 // Config of a node. All fields are required unless a default is named.
@@ -100,6 +101,7 @@ type testHooks struct {
 	stable func(group uint32, s raft.StableStore) raft.StableStore
 	snaps  func(group uint32, s raft.SnapshotStore) raft.SnapshotStore
 	trans  func(group uint32, t raftTransport) raftTransport
+	hello  func(*transport.Hello)
 	files  walstore.Files
 	meta   func(types.MetaStore) types.MetaStore
 }

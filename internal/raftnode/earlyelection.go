@@ -70,8 +70,7 @@ func (n *Node) handleLeaderGone(_ context.Context, q leaderGone) (survivor, erro
 // giveUpLeader keeps the leader from renewing its lease with this node while another is elected. It
 // fails if the leader was heard just now.
 func (g *Group) giveUpLeader(q leaderGone) bool {
-	timing := g.n.cfg.Timing
-	return g.running.Load().trans.StopHearing(q.Term, timing.readLease(), timing.ElectionTimeout)
+	return g.running.Load().trans.StopHearing(q.Term, g.n.cfg.Timing.ElectionTimeout)
 }
 
 // asSurvivor agrees if this node has seen the leader's process end, and has not heard a leader for the
@@ -82,7 +81,7 @@ func (g *Group) asSurvivor(q leaderGone) survivor {
 		return survivor{}
 	}
 	heard, died := i.trans.LastHeard(), g.n.DiedAt(q.Leader)
-	if time.Since(heard) < g.n.cfg.Timing.readLease() || died.IsZero() || heard.After(died.Add(lateRequest)) {
+	if i.trans.LeaseLeft() > 0 || died.IsZero() || heard.After(died.Add(lateRequest)) {
 		return survivor{}
 	}
 	stats := i.raft.Stats()
@@ -98,7 +97,7 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 	if i == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, earlyFor+g.n.cfg.Timing.readLease())
+	ctx, cancel := context.WithTimeout(ctx, earlyFor+i.trans.LeaseLeft())
 	defer cancel()
 	q := leaderGone{Group: g.ID, Leader: dead, Term: i.raft.CurrentTerm()}
 	for i.raft.CurrentTerm() == q.Term {
@@ -106,7 +105,7 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 			g.log.Info("a majority has seen the leader's process end: standing for election", "group", g.ID, "node", dead)
 			return
 		}
-		if !watch.Pause(ctx, max(earlyPause, g.n.cfg.Timing.readLease()-time.Since(i.trans.LastHeard()))) {
+		if !watch.Pause(ctx, max(earlyPause, i.trans.LeaseLeft())) {
 			return
 		}
 	}

@@ -100,19 +100,6 @@ func (g *Group) needsFullFollower() bool {
 	return len(full) > 0
 }
 
-// hasFullFollower reports whether any follower's log is full. Any goroutine.
-func (g *Group) hasFullFollower() bool {
-	fs := &g.limiter.followers
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	for _, room := range fs.rooms {
-		if g.overflows(room) {
-			return true
-		}
-	}
-	return false
-}
-
 // overflows reports whether this log has more entries than fit a follower's room, which may be unknown.
 func (g *Group) overflows(room *LogRoom) bool {
 	return room != nil && g.limiter.disk.sizes.BytesAfter(room.After) > room.Bytes

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,6 +12,7 @@ import (
 	"lockstep/internal/proposer"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
+	"lockstep/transport"
 )
 
 // Leadership is what a new leader knows when it has applied every earlier entry.
@@ -143,12 +145,30 @@ func (g *Group) HoldsLease() bool {
 	}
 	// Every Fetch asks, so a recent majority is good for a while.
 	const parts = 8
-	lease := g.n.cfg.Timing.readLease()
-	if !g.majorityFollowed(l.Term, now.Add(lease/parts-lease)) {
+	until := g.leasedUntil(l.Term, now.Add(g.n.cfg.Timing.readLease()/parts))
+	if !now.Before(until) {
 		return false
 	}
-	g.lease.Store(&knownLease{l.Term, now.Add(lease / parts)})
+	g.lease.Store(&knownLease{l.Term, until})
 	return true
+}
+
+// leasedUntil returns until when most voters help to elect no other leader, but no later than limit.
+func (g *Group) leasedUntil(term uint64, limit time.Time) time.Time {
+	i := g.running.Load()
+	var ends []time.Time
+	for _, id := range g.Voters() {
+		until := i.trans.LeasedUntil(id, term)
+		if id == g.n.cfg.NodeID || until.After(limit) {
+			until = limit
+		}
+		ends = append(ends, until)
+	}
+	if len(ends) == 0 || i.raft.CurrentTerm() != term {
+		return time.Time{}
+	}
+	slices.SortFunc(ends, time.Time.Compare)
+	return ends[(len(ends)-1)/2]
 }
 
 // knownLease is a time up to which the read lease of a term lasts, at least.
@@ -158,9 +178,12 @@ type knownLease struct {
 }
 
 // readLease is how long a leader answers alone after a majority has heard it, and so how long an early
-// election waits. It outlasts the pause between two heartbeats, which is up to a fifth of their timeout.
+// election waits. Between two nodes the shorter one counts. Unless transport.MaxReadLease limits it, it
+// outlasts the pause between two heartbeats, which is up to a fifth of their timeout.
 // A leader whose read lease has ended asks a majority. It steps down only after LeaseTimeout.
-func (t Timing) readLease() time.Duration { return min(t.LeaseTimeout, t.HeartbeatTimeout/4) }
+func (t Timing) readLease() time.Duration {
+	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, transport.MaxReadLease)
+}
 
 // VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
 // 6.4, without the log entry). Raft also counts answers to requests from before the call, so it

@@ -104,11 +104,16 @@ func (n *Node) Init() error {
 }
 
 func (n *Node) transportConfig(id *identity) transport.Config {
-	return transport.Config{
+	cfg := transport.Config{
 		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeAnswers: true,
-			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery},
+			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery,
+			HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout, ReadLease: n.cfg.Timing.readLease()},
 		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),
 	}
+	if n.hooks.hello != nil {
+		n.hooks.hello(&cfg.Self)
+	}
+	return cfg
 }
 
 // Handle registers a handler of peer calls that only members reach. Call it between

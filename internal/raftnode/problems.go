@@ -21,7 +21,7 @@ func (n *Node) Problem() string {
 	p := &n.problems
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if why := cmp.Or(p.noVote, p.serverID); why != "" || len(p.removal) == 0 {
+	if why := cmp.Or(p.noVote, p.serverID, n.standstillProblem()); why != "" || len(p.removal) == 0 {
 		return why
 	}
 	return p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))]

@@ -1,0 +1,90 @@
+package raftnode
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/transport"
+)
+
+// heldRaft lets a leader's main loop wait before each write.
+type heldRaft struct {
+	*transport.GroupTransport
+	wait func() time.Duration
+}
+
+func (h heldRaft) SendAhead(entries []*raft.Log, commit uint64) {
+	<-time.After(h.wait())
+	h.GroupTransport.SendAhead(entries, commit)
+}
+
+const testStandstill = 2 * time.Second
+
+func newHeldCluster(t *testing.T, size int, wait func() time.Duration) *testCluster {
+	c := newTestCluster(t, size, func(cfg *Config) { cfg.Timing.StoreTimeout = testStandstill })
+	for id := range c.peers {
+		c.startHooked(id, testHooks{trans: func(_ uint32, inner raftTransport) raftTransport {
+			return heldRaft{inner.(*transport.GroupTransport), wait}
+		}})
+	}
+	c.waitReady()
+	return c
+}
+
+// A leader alone has no successor, and goes on afterwards.
+func TestLeaderThatStandsStillStepsAside(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{3, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var once atomic.Int64
+			c := newHeldCluster(t, size, func() time.Duration { return time.Duration(once.Swap(0)) })
+			old := c.leader(1)
+			once.Store(int64(4 * testStandstill))
+			old.Group(1).Raft().Barrier(0)
+			<-time.After(3 * testStandstill)
+			if got := old.Problem(); !strings.Contains(got, "Raft group 1 has stood still") {
+				t.Errorf("its problem is %q", got)
+			}
+			for _, n := range c.nodes {
+				if leader := n.Group(1).Leader.Get(); n != old && (leader == 0 || leader == old.cfg.NodeID || old.Group(1).HoldsLease()) {
+					t.Errorf("node %d follows node %d, and node %d stands still", n.cfg.NodeID, leader, old.cfg.NodeID)
+				}
+			}
+			<-time.After(2 * testStandstill)
+			if got := old.Problem(); got != "" {
+				t.Errorf("it moves again, and its problem is %q", got)
+			}
+			c.waitState(old.Catalog(), "a new topic", hasTopic(c.createTopic(old, "after"), "after"))
+			if err := c.leader(1).Group(1).VerifyLeader(c.ctx()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// Each write takes most of the limit, and the next one always waits.
+func TestSlowLeaderStays(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var each atomic.Int64
+		c := newHeldCluster(t, 3, func() time.Duration { return time.Duration(each.Load()) })
+		g := c.leader(fsm.CatalogGroup).Catalog()
+		term := g.term()
+		each.Store(int64(testStandstill * 3 / 4))
+		for range 300 {
+			go g.Raft().Barrier(0)
+			if <-time.After(100 * time.Millisecond); g.StandsStill() || g.term() != term {
+				t.Errorf("it stands still: %t, and went from term %d to %d", g.StandsStill(), term, g.term())
+				break
+			}
+		}
+		each.Store(0)
+		<-time.After(testStandstill)
+	})
+}

@@ -1,0 +1,145 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/transport"
+)
+
+const usualTimeout, longTimeout, shortTimeout = 500 * time.Millisecond, 10 * time.Second, 60 * time.Millisecond
+
+func (t *Timing) setTimeouts(d time.Duration) {
+	t.HeartbeatTimeout, t.ElectionTimeout, t.LeaseTimeout = d, d, d*4/5
+}
+
+// asOlderBuild makes a node tell no timeouts, and act on none that it is told.
+func asOlderBuild(h *transport.Hello) { h.HeartbeatTimeout, h.ReadLease = 0, 0 }
+
+// mixedCluster is three nodes, of which node 1 leads group 1.
+type mixedCluster struct {
+	leader, followers           time.Duration
+	olderLeader, olderFollowers bool
+}
+
+func (m mixedCluster) run(t *testing.T, f func(*testing.T, *testCluster, *Group)) {
+	t.Run(fmt.Sprintf("%+v", m), func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestCluster(t, 3, func(cfg *Config) {
+				if cfg.Timing.setTimeouts(m.followers); cfg.NodeID == 1 {
+					cfg.Timing.setTimeouts(m.leader)
+				}
+			})
+			for id := range c.peers {
+				var hooks testHooks
+				if id == 1 && m.olderLeader || id != 1 && m.olderFollowers {
+					hooks.hello = asOlderBuild
+				}
+				c.startHooked(id, hooks)
+			}
+			c.waitReady()
+			g := c.nodes[1].Group(1)
+			c.eventually("node 1 leads", func() (bool, string) {
+				if g.Raft().State() == raft.Follower {
+					_ = c.nodes[2].standForElection(c.nodes[1])
+				}
+				return g.Leading.Get() != nil, "it does not"
+			})
+			f(t, c, g)
+		})
+	})
+}
+
+func (c *testCluster) isolate(id int32) {
+	for other := range c.peers {
+		c.net.Cut(id, other, 1)
+		c.net.Cut(other, id, 1)
+	}
+}
+
+// successor reports whether a node other than node 1 leads group 1.
+func (c *testCluster) successor() bool {
+	return c.nodes[2].Group(1).raftLeads() || c.nodes[3].Group(1).raftLeads()
+}
+
+func TestIdleLeaderWithALongerTimeoutStays(t *testing.T) {
+	t.Parallel()
+	for _, m := range []mixedCluster{{longTimeout, usualTimeout, false, false}, {longTimeout, usualTimeout, false, true}, {longTimeout, usualTimeout, true, false}} {
+		m.run(t, func(t *testing.T, c *testCluster, _ *Group) {
+			for range 1000 {
+				<-time.After(10 * time.Millisecond)
+				for id, n := range c.nodes {
+					if leader := n.Group(1).Leader.Get(); leader != 1 {
+						t.Fatalf("node %d takes node %d for the leader", id, leader)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestLeaseEndsBeforeFollowersWithShorterTimeoutsElect(t *testing.T) {
+	t.Parallel()
+	for _, m := range []mixedCluster{{longTimeout, usualTimeout, false, false}, {longTimeout, shortTimeout, false, false}, {longTimeout, 2 * shortTimeout, false, true}} {
+		m.run(t, func(t *testing.T, c *testCluster, g *Group) {
+			if err := g.VerifyLeader(c.ctx()); err != nil || g.HoldsLease() == m.olderFollowers {
+				t.Fatalf("it holds the lease: %t, %v", g.HoldsLease(), err)
+			}
+			c.isolate(1)
+			if <-time.After(m.followers / 4); g.HoldsLease() {
+				t.Error("its lease outlasts that of its followers")
+			}
+			c.eventually("a successor", func() (bool, string) { return c.successor(), "none" })
+		})
+	}
+}
+
+// An older leader takes a quarter of its own timeout as its lease. Its followers also see a false end of its process.
+func TestFollowersWaitOutTheLeaseOfAnOlderLeader(t *testing.T) {
+	t.Parallel()
+	for _, m := range []mixedCluster{{longTimeout, usualTimeout, true, false}, {usualTimeout, usualTimeout, true, false}} {
+		m.run(t, func(t *testing.T, c *testCluster, g *Group) {
+			<-time.After(m.leader)
+			if err := g.VerifyLeader(c.ctx()); err != nil {
+				t.Fatal(err)
+			}
+			cut := time.Now()
+			c.isolate(1)
+			for _, n := range []*Node{c.nodes[2], c.nodes[3]} {
+				n.notePeerDeath(n.life.ctx, 1)
+			}
+			c.eventually("a successor", func() (bool, string) { return c.successor(), "none" })
+			if took := time.Since(cut); took < m.leader/4 || took > m.leader*3/4 {
+				t.Errorf("it took %s", took)
+			}
+		})
+	}
+}
+
+// Both followers confirm the leader, and are back at once with a timeout below its lease.
+func TestRestartWithAShorterTimeoutKeepsTheLease(t *testing.T) {
+	t.Parallel()
+	mixedCluster{leader: longTimeout, followers: 4 * usualTimeout}.run(t, func(t *testing.T, c *testCluster, g *Group) {
+		if err := g.VerifyLeader(c.ctx()); err != nil || !g.HoldsLease() {
+			t.Fatalf("it holds no lease: %v", err)
+		}
+		c.isolate(1)
+		c.stop(2, 3)
+		c.edit = func(cfg *Config) { cfg.Timing.setTimeouts(shortTimeout) }
+		c.start(2, 3)
+		for ctx := c.ctx(); !c.successor(); <-time.After(time.Millisecond) {
+			if ctx.Err() != nil {
+				t.Fatal(context.Cause(ctx))
+			}
+		}
+		if g.HoldsLease() {
+			t.Error("it holds the lease beside its successor")
+		}
+	})
+}

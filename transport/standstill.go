@@ -1,0 +1,47 @@
+package transport
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// standstill holds a leader's requests back while Raft's main loop stands still. Other goroutines send
+// them, and while they arrive, the followers elect nobody. They wait and do not fail, because Raft
+// pauses for up to 10 s after failures.
+type standstill struct {
+	over atomic.Pointer[chan struct{}] // nil while the main loop moves
+}
+
+// ReachMainLoop reports whether Raft's main loop takes a request before ctx ends. The request has no
+// header, so Raft refuses it without any effect.
+func (g *GroupTransport) ReachMainLoop(ctx context.Context) bool {
+	select {
+	case g.requests <- raft.RPC{Command: struct{}{}, RespChan: make(chan raft.RPCResponse, 1)}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// SetStandsStill says whether Raft's main loop stands still. One goroutine calls it, at each change.
+func (g *GroupTransport) SetStandsStill(still bool) {
+	if still {
+		g.standstill.over.Store(new(make(chan struct{})))
+	} else if over := g.standstill.over.Swap(nil); over != nil {
+		close(*over)
+	}
+}
+
+// StandsStill returns what SetStandsStill was last told.
+func (g *GroupTransport) StandsStill() bool { return g.standstill.over.Load() != nil }
+
+func (g *GroupTransport) awaitMainLoop() {
+	if over := g.standstill.over.Load(); over != nil {
+		select {
+		case <-*over:
+		case <-g.ctx.Done():
+		}
+	}
+}
