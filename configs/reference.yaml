@@ -11,6 +11,8 @@
 # ignored, with a warning if it resembles a setting. A key without a value has its
 # default. An empty variable counts as not set.
 #
+# docs/reference/shared-settings.md lists the settings that all nodes must agree on.
+#
 # Nodes can share a file. {id} stands for node.id, and {id+30090} or {id-1} for the
 # sum, in node.rack, in the node's own and its broker's addresses, and in cert_file
 # and key_file of ssl, raft.tls and admin.tls. YAML needs quotes around such a
@@ -215,7 +217,8 @@ raft:
 
   # How long a follower waits for a silent leader before it starts an election. A
   # new leader takes one to three times as long. If a leader's process has ended,
-  # the others notice at once and replace it after a quarter of this time.
+  # the others notice at once and replace it after a quarter of this time, at
+  # most 250ms. While nodes differ, heartbeats follow the shorter timeout.
   heartbeat_timeout: 500ms
 
   # How long a candidate waits before it tries again; at least heartbeat_timeout.
@@ -252,7 +255,8 @@ raft:
 
   # How long one write to the Raft log may take. If the disk hangs longer, the
   # node closes its Raft connections, so that the others elect another leader, and
-  # stops.
+  # stops. A leader whose Raft does nothing for this long, for any other reason,
+  # stops its heartbeats.
   store_timeout: 5s
 
   # A Raft group takes a snapshot whenever it has applied this much more log.
@@ -473,7 +477,8 @@ disk:
   reserve: 2GiB
 
 # How the end of a log is determined for consumers. leader: the partition's leader
-# responds alone, for a quarter of raft.heartbeat_timeout after a majority heard it.
+# responds alone, for a quarter of raft.heartbeat_timeout (at most 250ms) after a
+# majority heard it.
 # linearizable: a majority first confirms that it still leads. That costs a round
 # trip to another node whenever a consumer is at the end.
 reads: leader

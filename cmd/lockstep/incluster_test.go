@@ -141,7 +141,7 @@ func (c *inCluster) start(id int32) {
 	}
 	r := &n.cfg.Raft
 	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout = raftTimeout, raftTimeout, raftTimeout
-	a, err := node.NewProcess(n.cfg, version, log, recent.lines)
+	a, err := node.NewProcess(n.cfg, version, log, node.LogOutput{Recent: recent.lines})
 	if err != nil {
 		c.t.Fatal(err)
 	}

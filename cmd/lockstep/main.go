@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+
+	"lockstep/internal/logqueue"
 )
 
 // version is set by the linker.
@@ -82,16 +84,27 @@ func execute(root *cobra.Command) (*cobra.Command, error) {
 
 func main() {
 	cmd, err := execute(rootCommand())
+	code := reportEnd(cmd, err)
+	if queue, ok := cmd.ErrOrStderr().(*logqueue.Queue); ok {
+		queue.Close()
+	}
+	if code != 0 {
+		os.Exit(code)
+	}
+}
+
+// reportEnd prints a command's error, and returns the exit code.
+func reportEnd(cmd *cobra.Command, err error) int {
 	if err == nil {
-		return
+		return 0
 	}
-	fmt.Fprintln(os.Stderr, "lockstep:", err)
+	text, code := fmt.Sprintln("lockstep:", err), exitFailed
 	if next := nextStep(err); next != "" {
-		fmt.Fprintln(os.Stderr, "next:", next)
+		text += fmt.Sprintln("next:", next)
 	}
-	if _, ok := errors.AsType[*failure](err); ok {
-		os.Exit(exitFailed)
+	if _, ok := errors.AsType[*failure](err); !ok {
+		text, code = text+fmt.Sprintf("see %s --help\n", cmd.CommandPath()), exitUsage
 	}
-	fmt.Fprintf(os.Stderr, "see %s --help\n", cmd.CommandPath())
-	os.Exit(exitUsage)
+	cmd.PrintErr(text)
+	return code
 }

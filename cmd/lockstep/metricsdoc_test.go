@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"maps"
 	"os"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 
 	"lockstep/internal/backup"
 	"lockstep/internal/certwatch"
+	"lockstep/internal/logqueue"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
@@ -41,8 +43,10 @@ func registered(t *testing.T) map[string]bool {
 	if err := n.Init(); err != nil {
 		t.Fatal(err)
 	}
+	queue := logqueue.New(io.Discard, nil)
+	defer queue.Close()
 	descs := make(chan *prometheus.Desc, 200)
-	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log),
+	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log), queue,
 		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), queues.New(queues.Config{Logger: log}, n, nil, nil)) {
 		c.Describe(descs)
 	}

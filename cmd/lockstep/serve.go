@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/logqueue"
 	"lockstep/internal/maxprocs"
 	"lockstep/internal/node"
 )
@@ -36,7 +37,9 @@ order. lockstep init writes the file, and lockstep doctor checks it.`,
 			if err != nil {
 				return err
 			}
-			return failed(serve(cfg))
+			queue := queueFor(cfg.Log, cmd.ErrOrStderr())
+			cmd.SetErr(queue) // main writes the last error there, and closes it
+			return failed(serve(cfg, queue))
 		},
 	}
 	configFlag(cmd, ownFileUsage)
@@ -96,14 +99,13 @@ func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) er
 }
 
 // serve runs a node until a signal stops it or it cannot continue.
-func serve(cfg configs.Config) error {
+func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	limitMemory(cfg.Limits.MemoryBudget)
-	recent := new(recentLog)
-	log := newLogger(cfg.Log, recent.tee(os.Stderr))
+	log, output := processLog(cfg.Log, queue)
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	n, err := node.NewProcess(cfg, version, log, recent.lines)
+	n, err := node.NewProcess(cfg, version, log, output)
 	if err != nil {
 		return err
 	}

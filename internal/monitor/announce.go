@@ -55,7 +55,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		c.cfg.Reports(a)
 	}
 	c.addClock(a)
-	a.Host, a.Keeping = c.own.host, c.cfg.Keeping
+	a.Host, a.Keeping, a.Settings = c.own.host, c.cfg.Keeping, c.cfg.Settings
 	a.Place, a.Moved = c.node.Place()
 	if former := c.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]

@@ -148,6 +148,8 @@ type Announcement struct {
 	Findings     Findings    `json:"findings,omitzero"`
 	Keeping      Keeping     `json:"keeping,omitzero"`
 	Clock        ClockReport `json:"clock,omitzero"`
+	// Settings is configs.Config.Shared: one string is cheap to send, and only status reads it.
+	Settings string `json:"settings,omitempty"`
 
 	Disk    *diskspace.Report `json:"disk,omitempty"`
 	Backup  *BackupReport     `json:"backup,omitempty"`

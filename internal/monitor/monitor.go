@@ -43,8 +43,9 @@ type Config struct {
 	// Reports adds those on disks and backup, as often; nil: there are none.
 	Reports func(*Announcement)
 
-	// Keeping is announced to the others.
-	Keeping Keeping
+	// Keeping and Settings are announced to the others.
+	Keeping  Keeping
+	Settings string
 
 	// Surveys says that the nodes ask their brokers for topics from before Lockstep.
 	Surveys bool

@@ -74,8 +74,8 @@ type background struct {
 	passing     sync.WaitGroup
 }
 
-// New creates the parts of a node. recentLog returns the newest lines of log.
-func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (*Node, error) {
+// New creates the parts of a node.
+func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (*Node, error) {
 	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
@@ -109,7 +109,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	if n.access, err = n.newAccess(); err != nil {
 		return nil, err
 	}
-	n.connectParts(nodeCfg.Groups)
+	n.connectParts(n.partsConfig(nodeCfg.Groups, output))
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(),
@@ -128,7 +128,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	if n.proxy, err = n.newProxy(); err != nil {
 		return nil, err
 	}
-	if n.admin, err = n.newAdmin(recentLog); err != nil {
+	if n.admin, err = n.newAdmin(output); err != nil {
 		return nil, err
 	}
 	return n, nil
@@ -166,8 +166,8 @@ func (n *Node) newProxy() (*server.Server, error) {
 	return s, nil
 }
 
-func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
-	cfg, err := adminConfig(n.cfg, n.version, n.certs, n.raft, n.log, recentLog)
+func (n *Node) newAdmin(output LogOutput) (*admin.Server, error) {
+	cfg, err := adminConfig(n.cfg, n.version, n.certs, n.raft, n.log, output)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 }
 
 // adminConfig returns the settings of the admin port that need no broker.
-func adminConfig(c configs.Config, version string, certs certificates, raft *raftnode.Node, log hclog.Logger, recentLog func() []byte) (admin.Config, error) {
+func adminConfig(c configs.Config, version string, certs certificates, raft *raftnode.Node, log hclog.Logger, output LogOutput) (admin.Config, error) {
 	cfg := c.Admin
 	token, err := adminToken(cfg)
 	if err != nil {
@@ -202,9 +202,12 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 	if err != nil {
 		return admin.Config{}, err
 	}
+	metrics := []prometheus.Collector{raft.Metrics(), ofRaft, certs}
+	if output.Queue != nil {
+		metrics = append(metrics, output.Queue)
+	}
 	return admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
-		Self: c.Node.ID, Version: version, Logger: log.Named("admin"), Log: recentLog,
-		Metrics: []prometheus.Collector{raft.Metrics(), ofRaft, certs}}, nil
+		Self: c.Node.ID, Version: version, Logger: log.Named("admin"), Log: output.Recent, Metrics: metrics}, nil
 }
 
 func adminCluster(p *parts.Parts) *admin.Cluster {

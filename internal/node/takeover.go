@@ -20,8 +20,8 @@ func (b scannedBroker) Batches(ctx context.Context, topic string, partition int3
 }
 
 // connectParts connects the parts of a node that has a broker.
-func (n *Node) connectParts(groups uint32) {
-	cfg, own := n.partsConfig(groups), foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
+func (n *Node) connectParts(cfg parts.Config) {
+	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.applier.HandBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)

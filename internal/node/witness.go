@@ -32,12 +32,12 @@ type Process interface {
 	Err() error
 }
 
-// NewProcess creates the parts that node.witness asks for. recentLog returns the newest lines of log.
-func NewProcess(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (Process, error) {
+// NewProcess creates the parts that node.witness asks for.
+func NewProcess(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
 	if cfg.Node.Witness {
-		return newWitness(cfg, version, log, recentLog)
+		return newWitness(cfg, version, log, output)
 	}
-	n, err := New(cfg, version, log, recentLog)
+	n, err := New(cfg, version, log, output)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ type witness struct {
 	topics  *topicdefaults.Defaults // of the others' brokers
 }
 
-func newWitness(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (Process, error) {
+func newWitness(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
 	w := &witness{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls"))}
 	raftCfg, err := raftConfig(cfg, version, w.certs, log)
 	if err != nil {
@@ -67,9 +67,9 @@ func newWitness(cfg configs.Config, version string, log hclog.Logger, recentLog 
 	if err := w.raft.Init(); err != nil {
 		return nil, err
 	}
-	w.parts = parts.Connect(w.partsConfig(raftCfg.Groups), w.raft, parts.NoApplier(w.raft), nil)
+	w.parts = parts.Connect(w.partsConfig(raftCfg.Groups, output), w.raft, parts.NoApplier(w.raft), nil)
 	w.topics = exchangeDefaults(topicdefaults.NewWitness, w.raft, log, topicdefaults.Config{Self: cfg.Node.ID})
-	adminCfg, err := adminConfig(cfg, version, w.certs, w.raft, log, recentLog)
+	adminCfg, err := adminConfig(cfg, version, w.certs, w.raft, log, output)
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +78,14 @@ func newWitness(cfg configs.Config, version string, log hclog.Logger, recentLog 
 }
 
 // partsConfig has all parts, because a witness may lead any group for a moment.
-func (w *witness) partsConfig(groups uint32) parts.Config {
+func (w *witness) partsConfig(groups uint32, output LogOutput) parts.Config {
 	cfg, self, largest := w.cfg, w.cfg.Node.ID, int(w.cfg.Raft.MaxEntryBytes)
 	noBroker := func() monitor.BrokerReport { return monitor.BrokerReport{Witness: true} }
 	return parts.Config{
-		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.version,
+		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.version, Settings: cfg.Shared(),
 			Broker: noBroker, BrokerChanged: func() <-chan struct{} { return nil },
 			Recovery: func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },
-			Findings: []func() (problems, warnings []string){w.certs.Findings},
+			Findings: []func() (problems, warnings []string){w.certs.Findings, output.findings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: w.log},
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: largest, OffsetsRetention: cfg.Groups.OffsetsRetention,
 			GroupSettings: func() coordinator.Settings { return groupSettings(nil, largest) }, Logger: w.log},

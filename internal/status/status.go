@@ -161,6 +161,7 @@ func (c *Reporter) Status() Cluster {
 		out.addRecovery(id, n.Recovery)
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
+	out.Warnings = append(out.Warnings, differentSettings(announced)...)
 	c.addWitnessStatus(&out, announced)
 	if s.View.CatalogReady { // else the level may be out of date
 		out.addLevelProblem(c.node, registered, announced)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/smithy-go/logging"
 
 	"lockstep/configs"
 )
@@ -39,7 +40,8 @@ func (c *credentials) Retrieve(ctx context.Context) (found aws.Credentials, err 
 		ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 		defer cancel()
 		var chain aws.Config
-		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region), config.WithHTTPClient(c.client)); err == nil {
+		quiet := config.WithLogger(logging.Nop{}) // its own writes to standard error, which may block
+		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region), config.WithHTTPClient(c.client), quiet); err == nil {
 			found, err = chain.Credentials.Retrieve(ctx)
 		}
 		if err != nil {

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"io"
+	stdlog "log"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/internal/logqueue"
+	"lockstep/internal/node"
+)
+
+// queueFor returns the queue through which a node writes to out.
+func queueFor(cfg configs.Log, out io.Writer) *logqueue.Queue {
+	direct := newLogger(configs.Log{Level: "warn", Format: cfg.Format}, out) // a gap is told at every level
+	return logqueue.New(out, func(dropped int64) {
+		direct.Warn("lines of the log were dropped, because its output did not take them", "lines", dropped)
+	})
+}
+
+// processLog returns the log of a node. The libraries' default loggers write to it too.
+func processLog(cfg configs.Log, queue *logqueue.Queue) (hclog.Logger, node.LogOutput) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // else the end of the log's reader ends the node
+	recent := new(recentLog)
+	log := newLogger(cfg, recent.tee(queue))
+	hclog.SetDefault(log)
+	stdlog.SetFlags(0)
+	stdlog.SetOutput(log.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}))
+	return log, node.LogOutput{Recent: recent.lines, Queue: queue}
+}

@@ -1,0 +1,18 @@
+package node
+
+import "lockstep/internal/logqueue"
+
+// LogOutput is where a node's log goes.
+type LogOutput struct {
+	// Recent returns the newest lines.
+	Recent func() []byte
+	// Queue is nil if the log is written directly.
+	Queue *logqueue.Queue
+}
+
+func (o LogOutput) findings() (problems, warnings []string) {
+	if o.Queue == nil {
+		return nil, nil
+	}
+	return o.Queue.Findings()
+}
