@@ -51,6 +51,7 @@ type simMachine struct {
 
 	diesSending atomic.Int64 // nanoseconds; see simRaft.SendAhead
 	gotSnapshot atomic.Bool  // from a leader, in a cluster with a witness
+	stalls      simStalls
 
 	mu   sync.Mutex // guards what follows
 	node *Node      // nil while it is down
@@ -80,7 +81,7 @@ func (m *simMachine) config() Config {
 	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simnet.Address(m.id), Peers: peers,
 		Groups: 2, LogStore: p.Store, MaxAppendEntries: 16, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
-			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 20 * time.Second, JoinGrace: 2 * time.Second},
+			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 3 * time.Second, JoinGrace: 2 * time.Second},
 		Retention: Retention{SnapshotBytes: 64 << 10, LogRetainBytes: 32 << 10, LogLimitBytes: 64 << 20},
 		Self:      fsm.CatalogNode{Listeners: map[string]string{"PLAINTEXT": "localhost:9092"}, Raft: peers[m.id]},
 		Broker:    m.broker, Logger: simLogger(m.id)}
@@ -97,8 +98,8 @@ func simLogger(id int32) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: fmt.Sprintf("n%d", id), Level: hclog.Debug})
 }
 
-func (m *simMachine) newNode() *Node {
-	n := New(m.config())
+func (m *simMachine) newNode(cfg Config) *Node {
+	n := New(cfg)
 	n.hooks = testHooks{
 		trans: func(group uint32, inner raftTransport) raftTransport {
 			return &simRaft{inner.(*transport.GroupTransport), m.w, m.id, group}
@@ -136,7 +137,9 @@ func (m *simMachine) run(ctx context.Context) {
 
 // live runs the node's process once, and returns how it ended.
 func (m *simMachine) live(ctx context.Context, started chan struct{}) (order simOrder) {
-	n := m.newNode()
+	cfg, closeLog := m.unevenConfig()
+	defer closeLog()
+	n := m.newNode(cfg)
 	err := n.Init()
 	if err == nil {
 		err = n.Open()

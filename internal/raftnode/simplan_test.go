@@ -18,6 +18,7 @@ type simPlan struct {
 	OneName bool  // all nodes have the same address
 	Pause   int   // milliseconds between two records of a client; an idle log has other faults
 	Witness int32 // the node that has no broker, 0: none
+	Uneven  simUneven
 	Events  []simEvent
 }
 
@@ -100,6 +101,7 @@ func newSimPlan(seed uint64) *simPlan {
 	p.addKnock()
 	p.addDamage()
 	p.addLeaderCrashes()
+	p.addUneven()
 	return p
 }
 
@@ -178,6 +180,8 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		w.damage(ctx, e)
 	case simSentOnly, simLoneCopy:
 		w.crashLeader(ctx, e)
+	case simLogBlocks, simStandsStill:
+		w.stall(ctx, e)
 	case simOldMajority:
 		w.oldMajority(ctx, m, w.machines[e.Peer-1])
 	default:

@@ -77,6 +77,9 @@ func (s *simRaft) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *r
 }
 
 func (s *simRaft) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if args.LeadershipTransfer && s.group == 1 {
+		s.w.noteTransfer(args.Term)
+	}
 	return s.send(id, simVote, func() error { return s.GroupTransport.RequestVote(id, to, args, resp) })
 }
 

@@ -120,6 +120,7 @@ func shortest(t *testing.T, plan *simPlan) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "the shortest schedule found: %d nodes, witness %d, store %s, one name %v, clients pause for %d ms", best.Nodes, best.Witness, best.Store, best.OneName, best.Pause)
+	fmt.Fprintf(&b, ", %+v", best.Uneven)
 	for _, e := range best.Events {
 		fmt.Fprintf(&b, "\n  %s", e)
 	}
@@ -161,6 +162,7 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 			}
 			clients.Go(func() { w.newCrowd(4).run(load) })
 			clients.Go(func() { w.catalog.run(load) })
+			clients.Go(func() { w.checkLeases(load) })
 			defaults := &simDefaults{w: w}
 			clients.Go(func() { defaults.run(load) })
 			w.play(ctx)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
@@ -37,6 +38,8 @@ type simWorld struct {
 	catalog  *simCatalog
 	storing  sync.WaitGroup // see Committed
 
+	transferTerm atomic.Uint64 // see noteTransfer
+
 	mu        sync.Mutex // guards what follows
 	rnd       *rand.Rand
 	rules     []*simRule
@@ -53,6 +56,9 @@ func newSimWorld(plan *simPlan, dir string) *simWorld {
 	w := &simWorld{plan: plan, dir: dir, net: simnet.New(plan.Seed), rnd: rand.New(rand.NewPCG(plan.Seed, 3)),
 		leaders: make(map[[2]uint64]int32), acked: make(map[int64]uint64), never: make(map[uint64]bool)}
 	w.catalog = newSimCatalog(w)
+	for link, length := range plan.Uneven.Lengths {
+		w.net.SetLength(link[0], link[1], length)
+	}
 	for id := int32(1); int(id) <= plan.Nodes; id++ {
 		w.machines = append(w.machines, &simMachine{w: w, id: id, disk: newSimDisk(plan.Seed, id), orders: make(chan simOrder),
 			broker: &simBroker{w: w, id: id, rnd: rand.New(rand.NewPCG(plan.Seed, uint64(200+id)))}})

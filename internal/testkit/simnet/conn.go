@@ -128,7 +128,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	for {
 		deadline, err := c.limits(true)
 		open, healed := s.n.open(s.to, s.from) // a refusal must come back over this link
-		late := time.Now().Add(s.n.latency())
+		late := time.Now().Add(s.n.latency(s.from, s.to))
 		s.mu.Lock()
 		changed := s.changed
 		full := s.size >= window

@@ -19,12 +19,14 @@ type Network struct {
 	rnd       *rand.Rand
 	listeners map[string]*listener
 	cuts      map[[2]int32]int // number of faults that cut a link, by from and to
-	changed   chan struct{}    // closed when a cut begins or ends
+	lengths   map[[2]int32]time.Duration
+	changed   chan struct{} // closed when a cut begins or ends
 }
 
 // New returns a network whose delays a seed decides. Call it in the bubble that uses the network.
 func New(seed uint64) *Network {
-	return &Network{rnd: rand.New(rand.NewPCG(seed, 2)), listeners: make(map[string]*listener), cuts: make(map[[2]int32]int), changed: make(chan struct{})}
+	return &Network{rnd: rand.New(rand.NewPCG(seed, 2)), listeners: make(map[string]*listener), cuts: make(map[[2]int32]int),
+		lengths: make(map[[2]int32]time.Duration), changed: make(chan struct{})}
 }
 
 // Address is the usual address of a node.
@@ -47,11 +49,18 @@ func (n *Network) open(from, to int32) (bool, <-chan struct{}) {
 	return n.cuts[[2]int32{from, to}] == 0, n.changed
 }
 
-// latency returns the delay of one piece of data.
-func (n *Network) latency() time.Duration {
+// SetLength adds a delay to all that is sent between two machines, in each direction.
+func (n *Network) SetLength(a, b int32, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return time.Duration(50+n.rnd.IntN(300)) * time.Microsecond
+	n.lengths[[2]int32{a, b}], n.lengths[[2]int32{b, a}] = delay, delay
+}
+
+// latency returns the delay of one piece of data.
+func (n *Network) latency(from, to int32) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.lengths[[2]int32{from, to}] + time.Duration(50+n.rnd.IntN(300))*time.Microsecond
 }
 
 // Host is the network of one machine. It implements transport.Network.
