@@ -67,9 +67,10 @@ type chaos struct {
 	net     *links.Network
 	l       *load
 	log     *check.Log
-	disks   map[int]bool  // nodes that have a small disk of their own
-	began   time.Time     // by the schedule's clock
-	stood   time.Duration // for which that stood still
+	disks   map[int]bool     // nodes that have a small disk of their own
+	pipes   map[int]*logPipe // by node
+	began   time.Time        // by the schedule's clock
+	stood   time.Duration    // for which that stood still
 	cfg     chaosConfig
 	d       *deletion
 	tx      *transactions // nil if the brokers hold none
@@ -104,10 +105,11 @@ func (x *chaos) afterwards(d time.Duration, do func()) {
 // runChaos runs a schedule on a cluster of its own.
 func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	t.Helper()
-	x := &chaos{t: t, net: links.NewNetwork(t), disks: map[int]bool{}, cfg: cfg}
+	x := &chaos{t: t, net: links.NewNetwork(t), disks: map[int]bool{}, pipes: map[int]*logPipe{}, cfg: cfg}
 	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings, Witness: cfg.Witness, Program: cfg.program(),
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			x.smallDisk(n)
+			x.pipeLog(n)
 			if !n.Witness {
 				n.Broker.Settings = eagerKafka
 			}

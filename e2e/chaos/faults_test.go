@@ -179,6 +179,10 @@ var chaosKinds = []chaosKind{
 	{name: "slow-links", uses: usesLinks, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.links(n, func(o *harness.Node) []func() { return []func(){x.net.Slow(n.ID, o.ID, 60*time.Millisecond)} })
 	}},
+	{name: "far-node", uses: usesLinks, begin: (*chaos).farNode},
+	{name: "other-timeouts", lasts: 2 * time.Second, uses: usesProxy, begin: (*chaos).otherTimeouts},
+	{name: "long-timeouts", lasts: 2 * time.Second, once: true, whole: (*chaos).longTimeouts},
+	{name: blockLog, lasts: 7 * time.Second, patient: true, uses: usesProxy, begin: (*chaos).blockLog},
 	{name: loseBroker, fixed: new(0.7), lasts: aloneGap, once: true, alone: func(x *chaos) (lost, away *harness.Node) { return x.mayLose(), x.keeper() }},
 	{name: "lose-broker-witness-away", lasts: aloneGap, once: true, alone: func(x *chaos) (lost, away *harness.Node) { return x.mayLose(), x.witness() }},
 	{name: "lose-witness-broker-away", lasts: aloneGap, once: true, alone: func(x *chaos) (lost, away *harness.Node) { return x.witness(), x.keeper() }},

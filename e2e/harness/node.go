@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -142,6 +143,7 @@ type Node struct {
 	Upstream  string                // where the proxy looks for its broker
 	Settings  []string              // key=value, given with --set
 	Env       []string              // added to the environment of the proxy
+	Output    *os.File              // of the proxy, in place of LogFile; may be nil
 	peerAddr  func(to *Node) string // where this node finds another; nil: where that one listens
 	Secure    *AdminTLS             // how its admin port is asked; nil: in plain HTTP
 	KafkaPort int
@@ -238,7 +240,7 @@ func (n *Node) StartProxy(t *testing.T) {
 	}
 	cmd := n.machine().Command(n.Bin, args...)
 	cmd.Env = append(append(os.Environ(), ClockVariable+"="+n.clockFile()), n.Env...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout, cmd.Stderr = cmp.Or(n.Output, out), cmp.Or(n.Output, out)
 	if n.Proc, err = StartProcess(fmt.Sprintf("lockstep-%d", n.ID), cmd); err != nil {
 		t.Fatal(err)
 	}
