@@ -166,3 +166,13 @@ func TestBesideANodeThatDoesNotReport(t *testing.T) {
 		})
 	}
 }
+
+// If what healing causes became usual, the limit would rise step by step.
+func TestLatencyDoesNotCreepUp(t *testing.T) {
+	inWorld(t, false, func(t *testing.T, w *world) {
+		w.clients(func(rate int64) time.Duration { return 5*time.Millisecond + time.Duration(rate)*100*time.Microsecond })
+		w.pass(time.Minute)
+		w.heal()
+		w.expect(t, "after ten minutes", 10*time.Minute, 15, 45)
+	})
+}
