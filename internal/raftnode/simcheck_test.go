@@ -75,6 +75,10 @@ func (w *simWorld) leadWithEach(ctx context.Context) error {
 				return errors.New("there is no leader")
 			}
 			if n.cfg.NodeID != m.id {
+				// Each election adds entries, and a far node that stands without them loses.
+				if own := m.running(); own == nil || own.Group(1).Raft() == nil || own.Group(1).Raft().LastIndex() < n.Group(1).Raft().LastIndex() {
+					return errors.New("it lacks entries of the leader")
+				}
 				// raft.LeadershipTransfer leaves goroutines behind, which tests in simulated
 				// time must not have.
 				w.standForElection(m.id)
