@@ -63,7 +63,7 @@ type Node struct {
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
 
-	background
+	background background
 }
 
 // background has the goroutines that belong to no part.
@@ -266,13 +266,13 @@ func (n *Node) Open() error {
 	n.access.Open()
 	n.topics.Open()
 	ctx, cancel := context.WithCancel(context.Background())
-	n.stopPassing = cancel
-	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
-	n.passing.Go(func() { n.passLost(ctx) })
+	n.background.stopPassing = cancel
+	n.background.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
+	n.background.passing.Go(func() { n.passLost(ctx) })
 	following, stop := context.WithCancel(ctx)
-	n.stopLinger = stop
+	n.background.stopLinger = stop
 	for _, g := range n.raft.Groups() {
-		n.passing.Go(func() {
+		n.background.passing.Go(func() {
 			passLeader(following, n.cfg.Node.ID, &g.Leader, func(ok bool) { n.applier.AllowLinger(g.ID, ok) })
 		})
 	}
@@ -285,22 +285,22 @@ func (n *Node) Open() error {
 	if err := n.raft.Open(); err != nil {
 		return err
 	}
-	n.passing.Go(func() { n.allowed.Run(ctx) })
-	n.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports) })
-	n.passing.Go(func() { n.exchange.Run(ctx) })
+	n.background.passing.Go(func() { n.allowed.Run(ctx) })
+	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports) })
+	n.background.passing.Go(func() { n.exchange.Run(ctx) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
 	}
 	n.log.Info("serving", "node", n.cfg.Node.ID, "version", n.version, "kafka", fmt.Sprint(n.proxy.Addrs()),
 		"broker", n.cfg.Broker.BootstrapServer, "raft", n.cfg.Raft.Listen, "admin", n.cfg.Admin.Listen)
-	n.serving = make(chan error, 1)
-	go func() { n.serving <- n.proxy.Serve() }()
+	n.background.serving = make(chan error, 1)
+	go func() { n.background.serving <- n.proxy.Serve() }()
 	return nil
 }
 
 // Drain hands over leadership and waits for clients' requests.
 func (n *Node) Drain(ctx context.Context) {
-	n.stopLinger()
+	n.background.stopLinger()
 	n.parts.Controller.HandOver(ctx)
 	if len(n.brokerNodes()) > 1 {
 		n.proxy.RedirectMembers(ctx)
@@ -314,13 +314,13 @@ func (n *Node) Drain(ctx context.Context) {
 // it reads the node's logs.
 func (n *Node) Close() error {
 	errs := []error{n.proxy.Close()}
-	if n.serving != nil {
-		if err := <-n.serving; !errors.Is(err, server.ErrServerClosed) {
+	if n.background.serving != nil {
+		if err := <-n.background.serving; !errors.Is(err, server.ErrServerClosed) {
 			errs = append(errs, err)
 		}
 	}
-	n.stopPassing()
-	n.passing.Wait()
+	n.background.stopPassing()
+	n.background.passing.Wait()
 	n.topics.Close()
 	errs = append(errs, n.admin.Close())
 	n.safe.Close()
