@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"lockstep/internal/rawconn"
 )
 
 // noNode is the node of a connection before its handshake.
@@ -50,7 +49,7 @@ type registry struct {
 // add registers a connection. If the transport is closed, it closes the connection and returns
 // false.
 func (r *registry) add(raw net.Conn, incoming bool) (*conn, bool) {
-	c := &conn{Conn: rawconn.Wrap(raw), raw: raw, reg: r, node: noNode, incoming: incoming}
+	c := &conn{Conn: raw, raw: raw, reg: r, node: noNode, incoming: incoming}
 	r.mu.Lock()
 	if !r.closed {
 		r.conns[c] = struct{}{}

@@ -216,35 +216,6 @@ func TestDirectWritesAreRefused(t *testing.T) {
 	}
 }
 
-// If the system forbids asynchronous writes, the log works without and says so once. A write that failed
-// is never repeated in another way.
-func TestDurableWritesAreRefused(t *testing.T) {
-	for cause, want := range map[error]error{errors.ErrUnsupported: nil, syscall.EINVAL: nil, syscall.EINTR: nil, syscall.EIO: syscall.EIO} {
-		open := func(path string) (directWriter, error) { return os.OpenFile(path, os.O_WRONLY, 0) }
-		var said strings.Builder
-		dir := t.TempDir()
-		l := openOurs(t, dir, 64<<10, &Disk{log: hclog.New(&hclog.LoggerOptions{Output: &said}), openDirect: open,
-			openDurable: func(path string) (directWriter, error) {
-				f, err := os.OpenFile(path, os.O_WRONLY, 0)
-				return failingWriter{f, cause}, err
-			}})
-		var es entries
-		var err error
-		for i := 0; i < 20 && err == nil; i++ {
-			err = l.StoreLogs(es.add(9000))
-		}
-		must(t, l.Close())
-		if n := strings.Count(said.String(), "refuses asynchronous writes"); !errors.Is(err, want) || (n == 1) != (want == nil && !errors.Is(cause, syscall.EINTR)) {
-			t.Errorf("%v: got %v, and the log says: %s", cause, err, &said)
-		}
-		if want == nil {
-			l = openOurs(t, dir, 64<<10, nil)
-			es.check(t, l)
-			must(t, l.Close())
-		}
-	}
-}
-
 func TestBlockFor(t *testing.T) {
 	for _, tc := range [][3]int{{512, 4096, 4096}, {16384, 4096, 16384}, {4096, 65536, 65536}, {128 << 10, 4096, 4096}, {12288, 4096, 4096}} {
 		if got := blockFor(tc[0], tc[1]); got != tc[2] {

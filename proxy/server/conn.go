@@ -18,7 +18,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/gather"
-	"lockstep/internal/rawconn"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
@@ -58,7 +57,6 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
-	nc = rawconn.Wrap(nc)
 	raw, rounds := nc, gather.NewConn(nc)
 	var source io.Reader = rounds
 	if l.TLS != nil {

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/rawconn"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
@@ -165,7 +164,6 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: dial %s: %w", ErrUnreachable, u.Addr, err)
 	}
-	nc = rawconn.Wrap(nc)
 	if u.TLS != nil {
 		hctx, done := context.WithTimeout(ctx, timeout)
 		secured := tls.Client(nc, u.TLS)

@@ -1,6 +1,0 @@
-//go:build !race && linux
-
-package rawconn
-
-func noteRead([]byte)    {}
-func noteWrite([][]byte) {}
