@@ -55,7 +55,7 @@ linters:
         below-the-core:
           list-mode: lax
           files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
-          allow: [lockstep/internal/watch, lockstep/internal/gather, lockstep/internal/hostrules, lockstep/internal/quota, lockstep/internal/groupconfig,
+          allow: [lockstep/internal/watch, lockstep/internal/hostrules, lockstep/internal/quota, lockstep/internal/groupconfig,
             lockstep/internal/testkit/failpoint, lockstep/internal/testkit/mutant, lockstep/internal/testkit/poison]
           deny:
             - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}

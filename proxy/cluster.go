@@ -7,7 +7,6 @@ import (
 	"context"
 	"time"
 
-	"lockstep/internal/gather"
 	"lockstep/kafkawire"
 )
 
@@ -107,8 +106,8 @@ type Producer interface {
 	// once, from another goroutine: when the batch is committed and visible on this node's
 	// broker, when it is refused, or at the deadline. The batch is the Producer's from this
 	// call on, and is never modified. Append does not block, so the caller must bound the bytes
-	// in flight. It returns the gate of the partition's Raft group, or nil.
-	Append(topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult)) *gather.Gate
+	// in flight.
+	Append(topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 
 	// Refused notes that a batch will never be taken, so that its producer may go on without it. It
 	// keeps its order with Append. done is called as Append's is; noted says that the client may

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/gather"
 )
 
 // An entry costs three fsyncs and three requests to brokers, however little it holds. So after an
@@ -15,8 +14,6 @@ import (
 //     with entries and requests of its own.
 //   - While other threads wait for this CPU. The entry would only take its time from them, and
 //     more batches arrive meanwhile. With a CPU to spare, there is no such wait.
-//
-// While CPU is short, the requests that arrive in that time are not even read (package gather).
 //
 // Transactions merge nothing, and each needs several small entries to begin and to end. While they
 // bring much data, every entry is followed by the second wait, so that they share entries.
@@ -44,25 +41,11 @@ type entryLinger struct {
 	group   *busyGroup
 }
 
-// busyGroup decides when a group's entries linger, and when its producers are read in rounds.
+// busyGroup decides when a group's entries linger.
 type busyGroup struct {
-	gate          gather.Gate
-	cpu           gather.CPU
+	cpu           cpuWait
 	brokerTimeout time.Duration // the constant; longer in tests
-
-	// owned by Run
-	lingers int       // of the entries in flight
-	heavyAt time.Time // of the last entry with heavyBytes
-}
-
-// Gate returns where the group's producers wait for their round.
-func (pr *Proposer) Gate() *gather.Gate { return &pr.busy.gate }
-
-// settle opens the gate if no entryLinger will sweep it.
-func (g *busyGroup) settle() {
-	if g.lingers == 0 {
-		g.gate.Open()
-	}
+	heavyAt       time.Time     // of the last entry with heavyBytes; owned by Run
 }
 
 // beginLinger returns what the next entry waits for, nil if it need not.
@@ -78,12 +61,6 @@ func (pr *Proposer) beginLinger(proposals []*proposal) *entryLinger {
 		return g.transactionLinger(proposals, time.Now())
 	}
 	l := &entryLinger{left: commands, done: make(chan struct{}), began: time.Now(), timeout: g.brokerTimeout, group: g}
-	g.lingers++
-	if g.cpu.Short() {
-		g.gate.Close()
-	} else {
-		g.gate.Open()
-	}
 	for _, p := range proposals {
 		if p.merged != nil {
 			p.merged.linger = l
@@ -106,7 +83,6 @@ func (g *busyGroup) transactionLinger(proposals []*proposal, now time.Time) *ent
 	if now.Sub(g.heavyAt) > heavyFor {
 		return nil
 	}
-	g.lingers++
 	return &entryLinger{began: now, group: g}
 }
 
@@ -132,13 +108,5 @@ func (l *entryLinger) await(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	l.group.cpu.Await(ctx, min(yieldFactor*time.Since(l.began), longestYield))
-	l.group.gate.Sweep(ctx)
-}
-
-// end is called by Run when the entry is no longer in flight.
-func (l *entryLinger) end() {
-	if l != nil {
-		l.group.lingers--
-	}
+	l.group.cpu.await(ctx, min(yieldFactor*time.Since(l.began), longestYield))
 }

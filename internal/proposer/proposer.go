@@ -6,7 +6,7 @@
 //  2. An entry is in flight and the queue does not fill another, or too many are (proposer.go).
 //  3. It is large: large batches get half of the bytes, so that small ones can pass (queue.go).
 //  4. The last entry was busy. The next one lingers until the broker has it, and while others want
-//     the CPU (entrylinger.go). Meanwhile requests may stay unread (package gather).
+//     the CPU (entrylinger.go, cpuwait.go).
 //  5. A Raft log is full (Config.LogFull). Only control commands pass, since one may make room.
 package proposer
 
@@ -75,9 +75,8 @@ func (pr *Proposer) Wake() { watch.Signal(pr.wake) }
 
 // sentEntry is an entry that was given to Raft.
 type sentEntry struct {
-	bytes  int
-	large  bool         // it has a single command of more than EntryBytes
-	linger *entryLinger // nil unless the next entry lingers
+	bytes int
+	large bool // it has a single command of more than EntryBytes
 }
 
 // Propose queues a command without blocking. It calls done exactly once, in another goroutine.
@@ -130,12 +129,10 @@ func (pr *Proposer) Run(ctx context.Context) {
 			pr.send(ctx, proposals)
 		}
 		pr.noteSent()
-		pr.busy.settle()
 		select {
 		case <-pr.wake:
 		case e := <-pr.finished:
 			pr.inFlight--
-			e.linger.end()
 			pr.bytesInFlight -= e.bytes
 			pr.largeInFlight = pr.largeInFlight && !e.large
 		case <-roomChanged:
@@ -207,7 +204,7 @@ func (pr *Proposer) send(ctx context.Context, proposals []*proposal) {
 	future, term := pr.cfg.Apply(entry)
 	failpoint.Hit(failpoint.ProposeAfter)
 	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].size() > pr.cfg.EntryBytes}
-	sent.linger = pr.beginLinger(proposals)
+	linger := pr.beginLinger(proposals)
 	pr.inFlight++
 	pr.bytesInFlight += sent.bytes
 	pr.largeInFlight = pr.largeInFlight || sent.large
@@ -217,7 +214,7 @@ func (pr *Proposer) send(ctx context.Context, proposals []*proposal) {
 		undecided := errors.Is(err, raft.ErrLeadershipLost) && term != 0
 		if !undecided {
 			answer(proposals, entryOutcome{results, err})
-			sent.linger.await(ctx)
+			linger.await(ctx)
 		}
 		select {
 		case pr.finished <- sent:

@@ -6,7 +6,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/internal/gather"
 	"lockstep/internal/proposer"
 )
 
@@ -58,9 +57,6 @@ func (g *Group) Withdraw(b *proposer.Batch) bool { return g.proposer.Withdraw(b)
 
 // BrokerDelay returns how long the local broker has delayed batches; see proposer.Proposer.BrokerDelay.
 func (g *Group) BrokerDelay() time.Duration { return g.proposer.BrokerDelay() }
-
-// Gate returns where the group's producers wait for their round.
-func (g *Group) Gate() *gather.Gate { return g.proposer.Gate() }
 
 // raftQueueTimeout bounds how long an entry may wait until Raft takes it.
 const raftQueueTimeout = 5 * time.Second

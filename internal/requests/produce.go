@@ -11,7 +11,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/apply"
-	"lockstep/internal/gather"
 	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
@@ -88,8 +87,8 @@ func (a *pendingAppend) fail(code int16, message string) {
 //
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
-func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
-	return c.append(nil, topic, partition, batch, deadline, done)
+func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	c.append(nil, topic, partition, batch, deadline, done)
 }
 
 // AppendIn is Append for a batch of a transaction.
@@ -97,7 +96,7 @@ func (c *Requests) AppendIn(t partlog.Transaction, topic *proxy.Topic, partition
 	c.append(&t, topic, partition, batch, deadline, done)
 }
 
-func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
+func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
@@ -105,10 +104,10 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	switch size := len(batch.Batch); {
 	case g == nil:
 		refuse(kerr.UnknownTopicOrPartition.Code, "")
-		return nil
+		return
 	case size > c.cfg.MaxBatchBytes:
 		refuse(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", size, c.cfg.MaxBatchBytes))
-		return nil
+		return
 	case batch.Merges() && !c.mayMerge(batch.Batch):
 		batch = kafkawire.Part{Batch: batch.Batch}
 	}
@@ -124,7 +123,6 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	if a.answered.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
 	}
-	return g.Gate()
 }
 
 // mayMerge reports whether every member reads a merged command with this batch.

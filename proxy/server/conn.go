@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"runtime/debug"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/gather"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
@@ -57,11 +55,9 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
-	raw, rounds := nc, gather.NewConn(nc)
-	var source io.Reader = rounds
+	raw := nc
 	if l.TLS != nil {
-		nc = tls.Server(rounds, l.TLS)
-		source = nc
+		nc = tls.Server(raw, l.TLS)
 	}
 	remote := raw.RemoteAddr().String()
 	host, _, err := net.SplitHostPort(remote)
@@ -70,7 +66,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	}
 	limits := s.cfg.Limits
 	c := &conn{
-		srv: s, nc: nc, raw: raw, br: bufio.NewReaderSize(source, 16<<10), habits: habits{rounds: rounds},
+		srv: s, nc: nc, raw: raw, br: bufio.NewReaderSize(nc, 16<<10),
 		log:    s.cfg.Logger.With("remote", remote, "listener", l.Name),
 		deadCh: make(chan struct{}),
 		slots:  make(chan *slot, maxRequestsInFlight),

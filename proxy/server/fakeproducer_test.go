@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/gather"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -55,7 +54,7 @@ func (p *fakeProducer) close() {
 	p.wg.Wait()
 }
 
-func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
+func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	batch := []byte(part.Batch)
 	call := appendCall{topic.Name, partition, batch, deadline}
 	var once sync.Once
@@ -74,7 +73,6 @@ func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawir
 	case p.wake <- struct{}{}:
 	default:
 	}
-	return nil
 }
 
 // setHold makes fn take every completion from here on.

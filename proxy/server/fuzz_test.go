@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/gather"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/topicsettings"
@@ -41,7 +40,7 @@ type fuzzProducer struct {
 	bad []byte // the first batch that should not have come here
 }
 
-func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
+func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	batch := []byte(part.Batch)
 	checked, rejection := kafkawire.CheckProduce(batch, kafkawire.Limits{MaxBatchBytes: topicsettings.MaxMessageBytes})
 	if rejection != nil || checked.IsTransactional() || len(checked) != len(batch) || topic.Name != "orders" || partition != 0 {
@@ -52,7 +51,6 @@ func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, part kafkawir
 		p.mu.Unlock()
 	}
 	go done(proxy.AppendResult{BaseOffset: 1, LogStartOffset: 0})
-	return nil
 }
 
 // fuzzBroker answers every request with an empty message, or with answer if it

@@ -3,7 +3,6 @@ package server
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/gather"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
@@ -18,8 +17,6 @@ type habits struct {
 	rules    *topicRules                                 // see rulesOf
 	claim    memory.Claim                                // of its newest Fetch
 	fetches  fetches
-	rounds   *gather.Conn // what the reader reads from, below TLS
-	gate     *gather.Gate // see noteGate
 }
 
 // noteSoftware recognises Kafka's Java client. It names itself from release 2.4 on. Releases 0.11 to

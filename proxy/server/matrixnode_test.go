@@ -17,7 +17,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/gather"
 	"lockstep/internal/hostrules"
 	"lockstep/internal/testkit/testcert"
 	"lockstep/kafkawire"
@@ -94,10 +93,9 @@ func (c *countingCluster) EndOffset(context.Context, *proxy.Topic, int32, bool) 
 	return 42, nil
 }
 
-func (c *countingCluster) Append(_ *proxy.Topic, _ int32, _ kafkawire.Part, _ time.Time, done func(proxy.AppendResult)) *gather.Gate {
+func (c *countingCluster) Append(_ *proxy.Topic, _ int32, _ kafkawire.Part, _ time.Time, done func(proxy.AppendResult)) {
 	c.changes.Add(1)
 	go done(proxy.AppendResult{})
-	return nil
 }
 
 // stubNode is a node before a stubBroker. It leads one topic, and coordinates one consumer group that

@@ -39,7 +39,6 @@ type producing struct {
 	deadline time.Time
 	resp     *kmsg.ProduceResponse // each entry is written by the goroutine that has its outcome
 	open     atomic.Int32          // partitions without an outcome, and one until all are checked
-	proposed bool                  // a batch
 	named    int                   // bad records in the answer
 
 	transaction *string           // its transactional id, if it has a transaction's batch
@@ -211,10 +210,9 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	}
 	if b.Batch.IsTransactional() {
 		p.r.Transactions.AppendInTransaction(p.r.Context, *p.transaction, topic, out.Partition, b.Part, p.deadline, done)
-		p.noteGate(nil) // the end of the transaction must not wait for a round
 		return
 	}
-	p.noteGate(p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, done))
+	p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, done)
 }
 
 // answered notes an outcome. After the last one the client gets its answer. With acks 0 it

@@ -31,7 +31,6 @@ var (
 // readLoop takes requests until the connection takes no more. It returns the cause, never
 // nil.
 func (c *conn) readLoop() error {
-	defer c.habits.rounds.Done()
 	for {
 		if err := c.awaitRequest(); err != nil {
 			return c.endOf(err)
@@ -80,7 +79,6 @@ func (c *conn) endOf(err error) error {
 // answers, such as a long poll, is not idle.
 func (c *conn) awaitRequest() error {
 	if c.br.Buffered() > 0 { // it came with the last one
-		c.habits.gate = nil
 		return context.Cause(c.Context)
 	}
 	idle := c.srv.cfg.Limits.IdleTimeout
@@ -90,7 +88,7 @@ func (c *conn) awaitRequest() error {
 		if c.Context.Err() != nil { // stop may have set its deadline before this one
 			return context.Cause(c.Context)
 		}
-		err := c.peekRequest()
+		_, err := c.br.Peek(1)
 		switch {
 		case err == nil:
 			return nil

@@ -1,4 +1,4 @@
-package gather
+package proposer
 
 import "golang.org/x/sys/unix"
 

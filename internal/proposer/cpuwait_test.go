@@ -1,4 +1,4 @@
-package gather
+package proposer
 
 import (
 	"testing"
@@ -16,14 +16,14 @@ func TestWaitForTheCPU(t *testing.T) {
 	}{
 		"nobody wants it":        {[]int{0, 0}, []time.Duration{0, 0}},
 		"too little for a pause": {[]int{1, 0}, []time.Duration{turn, 0}},
-		"short waits add up":     {[]int{1, 1, 0}, []time.Duration{turn, turn + pause, 0}},
-		"a pause for two turns":  {[]int{4, 0}, []time.Duration{4*turn + 2*pause, 0}},
-		"few pauses in one wait": {[]int{8, 0, 0}, []time.Duration{8*turn + 3*pause, pause, 0}},
-		"a burst is soon repaid": {[]int{1000, 0, 0, 0}, []time.Duration{most, 3 * pause, 3 * pause, 0}},
+		"short waits add up":     {[]int{1, 1, 0}, []time.Duration{turn, turn + cpuPause, 0}},
+		"a pause for two turns":  {[]int{4, 0}, []time.Duration{4*turn + 2*cpuPause, 0}},
+		"few pauses in one wait": {[]int{8, 0, 0}, []time.Duration{8*turn + 3*cpuPause, cpuPause, 0}},
+		"a burst is soon repaid": {[]int{1000, 0, 0, 0}, []time.Duration{most, 3 * cpuPause, 3 * cpuPause, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			busy := 0
-			cpu := CPU{yield: func() {
+			cpu := cpuWait{yield: func() {
 				if busy--; busy >= 0 {
 					watch.Pause(t.Context(), turn)
 				}
@@ -31,15 +31,9 @@ func TestWaitForTheCPU(t *testing.T) {
 			for i, want := range c.want {
 				begin := time.Now()
 				busy = c.busy[i]
-				if cpu.Await(t.Context(), most); time.Since(begin) != want {
+				if cpu.await(t.Context(), most); time.Since(begin) != want {
 					t.Errorf("%s: wait %d took %s, want %s", name, i+1, time.Since(begin), want)
 				}
-			}
-			if want := c.busy[0] > 0; cpu.Short() != want {
-				t.Errorf("%s: short is %t", name, !want)
-			}
-			if watch.Pause(t.Context(), shortFor); cpu.Short() {
-				t.Errorf("%s: still short after %s", name, shortFor)
 			}
 		})
 	}

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package gather
+package proposer
 
 // yieldCPU does nothing here, so entries do not wait for a busy CPU.
 func yieldCPU() {}
