@@ -28,7 +28,6 @@ type hearing struct {
 	leased   time.Time // until then a leader may rely on this node
 	deafTo   uint64    // term
 	deafTill time.Time
-	untold   untoldLease
 }
 
 // hears is called for each AppendEntries, and reports whether it may be answered.
@@ -41,10 +40,15 @@ func (g *GroupTransport) hears(a *raft.AppendEntriesRequest, from Hello) bool {
 		return false
 	}
 	h.last = now
-	if until := now.Add(min(from.ReadLease, g.t.cfg.Self.ReadLease)); until.After(h.leased) {
+	lease := min(from.ReadLease, g.t.cfg.Self.ReadLease)
+	if from.ReadLease == 0 {
+		// A leader of feature level 9 or lower takes a quarter of its timeout, and tells neither. Its
+		// heartbeats do not show it: a pause between them may be this node's own, or the network's.
+		lease = g.t.cfg.Self.HeartbeatTimeout / 4
+	}
+	if until := now.Add(lease); until.After(h.leased) {
 		h.leased = until
 	}
-	g.noteUntold(a, from, now)
 	return true
 }
 
@@ -64,7 +68,7 @@ func (g *GroupTransport) LeaseLeft() time.Duration {
 }
 
 func (g *GroupTransport) leaseLeftLocked() time.Duration {
-	return max(0, time.Until(g.hearing.leased), g.hearing.untold.left(), g.formerLeaseLeft())
+	return max(0, time.Until(g.hearing.leased), g.formerLeaseLeft())
 }
 
 // formerLeaseLeft returns how long a leader may still rely on this node's previous process.

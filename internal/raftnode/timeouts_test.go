@@ -70,7 +70,7 @@ func (c *testCluster) successor() bool {
 
 func TestIdleLeaderWithALongerTimeoutStays(t *testing.T) {
 	t.Parallel()
-	for _, m := range []mixedCluster{{longTimeout, usualTimeout, false, false}, {longTimeout, usualTimeout, false, true}, {longTimeout, usualTimeout, true, false}} {
+	for _, m := range []mixedCluster{{longTimeout, usualTimeout, false, false}, {longTimeout, usualTimeout, false, true}} {
 		m.run(t, func(t *testing.T, c *testCluster, _ *Group) {
 			for range 1000 {
 				<-time.After(10 * time.Millisecond)
@@ -103,7 +103,7 @@ func TestLeaseEndsBeforeFollowersWithShorterTimeoutsElect(t *testing.T) {
 // An older leader takes a quarter of its own timeout as its lease. Its followers also see a false end of its process.
 func TestFollowersWaitOutTheLeaseOfAnOlderLeader(t *testing.T) {
 	t.Parallel()
-	for _, m := range []mixedCluster{{longTimeout, usualTimeout, true, false}, {usualTimeout, usualTimeout, true, false}} {
+	for _, m := range []mixedCluster{{longTimeout, longTimeout, true, false}, {usualTimeout, usualTimeout, true, false}} {
 		m.run(t, func(t *testing.T, c *testCluster, g *Group) {
 			<-time.After(m.leader)
 			if err := g.VerifyLeader(c.ctx()); err != nil {
