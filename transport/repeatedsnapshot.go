@@ -23,6 +23,9 @@ func (g *GroupTransport) SkipKnownSnapshots(holds HoldsFunc) {
 	g.holds = holds
 }
 
+// ReceivesSnapshot reports whether a snapshot is being received or installed.
+func (g *GroupTransport) ReceivesSnapshot() bool { return len(g.installing) > 0 }
+
 // receiveSnapshot passes a snapshot to Raft. If the node already has its contents, Raft gets a
 // heartbeat of the same leader instead. Snapshots are received one after the other, because the
 // first may have the contents of the second.

@@ -41,12 +41,14 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 }
 
 // mainLoopMoves reports whether the loop does anything within a time. It picks its next task at random, so
-// on a slow disk it may pass a request over many times. Its indexes show that it works meanwhile.
+// on a slow disk it may pass a request over many times. Its indexes show that it works meanwhile. A follower
+// reads a snapshot in that loop, for as long as the network needs.
 func mainLoopMoves(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	last, commit := r.LastIndex(), r.CommitIndex()
-	return trans.ReachMainLoop(ctx) || r.LastIndex() != last || r.CommitIndex() != commit
+	return trans.ReachMainLoop(ctx) || r.LastIndex() != last || r.CommitIndex() != commit ||
+		trans.ReceivesSnapshot() && r.State() != raft.Leader
 }
 
 // StandsStill reports whether Raft's main loop has done nothing for too long. What Raft says of leader and

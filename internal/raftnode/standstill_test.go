@@ -1,6 +1,9 @@
 package raftnode
 
 import (
+	"bytes"
+	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -86,5 +89,44 @@ func TestSlowLeaderStays(t *testing.T) {
 		}
 		each.Store(0)
 		<-time.After(testStandstill)
+	})
+}
+
+// lateReader gives nothing before a time.
+type lateReader struct {
+	io.Reader
+	from time.Time
+}
+
+func (r lateReader) Read(b []byte) (int, error) {
+	<-time.After(time.Until(r.from))
+	return r.Reader.Read(b)
+}
+
+func TestFollowerThatReceivesASnapshotDoesNotStandStill(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newHeldCluster(t, 3, func() time.Duration { return 0 })
+		leader := c.leader(1)
+		to := leader.cfg.NodeID%3 + 1
+		g, follower := leader.Group(1), c.nodes[to].Group(1)
+		server := g.Raft().GetConfiguration().Configuration().Servers
+		at := server[slices.IndexFunc(server, func(s raft.Server) bool { return transport.NodeOf(s.ID) == to })]
+		// It has an old term, so Raft reads it and keeps nothing.
+		first := make([]byte, 1<<20)
+		args := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax,
+			Term: g.term() - 1, LastLogIndex: 1 << 20, LastLogTerm: g.term(), Size: int64(len(first)) + 1}
+		body := io.MultiReader(bytes.NewReader(first), lateReader{strings.NewReader("x"), time.Now().Add(2 * testStandstill)})
+		sent := make(chan error)
+		go func() {
+			sent <- g.running.Load().trans.InstallSnapshot(at.ID, at.Address, args, new(raft.InstallSnapshotResponse), body)
+		}()
+		<-time.After(3 * testStandstill / 2)
+		if !follower.running.Load().trans.ReceivesSnapshot() || follower.StandsStill() {
+			t.Errorf("it stands still: %t", follower.StandsStill())
+		}
+		if err := <-sent; err != nil {
+			t.Error(err)
+		}
 	})
 }
