@@ -4,7 +4,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-
 )
 
 // noNode is the node of a connection before its handshake.

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -55,6 +56,7 @@ type frameReader struct {
 	r    io.Reader
 	max  int      // bytes of the largest payload
 	part *message // the incomplete payload, or nil
+	last int      // bytes of the last payload that came in parts
 }
 
 // next returns the next complete message. It allocates the payload as the bytes arrive, so a
@@ -95,6 +97,10 @@ func (f *frameReader) frame() (message, bool, error) {
 	if continues {
 		m = *f.part
 	}
+	if more && !continues {
+		// The answers of a copy are all about as large. Growing each would cost more than reading it.
+		m.payload = make([]byte, 0, min(f.last+f.last/8, f.max))
+	}
 	if n > 0 {
 		var err error
 		if m.payload, err = readMore(f.r, m.payload, n); err != nil {
@@ -106,7 +112,10 @@ func (f *frameReader) frame() (message, bool, error) {
 		f.part = &m
 		return message{}, false, nil
 	case continues:
-		f.part = nil
+		f.part, f.last = nil, len(m.payload)
+		if cap(m.payload) > 2*f.last { // it may be kept for long
+			m.payload = bytes.Clone(m.payload)
+		}
 	}
 	return m, true, nil
 }

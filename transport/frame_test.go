@@ -156,3 +156,22 @@ func FuzzFrameReader(f *testing.F) {
 		}
 	})
 }
+
+// The answers of a copy are read like this.
+func BenchmarkPayloadsInParts(b *testing.B) {
+	var stream []byte
+	o, buf := &outgoing{message: message{id: 1, kind: frameAnswer, payload: make([]byte, 3<<20)}}, make([]byte, frameHeader+maxChunk)
+	for more := true; more; {
+		var part []byte
+		part, more = o.take(buf)
+		stream = append(stream, part...)
+	}
+	f := frameReader{max: 8 << 20}
+	b.SetBytes(int64(len(stream)))
+	for b.Loop() {
+		f.r = bytes.NewReader(stream)
+		if _, err := f.next(); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

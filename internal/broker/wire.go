@@ -29,7 +29,7 @@ func readFrame(r io.Reader, maxBytes int) ([]byte, error) {
 	body := make([]byte, 0, min(size, firstChunk))
 	for int64(len(body)) < size {
 		if len(body) == cap(body) {
-			grown := make([]byte, len(body), min(size, 2*int64(cap(body))))
+			grown := make([]byte, len(body), min(size, 8*int64(cap(body))))
 			copy(grown, body)
 			body = grown
 		}

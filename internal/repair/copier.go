@@ -81,6 +81,7 @@ type Copier struct {
 	log       hclog.Logger
 	limiter   *rateLimiter
 	slots     chan struct{} // one token for each lane that copies
+	large     chan struct{} // one token for each of largeLanes
 	answering chan struct{} // one token for each request that is being answered
 	comparing chan struct{} // a token while keys are compared
 
@@ -100,7 +101,8 @@ func NewCopier(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Copier {
 	limiter := newRateLimiter(cfg.BytesPerSecond)
 	limiter.gate = cfg.Reads
 	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
-		slots: make(chan struct{}, cfg.lanes()), answering: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
+		slots: make(chan struct{}, cfg.lanes()), large: make(chan struct{}, largeLanes),
+		answering: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 

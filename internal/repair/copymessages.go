@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ type copyAnswer struct {
 }
 
 func (a copyAnswer) encode() []byte {
-	b := make([]byte, 0, copyAnswerLen+len(a.batches))
+	b := make([]byte, 0, copyAnswerLen)
 	b = append(b, copyVersion, byte(a.status))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.start))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.end))
@@ -101,7 +102,7 @@ func (a copyAnswer) encode() []byte {
 		b[0] = transactionsVersion
 		b = appendFates(b, &a.fates)
 	}
-	return append(b, a.batches...)
+	return bytes.Join([][]byte{b, a.batches}, nil) // it does not clear the memory first
 }
 
 func appendFates(b []byte, f *broker.Fates) []byte {

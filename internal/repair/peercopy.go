@@ -35,7 +35,7 @@ type bufferedBatch struct {
 func (s *peerCopy) run(ctx context.Context) error {
 	end := s.r.want.NextOffset
 	peer := readAhead{r: s.r, node: s.node, size: copyBytes}
-	defer peer.stop()
+	defer peer.close()
 	for s.at.Offset < end && s.nextAsk < end {
 		answer, err := peer.read(ctx, s.nextAsk)
 		if err != nil {

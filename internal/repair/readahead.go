@@ -26,6 +26,9 @@ const (
 	laneBytes = maxBufferedBytes + 2*copyBytes
 	// A request to the broker takes one batch of each partition, so small batches need many.
 	leastLanes, mostLanes = 4, 32
+	// An answer has at least one batch, however large. So only largeLanes may wait for an answer that
+	// could pass their memory: the first with batches, and the one after an answer above largeAnswer.
+	largeLanes, largeAnswer = 4, 2 * copyBytes
 )
 
 // lanes returns how many partitions are copied at the same time. Others wait in order.
@@ -33,10 +36,12 @@ func (cfg *CopyConfig) lanes() int { return int(min(max(cfg.Memory/laneBytes, le
 
 // readAhead asks one peer for the answers of a copy. It belongs to the copy's goroutine.
 type readAhead struct {
-	r    *copyRun
-	node int32
-	size int64
-	next *request // nil: none is under way
+	r     *copyRun
+	node  int32
+	size  int64
+	next  *request // nil: none is under way
+	small bool     // the batches so far fit a lane
+	holds bool     // a token of Copier.large
 }
 
 // request is under way until done is closed.
@@ -52,6 +57,14 @@ type request struct {
 
 // read returns the peer's batches from an offset on.
 func (a *readAhead) read(ctx context.Context, from int64) (copyAnswer, error) {
+	if !a.small && !a.holds {
+		select {
+		case a.r.c.large <- struct{}{}:
+			a.holds = true
+		case <-ctx.Done():
+			return copyAnswer{}, context.Cause(ctx)
+		}
+	}
 	if a.next == nil || a.next.from != from {
 		a.begin(ctx, from)
 	}
@@ -60,6 +73,11 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyAnswer, error) {
 	waited := time.Since(began)
 	if a.stop(); q.err != nil {
 		return copyAnswer{}, q.err
+	}
+	if n := int64(len(q.answer.batches)); n > 0 {
+		if a.small = n <= max(a.size, largeAnswer); a.small {
+			a.release()
+		}
 	}
 	switch {
 	case q.took > slowAnswer:
@@ -72,7 +90,7 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyAnswer, error) {
 	if err := a.r.received(ctx, &q.answer); err != nil {
 		return copyAnswer{}, err
 	}
-	if a.r.c.cfg.Memory > 0 && s.end > from && s.end < a.r.want.NextOffset {
+	if a.small && a.r.c.cfg.Memory > 0 && s.end > from && s.end < a.r.want.NextOffset {
 		a.begin(ctx, s.end)
 	}
 	return q.answer, nil
@@ -92,6 +110,19 @@ func (a *readAhead) begin(ctx context.Context, from int64) {
 		q.answer, q.err = c.ask(ctx, a.node, req)
 		q.took = time.Since(began)
 	}()
+}
+
+// close is called at the end of the copy from this peer.
+func (a *readAhead) close() {
+	a.stop()
+	a.release()
+}
+
+func (a *readAhead) release() {
+	if a.holds {
+		a.holds = false
+		<-a.r.c.large
+	}
 }
 
 // stop ends the request that is under way.

@@ -94,17 +94,42 @@ func TestDistanceDoesNotBoundACopy(t *testing.T) {
 }
 
 func TestCopyKeepsToItsLimits(t *testing.T) {
-	w := largeLog(t, 16)
-	for name, cfg := range map[string]CopyConfig{"the setting": {BytesPerSecond: 5 << 20}, "reads": {}, "writes": {}} {
+	w := largeLog(t, 64)
+	for name, cfg := range map[string]CopyConfig{"the setting": {BytesPerSecond: 21 << 20}, "reads": {}, "writes": {}} {
 		synctest.Test(t, func(t *testing.T) {
 			switch cfg.Peers, cfg.Memory = w.peers, 128<<20; name {
 			case "reads":
-				cfg.Reads = throttle.New(false).Reads // 8 MiB/s until it runs
+				cfg.Reads = throttle.New(false).Reads // the least rate until it runs
 			case "writes":
 				cfg.Writes = throttle.New(false).Writes
 			}
 			if took := w.timedCopy(t, cfg, func(kafkawire.Batch) time.Duration { return 0 }); took < 1800*time.Millisecond || took > 2300*time.Millisecond {
 				t.Errorf("%s: %v, want 2 s", name, took)
+			}
+		})
+	}
+}
+
+// Batches above a lane's memory are not read ahead, and only a few lanes have them at a time.
+func TestLargeBatchesAreCopiedByFewLanes(t *testing.T) {
+	for size, want := range map[int]struct{ held, ahead int }{250 << 10: {0, 1}, 3 << 20: {1, 0}} {
+		w := newCopyWorld(t, false)
+		for range 12 {
+			w.commit(1, size)
+		}
+		w.peer(2)
+		synctest.Test(t, func(t *testing.T) {
+			peers := &farPeers{memPeers: w.peers, distance: time.Millisecond}
+			w.c = NewCopier(t.Context(), CopyConfig{Peers: peers, Memory: 128 << 20, Broker: w.local, Method: 17}, hclog.NewNullLogger())
+			peer := readAhead{r: &copyRun{c: w.c, p: w.p, want: w.want()}, node: 2, size: copyBytes}
+			if _, err := peer.read(t.Context(), 0); err != nil {
+				t.Fatal(err)
+			}
+			if held, ahead := len(w.c.large), peer.next != nil; held != want.held || ahead != (want.ahead > 0) {
+				t.Errorf("after batches of %d bytes, it holds %d tokens, and reads ahead: %t", size, held, ahead)
+			}
+			if peer.close(); len(w.c.large) != 0 {
+				t.Error("it keeps its token")
 			}
 		})
 	}
