@@ -28,8 +28,8 @@ func rebalanceCommand() *cobra.Command {
 the Raft groups over all nodes. If there are several racks (node.rack), a Raft group's replicas are
 in different ones. The catalog's Raft group stays on every node.
 
-Raft groups move one at a time. A new node gets a vote when its broker has everything; it
-copies at most recovery.copy_bytes_per_second. Only then does another node leave; its
+Raft groups move one at a time. A new node gets a vote when its broker has everything; its
+copy slows down while producers wait longer. Only then does another node leave; its
 broker keeps its copy. If you interrupt the command, the current move still finishes. Repeat
 the command for the others. If there are only replication.factor nodes, nothing moves, but
 nodes that you add later get no Raft group before the next rebalance.`,

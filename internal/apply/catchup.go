@@ -144,6 +144,7 @@ func (c catchUp) giveWay(ctx context.Context, r *resume, it *queue.Item) error {
 	if r.lostFrom == nil || it.End() <= *r.lostFrom || !c.l.f.linger.allowed.Load() {
 		return nil
 	}
+	c.l.a.flusher.noteHealed(it.Length)
 	return c.l.a.cfg.Refills.Take(ctx, throttle.Cost(it.Length, int64(it.Count)))
 }
 
@@ -207,6 +208,7 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 				return err
 			}
 			r.pos, r.last = it.End(), it.Batch
+			l.a.flusher.noteHealed(len(b))
 			failpoint.Hit(failpoint.CopyPushed)
 			return nil
 		})

@@ -92,7 +92,9 @@ func TestFollowersRefillFromTheLogIsThrottled(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
-		running.Go(func() { th.Run(ctx, func() []*throttle.Report { return []*throttle.Report{{Clients: true}} }) })
+		running.Go(func() {
+			th.Run(ctx, func() []*throttle.Report { return []*throttle.Report{{Clients: true}} }, func() bool { return false })
+		})
 		w.applier.AllowLinger(1, follows)
 		w.broker.stop()
 		w.broker.wipe()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"lockstep/internal/apply/brokerdisk"
@@ -19,6 +20,9 @@ const (
 	// foundDirsFactor times longer is that gap for directories that are not configured. Their
 	// disk may serve other programs too.
 	foundDirsFactor = 15
+	// healedBytes of a copy are flushed at once while there are clients. Left for the next usual flush,
+	// they would stop a Raft log on the same disk for up to a second.
+	healedBytes = 8 << 20
 	// flushAgain is the pause after a failed flush.
 	flushAgain = 30 * time.Second
 	// limitCheck is how often a log over its limit is checked again. Reports of other nodes may
@@ -32,13 +36,15 @@ var (
 )
 
 // flusher decides for all groups when the broker's files are on disk. Only its goroutine uses
-// its fields, except wake.
+// its fields, except wake and healed.
 type flusher struct {
 	a    *Applier
 	wake chan struct{}             // capacity 1
 	sync func(dirs []string) error // flushes the file systems; replaced by tests
 	done chan error                // the result of the running flush; capacity 1
 	gap  time.Duration
+
+	healed atomic.Int64 // bytes since the newest flush began; see noteHealed
 
 	dirs       []string      // the broker's log directories; none: batches are durable by age
 	searchDone chan []string // directories that a search found; capacity 1
@@ -59,6 +65,14 @@ func newFlusher(a *Applier) *flusher {
 
 // nudge makes the flusher run another round. Any goroutine may call it.
 func (fl *flusher) nudge() { watch.Signal(fl.wake) }
+
+// noteHealed counts a batch that the broker gets because it had lost it, or never had it. Any goroutine
+// may call it.
+func (fl *flusher) noteHealed(bytes int) {
+	if fl.a.cfg.Refills.Rate() > 0 && fl.healed.Add(int64(bytes)) >= healedBytes {
+		fl.nudge()
+	}
+}
 
 func (fl *flusher) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
@@ -92,7 +106,8 @@ func (fl *flusher) round(now time.Time) time.Duration {
 			wait = d
 		}
 	}
-	need, hurry := false, false
+	need := fl.healed.Load() >= healedBytes
+	hurry := need
 	for _, f := range fl.a.feeders {
 		some := f.markApplied(now, fl.count)
 		if fl.trustsAge() || mutant.On(mutant.CompactTooEarly) {
@@ -152,6 +167,7 @@ func (fl *flusher) search(now time.Time) {
 // does not wait for it.
 func (fl *flusher) flush(now time.Time) {
 	fl.count++
+	fl.healed.Store(0)
 	fl.startedAt, fl.running = now, true
 	dirs, found, foreign := fl.dirs, !fl.searchedAt.IsZero(), errors.Is(fl.err, errForeignDirs)
 	go func() {

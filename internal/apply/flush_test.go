@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/throttle"
 )
 
 // gatedFlush is a flush that a test begins and ends.
@@ -113,6 +115,31 @@ func TestFailedFlushShowsUntilOneSucceeds(t *testing.T) {
 		a.flusher.flushed(err)
 		if m := a.Metrics(); m.Unflushed != (err != nil) {
 			t.Errorf("after flush %d, which ended with %v: %+v", i, err, m)
+		}
+	}
+}
+
+// No checkpoint waits here, and the gap between flushes is long.
+func TestWhatIsHealedBesideClientsIsFlushedAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, clients := range []bool{true, false} {
+		g, w := newGatedFlush(), &world{}
+		w.edit = func(a *Applier) { a.flusher.sync, a.flusher.gap = g.sync, time.Hour }
+		w.setUp(t, 1, func(c *Config) {
+			if c.LogDirs = []string{"/where/the/broker/writes"}; clients {
+				c.Refills = throttle.New(false).Writes
+			}
+		})
+		for range 2 {
+			w.applier.flusher.noteHealed(healedBytes)
+			if clients {
+				w.await("a flush", func() bool { return len(g.began) > 0 })
+				g.end <- nil
+				<-g.began
+			}
+		}
+		if w.applier.flusher.healed.Load() != 0 {
+			t.Errorf("with clients (%t), bytes still wait for a flush", clients)
 		}
 	}
 }

@@ -314,7 +314,7 @@ func (p *pipe) appended(at *attachment) {
 // end, or reach another topic of that name.
 func (p *pipe) drain(at *attachment) {
 	if p.sent > 0 {
-		at.sess.Hurry()
+		at.inUse().Hurry()
 	}
 	for ; p.sent > 0; p.sent-- {
 		select {

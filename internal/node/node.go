@@ -286,7 +286,7 @@ func (n *Node) Open() error {
 		return err
 	}
 	n.background.passing.Go(func() { n.allowed.Run(ctx) })
-	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports) })
+	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
 	if err := n.proxy.Listen(); err != nil {
 		return err

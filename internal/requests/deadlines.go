@@ -41,6 +41,12 @@ func (d *deadlines) add(a *pendingAppend, deadline time.Time) {
 	s.open++
 }
 
+func (d *deadlines) empty() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.steps) == 0
+}
+
 func (d *deadlines) newStep(number int64) *step {
 	s := &step{number: number}
 	s.timer = time.AfterFunc(time.Until(d.origin.Add(time.Duration(number)*deadlineStep)), func() { d.expire(s) })

@@ -36,6 +36,16 @@ func (c *Requests) noteAcknowledged(appends []*pendingAppend) {
 	c.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
 }
 
+// ProducersWait reports whether a batch has no answer yet. Any goroutine.
+func (c *Requests) ProducersWait() bool {
+	for _, g := range c.appends {
+		if !g.deadlines.empty() {
+			return true
+		}
+	}
+	return false
+}
+
 // Metrics returns this package's collectors. Any goroutine.
 func (c *Requests) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{c.stages.commit, c.stages.visible}

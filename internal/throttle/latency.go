@@ -13,6 +13,7 @@ const (
 	// What is usual rests on the newest usualSteps steps without healing. At least leastSteps of them
 	// must have had answers.
 	usualSteps, leastSteps = 60, 4
+	recentSteps            = 20
 	// A rise below this is nothing that a client notices.
 	leastRise = 2 * time.Millisecond
 	// The median of fewer answers than this says no more than their p99.
@@ -27,8 +28,8 @@ type latency struct {
 	counts  [buckets]atomic.Int64
 	written atomic.Int64
 
-	usual []waits // oldest first
-	clients int             // steps until the node has none
+	usual   []waits // oldest first
+	clients int     // steps until the node has none
 }
 
 // waits are those of one step.
@@ -44,12 +45,14 @@ func (l *latency) observe(waited time.Duration, answers int, cost int64) {
 }
 
 // judge ends a step. calm says that no node has healed above the least rate. Learning at that rate is
-// how a load that came during a long copy becomes usual.
-func (l *latency) judge(calm bool) Report {
+// how a load that came during a long copy becomes usual. waiting says that a batch has no answer yet.
+func (l *latency) judge(calm, waiting bool) Report {
 	w := l.take()
 	r := Report{Written: l.written.Swap(0) * int64(time.Second/step)}
 	if l.clients = max(l.clients-1, 0); w.answers > 0 {
 		l.clients, r.Slow = clientSteps, l.isSlow(w)
+	} else if waiting { // no answer at all is the longest wait
+		l.clients, r.Slow = clientSteps, true
 	}
 	if calm { // also without answers, so that an earlier load is forgotten
 		l.usual = append(l.usual[max(0, len(l.usual)+1-usualSteps):], w)
@@ -60,7 +63,7 @@ func (l *latency) judge(calm bool) Report {
 
 // isSlow compares with quantiles of the usual steps, so that an election before the copy does not count.
 // The p99 varies much by itself, and so has a wide limit. The p50 does not, and is compared with that of
-// the better steps.
+// the better steps. Neither is slow if it often was as long without healing.
 func (l *latency) isSlow(w waits) bool {
 	var p50s, p99s []time.Duration
 	for _, u := range l.usual {
@@ -72,10 +75,12 @@ func (l *latency) isSlow(w waits) bool {
 	if n < leastSteps {
 		return true
 	}
+	recent := slices.Sorted(slices.Values(p50s[max(0, n-recentSteps):]))
 	slices.Sort(p50s)
 	slices.Sort(p99s)
 	p50, p99 := p50s[n/4], p99s[n/2]
-	return w.p99 > max(2*p99, p99+leastRise, p99s[(n-1)*9/10]) || w.answers >= leastAnswers && w.p50 > max(p50*3/2, p50+leastRise)
+	return w.p99 > max(2*p99, p99+leastRise, p99s[(n-1)*9/10]) ||
+		w.answers >= leastAnswers && w.p50 > max(p50*3/2, p50+leastRise, recent[(len(recent)-1)*4/5])
 }
 
 // take empties the buckets.

@@ -14,11 +14,10 @@ const (
 	// step is how often the latency is judged and the rate is set.
 	step = 500 * time.Millisecond
 
-	// leastRate is what healing always gets, beyond what the clients write. So it ends.
-	leastRate = 8 << 20
-	// blindRate is the most while a node does not report on its clients. It is the default of the
-	// builds that do not.
-	blindRate = 32 << 20
+	// leastRate is what healing always gets, beyond what the clients write. Latency rises for many
+	// reasons, and a copy that gave way to all of them would leave the cluster with one replica less for
+	// days. It is also the default of the builds that do not report on their clients.
+	leastRate = 32 << 20
 
 	// With these the rate stays level if one step in four is slow.
 	up, down = 1.125, 0.7
@@ -46,8 +45,8 @@ type Throttle struct {
 	report Report
 }
 
-// New returns a Throttle at the least rate. bounded says that the operator has set a limit, which
-// takes the place of blindRate.
+// New returns a Throttle at the least rate. bounded says that the operator has set a limit, so
+// that a node which does not report need not hold it there.
 func New(bounded bool) *Throttle {
 	t := &Throttle{bounded: bounded}
 	t.rate.Store(leastRate)
@@ -68,19 +67,19 @@ func (t *Throttle) Report() Report {
 }
 
 // Run sets the rate until ctx ends. others returns the reports of the other nodes with a broker, and
-// nil for one that sends none.
-func (t *Throttle) Run(ctx context.Context, others func() []*Report) {
+// nil for one that sends none. waiting reports whether a producer waits for its answer.
+func (t *Throttle) Run(ctx context.Context, others func() []*Report, waiting func() bool) {
 	for tick := time.Tick(step); ; {
 		select {
 		case <-tick:
-			t.step(others())
+			t.step(others(), waiting())
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (t *Throttle) step(others []*Report) {
+func (t *Throttle) step(others []*Report, waiting bool) {
 	all, blind := Report{Healing: t.Report().Healing}, false
 	for _, r := range others {
 		if r == nil {
@@ -89,7 +88,7 @@ func (t *Throttle) step(others []*Report) {
 			all.add(r)
 		}
 	}
-	own := t.latency.judge(!all.Healing)
+	own := t.latency.judge(!all.Healing, waiting)
 	all.add(&own)
 
 	read, readsHeld := t.Reads.passed()
@@ -100,8 +99,8 @@ func (t *Throttle) step(others []*Report) {
 	if all.Clients {
 		rate = max(least, nextRate(t.rate.Load(), used, own.Holds, all.Slow))
 	}
-	if blind && !t.bounded && (rate == 0 || rate > blindRate) {
-		rate = max(least, blindRate)
+	if blind && !t.bounded {
+		rate = least
 	}
 	t.rate.Store(rate)
 	own.Healing = used > 0 && (rate == 0 || rate > least)

@@ -20,6 +20,7 @@ type world struct {
 	healer, leader *Throttle
 	healed         atomic.Int64
 	old            atomic.Bool // the leader sends no report
+	stalled        atomic.Bool // the clients wait
 	// latency is the clients' at a rate of healing in MiB/s; nil: there are none.
 	latency atomic.Pointer[func(rate int64) time.Duration]
 	writes  atomic.Int64 // of the clients, in a second
@@ -37,10 +38,12 @@ func inWorld(t *testing.T, bounded bool, test func(*testing.T, *world)) {
 					return []*Report{nil}
 				}
 				return []*Report{new(w.leader.Report())}
-			})
+			}, func() bool { return false })
 		})
 		w.pass(step / 3)
-		w.wg.Go(func() { w.leader.Run(ctx, func() []*Report { return []*Report{new(w.healer.Report())} }) })
+		w.wg.Go(func() {
+			w.leader.Run(ctx, func() []*Report { return []*Report{new(w.healer.Report())} }, w.stalled.Load)
+		})
 		w.wg.Go(func() {
 			for before := int64(0); watch.Pause(ctx, 100*time.Millisecond); before = w.healed.Load() {
 				if l := w.latency.Load(); l != nil {
@@ -110,7 +113,7 @@ func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
 		w.pass(time.Second)
 		w.clients(hurtAbove(60, 5*time.Millisecond))
 		w.heal()
-		w.expect(t, "at first", 0, 8, 40)
+		w.expect(t, "at first", 0, 32, 60)
 		w.expect(t, "later", 10*time.Second, 30, 60)
 	})
 }
@@ -136,7 +139,7 @@ func TestAFewSlowAnswersAreSlow(t *testing.T) {
 	for step := range 10 {
 		l.observe(time.Millisecond, 1000, 0)
 		l.observe(time.Second, 1+step/9*20, 0)
-		if got, want := l.judge(true).Slow, step < leastSteps || step == 9; got != want {
+		if got, want := l.judge(true, false).Slow, step < leastSteps || step == 9; got != want {
 			t.Errorf("step %d: slow is %t", step, got)
 		}
 	}
@@ -151,7 +154,7 @@ func TestHealingOutrunsTheClients(t *testing.T) {
 		w.pass(time.Second)
 		before := w.healed.Load()
 		w.pass(2 * time.Second)
-		if got := (w.healed.Load() - before) / 2 / mib; got < 57 || got > 60 || !w.healer.Report().Holds {
+		if got := (w.healed.Load() - before) / 2 / mib; got < 81 || got > 84 || !w.healer.Report().Holds {
 			t.Errorf("%d MiB/s beside clients that suffer and write 50: %+v", got, w.healer.Report())
 		}
 	})
@@ -173,6 +176,35 @@ func TestLatencyDoesNotCreepUp(t *testing.T) {
 		w.clients(func(rate int64) time.Duration { return 5*time.Millisecond + time.Duration(rate)*100*time.Microsecond })
 		w.pass(time.Minute)
 		w.heal()
-		w.expect(t, "after ten minutes", 10*time.Minute, 15, 45)
+		w.expect(t, "after ten minutes", 10*time.Minute, 32, 70)
+	})
+}
+
+func TestLatencyThatVariesByItselfDoesNotHoldHealingBack(t *testing.T) {
+	for _, period := range []time.Duration{4 * time.Second, 6 * time.Second} {
+		inWorld(t, false, func(t *testing.T, w *world) {
+			began := time.Now()
+			w.clients(func(int64) time.Duration {
+				if time.Since(began)%period < 2*time.Second {
+					return 8 * time.Millisecond
+				}
+				return 4 * time.Millisecond
+			})
+			w.pass(time.Minute)
+			w.heal()
+			w.expect(t, "twice as long for 2 s in "+period.String(), time.Minute, 195, 200)
+		})
+	}
+}
+
+func TestProducersWithoutAnyAnswerAreSlow(t *testing.T) {
+	inWorld(t, false, func(t *testing.T, w *world) {
+		w.clients(hurtAbove(1000, 5*time.Millisecond))
+		w.pass(time.Minute)
+		w.heal()
+		w.pass(30 * time.Second)
+		w.latency.Store(nil)
+		w.stalled.Store(true)
+		w.expect(t, "while they wait", 5*time.Second, 31, 33)
 	})
 }
