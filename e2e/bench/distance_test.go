@@ -5,16 +5,17 @@ package bench
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
 
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
@@ -128,23 +129,39 @@ func (b *bench) relayBrokers(s *side) (undo func()) {
 	}
 }
 
-// reconnect makes the followers fetch over new connections: a broker replaces its fetchers when their
-// number changes. It ends at Kafka's default.
+// reconnect makes the followers fetch over new connections. No setting does that for a fetcher that has
+// partitions, so it shuts their sockets down.
 func (b *bench) reconnect(s *side) {
-	cl, err := kgo.NewClient(append(harness.ClientOpts(s.Seeds), harness.BrokerVersions())...)
-	b.must(err)
-	defer cl.Close()
-	for _, fetchers := range []string{"2", "1"} {
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "num.replica.fetchers", Value: &fetchers}}}}
-		resp, err := req.RequestWith(b.t.Context(), cl)
+	ports := slices.Collect(maps.Values(b.peerPorts))
+	for _, jvm := range s.jvms() {
+		process, err := unix.PidfdOpen(jvm.PID, 0)
 		b.must(err)
-		if r := resp.Resources[0]; r.ErrorCode != 0 {
-			b.t.Fatalf("set num.replica.fetchers: %s", harness.CodeName(r.ErrorCode))
+		files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", jvm.PID))
+		b.must(err)
+		for _, file := range files {
+			n, _ := strconv.Atoi(file.Name())
+			if fd, err := unix.PidfdGetfd(process, n, 0); err == nil { // else it is closed by now; apart checks the result
+				if slices.Contains(ports, peerPort(fd)) {
+					_ = unix.Shutdown(fd, unix.SHUT_RDWR) // the same
+				}
+				b.must(unix.Close(fd))
+			}
 		}
-		harness.Pause(b.t.Context(), 2*time.Second) // the brokers apply it in the background; apart checks the result
+		b.must(unix.Close(process))
 	}
+	harness.Pause(b.t.Context(), 3*time.Second) // a fetcher waits for a second after an error
+}
+
+// peerPort returns 0 unless a file is a connected socket.
+func peerPort(fd int) int {
+	peer, _ := unix.Getpeername(fd)
+	switch at := peer.(type) {
+	case *unix.SockaddrInet4:
+		return at.Port
+	case *unix.SockaddrInet6:
+		return at.Port
+	}
+	return 0
 }
 
 // nearPause is too short for an election.
