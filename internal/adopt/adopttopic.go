@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/proxy/topicsettings"
 )
@@ -41,6 +42,8 @@ type AdoptResult struct {
 	Groups     int      `json:"groups"`                     // consumer groups whose committed offsets were adopted
 	Dropped    []string `json:"dropped_settings,omitempty"` // settings that the cluster cannot keep
 	AbortedOn  []int32  `json:"aborted_on,omitempty"`       // nodes on whose broker open transactions were aborted
+
+	ShareDoubts []broker.ShareDoubt `json:"share_doubts,omitempty"`
 }
 
 // Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker
@@ -103,6 +106,9 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 		"holders", r.Holders, "kept-aside", r.Aside, "discarded", r.Discarded)
 	if len(r.Dropped) > 0 {
 		c.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
+	}
+	for _, d := range r.ShareDoubts {
+		c.log.Warn("the broker does not tell exactly where a share group stands", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
 	}
 	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
 	// While clients wait, there is time to enter more producers than the catalog should keep.
@@ -247,7 +253,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 	for _, o := range p.scan.Offsets {
 		groups[string(o.Group)] = true
 	}
-	r.Groups = len(groups)
+	r.Groups, r.ShareDoubts = len(groups), p.scan.ShareDoubts
 	var differ []string
 	for _, id := range nodes {
 		t, has := p.copies[id]

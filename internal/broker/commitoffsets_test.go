@@ -25,7 +25,7 @@ func TestCommitOffsets(t *testing.T) {
 	}
 	got, err := a.TopicOffsets(ctx, brokertest.Topic, 4)
 	slices.SortFunc(got, func(a, b GroupOffset) int { return int(a.Partition - b.Partition) })
-	if want := []GroupOffset{{"g", 0, 7, "m", false}, {"g", 2, 9, "", false}}; err != nil || !slices.Equal(got, want) {
+	if want := []GroupOffset{{Group: "g", Offset: 7, Metadata: "m"}, {Group: "g", Partition: 2, Offset: 9}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("committed is %v, want %v (%v)", got, want, err)
 	}
 

@@ -16,6 +16,9 @@ type GroupOffset struct {
 	Offset    int64
 	Metadata  string
 	Share     bool // it is a share group's start offset
+
+	Again   int64 // of a share group: so many records from Offset on may be done already
+	Guessed bool  // the broker does not tell where it began, so records below Offset may wait for it
 }
 
 // TopicOffsets returns what all consumer groups have committed to the broker for the first

@@ -13,31 +13,6 @@ import (
 // shareProtocol is the protocol type of share groups.
 const shareProtocol = "share"
 
-// shareOffsets returns a share group's start offsets in some topics, or with nil in all. An undecided one is -1.
-func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {
-	req := kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
-	resp, err := req.RequestWith(ctx, a.caller)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Groups) != 1 {
-		return nil, fmt.Errorf("%w: DescribeShareGroupOffsets without the share group", ErrMalformed)
-	}
-	g, out := resp.Groups[0], make(map[string][]GroupOffset)
-	for _, t := range g.Topics {
-		if topics != nil && !slices.ContainsFunc(topics, func(asked kmsg.OffsetFetchRequestTopic) bool { return asked.Topic == t.Topic }) {
-			continue
-		}
-		for _, p := range t.Partitions {
-			if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil {
-				return nil, err
-			}
-			out[t.Topic] = append(out[t.Topic], GroupOffset{Group: group, Partition: p.Partition, Offset: p.StartOffset, Share: true})
-		}
-	}
-	return out, codeError(g.ErrorCode, g.ErrorMessage)
-}
-
 // AlterShareOffsets is CommitOffsets for a share group. The offsets are sorted by topic. A broker without share
 // groups returns ErrUnsupported.
 func (a *Admin) AlterShareOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {

@@ -27,7 +27,7 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.DescribeGroups:               {0, 5}, // v6 answers unknown groups with an error
 	kmsg.DescribeLogDirs:              {1, 4},
 	kmsg.DescribeProducers:            {0, 0},
-	kmsg.DescribeShareGroupOffsets:    {0, 0},
+	kmsg.DescribeShareGroupOffsets:    {0, 1}, // v1 has the lag
 	kmsg.DescribeTransactions:         {0, 0},
 	kmsg.Fetch:                        {4, 12}, // v4 is the first with v2 batches, v13 the first with topic ids
 	kmsg.FindCoordinator:              {0, 3},  // v4 has several keys
@@ -42,6 +42,7 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.OffsetCommit:                 {2, 7},  // v2 is the first with a retention
 	kmsg.OffsetFetch:                  {1, 7},  // v8 has several groups
 	kmsg.Produce:                      {3, 11}, // v3 is the first with v2 batches, v12 brings KIP-890, v13 topic ids
+	kmsg.ReadShareGroupStateSummary:   {0, 0},
 	kmsg.SASLAuthenticate:             {0, 2},
 	kmsg.SASLHandshake:                {1, 1},
 	kmsg.WriteTxnMarkers:              {0, 1}, // they differ only in their encoding

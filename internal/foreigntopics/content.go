@@ -22,6 +22,7 @@ type Content struct {
 	Partitions   []fsm.AdoptedPartition  `json:"partitions"`
 	Offsets      []fsm.AdoptedOffset     `json:"offsets,omitempty"`       // committed offsets of consumer groups
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
+	ShareDoubts  []broker.ShareDoubt     `json:"share_doubts,omitempty"`
 	// Stamped says that some records have the broker's time (LogAppendTime).
 	Stamped bool `json:"stamped,omitempty"`
 	// Transactions says that only flat copies can be made of it; see fsm.Adopted. Fillers need that, too.
@@ -93,7 +94,7 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 		}
 	}
 	out.CopyID = CopyID(s.self, info.UUID, ends)
-	if out.Offsets, err = s.offsets(ctx, name, info.Partitions); err != nil {
+	if err := s.addOffsets(ctx, out, name, info.Partitions); err != nil {
 		return nil, err
 	}
 	configs, err := s.b.GroupConfigs(ctx)
@@ -161,19 +162,18 @@ func beginHashAtEnd(p *fsm.AdoptedPartition) {
 	}
 }
 
-func (s *Scanner) offsets(ctx context.Context, name string, partitions int32) ([]fsm.AdoptedOffset, error) {
+func (s *Scanner) addOffsets(ctx context.Context, out *Content, name string, partitions int32) (err error) {
 	var committed []broker.GroupOffset
-	var err error
 	if all := s.settled.Load(); all != nil {
 		committed = (*all)[name]
 	} else if committed, err = s.b.TopicOffsets(ctx, name, partitions); err != nil {
-		return nil, err
+		return err
 	}
-	var out []fsm.AdoptedOffset
 	for _, o := range committed {
-		out = append(out, fsm.AdoptedOffset{Group: []byte(o.Group), Partition: o.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata), Share: o.Share})
+		out.Offsets = append(out.Offsets, fsm.AdoptedOffset{Group: []byte(o.Group), Partition: o.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata), Share: o.Share})
 	}
-	return out, nil
+	out.ShareDoubts = broker.ShareDoubts(committed)
+	return nil
 }
 
 // read reads one partition.

@@ -43,6 +43,7 @@ type MovedBroker interface {
 	Broker
 	ClusterID(ctx context.Context) (string, error)
 	GroupsByProtocol(ctx context.Context) (map[string][]string, error)
+	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
 }
 
 // MovedTopic is one of its topics, read completely.
@@ -181,26 +182,35 @@ func (m *Move) clusterID(ctx context.Context) []Finding {
 	return ok("clients see the same as before")
 }
 
-// unserved are the protocols of groups that no node coordinates, with their remedies.
-var unserved = map[string]string{
-	"streams": "set group.protocol=classic in these applications",
-}
-
-func (m *Move) groups(ctx context.Context) (out []Finding) {
+func (m *Move) groups(ctx context.Context) []Finding {
 	groups, err := m.Broker.GroupsByProtocol(ctx)
 	if err != nil {
 		return unknown("list them with kafka-groups.sh", "the broker does not return them: %v", err)
 	}
 	n := 0
-	for _, protocol := range slices.Sorted(maps.Keys(groups)) {
-		names := slices.Sorted(slices.Values(groups[protocol]))
-		if n += len(names); unserved[protocol] != "" {
-			out = append(out, Finding{Severity: Error, What: fmt.Sprintf("these are %s groups: %q", protocol, firstNames(names)),
-				Why: "lockstep refuses their members", Next: unserved[protocol] + ", and delete the groups"})
-		}
+	for _, names := range groups {
+		n += len(names)
 	}
-	if out == nil {
-		return ok("%d go on at their committed offsets; their members join again", n)
+	out := ok("%d go on at their committed offsets; their members join again", n)
+	if len(groups["share"]) > 0 {
+		out = append(out, m.shareGroups(ctx, slices.Sorted(slices.Values(groups["share"])))...)
+	}
+	return out
+}
+
+func (m *Move) shareGroups(ctx context.Context, names []string) []Finding {
+	out := []Finding{{Severity: Warning, What: fmt.Sprintf("these are share groups: %q", firstNames(names)),
+		Why:  "by default Java's share consumer locks max.poll.records on each node; with three, locks can expire before their records are polled, and those run twice",
+		Next: "set share.acquire.mode=record_limit in their consumers, or keep three polls within share.record.lock.duration.ms"}}
+	offsets, err := m.Broker.AllOffsets(ctx)
+	if err != nil {
+		return append(out, unknown("describe them with kafka-share-groups.sh", "the broker does not return the offsets of share groups: %v", err)...)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(offsets)) {
+		for _, d := range broker.ShareDoubts(offsets[topic]) {
+			out = append(out, Finding{Severity: Warning, What: "topic " + topic + ", if it were adopted now: " + strings.Join(d.Lines(), "; "),
+				Why: "only a lag of 0 tells which records are done", Next: "stop the producers before the move, and let the consumers finish"})
+		}
 	}
 	return out
 }

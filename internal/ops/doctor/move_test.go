@@ -18,6 +18,7 @@ type movedBroker struct {
 	// mechanisms makes it a broker that does not list users, and noQuotas one that does not list those.
 	mechanisms string
 	noQuotas   bool
+	offsets    map[string][]broker.GroupOffset
 
 	Broker
 }
@@ -46,6 +47,20 @@ func (b movedBroker) Users(context.Context) ([]kafkawire.User, error) {
 func (b movedBroker) ClusterID(context.Context) (string, error) { return "old", nil }
 func (b movedBroker) GroupsByProtocol(context.Context) (map[string][]string, error) {
 	return b.groups, nil
+}
+
+func (b movedBroker) AllOffsets(context.Context) (map[string][]broker.GroupOffset, error) {
+	return b.offsets, nil
+}
+
+func TestMoveNamesWhatShareGroupsWouldNotice(t *testing.T) {
+	m := &Move{Broker: movedBroker{groups: map[string][]string{"share": {"q"}}, offsets: map[string][]broker.GroupOffset{
+		"jobs": {{Group: "q", Again: 3}, {Group: "q", Partition: 1, Again: 4}, {Group: "q", Partition: 2, Guessed: true}}, "done": {{Group: "q"}}}}}
+	found := m.groups(t.Context())
+	if len(found) != 3 || !strings.Contains(found[1].Next, "share.acquire.mode=record_limit") ||
+		!strings.Contains(found[2].What, "up to 7 acknowledged") || !strings.Contains(found[2].What, "partitions [2]") {
+		t.Errorf("%+v", found)
+	}
 }
 
 func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
@@ -81,7 +96,8 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"has no topics":     {func(m *Move) { m.HasPeers = true }, Warning},
 		"told that":         {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
 		"cluster.id":        {func(m *Move) { m.ClusterID = "new" }, Warning},
-		"streams groups":    {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, Error},
+		"1 go on":           {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, OK},
+		"share groups":      {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"share": {"q"}}} }, Warning},
 		"alice":             {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
 	} {
 		m := &Move{Broker: movedBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 1<<31 - 1, NewClusterFile: "new-cluster"}
