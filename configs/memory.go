@@ -48,7 +48,7 @@ func (c Config) ReadAheadBytes() int { return int(c.Limits.MemoryBudget / 32) }
 // CopyBytes returns the memory for the batches that are copied from peers.
 func (c Config) CopyBytes() int64 { return int64(c.Limits.MemoryBudget) / 8 }
 
-// FetchSessionBytes returns the memory for consumers' fetch sessions.
+// FetchSessionBytes returns the memory for consumers' fetch sessions. Share sessions have as much.
 func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) / 16 }
 
 // maxFittingAppendEntries returns the largest raft.max_append_entries that fits

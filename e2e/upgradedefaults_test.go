@@ -4,12 +4,16 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/shares"
@@ -26,6 +30,30 @@ func TestRollingUpgradeKeepsEverything(t *testing.T) {
 // TestRollingUpgradeOfTheFourthRelease is the same from harness.FourthRelease.
 func TestRollingUpgradeOfTheFourthRelease(t *testing.T) {
 	upgradeKeepsEverything(t, harness.FourthRelease, harness.FourthReleaseLevel)
+}
+
+// offersStreams wants streams groups from every node or from none. If they are offered, a member joins.
+func offersStreams(t *testing.T, c *harness.Cluster, topic string, want bool) {
+	none := []kmsg.TaskIDs{}
+	join := &kmsg.StreamsGroupHeartbeatRequest{Group: "streams", MemberID: "member", ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SourceTopics: []string{topic}}}}}
+	harness.WaitFor(t, fmt.Sprint("streams groups: ", want), time.Minute, func(ctx context.Context) error {
+		for _, n := range c.Nodes {
+			resp, err := harness.RawCall[*kmsg.ApiVersionsResponse](ctx, n.KafkaAddr(), harness.APIVersionsRequest(3))
+			if err != nil || slices.ContainsFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == join.Key() }) != want {
+				return errors.Join(err, fmt.Errorf("not so at node %d", n.ID))
+			}
+		}
+		addr, err := shares.Coordinator(ctx, c.Node(1).KafkaAddr(), join.Group)
+		if err != nil || !want {
+			return err
+		}
+		resp, err := harness.RawCall[*kmsg.StreamsGroupHeartbeatResponse](ctx, addr, join)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
 }
 
 func upgradeKeepsEverything(t *testing.T, release string, level int) {
@@ -50,6 +78,7 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	want := []string{"before"}
 	for _, n := range c.Nodes {
 		waitLevel(n, t, level)
+		offersStreams(t, c, ledger, false)
 		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
 		if err := small.w.H.WaitAcks(ctx, smallPartitions, time.Now(), 100); err != nil {
@@ -59,6 +88,7 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 		open.produce(pending, partitions, want[len(want)-1])
 	}
 	waitLevel(c.Node(1), t, newestLevel)
+	offersStreams(t, c, ledger, true)
 	drain := shares.Beside(t, c, ledger, pending, small.w.H.Topic)
 	open.commit()
 	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)

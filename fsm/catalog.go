@@ -221,7 +221,7 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 	case *TopicOpened:
 		r, changed = c.topicOpened(a)
 	case *DeleteTopic:
-		r, changed = c.deleteTopic(a)
+		r, changed = c.deleteTopic(a, clockMs)
 	case *TopicClosed:
 		r, changed = c.topicClosed(a)
 	case *CreatePartitions:
@@ -327,7 +327,7 @@ func (c *Catalog) topicOpened(a *TopicOpened) (Result, bool) {
 	return Result{}, true
 }
 
-func (c *Catalog) deleteTopic(a *DeleteTopic) (Result, bool) {
+func (c *Catalog) deleteTopic(a *DeleteTopic, clockMs int64) (Result, bool) {
 	t := c.Topics[a.Topic]
 	if t == nil {
 		return rejected(kerr.UnknownTopicOrPartition.Code, "no such topic"), false
@@ -336,7 +336,7 @@ func (c *Catalog) deleteTopic(a *DeleteTopic) (Result, bool) {
 		return Result{}, false
 	}
 	c.edit(t, func(t *CatalogTopic) { t.State = TopicDeleting })
-	c.Consumers.DeleteTopic(t.ID)
+	c.Consumers.DeleteTopic(c.consumersEnv(clockMs), t.ID)
 	return Result{}, true
 }
 

@@ -20,10 +20,17 @@ const ConsumerProtocolLevel = kafkawire.ConsumerProtocolLevel
 // build stops at a commit that has one.
 const LeaderEpochLevel = WitnessLevel
 
+// StreamsLevel is the feature level from which there are streams groups.
+const StreamsLevel = kafkawire.StreamsLevel
+
+// DeletionsLevel is the feature level from which the catalog remembers which offsets were deleted.
+const DeletionsLevel = 10
+
 func (c *Catalog) consumersEnv(clockMs int64) consumers.Env {
 	return consumers.Env{Catalog: c, ClockMs: clockMs, Generations: c.FeatureLevel >= CoordinatorLevel,
 		ConsumerProtocol: c.FeatureLevel >= ConsumerProtocolLevel, LeaderEpochs: c.FeatureLevel >= LeaderEpochLevel,
-		Shares: c.FeatureLevel >= ShareLevel, Stamp: c.entry.stamp}
+		Shares: c.FeatureLevel >= ShareLevel, Streams: c.FeatureLevel >= StreamsLevel,
+		Deletions: c.FeatureLevel >= DeletionsLevel, Stamp: c.entry.stamp}
 }
 
 // applyConsumers applies the commands of consumer groups, and returns false for any other command.
@@ -60,6 +67,9 @@ func (c *Catalog) IsCurrentTerm(term uint64) bool {
 func (c *Catalog) HasPartition(tp TP) bool {
 	return tp.Partition >= 0 && tp.Partition < c.Partitions(tp.Topic)
 }
+
+// TopicName returns the name of a topic that has committed offsets.
+func (c *Catalog) TopicName(topic uint64) string { return c.Topics[topic].Name }
 
 // Partitions returns how many partitions a topic has, 0 once it is being deleted.
 func (c *Catalog) Partitions(topic uint64) int32 {

@@ -27,7 +27,7 @@ import (
 //	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
 //	9  what cannot be undone rests on replicated state; drained nodes; share groups
 //	10 the catalog keeps the offsets whose loss was accepted, and the notes of the backup;
-//	   offsets are adopted in parts; a restore keeps users and quotas
+//	   offsets are adopted in parts; a restore keeps users and quotas; streams groups; deleted offsets are remembered
 const FeatureLevel = 10
 
 // MajorityLevel is the feature level from which nothing is destroyed on one node's word.

@@ -8,6 +8,9 @@ func (g *Group) Size() (all, consumerGroups int) {
 		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)+len(c.Lost)) + c.Transactions.Size() + len(c.Backup.Text)
 		for _, t := range c.Topics {
 			all += 256 + len(t.Name) + 4*len(t.Groups)
+			for name, value := range t.Config {
+				all += 8 + len(name) + 2*len(value)
+			}
 		}
 		for _, part := range c.reservedParts() {
 			all += part.size()

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm/access"
 	"lockstep/fsm/codec"
+	"lockstep/fsm/consumers"
 )
 
 // The encoding of a group's whole state. Numbers are uvarints. Strings and documents have
@@ -227,26 +228,27 @@ func (g *Group) decodeCatalog(r *stateReader, version byte) {
 // catalogState is the catalog as it is encoded: lists instead of maps, so that no key can
 // differ from its value's id.
 type catalogState struct {
-	Version          uint64            `json:"version"`
-	Nodes            []CatalogNode     `json:"nodes"`
-	Topics           []CatalogTopic    `json:"topics"`
-	NextTopic        uint64            `json:"next_topic"`
-	NextProducer     int64             `json:"next_producer"`
-	Coordinators     []CoordinatorSlot `json:"coordinators"`
-	CoordinatorEpoch int64             `json:"coordinator_gen"`
-	ProposalNumbers  map[int]int64     `json:"turns,omitempty"` // by slot, without zeros
-	Rebuilds         []TakeRebuild     `json:"rebuilds"`
-	Reserved         map[uint64]string `json:"reserved,omitempty"`
-	ReservedGroups   []*AdoptGroups    `json:"reserved_groups,omitempty"` // from RestoreLevel on
-	Placements       []Placement       `json:"places,omitempty"`          // from version 4 on
-	DeletedNames     []string          `json:"former,omitempty"`
-	FeatureLevel     int               `json:"feature_level,omitempty"`
-	TopicSeed        TopicSeed         `json:"topic_seed,omitempty"`
-	HashKey          string            `json:"hash_key,omitempty"`
-	Adoption         Adoption          `json:"survey,omitzero"`
-	Defaults         Defaults          `json:"defaults,omitzero"`
-	Backup           BackupNotes       `json:"backup,omitzero"`
-	Lost             LostRanges        `json:"lost,omitempty"`
+	Version          uint64               `json:"version"`
+	Nodes            []CatalogNode        `json:"nodes"`
+	Topics           []CatalogTopic       `json:"topics"`
+	NextTopic        uint64               `json:"next_topic"`
+	NextProducer     int64                `json:"next_producer"`
+	Coordinators     []CoordinatorSlot    `json:"coordinators"`
+	CoordinatorEpoch int64                `json:"coordinator_gen"`
+	ProposalNumbers  map[int]int64        `json:"turns,omitempty"` // by slot, without zeros
+	Rebuilds         []TakeRebuild        `json:"rebuilds"`
+	Reserved         map[uint64]string    `json:"reserved,omitempty"`
+	ReservedGroups   []*AdoptGroups       `json:"reserved_groups,omitempty"` // from RestoreLevel on
+	Placements       []Placement          `json:"places,omitempty"`          // from version 4 on
+	DeletedNames     []string             `json:"former,omitempty"`
+	FeatureLevel     int                  `json:"feature_level,omitempty"`
+	TopicSeed        TopicSeed            `json:"topic_seed,omitempty"`
+	HashKey          string               `json:"hash_key,omitempty"`
+	Adoption         Adoption             `json:"survey,omitzero"`
+	Defaults         Defaults             `json:"defaults,omitzero"`
+	Backup           BackupNotes          `json:"backup,omitzero"`
+	Lost             LostRanges           `json:"lost,omitempty"`
+	DeletedOffsets   []consumers.Deletion `json:"deleted_offsets,omitempty"`
 }
 
 func (c *Catalog) state() *catalogState {
@@ -267,6 +269,7 @@ func (c *Catalog) state() *catalogState {
 		Defaults:         c.Defaults,
 		Backup:           c.Backup,
 		Lost:             c.Lost,
+		DeletedOffsets:   c.Consumers.Deletions(),
 	}
 	for slot, number := range c.counters.proposalNumbers {
 		if number != 0 {
@@ -328,6 +331,9 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
 	c.decodeReservations(r, s)
+	if c.FeatureLevel >= DeletionsLevel { // else the comparison below fails
+		c.Consumers.Remember(s.DeletedOffsets)
+	}
 	// An entry in the wrong place, or a second one with its key, would be encoded in
 	// another order or only once.
 	if !bytes.Equal(mustJSON(c.state()), mustJSON(s)) || len(c.names.ids) != len(c.Topics) {

@@ -24,6 +24,7 @@ const (
 	TopicIDLevel          = 1
 	ConsumerProtocolLevel = 3
 	ShareLevel            = 9
+	StreamsLevel          = 10
 )
 
 // kmsg has constants for the type Key only, but its messages return int16.
@@ -103,6 +104,8 @@ var served = []API{
 	{Key: int16(kmsg.ShareGroupDescribe), Min: 1, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
 	{Key: int16(kmsg.ShareFetch), Min: 1, Max: 2, NeedsNoBroker: true, Level: ShareLevel},
 	{Key: int16(kmsg.ShareAcknowledge), Min: 1, Max: 2, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.StreamsGroupHeartbeat), Min: 0, Max: 0, NeedsNoBroker: true, Level: StreamsLevel},
+	{Key: int16(kmsg.StreamsGroupDescribe), Min: 0, Max: 0, NeedsNoBroker: true, Level: StreamsLevel},
 	{Key: int16(kmsg.DescribeShareGroupOffsets), Min: 0, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
 	{Key: int16(kmsg.AlterShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true, Level: ShareLevel},
 	{Key: int16(kmsg.DeleteShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true, Level: ShareLevel},

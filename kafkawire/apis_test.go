@@ -42,7 +42,7 @@ func TestServed(t *testing.T) {
 	}
 	for _, key := range []kmsg.Key{
 		kmsg.LeaderAndISR, kmsg.WriteTxnMarkers,
-		kmsg.StreamsGroupHeartbeat, kmsg.WriteShareGroupState, -1, 999,
+		kmsg.WriteShareGroupState, -1, 999,
 	} {
 		if api, ok := Lookup(int16(key)); ok {
 			t.Errorf("%s is served", api.Name)

@@ -16,7 +16,7 @@ import (
 // fields, and [x y] an array of structs. @3 limits the field before it to versions from 3
 // on, and @0-3 to those. Nullable fields look like others. Every struct ends with tagged
 // fields, which are written out only if kmsg decodes them, in whatever version: {n x} is
-// the tagged field n, and <x y> a struct outside an array.
+// the tagged field n, <x y> a struct outside an array, and ?<x y> one that may be null.
 var requestShapes = map[kmsg.Key]string{
 	kmsg.Produce:                 "s 2 4 [s@0-12 8@13 8@13 [4 b]]",
 	kmsg.Fetch:                   "4 4 4 4 1 4@7 4@7 [s [4 4@9 8 4@12 8@5 4 {0 8 8} {1 8}]] [s (4)]@7 s@11 {0 s} {1 <4 8>}",
@@ -71,7 +71,7 @@ var requestShapes = map[kmsg.Key]string{
 	kmsg.ListPartitionReassignments: "4 [s (4)]",
 	kmsg.DescribeQuorum:             "[s [4]]",
 	kmsg.ListConfigResources:        "(1)@1",
-	kmsg.DescribeTopicPartitions:    "[s] 4", // and a cursor: see checkRequestShape
+	kmsg.DescribeTopicPartitions:    "[s] 4 ?<s 4>",
 
 	kmsg.ShareGroupHeartbeat:       "s s 4 s (s)",
 	kmsg.ShareGroupDescribe:        "(s) 1",
@@ -80,11 +80,15 @@ var requestShapes = map[kmsg.Key]string{
 	kmsg.DescribeShareGroupOffsets: "[s [s (4)]]",
 	kmsg.AlterShareGroupOffsets:    "s [s [4 8]]",
 	kmsg.DeleteShareGroupOffsets:   "s [s]",
+
+	kmsg.StreamsGroupHeartbeat: "s s 4 4 s s 4 ?<4 [s (s) (s) [s 4 2 [s s]] (s) [s 4 2 [s s]] [(2) (2) (2)]]> " +
+		"[s (4)] [s (4)] [s (4)] s ?<s 2> [s s] [s 4 8] [s 4 8] 1",
+	kmsg.StreamsGroupDescribe: "(s) 1",
 }
 
 // field is one field of a shape.
 type field struct {
-	kind         byte // '1', '2', '4', '8' bytes; 's', 'b'; '(' and '[' for arrays; '{' and '<'
+	kind         byte // '1', '2', '4', '8' bytes; 's', 'b'; '(' and '[' for arrays; '{', '<' and '?'
 	since, until int16
 	elem         []field // of arrays, tagged fields and structs
 	tag          uint32  // of tagged fields
@@ -121,6 +125,9 @@ func (p *shapeParser) fields(end byte) (all []field) {
 		case '[':
 			f.elem = p.fields(']')
 		case '<':
+			f.elem = p.fields('>')
+		case '?':
+			p.pos++
 			f.elem = p.fields('>')
 		case '{':
 			f.tag = uint32(p.text[p.pos] - '0')
@@ -161,19 +168,7 @@ func checkRequestShape(key, version int16, body []byte) error {
 		return ErrUnsupportedVersion
 	}
 	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: formOf(key).flexible(version)}
-	if key != int16(kmsg.DescribeTopicPartitions) {
-		w.fields(compiledShapes[key], true)
-		return w.err
-	}
-	// This request ends with a struct that may be null, its cursor, which the notation does
-	// not cover.
-	w.fields(compiledShapes[key], false)
-	if there := w.span(1); w.err == nil && int8(there[0]) >= 0 {
-		w.nullableString(true)
-		w.span(4)
-		w.tags(true)
-	}
-	w.tags(true)
+	w.fields(compiledShapes[key], true)
 	return w.err
 }
 
@@ -213,6 +208,10 @@ func (w *shapeWalk) fields(all []field, tagged bool) {
 			}
 		case '<':
 			w.fields(f.elem, true)
+		case '?':
+			if there := w.span(1); w.err == nil && int8(there[0]) != -1 { // as kmsg reads it
+				w.fields(f.elem, true)
+			}
 		case '{':
 			known = true
 		default:

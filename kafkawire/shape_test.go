@@ -17,7 +17,7 @@ import (
 func fillRandom(rng *rand.Rand, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		if rng.IntN(4) > 0 && v.Type().Elem().Kind() != reflect.Struct {
+		if rng.IntN(4) > 0 {
 			v.Set(reflect.New(v.Type().Elem()))
 			fillRandom(rng, v.Elem())
 		}
@@ -165,7 +165,7 @@ func TestParseRequestRefuses(t *testing.T) {
 	}{
 		{"unknown key", 999, 0, nil, ErrUnknownAPI},
 		{"key -1", -1, 0, nil, ErrUnknownAPI},
-		{"not served", int16(kmsg.StreamsGroupHeartbeat), 0, nil, ErrUnsupportedVersion},
+		{"not served", int16(kmsg.WriteShareGroupState), 0, nil, ErrUnsupportedVersion},
 		{"Produce 2", 0, 2, nil, ErrUnsupportedVersion},
 		{"Fetch 13", 1, 13, nil, ErrUnsupportedVersion},
 		{"version -1", 3, -1, nil, ErrUnsupportedVersion},

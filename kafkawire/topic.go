@@ -13,6 +13,12 @@ const ApplierTransactionalID = "lockstep-applier"
 // IsScratchTopic reports whether a name is reserved for such topics.
 func IsScratchTopic(name string) bool { return strings.HasPrefix(name, ScratchTopic) }
 
+// IsInternalTopic reports whether a topic belongs to a broker or its node alone. Such
+// topics are not replicated, and clients do not see them.
+func IsInternalTopic(name string) bool {
+	return IsScratchTopic(name) || name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state" || name == "__cluster_metadata"
+}
+
 // FoldTopicName maps names that are the same to Kafka to one name (Topic.unifyCollisionChars).
 func FoldTopicName(name string) string { return strings.ReplaceAll(name, ".", "_") }
 

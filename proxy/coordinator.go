@@ -20,6 +20,10 @@ type Coordinator interface {
 	// AlterQueues sets a share group's start offsets, or deletes those of topics. It waits for the commit.
 	AlterQueues(group string, starts map[TopicPartition]int64, deleted []uint64) *KafkaError
 
+	// StreamsHeartbeat waits for the commit. It also returns the internal topics to create, which are never modified.
+	StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from Sender) (*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
+	DescribeStreams(group string) (d kmsg.StreamsGroupDescribeResponseGroup, known bool)
+
 	List() []kmsg.ListGroupsResponseGroup
 	Describe(group string) (d kmsg.DescribeGroupsResponseGroup, known bool)
 	DescribeEpochs(group string) (d kmsg.ConsumerGroupDescribeResponseGroup, known bool)

@@ -30,7 +30,7 @@ const (
 )
 
 // streamsGuarantees are the Streams applications; the first has the default.
-var streamsGuarantees = map[string]string{"streams": "at_least_once", "streams-eos": "exactly_once_v2"}
+var streamsGuarantees = map[string]string{"streams": "at_least_once", "streams-eos": "exactly_once_v2", "streams-group": "exactly_once_v2"}
 
 // TestFromOneToThree is make one-to-three: it runs the commands of docs/start/from-one-to-three.md on
 // three machines, while applications use the first one's broker. Then it kills that machine.
@@ -202,7 +202,7 @@ func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 			}
 		default:
 			t.Setenv("ROCKSDB_SHAREDLIB_DIR", dir) // a killed instance leaves that library behind
-			o.runningApp, err = startWith(appJars, dir, name, "compat/apps/StreamsApp.java", m.seeds[0], name, streamsGuarantees[name], dir)
+			o.runningApp, err = m.startStreams(name, dir)
 			o.roles, fed = []string{"join"}, append(fed, name)
 			m.watchJoin(o)
 		}
@@ -218,8 +218,16 @@ func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 	return fed
 }
 
+func (m *moveRun) startStreams(name, dir string) (*runningApp, error) {
+	args := []string{m.seeds[0], name, streamsGuarantees[name], dir}
+	if name == "streams-group" {
+		args = append(args, "group.protocol=streams")
+	}
+	return startWith(appJars, dir, name, "compat/apps/StreamsApp.java", args...)
+}
+
 func (m *moveRun) startApplications(python string) {
-	t, fed := m.t, m.startOrdinary(python, "Java", "librdkafka", "franz-go", "sarama", "sarama-patient", "streams", "streams-eos")
+	t, fed := m.t, m.startOrdinary(python, "Java", "librdkafka", "franz-go", "sarama", "sarama-patient", "streams", "streams-eos", "streams-group")
 	var err error
 	m.feed, err = startFeed(t.Context(), m.seeds, func(i int) (records []*kgo.Record) {
 		for _, app := range fed {

@@ -29,7 +29,24 @@ const killedApp = "exactly"
 //
 // Environment: E2E_KILLS (20).
 func TestStreamsThroughKills(t *testing.T) {
-	s := &killedStreams{t: t, c: harness.NewCluster(t)}
+	s := newKilledStreams(t, harness.NewCluster(t))
+	s.finish(s.throughKills(harness.EnvInt(t, "E2E_KILLS", 20), func() {}))
+	s.c.Verify()
+	s.c.Trusted(t.Context())
+}
+
+// newKilledStreams has two instances of the classic protocol. A short session lets the other one take
+// over soon, and with any lag acceptable an instance gets its share of the tasks back at once.
+func newKilledStreams(t *testing.T, c *harness.Cluster) *killedStreams {
+	return &killedStreams{t: t, c: c, apps: make([]*runningApp, 2), repartition: "KSTREAM-AGGREGATE-STATE-STORE-0000000003-repartition",
+		configs: func(int) []string {
+			return []string{"session.timeout.ms=6000", "heartbeat.interval.ms=500", "acceptable.recovery.lag=1000000000"}
+		}}
+}
+
+// throughKills returns how many inputs were sent. It calls recovered after each kill.
+func (s *killedStreams) throughKills(count int, recovered func()) (sent int) {
+	t := s.t
 	for _, topic := range []string{"lines", "left", "right", "counts", "joined"} {
 		s.c.CreateTopic(s.c.Node(1), killedApp+"-"+topic, streamsPartitions)
 	}
@@ -41,25 +58,26 @@ func TestStreamsThroughKills(t *testing.T) {
 	t.Cleanup(func() { <-feed.done })
 	s.goesOn()
 	kills := []func(round int) string{s.killCoordinator, s.killLeader, s.killBroker, s.killInstance}
-	for n := range harness.EnvInt(t, "E2E_KILLS", 20) {
+	for n := range count {
 		begin := time.Now()
 		what := kills[n%len(kills)](n / len(kills))
 		s.c.WaitHealthy()
 		s.goesOn()
+		recovered()
 		t.Logf("kill %d, %s: all tasks commit again after %s", n+1, what, time.Since(begin).Round(100*time.Millisecond))
 	}
-	sent, err := feed.stop()
+	sent, err = feed.stop()
 	s.must(err)
-	s.finish(sent)
-	s.c.Verify()
-	s.c.Trusted(t.Context())
+	return sent
 }
 
 // killedStreams belongs to the test's goroutine.
 type killedStreams struct {
-	t    *testing.T
-	c    *harness.Cluster
-	apps [2]*runningApp
+	t           *testing.T
+	c           *harness.Cluster
+	apps        []*runningApp
+	configs     func(instance int) []string
+	repartition string // the name of the word count's topic
 }
 
 func (s *killedStreams) must(err error) {
@@ -69,14 +87,13 @@ func (s *killedStreams) must(err error) {
 	}
 }
 
-// start starts an instance on the state that it had. A short session lets the other one take
-// over soon, and with any lag acceptable it gets its share of the tasks back at once.
+// start starts an instance on the state that it had.
 func (s *killedStreams) start(i int) {
 	dir := filepath.Join(s.c.Dir, "instance"+strconv.Itoa(i))
 	s.must(os.MkdirAll(dir, 0o755))
 	s.t.Setenv("ROCKSDB_SHAREDLIB_DIR", dir) // a killed instance leaves that library behind
-	a, err := startWith(appJars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java", strings.Join(s.c.Bootstrap(), ","),
-		killedApp, "exactly_once_v2", dir, "session.timeout.ms=6000", "heartbeat.interval.ms=500", "acceptable.recovery.lag=1000000000")
+	a, err := startWith(appJars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java",
+		append([]string{strings.Join(s.c.Bootstrap(), ","), killedApp, "exactly_once_v2", dir}, s.configs(i)...)...)
 	s.must(err)
 	s.t.Cleanup(func() {
 		if err := a.proc.Kill9(); err != nil {
@@ -90,8 +107,10 @@ func (s *killedStreams) start(i int) {
 func (s *killedStreams) until(ok func(ctx context.Context) error) {
 	s.t.Helper()
 	s.must(s.apps[0].until(s.t.Context(), func(ctx context.Context) error {
-		if s.apps[1].proc.Exited() {
-			s.must(s.apps[1].stop(ctx))
+		for _, a := range s.apps[1:] {
+			if a.proc.Exited() {
+				s.must(a.stop(ctx))
+			}
 		}
 		return ok(ctx)
 	}))
@@ -102,7 +121,7 @@ func (s *killedStreams) goesOn() {
 	s.t.Helper()
 	first := map[string]map[int32]int64{}
 	s.until(func(ctx context.Context) (stuck error) {
-		for _, topic := range []string{"lines", "left", "KSTREAM-AGGREGATE-STATE-STORE-0000000003-repartition"} {
+		for _, topic := range []string{"lines", "left", s.repartition} {
 			now, err := compatCommittedOffsets(ctx, s.c, killedApp, killedApp+"-"+topic, streamsPartitions)
 			if err != nil {
 				return err
@@ -203,7 +222,9 @@ func (s *killedStreams) counted(sent int) (aborted int) {
 	for topic, want := range outputs {
 		s.until(func(ctx context.Context) error { return r.holds(ctx, topic, streamsPartitions, want) })
 	}
-	s.must(errors.Join(s.apps[0].stop(ctx), s.apps[1].stop(ctx)))
+	for _, a := range s.apps {
+		s.must(a.stop(ctx))
+	}
 	for topic, want := range outputs {
 		l, err := settledLog(ctx, s.c, topic, streamsPartitions)
 		s.must(errors.Join(err, want(l.records)))

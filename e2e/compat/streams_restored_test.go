@@ -19,7 +19,7 @@ import (
 func TestStreamsAfterAllMachinesAreLost(t *testing.T) {
 	const sent = 20_000
 	store := stores.S3(t)
-	s := &killedStreams{t: t, c: harness.NewClusterWith(t, harness.ClusterOpts{Settings: store.With("backup.interval=300ms")})}
+	s := newKilledStreams(t, harness.NewClusterWith(t, harness.ClusterOpts{Settings: store.With("backup.interval=300ms")}))
 	for _, topic := range []string{"lines", "left", "right", "counts", "joined"} {
 		s.c.CreateTopic(s.c.Node(1), killedApp+"-"+topic, streamsPartitions)
 	}

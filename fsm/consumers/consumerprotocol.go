@@ -20,7 +20,8 @@ import (
 // are replaced, never modified: readers may keep them.
 type EpochMembers struct {
 	Epochs
-	members map[string][]byte // by id, encoded: snapshots copy them, and only a new leader decodes them
+	Topology []byte            // nil unless it is a streams group
+	members  map[string][]byte // by id, encoded: snapshots copy them, and only a new leader decodes them
 }
 
 // Epochs are the epochs of a consumer group as a whole.
@@ -28,6 +29,8 @@ type Epochs struct {
 	Group  int32  // grows when members or their topics change
 	Target int32  // of the members' Target partitions
 	Topics uint64 // hash of the topics that members subscribe to
+
+	Shutdown string // the member of a streams group that has asked all to stop; "" once they have
 }
 
 // EpochMember is a member that uses the consumer protocol.
@@ -38,11 +41,12 @@ type EpochMember struct {
 	ClientID    string
 	ClientHost  string
 	RebalanceMs int32
-	Assignor    string   // "" for the default
-	Topics      []string // subscriptions by name
-	Pattern     string   // subscription by regular expression
-	Matches     []string // topics that Pattern matches, and that the member may read
-	Classic     *Classic // nil unless the member uses the classic protocol; never modified
+	Assignor    string         // "" for the default
+	Topics      []string       // subscriptions by name
+	Pattern     string         // subscription by regular expression
+	Matches     []string       // topics that Pattern matches, and that the member may read
+	Classic     *Classic       // nil unless the member uses the classic protocol; never modified
+	Streams     *StreamsMember // nil unless the group is a streams group
 
 	Epoch      int32
 	Previous   int32        // the epoch before: the member may have missed the answer with Epoch
@@ -79,11 +83,13 @@ type UpdateMembers struct {
 	Changed []EpochMember // includes new members
 	Removed []string      // member ids
 	Of      UpdateOf
+	// Topology is that of a streams group that has no members before the update.
+	Topology []byte
 
 	encoded [][]byte // Changed as it was encoded; set by the decoder
 }
 
-// UpdateOf says what an UpdateMembers changes. All but the first need Env.Shares.
+// UpdateOf says what an UpdateMembers changes. All but the first need Env.Shares, the last Env.Streams.
 type UpdateOf byte
 
 // The values are part of the command's format.
@@ -91,6 +97,7 @@ const (
 	OfConsumerGroup UpdateOf = iota
 	OfShareGroup
 	FromClassic // the members take the place of a generation
+	OfStreamsGroup
 )
 
 // All decodes the members, sorted by id.
@@ -104,6 +111,15 @@ func (m *EpochMembers) All() ([]EpochMember, error) {
 		all = append(all, member)
 	}
 	return all, nil
+}
+
+// Member decodes one member; m may be nil.
+func (m *EpochMembers) Member(id string) (EpochMember, bool) {
+	if m.Size() == 0 || m.members[id] == nil {
+		return EpochMember{}, false
+	}
+	member, err := codec.ReadWhole(m.members[id], readEpochMember)
+	return member, err == nil
 }
 
 // Size returns the number of members; m may be nil.
@@ -131,7 +147,11 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	if g == nil {
 		g = &Group{Offsets: make(map[partlog.TP]CommittedOffset)}
 	}
-	next := &EpochMembers{Epochs: a.Epochs, members: make(map[string][]byte)}
+	topology, r := g.topologyAfter(env, a)
+	if r.Code != 0 {
+		return r
+	}
+	next := &EpochMembers{Epochs: a.Epochs, Topology: topology, members: make(map[string][]byte)}
 	switch before := g.Members; {
 	case g.Generation != nil && g.Generation.Size > 0 && (a.Of != FromClassic || !env.Shares):
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group has members of the classic protocol")

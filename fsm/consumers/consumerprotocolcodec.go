@@ -14,22 +14,25 @@ import (
 // are uvarints, strings and bytes have their length before them.
 //
 //	update   number term, string group, epochs, count members: bytes of each,
-//	         count removed: string id; byte UpdateOf, unless it is 0
+//	         count removed: string id; byte UpdateOf, unless it is 0; for a streams group see streams.go
 //	epochs   number group epoch, number target epoch, 8 bytes hash of the topics
 //	member   string id, instance, rack, client id, client host, assignor, pattern, number
 //	         rebalance timeout, count topics: string each, count matches: string each,
-//	         number epoch, number previous epoch, byte flags (1 away, 2 waits, 4 classic), partitions
+//	         number epoch, number previous epoch, byte flags (1 away, 2 waits, 4 classic, 8 streams), partitions
 //	         assigned, revoking, target, number epoch of each assigned and revoking;
-//	         if classic: number session timeout, protocols as in generationcodec.go
+//	         if classic: number session timeout, protocols as in generationcodec.go; if streams: see streams.go
 //	partitions  count, number topic and partition each
 //
-// In a state they follow a consumer group's generation: byte 1 if there are any, epochs,
-// count members: bytes of each, in the order of their ids.
+// In a state they follow a consumer group's generation: byte 1 if there are any, or 2 and what
+// streams.go has for a streams group; epochs, count members: bytes of each, in the order of their ids.
 
 const (
 	memberAway    = 1
 	memberWaits   = 2
 	memberClassic = 4
+	memberStreams = 8
+
+	ofStreamsGroup = 2 // in a state
 
 	// The smallest encodings in bytes, by which counts are checked before memory is
 	// allocated.
@@ -50,6 +53,9 @@ func (a *UpdateMembers) Body() []byte {
 	if a.Of != OfConsumerGroup {
 		b = append(b, byte(a.Of))
 	}
+	if a.Of == OfStreamsGroup {
+		b = codec.AppendString(codec.AppendBytes(b, a.Topology), a.Epochs.Shutdown)
+	}
 	return b
 }
 
@@ -67,7 +73,8 @@ func appendEpochMember(b []byte, m *EpochMember) []byte {
 	b = codec.AppendStrings(codec.AppendStrings(b, m.Topics), m.Matches)
 	b = binary.AppendUvarint(b, uint64(m.Epoch))
 	b = binary.AppendUvarint(b, uint64(m.Previous))
-	b = append(b, codec.Flag(m.Away)*memberAway|codec.Flag(m.Waits)*memberWaits|codec.Flag(m.Classic != nil)*memberClassic)
+	b = append(b, codec.Flag(m.Away)*memberAway|codec.Flag(m.Waits)*memberWaits|codec.Flag(m.Classic != nil)*memberClassic|
+		codec.Flag(m.Streams != nil)*memberStreams)
 	for _, partitions := range [][]partlog.TP{m.Assigned, m.Revoking, m.Target} {
 		b = binary.AppendUvarint(b, uint64(len(partitions)))
 		for _, tp := range partitions {
@@ -79,6 +86,9 @@ func appendEpochMember(b []byte, m *EpochMember) []byte {
 	}
 	if c := m.Classic; c != nil {
 		b = appendProtocols(binary.AppendUvarint(b, uint64(c.SessionMs)), c.Protocols)
+	}
+	if m.Streams != nil {
+		b = m.Streams.appendTo(b)
 	}
 	return b
 }
@@ -95,7 +105,13 @@ func ReadUpdateMembers(r *codec.Reader) *UpdateMembers {
 	}
 	a.Removed = r.Strings("removed member")
 	if len(r.Rest) > 0 && r.Rest[0] != byte(OfConsumerGroup) {
-		a.Of = UpdateOf(r.Number("kind of update", uint64(FromClassic)))
+		a.Of = UpdateOf(r.Number("kind of update", uint64(OfStreamsGroup)))
+	}
+	if a.Of == OfStreamsGroup {
+		a.Topology, a.Epochs.Shutdown = r.Owned("topology"), r.String("member")
+	}
+	for i := range a.Changed {
+		checkMember(r, &a.Changed[i], a.Of == OfStreamsGroup)
 	}
 	return a
 }
@@ -127,7 +143,7 @@ func readEpochMember(r *codec.Reader) (m EpochMember) {
 	m.RebalanceMs = r.Int31("rebalance timeout")
 	m.Topics, m.Matches = r.Strings("topic"), r.Strings("match")
 	m.Epoch, m.Previous = r.Int31("epoch"), r.Int31("previous epoch")
-	flags := r.Number("flags", memberAway|memberWaits|memberClassic)
+	flags := r.Number("flags", memberAway|memberWaits|memberClassic|memberStreams)
 	m.Away, m.Waits = flags&memberAway != 0, flags&memberWaits != 0
 	m.Assigned, m.Revoking, m.Target = readPartitions(r), readPartitions(r), readPartitions(r)
 	for range len(m.Assigned) + len(m.Revoking) {
@@ -135,6 +151,9 @@ func readEpochMember(r *codec.Reader) (m EpochMember) {
 	}
 	if flags&memberClassic != 0 {
 		m.Classic = &Classic{r.Int31("session timeout"), readProtocols(r)}
+	}
+	if flags&memberStreams != 0 {
+		m.Streams = readStreamsMember(r)
 	}
 	if m.ID == "" {
 		r.Fail("a member without an id")
@@ -156,9 +175,13 @@ func readPartitions(r *codec.Reader) (all []partlog.TP) {
 
 // appendTo encodes the members of a state; m may be nil.
 func (m *EpochMembers) appendTo(b []byte) []byte {
-	b = append(b, codec.Flag(m != nil))
-	if m == nil {
-		return b
+	switch {
+	case m == nil:
+		return append(b, 0)
+	case m.Topology == nil:
+		b = append(b, 1)
+	default:
+		b = codec.AppendString(codec.AppendBytes(append(b, ofStreamsGroup), m.Topology), m.Shutdown)
 	}
 	b = m.Epochs.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(m.members)))
@@ -169,15 +192,25 @@ func (m *EpochMembers) appendTo(b []byte) []byte {
 }
 
 // readEpochMembers reads what appendTo wrote. The result does not alias the input.
-func readEpochMembers(r *codec.Reader) *EpochMembers {
-	if !r.Flag("members") {
+func readEpochMembers(r *codec.Reader, env Env) *EpochMembers {
+	kind := r.Number("type of members", 1+uint64(codec.Flag(env.Streams)))
+	if kind == 0 {
 		return nil
 	}
-	m := &EpochMembers{Epochs: readEpochs(r), members: make(map[string][]byte)}
+	m, shutdown := &EpochMembers{members: make(map[string][]byte)}, ""
+	if kind == ofStreamsGroup {
+		if m.Topology, shutdown = r.Owned("topology"), r.String("member"); len(m.Topology) == 0 {
+			r.Fail("a streams group without a topology")
+		}
+	}
+	m.Epochs = readEpochs(r)
+	m.Shutdown = shutdown
 	last := ""
 	for range r.Each("members", minEpochMemberSize) {
 		raw := r.Owned("member")
-		id := readEpochMemberIn(r, raw).ID
+		member := readEpochMemberIn(r, raw)
+		checkMember(r, &member, kind == ofStreamsGroup)
+		id := member.ID
 		if id <= last {
 			r.Fail("member %q follows %q: not sorted", id, last)
 		}

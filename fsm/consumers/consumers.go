@@ -18,6 +18,10 @@ type State struct {
 	// Configs are by group. Those of one group are replaced, never modified.
 	Configs map[string]map[string]string
 
+	// Deleted has when committed offsets and groups were last deleted, by the replicated clock. They may exist again.
+	Deleted      map[OffsetKey]int64
+	deletedBytes int
+
 	// LastStaged is the order of the newest staged offset.
 	LastStaged uint64
 	staged     map[string]map[partlog.TP][]*stagedOffset // by consumer group, in the order of staging
@@ -26,13 +30,14 @@ type State struct {
 // New returns a state without consumer groups.
 func New() *State {
 	return &State{Groups: make(map[string]*Group), Configs: make(map[string]map[string]string),
-		staged: make(map[string]map[partlog.TP][]*stagedOffset)}
+		Deleted: make(map[OffsetKey]int64), staged: make(map[string]map[partlog.TP][]*stagedOffset)}
 }
 
 // Catalog is what consumer groups ask of the rest of the catalog.
 type Catalog interface {
 	HasPartition(partlog.TP) bool
 	Partitions(topic uint64) int32
+	TopicName(topic uint64) string
 	IsCurrentTerm(term uint64) bool
 	IsCoordinator(slot int, epoch, proposalNumber int64) bool
 }
@@ -44,7 +49,7 @@ type Env struct {
 	Stamp   queue.Stamp // of the entry
 
 	// What the catalog's feature level has.
-	Generations, ConsumerProtocol, LeaderEpochs, Shares bool
+	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions bool
 }
 
 // Result is the answer to a command.
@@ -60,6 +65,7 @@ func rejected(code int16, format string, args ...any) Result {
 
 // Apply applies a command of this package, and returns false for any other.
 func (s *State) Apply(env Env, args any) (Result, bool) {
+	defer s.trimDeletions()
 	switch a := args.(type) {
 	case *CommitOffsets:
 		return s.commitOffsets(env, a), true
@@ -107,6 +113,7 @@ func (s *State) Has(group string) bool { return s.Groups[group] != nil || s.stag
 
 // Size estimates the bytes of AppendTo. It errs on the high side, and visits every committed offset.
 func (s *State) Size() (n int) {
+	n = s.deletedBytes
 	for name, g := range s.Groups {
 		n += len(name) + g.size()
 	}
@@ -132,8 +139,11 @@ func (g *Group) HasMembers() bool {
 	return g.Generation != nil && g.Generation.Size > 0 || g.Members.Size() > 0
 }
 
+// groupBytes is about the memory of a group without offsets and members, which is more than its encoding.
+const groupBytes = 512
+
 func (g *Group) size() int {
-	n := 64
+	n := groupBytes
 	for _, t := range g.Shared {
 		n += 32 * (1 + len(t.Starts))
 	}
@@ -144,6 +154,7 @@ func (g *Group) size() int {
 		n += len(g.Generation.roster) + len(g.Generation.assignments)
 	}
 	if g.Members != nil {
+		n += len(g.Members.Topology) + len(g.Members.Shutdown)
 		for id, m := range g.Members.members {
 			n += 8 + len(id) + len(m)
 		}

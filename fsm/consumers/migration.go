@@ -33,7 +33,7 @@ func ReadResumeGeneration(r *codec.Reader) *ResumeGeneration {
 
 func (s *State) resumeGeneration(env Env, a *ResumeGeneration) Result {
 	g, size := s.Groups[a.Group], len(a.Roster.Members)
-	if !env.Shares || g == nil || g.Shared != nil || size == 0 || g.Members.Size() != size || len(a.Assignments) != size || g.Members.Group != a.Number {
+	if !env.Shares || g == nil || g.Of() != OfConsumerGroup || size == 0 || g.Members.Size() != size || len(a.Assignments) != size || g.Members.Group != a.Number {
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group does not have %d members in epoch %d", size, a.Number)
 	}
 	g.Members, g.LastMemberMs = nil, env.ClockMs

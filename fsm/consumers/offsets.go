@@ -1,7 +1,6 @@
 package consumers
 
 import (
-	"maps"
 	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -189,7 +188,9 @@ func (s *State) deleteGroup(env Env, a *DeleteGroup) Result {
 	case !s.Has(string(a.Group)):
 		return rejected(kerr.GroupIDNotFound.Code, "no such consumer group")
 	}
-	delete(s.Groups, string(a.Group))
+	if s.Groups[string(a.Group)] != nil {
+		s.drop(env, string(a.Group))
+	}
 	s.dropStagedOfGroup(string(a.Group))
 	return Result{}
 }
@@ -211,17 +212,17 @@ func (s *State) deleteOffsets(env Env, a *DeleteOffsets) Result {
 		return Result{}
 	}
 	for _, tp := range a.Partitions {
-		if a.Before == 0 || g.Offsets[tp].CommitMs < a.Before {
-			delete(g.Offsets, tp)
+		if o, has := g.Offsets[tp]; has && (a.Before == 0 || o.CommitMs < a.Before) {
+			s.deleteOffset(env, string(a.Group), tp)
 		}
 	}
-	s.dropIfEmpty(string(a.Group))
+	s.dropIfEmpty(env, string(a.Group))
 	return Result{}
 }
 
-func (s *State) dropIfEmpty(group string) {
+func (s *State) dropIfEmpty(env Env, group string) {
 	if g := s.Groups[group]; len(g.Offsets) == 0 && !g.HasMembers() && g.Shared == nil {
-		delete(s.Groups, group)
+		s.drop(env, group)
 	}
 }
 
@@ -233,27 +234,29 @@ func (s *State) expireOffsets(env Env, a *ExpireOffsets) Result {
 	if a.RetentionMs < 0 || a.QuietMs < 0 {
 		return rejected(kerr.InvalidRequest.Code, "a retention is not negative")
 	}
+	s.expireDeletions(env)
 	for name, g := range s.Groups {
 		if g.HasMembers() || g.LastMemberMs != 0 && env.ClockMs-g.LastMemberMs < a.QuietMs {
 			continue
 		}
-		maps.DeleteFunc(g.Offsets, func(_ partlog.TP, o CommittedOffset) bool {
+		s.deleteOffsetsIf(env, name, func(_ partlog.TP, o CommittedOffset) bool {
 			if o.ExpireMs != 0 {
 				return env.ClockMs >= o.ExpireMs
 			}
 			return env.ClockMs-max(o.CommitMs, g.LastMemberMs) >= a.RetentionMs
 		})
-		s.dropIfEmpty(name)
+		s.dropIfEmpty(env, name)
 	}
 	return Result{}
 }
 
 // DeleteTopic deletes all committed and staged offsets of a topic.
-func (s *State) DeleteTopic(topic uint64) {
+func (s *State) DeleteTopic(env Env, topic uint64) {
 	s.dropStagedOfTopic(topic)
 	for name, g := range s.Groups {
-		maps.DeleteFunc(g.Offsets, func(tp partlog.TP, _ CommittedOffset) bool { return tp.Topic == topic })
+		s.deleteOffsetsIf(env, name, func(tp partlog.TP, _ CommittedOffset) bool { return tp.Topic == topic })
 		delete(g.Shared, topic)
-		s.dropIfEmpty(name)
+		s.dropIfEmpty(env, name)
 	}
+	s.trimDeletions()
 }

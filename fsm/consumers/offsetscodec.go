@@ -134,7 +134,7 @@ func (s *State) Read(r *codec.Reader, env Env) {
 			g.Generation = readGeneration(r)
 		}
 		if env.ConsumerProtocol {
-			g.Members = readEpochMembers(r)
+			g.Members = readEpochMembers(r, env)
 		}
 		if g.Generation != nil && g.Members != nil {
 			r.Fail("a consumer group with members of both protocols")

@@ -10,7 +10,8 @@ import (
 // A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft
 // groups (package queue). The catalog says which queues it has, and where they begin.
 
-// MaxQueues is the most queues that share groups may ask for together.
+// MaxQueues is the most queues that share groups may ask for together. Each has its own copy of its
+// share group's name, and counts once more for each 256 bytes of that.
 const MaxQueues = 100_000
 
 // Undecided is the start of a queue that begins where share.auto.offset.reset says.
@@ -61,18 +62,19 @@ func (s *State) StartOf(k queue.Key) (Start, bool) {
 
 // QueuesFit says whether a share group may have these topics too. Each is named once.
 func (s *State) QueuesFit(c Catalog, group string, topics []uint64) bool {
+	weight := func(name string, topic uint64) int { return int(c.Partitions(topic)) * (1 + len(name)/256) }
 	n := 0
 	for _, id := range topics {
 		if s.Shared(group)[id] == nil {
-			n += int(c.Partitions(id))
+			n += weight(group, id)
 		}
 	}
 	if n == 0 {
 		return true
 	}
-	for _, g := range s.Groups {
+	for name, g := range s.Groups {
 		for id := range g.Shared {
-			n += int(c.Partitions(id))
+			n += weight(name, id)
 		}
 	}
 	return n <= MaxQueues

@@ -78,7 +78,7 @@ func (s *State) ReadShares(r *codec.Reader, env Env) {
 		return r.String("share group"), readMap(r, "topics", func() (uint64, *SharedTopic) { return readSharedTopic(r, env) })
 	})
 	for name, topics := range groups {
-		if g := s.Groups[name]; g != nil && g.Members != nil && len(g.Offsets) == 0 {
+		if g := s.Groups[name]; g != nil && g.Members != nil && g.Members.Topology == nil && len(g.Offsets) == 0 {
 			g.Shared = topics
 		} else {
 			r.Fail("topics of %q, which is no share group", name)

@@ -38,6 +38,17 @@ func (t *Staging) Add(group string) {
 // Has reports whether a consumer group was added.
 func (t Staging) Has(group string) bool { return t[group] != nil }
 
+// Size estimates the bytes that a transaction's groups and offsets take.
+func (t Staging) Size() (n int) {
+	for group, staged := range t {
+		n += groupBytes + len(group)
+		for _, o := range staged {
+			n += 128 + len(o.Metadata)
+		}
+	}
+	return n
+}
+
 // LacksOffsets reports whether a consumer group was added, and has no staged offsets.
 func (t Staging) LacksOffsets() bool {
 	for _, staged := range t {

@@ -123,8 +123,14 @@ func New() *Transactions {
 	return &Transactions{byName: make(map[string]*TransactionalID), byNumber: make(map[uint64]*TransactionalID)}
 }
 
-// Size estimates the bytes of AppendTo.
-func (ts *Transactions) Size() int { return ts.nameBytes + 64*len(ts.byName) }
+// Size estimates the bytes of AppendTo. It visits all that open transactions have.
+func (ts *Transactions) Size() int {
+	n := ts.nameBytes + 64*len(ts.byName)
+	for t := range ts.Unended() {
+		n += 16*len(t.Partitions) + t.offsets.Size()
+	}
+	return n
+}
 
 // Named returns a transactional id, nil if it is not known.
 func (ts *Transactions) Named(id string) *TransactionalID { return ts.byName[id] }

@@ -57,7 +57,7 @@ func (e *epochGroup) joining(j *joinRequest) (*epochMember, int16) {
 func (j *joinRequest) asHeartbeat(e *epochGroup, id string, s *kmsg.ConsumerMemberMetadata) *EpochHeartbeat {
 	req := &kmsg.ConsumerGroupHeartbeatRequest{Group: j.Group, MemberID: id, InstanceID: j.InstanceID, RackID: s.Rack, RebalanceTimeoutMillis: j.rebalanceMs(),
 		SubscribedTopicNames: append([]string{}, s.Topics...), SubscribedTopicRegex: new(""), ServerAssignor: new("")}
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, kind: consumerType{}, classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
 	h.Answer = func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
 		if resp.ErrorCode != codeNone {
 			j.refuse(resp.ErrorCode, j.MemberID)
@@ -129,7 +129,7 @@ func (c *Coordinator) heartbeatInEpochs(g *group, req *kmsg.HeartbeatRequest) in
 	if code != codeNone {
 		return code
 	}
-	held := func(tp fsm.TP) bool { return e.owners[tp] != "" && e.owners[tp] != m.ID }
+	held := func(tp fsm.TP) bool { return !e.isFree(&m.EpochMember, tp) }
 	if m.Epoch < e.Group || len(m.Revoking) > 0 || m.Waits && !slices.ContainsFunc(m.Target, held) {
 		return m.mustJoin()
 	}

@@ -30,13 +30,14 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 		return
 	}
 	c.withGroup(commit.Group, func(g *group) {
-		if c.hasNoRoom(g, commit.Group) {
+		if c.hasNoRoom(g, commit.Group) || c.hasNoRoomFor(commit.Group, commit.Offsets) {
 			done(kerr.InvalidCommitOffsetSize.Code, nil)
 			return
 		}
 		if m := g.olderEpoch(by); m != nil {
+			topics := c.latestTopics()
 			c.commitSome(g, commit, func(o *consumers.OffsetToCommit) (bool, int16) {
-				if since, ok := m.Holds(o.TP); !ok || since > by.Generation {
+				if !g.epochs.hasHad(m, topics, o.TP, by.Generation) {
 					return false, kerr.StaleMemberEpoch.Code
 				}
 				return true, codeNone
@@ -192,7 +193,7 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []TopicOffsets, done fu
 func (c *Coordinator) Expire(name string, offsets []TopicOffsets, before int64) {
 	topics := byTopicName(offsets)
 	c.withGroup(name, func(g *group) {
-		if g == nil || !g.isStable() || g.protocolType != consumerProtocol {
+		if g == nil || !g.isStable(c.latestTopics()) || !g.namesItsTopics() {
 			return
 		}
 		a, _ := c.deletionOf(g, name, topics)
@@ -221,11 +222,16 @@ func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.
 // consumerProtocol is the protocol type whose metadata contain the members' subscriptions.
 const consumerProtocol = "consumer"
 
+// namesItsTopics says whether it is known which offsets a group's members need.
+func (g *group) namesItsTopics() bool {
+	return g.protocolType == consumerProtocol || g.typeName() == streamsProtocol
+}
+
 // subscribedAmong returns those of the topics that a member subscribes to. It returns all if a
 // member's metadata cannot be parsed. g may be nil.
 func (g *group) subscribedAmong(topics map[string][]fsm.TP) map[string]bool {
 	subscribed := make(map[string]bool)
-	if g == nil || g.protocolType != consumerProtocol {
+	if g == nil || !g.namesItsTopics() {
 		return subscribed
 	}
 	note := func(names []string) {
@@ -236,10 +242,7 @@ func (g *group) subscribedAmong(topics map[string][]fsm.TP) map[string]bool {
 		}
 	}
 	if g.epochs != nil {
-		for _, m := range g.epochs.members {
-			note(m.Topics)
-			note(m.Matches)
-		}
+		g.epochs.kind.subscriptions(g.epochs, note)
 	}
 	for _, m := range g.order {
 		var s kmsg.ConsumerMemberMetadata

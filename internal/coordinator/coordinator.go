@@ -34,8 +34,9 @@ type Settings struct {
 	ConsumerInterval  time.Duration // group.consumer.assignment.interval.ms
 	ConsumerMaxSize   int           // group.consumer.max.size
 
-	MaxBytes int  // raft.max_entry_bytes; see limits.go
-	Full     bool // consumer groups have reached their limit in the catalog
+	MaxBytes    int  // raft.max_entry_bytes; see limits.go
+	Full        bool // consumer groups have reached their limit in the catalog
+	CatalogFull bool // the catalog has reached its own: nothing may make it larger
 
 	LeaderEpochs  bool // every member reads commits with leader epochs: fsm.LeaderEpochLevel
 	BothProtocols bool // a consumer group may have members of both: fsm.ShareLevel
@@ -83,7 +84,7 @@ type Coordinator struct {
 type Committed struct {
 	Generation *consumers.Generation
 	Members    *consumers.EpochMembers
-	Share      bool // Members are those of a share group
+	Of         consumers.UpdateOf // the type of the Members
 }
 
 // New returns a Coordinator with the committed members of each consumer group. All members'
@@ -207,7 +208,10 @@ func (c *Coordinator) DropDeleted(known func(group string) bool) {
 
 // dropUnused drops a consumer group that never had a member.
 func (c *Coordinator) dropUnused(g *group) {
-	hadMembers := g.generation > 0 || g.epochs != nil && g.epochs.committed
+	if g.epochs != nil && !g.epochs.committed && !g.proposing { // its first member was refused
+		g.epochs = nil
+	}
+	hadMembers := g.generation > 0 || g.epochs != nil
 	mayGetMembers := g.state != empty || len(g.pendingIDs) > 0 || g.proposing
 	if !hadMembers && !mayGetMembers && c.groups[g.name] == g {
 		delete(c.groups, g.name)

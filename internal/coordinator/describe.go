@@ -13,7 +13,7 @@ func (c *Coordinator) Describe(name string) (d kmsg.DescribeGroupsResponseGroup,
 	if g == nil {
 		return d, false
 	}
-	if g.epochs.size() > 0 || g.isShare() { // as in Kafka: ConsumerGroupDescribe returns its members
+	if g.epochs.size() > 0 || g.typeName() != consumerProtocol { // as in Kafka: ConsumerGroupDescribe returns its members
 		d.State = "Dead"
 		return d, true
 	}
@@ -38,12 +38,13 @@ func (c *Coordinator) List() []kmsg.ListGroupsResponseGroup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lookUpShareGroups()
+	topics := c.latestTopics()
 	all := make([]kmsg.ListGroupsResponseGroup, 0, len(c.groups))
 	for name, g := range c.groups {
 		one := kmsg.NewListGroupsResponseGroup()
 		one.Group, one.ProtocolType, one.GroupState, one.GroupType = name, g.protocolType, g.state.String(), "classic"
 		if g.epochs != nil {
-			one.GroupState, one.GroupType = g.epochs.state(), g.protocolType
+			one.GroupState, one.GroupType = g.epochs.state(topics), g.typeName()
 		}
 		all = append(all, one)
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
@@ -31,22 +30,22 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	}
 	next.Away = false
 	h.describe(&next)
+	h.askShutdown(&u.Epochs)
 	// The names of topics are compared once. A heartbeat without them must not pay for them.
-	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern || !sameNames(next.Matches, before.Matches)
+	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern || !sameNames(next.Matches, before.Matches) ||
+		next.Streams != before.Streams
 	if (changed || epochMemberBytes(withoutNames(next)) > epochMemberBytes(withoutNames(before))) && !c.membersFit(g, &before, &next) {
-		h.refuse(refused(kerr.GroupMaxSizeReached, "The members and their subscriptions would have more than %d bytes (raft.max_entry_bytes).", c.settings().MaxBytes))
+		h.refuse(refused(kerr.GroupMaxSizeReached, "The members and their subscriptions would have more than %d bytes (raft.max_entry_bytes), or lockstep status says that the catalog is full.", c.settings().MaxBytes))
 		return
 	}
-	if h.share && (changed || e.topics != c.topics.Version) {
-		if r := c.tooManyQueues(g.name, c.topics.subscribed(&next)); r != nil {
-			h.refuse(r)
-			return
-		}
+	if r := e.kind.admit(c, g, h, &next, changed); r != nil {
+		h.refuse(r)
+		return
 	}
-	if h.classic != nil || h.share && changed { // the answer has the assignment
+	if h.classic != nil || changed && g.isShare() { // the answer has the assignment
 		t.interval = 0
 	}
-	full := h.full() || h.share && h.MemberEpoch != before.Epoch // it has missed an answer
+	full := e.kind.wantsAssignment(h, &before, owned)
 	c.updateTargets(e, &next, u, changed, t.interval)
 	e.reconcile(&next, u.Epochs.Target, c.topics, changed, owned)
 	answer := func() {
@@ -54,7 +53,7 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 			stored := e.members[next.ID]
 			stored.matched, stored.matchedAt = h.Matches.version, time.Now()
 		}
-		h.answerWith(c.topics, t, &next, full || !slices.Equal(next.Assigned, before.Assigned))
+		e.kind.answer(c, g, h, t, &next, full || !slices.Equal(next.Assigned, before.Assigned))
 	}
 	if changed || !withoutNames(next).Equal(withoutNames(before)) {
 		u.Changed = append(u.Changed, next)
@@ -86,14 +85,14 @@ func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, 
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
 	due := func() bool {
-		return u.Epochs.Group > u.Epochs.Target && time.Since(e.assigned) >= interval
+		return u.Epochs.Group > u.Epochs.Target && time.Since(e.assigned) >= interval && !time.Now().Before(e.delayed)
 	}
 	if !changed && e.topics == c.topics.Version && !due() {
 		return // the usual heartbeat, whose cost must not grow with the number of members
 	}
 	topics, all := c.topics, e.membersAfter(next, u.Removed)
 	if changed || e.topics != topics.Version {
-		if hash := topics.hash(topics.subscribedByAny(all)); changed || hash != e.Topics {
+		if hash := e.kind.hash(topics, all); changed || hash != e.Topics {
 			u.Epochs.Group, u.Epochs.Topics = e.Group+1, hash
 		}
 		e.topics = topics.Version
@@ -101,7 +100,7 @@ func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, 
 	if !due() {
 		return
 	}
-	topics.assign(all, e.share)
+	e.kind.assign(topics, all)
 	// The interval begins after the work, so that long work leaves time for other consumer groups.
 	u.Epochs.Target, e.assigned = u.Epochs.Group, time.Now()
 	for _, m := range all {
@@ -120,11 +119,11 @@ func (c *Coordinator) answerConfirmed(member string, h *EpochHeartbeat) {
 			return
 		}
 		c.withGroup(h.Group, func(g *group) { // the member may have been removed meanwhile
-			if g == nil || g.epochs.size() == 0 || g.epochs.members[member] == nil {
+			if g == nil || g.epochs.size() == 0 || g.epochs.members[member] == nil || g.typeName() != h.kind.name() {
 				h.refuse(refused(kerr.UnknownMemberID, "Member %s is not a member of group %s.", member, h.Group))
 				return
 			}
-			h.answerWith(c.topics, c.timingOf(g), &g.epochs.members[member].EpochMember, true)
+			g.epochs.kind.answer(c, g, h, c.timingOf(g), &g.epochs.members[member].EpochMember, true)
 		}, h.refuseNotCoordinator)
 	})
 }
@@ -151,6 +150,9 @@ func (h *EpochHeartbeat) describe(m *consumers.EpochMember) {
 		m.Matches = h.Matches.Topics
 	}
 	m.ClientID, m.ClientHost, m.Classic = h.Client.ID, h.Client.Host, h.classic
+	if h.streams != nil {
+		m.Streams = h.streams.Update(m.Streams)
+	}
 }
 
 // membersAfter returns copies of all members after an update: with next, and without the
@@ -176,7 +178,7 @@ func (t *Topics) subscribedByAny(members []*consumers.EpochMember) (all []uint64
 }
 
 // assign computes all members' targets.
-func (t *Topics) assign(members []*consumers.EpochMember, share bool) {
+func (t *Topics) assign(members []*consumers.EpochMember, assignor func([]*subscriber, map[uint64]int32)) {
 	partitions := make(map[uint64]int32)
 	subscribers := make([]*subscriber, len(members))
 	byID := make(map[string]*consumers.EpochMember, len(members))
@@ -188,36 +190,9 @@ func (t *Topics) assign(members []*consumers.EpochMember, share bool) {
 		partitions[topic] = t.ByName[t.names[topic]].Partitions
 	}
 	sortSubscribers(subscribers)
-	switch {
-	case share:
-		assignShared(subscribers, partitions)
-	case assignorOf(members) == rangeAssignor:
-		assignRanges(subscribers, partitions)
-	default:
-		assignEvenly(subscribers, partitions)
-	}
+	assignor(subscribers, partitions)
 	for _, s := range subscribers {
 		slices.SortFunc(s.gets, fsm.TP.Compare)
 		byID[s.id].Target = s.gets
 	}
-}
-
-// answerWith answers a heartbeat with a member's epoch, and with its assignment if that is
-// asked for.
-func (h *EpochHeartbeat) answerWith(topics *Topics, t timing, m *consumers.EpochMember, assignment bool) {
-	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
-	resp.HeartbeatIntervalMillis = int32(t.heartbeat.Milliseconds())
-	if assignment {
-		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
-		for _, tp := range m.Assigned {
-			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != topics.kafkaID(tp.Topic) {
-				a.Topics = append(a.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: topics.kafkaID(tp.Topic)})
-			}
-			last := &a.Topics[len(a.Topics)-1]
-			last.Partitions = append(last.Partitions, tp.Partition)
-		}
-		resp.Assignment = &a
-	}
-	h.Answer(resp)
 }

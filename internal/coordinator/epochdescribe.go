@@ -1,13 +1,9 @@
 package coordinator
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
-	"lockstep/fsm/consumers"
 )
 
 // Kafka's types of members.
@@ -19,23 +15,21 @@ const (
 // DescribeEpochs returns a consumer group that uses the consumer protocol. It returns false
 // for any other.
 func (c *Coordinator) DescribeEpochs(name string) (kmsg.ConsumerGroupDescribeResponseGroup, bool) {
-	return c.describeEpochs(name, false)
+	return c.describeEpochs(name, consumerProtocol)
 }
 
-func (c *Coordinator) describeEpochs(name string, share bool) (d kmsg.ConsumerGroupDescribeResponseGroup, ok bool) {
+func (c *Coordinator) describeEpochs(name, typeName string) (d kmsg.ConsumerGroupDescribeResponseGroup, ok bool) {
 	d = kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group = name
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.lookUp(name)
-	if g == nil || g.epochs == nil || g.isShare() != share {
+	if g == nil || g.epochs == nil || g.typeName() != typeName {
 		return d, false
 	}
 	e, topics := g.epochs, c.latestTopics()
-	var all []*consumers.EpochMember
-	for _, id := range slices.Sorted(maps.Keys(e.members)) {
-		m := &e.members[id].EpochMember
-		all = append(all, m)
+	all := e.sorted()
+	for _, m := range all {
 		one := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		one.MemberID, one.MemberEpoch, one.ClientID, one.ClientHost, one.MemberType = m.ID, m.Epoch, m.ClientID, m.ClientHost, consumerMember
 		if m.Classic != nil {
@@ -46,7 +40,7 @@ func (c *Coordinator) describeEpochs(name string, share bool) (d kmsg.ConsumerGr
 		one.Assignment, one.TargetAssignment = topics.show(m.Assigned), topics.show(m.Target)
 		d.Members = append(d.Members, one)
 	}
-	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = e.state(), e.Group, e.Target, assignorOf(all)
+	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = e.state(topics), e.Group, e.Target, assignorOf(all)
 	return d, true
 }
 

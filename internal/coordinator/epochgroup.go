@@ -13,21 +13,22 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// The members of a consumer group that uses the consumer protocol (KIP-848). Each member
+// The members of a group that uses the consumer protocol (KIP-848), or one like it: see groupType. Each member
 // reports its subscriptions and its partitions. The coordinator computes the targets, and
 // sends each member its assignment in the answer to the next heartbeat.
 
 // epochGroup holds the committed members of such a consumer group.
 type epochGroup struct {
 	consumers.Epochs
+	kind    groupType
 	members map[string]*epochMember
 	static  map[string]string // member ids by group.instance.id
-	owners  map[fsm.TP]string // the member that has a partition, until it has given it up
+	owners  map[claim]string  // a member has one until it has given the partition up
 	topics  uint64            // version of the topics that Epochs.Topics was computed from
 
 	assigned  time.Time // when the targets were last computed
+	delayed   time.Time // no targets are computed before
 	committed bool      // the catalog has it
-	share     bool      // see share.go
 
 	classic    int            // members of the classic protocol
 	supporters map[string]int // how many of them support a protocol
@@ -62,37 +63,36 @@ func newEpochGroup(generation int32) *epochGroup {
 		Epochs:     consumers.Epochs{Group: epoch, Target: epoch},
 		members:    make(map[string]*epochMember),
 		static:     make(map[string]string),
-		owners:     make(map[fsm.TP]string),
+		owners:     make(map[claim]string),
 		supporters: make(map[string]int),
 	}
 }
 
-// useEpochs makes a group without members a share group, or one of the consumer protocol.
-func (g *group) useEpochs(share bool) {
-	g.epochs, g.protocolType = newEpochGroup(g.generation), consumerProtocol
-	if share {
-		g.epochs.share, g.protocolType = true, shareProtocol
-	}
+// useEpochs gives a group without members a type.
+func (g *group) useEpochs(kind groupType) {
+	g.epochs = newEpochGroup(g.generation)
+	g.epochs.kind = kind
 }
 
-// loadEpochs is load for the consumer protocol. The members' timers start at full length.
-func (c *Coordinator) loadEpochs(g *group, committed *consumers.EpochMembers, share bool) error {
-	all, err := committed.All()
+// loadEpochs is load for members with epochs. Their timers start at full length.
+func (c *Coordinator) loadEpochs(g *group, has Committed) error {
+	all, err := has.Members.All()
 	if err != nil {
 		return err
 	}
-	g.useEpochs(share)
-	g.epochs.Epochs, g.epochs.committed = committed.Epochs, true
-	for i := range all {
-		c.putEpochMember(g, &all[i])
+	kind, err := typeOf(has)
+	if err != nil {
+		return err
 	}
+	g.useEpochs(kind)
+	c.applyUpdate(g, &consumers.UpdateMembers{Epochs: has.Members.Epochs, Changed: all})
 	return nil
 }
 
 // applyUpdate applies a committed update.
 func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	e := g.epochs
-	e.Epochs, e.committed = update.Epochs, true
+	e.Epochs, e.committed, g.protocolType = update.Epochs, true, e.kind.name()
 	for _, id := range update.Removed {
 		if m := e.members[id]; m != nil {
 			e.drop(m)
@@ -123,14 +123,13 @@ func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember)
 	if isNew {
 		m.session.set(c.timingOf(g).sessionOf(m))
 	}
-	if e.share { // nobody owns a partition
-		return
-	}
 	if m.Instance != "" {
 		e.static[m.Instance] = id
 	}
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		e.owners[tp] = id
+		for _, one := range e.kind.claims(committed, tp) {
+			e.owners[one] = id
+		}
 	}
 	switch {
 	case len(m.Revoking) == 0:
@@ -152,10 +151,25 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 func (e *epochGroup) release(m *epochMember) {
 	e.countClassic(m, -1)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		if e.owners[tp] == m.ID {
-			delete(e.owners, tp)
+		for _, one := range e.kind.claims(&m.EpochMember, tp) {
+			if e.owners[one] == m.ID {
+				delete(e.owners, one)
+			}
 		}
 	}
+}
+
+// isFree says whether no other member keeps one from having a partition.
+func (e *epochGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
+	return !slices.ContainsFunc(e.kind.claims(m, tp), func(one claim) bool { return e.owners[one] != "" && e.owners[one] != m.ID })
+}
+
+// sorted returns the members in the order of their ids.
+func (e *epochGroup) sorted() (all []*consumers.EpochMember) {
+	for _, id := range slices.Sorted(maps.Keys(e.members)) {
+		all = append(all, &e.members[id].EpochMember)
+	}
+	return all
 }
 
 func (m *epochMember) stopAlarms() {
@@ -193,16 +207,19 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 	if u.Epochs.Group < math.MaxInt32 { // members can be removed even then
 		u.Epochs.Group++
 	}
+	if len(ids) == g.epochs.size() {
+		u.Epochs.Shutdown = ""
+	}
 	c.update(g, u, then, ended)
 }
 
 // state returns the state's name in Kafka's tools.
-func (e *epochGroup) state() string {
+func (e *epochGroup) state(t *Topics) string {
 	switch {
 	case len(e.members) == 0:
 		return "Empty"
-	case e.share:
-		return "Stable"
+	case e.kind.state(t) != "":
+		return e.kind.state(t)
 	case e.Group > e.Target:
 		return "Assigning"
 	}
@@ -270,6 +287,13 @@ func (g *group) olderEpoch(by Committer) *epochMember {
 	return nil
 }
 
+// hasHad says whether a member has had a partition since an epoch.
+func (e *epochGroup) hasHad(m *epochMember, t *Topics, tp fsm.TP, epoch int32) bool {
+	tp, read := e.kind.assignedAs(t, tp)
+	since, has := m.Holds(tp)
+	return read && has && since <= epoch
+}
+
 // MayFetch decides whether a member may fetch committed offsets in an epoch.
 func (c *Coordinator) MayFetch(group, member string, epoch int32) int16 {
 	c.mu.Lock()
@@ -288,6 +312,6 @@ func (c *Coordinator) MayFetch(group, member string, epoch int32) int16 {
 }
 
 // isStable says whether all members have their assignments.
-func (g *group) isStable() bool {
-	return g.state == stable || g.epochs.size() > 0 && g.epochs.state() == "Stable"
+func (g *group) isStable(t *Topics) bool {
+	return g.state == stable || g.epochs.size() > 0 && g.epochs.state(t) == "Stable"
 }

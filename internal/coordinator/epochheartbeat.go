@@ -1,14 +1,15 @@
 package coordinator
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
+	"lockstep/internal/coordinator/streams"
 )
 
 // Members of the consumer protocol use ConsumerGroupHeartbeat to join and leave, to report
@@ -38,8 +39,13 @@ type EpochHeartbeat struct {
 	Matches *Matches // from Match, without topics that the member may not read
 	Answer  func(*kmsg.ConsumerGroupHeartbeatResponse)
 
-	share   bool               // it stands for a ShareGroupHeartbeat
+	kind    groupType          // that the group must have, or gets
 	classic *consumers.Classic // it stands for a JoinGroup
+
+	// If it stands for a StreamsGroupHeartbeat.
+	streams       *streams.Heartbeat
+	shutdown      bool
+	answerStreams func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
 }
 
 func (h *EpochHeartbeat) refuse(r *refusal) {
@@ -52,11 +58,14 @@ func (h *EpochHeartbeat) refuseNotCoordinator() {
 	h.refuse(&refusal{kerr.NotCoordinator.Code, "Another node coordinates."})
 }
 
-// full says whether the heartbeat has all fields. The member then wants its assignment in
-// the answer.
-func (h *EpochHeartbeat) full() bool {
-	return h.MemberEpoch == epochJoins || h.RebalanceTimeoutMillis != -1 && h.Topics != nil &&
-		(h.SubscribedTopicNames != nil || h.SubscribedTopicRegex != nil)
+// shownID is how much of its id is kept of a member that asks for a shutdown.
+const shownID = 200
+
+// askShutdown notes the first member that asks all others to stop.
+func (h *EpochHeartbeat) askShutdown(e *consumers.Epochs) {
+	if h.shutdown {
+		e.Shutdown = cmp.Or(e.Shutdown, h.MemberID[:min(len(h.MemberID), shownID)])
+	}
 }
 
 func (h *EpochHeartbeat) invalid() *refusal {
@@ -94,6 +103,9 @@ func (c *Coordinator) EpochHeartbeat(h *EpochHeartbeat) {
 		h.refuse(r)
 		return
 	}
+	if h.kind == nil {
+		h.kind = consumerType{}
+	}
 	if h.MemberID == "" { // in version 0 the coordinator creates the ids
 		h.MemberID = newUUID()
 	}
@@ -121,10 +133,9 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 	}
 	defer c.dropUnused(g)
 	if g.epochs == nil {
-		g.useEpochs(h.share)
+		g.useEpochs(h.kind)
 	}
-	topics := c.latestTopics()
-	owned := h.owned(topics)
+	owned := g.epochs.kind.owned(c.latestTopics(), h)
 	m, r := g.epochs.find(h, owned)
 	switch {
 	case r != nil:
@@ -132,7 +143,7 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 	case h.MemberEpoch >= epochJoins && g.epochs.Group >= lastEpoch:
 		return refused(kerr.InvalidGroupID, "Group %s has used up its epochs: delete it, or use another name.", h.Group)
 	case m == nil && g.epochs.size() >= c.timingOf(g).maxSize:
-		return refused(kerr.GroupMaxSizeReached, "The %s group has reached its maximum capacity of %d members.", g.protocolType, c.timingOf(g).maxSize)
+		return refused(kerr.GroupMaxSizeReached, "The %s group has reached its maximum capacity of %d members.", g.typeName(), c.timingOf(g).maxSize)
 	case h.MemberEpoch < epochJoins:
 		c.leaveEpochs(g, m, h)
 		return nil
@@ -166,8 +177,8 @@ func (e *epochGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *ref
 	if !m.Away && h.MemberEpoch == m.Previous && h.MemberEpoch < m.Epoch && owned != nil && len(without(owned, m.Assigned)) == 0 {
 		return m, nil
 	}
-	return nil, refused(kerr.FencedMemberEpoch, "The consumer group member has epoch %d, the group coordinator knows %d. "+
-		"The member must abandon all its partitions and rejoin.", h.MemberEpoch, m.Epoch)
+	return nil, refused(kerr.FencedMemberEpoch, "The %s group member has epoch %d, the group coordinator knows %d. "+
+		"The member must abandon all its partitions and rejoin.", e.kind.name(), h.MemberEpoch, m.Epoch)
 }
 
 // leaveEpochs removes a member that leaves. A static member that will return stays.
@@ -178,6 +189,7 @@ func (c *Coordinator) leaveEpochs(g *group, m *epochMember, h *EpochHeartbeat) {
 		h.Answer(resp)
 	}
 	if h.MemberEpoch == epochLeaves {
+		h.askShutdown(&g.epochs.Epochs) // the removal commits it
 		c.removeEpochMembers(g, []string{m.ID}, answer, h.refuseNotCoordinator)
 		return
 	}
@@ -189,26 +201,27 @@ func (c *Coordinator) leaveEpochs(g *group, m *epochMember, h *EpochHeartbeat) {
 // update commits a change of members and applies it.
 func (c *Coordinator) update(g *group, u *consumers.UpdateMembers, then, ended func()) {
 	u.Term, u.Group = c.term, g.name
-	if g.isShare() {
-		u.Of = consumers.OfShareGroup
-	}
+	g.epochs.kind.mark(g.epochs, u)
 	c.proposeFor(g, fsm.Binary(u), func(fsm.Result) {
 		c.applyUpdate(g, u)
 		then()
 	}, ended)
 }
 
-// owned returns the partitions that the member reports, nil if it reports none.
-func (h *EpochHeartbeat) owned(topics *Topics) []fsm.TP {
-	if h.Topics == nil {
+// otherType refuses a heartbeat if the name belongs to another type of group. One of the classic protocol may
+// become a consumer group at any time, a streams group when it has no members, and a share group never.
+func (c *Coordinator) otherType(g *group, h *EpochHeartbeat) *refusal {
+	wanted, fits := h.kind.name(), false
+	switch {
+	case g != nil && g.epochs != nil:
+		fits = g.typeName() == wanted
+	case wanted == shareProtocol:
+		fits = g == nil && !c.log.HasGroup(h.Group)
+	default:
+		fits = wanted == consumerProtocol || g == nil || g.state == empty
+	}
+	if fits {
 		return nil
 	}
-	all := []fsm.TP{}
-	for _, t := range h.Topics {
-		for _, p := range t.Partitions {
-			all = append(all, fsm.TP{Topic: topics.number(t.TopicID), Partition: p})
-		}
-	}
-	slices.SortFunc(all, fsm.TP.Compare)
-	return all
+	return refused(kerr.GroupIDNotFound, "Group %s is not a %s group.", h.Group, wanted)
 }

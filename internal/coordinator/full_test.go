@@ -36,3 +36,24 @@ func TestFullCatalogTakesNoNewGroup(t *testing.T) {
 		w.settle(a)
 	})
 }
+
+// At the limit of its whole state, the catalog takes only commits that do not make it larger.
+func TestCatalogAtItsLimitDoesNotGrow(t *testing.T) {
+	inWorld(t, func(w *world) {
+		full, stage, a, b := testSettings, w.stager(), w.consumer(""), w.consumer("")
+		w.settle(a)
+		full.CatalogFull = true
+		w.settings.Store(&full)
+		if code := a.commit(1); code != kerr.InvalidCommitOffsetSize.Code {
+			t.Errorf("a new offset: code %d", code)
+		}
+		w.settings.Store(&testSettings)
+		a.commit(1)
+		w.settings.Store(&full)
+		if b.join(); b.joined() != kerr.GroupMaxSizeReached.Code || a.commit(2) != codeNone {
+			t.Errorf("another member is told %+v, or an offset cannot be replaced", b.told)
+		}
+		stage("TxnOffsetCommit", Committer{Generation: -1}, 0, kerr.CoordinatorLoadInProgress, 0)
+		w.settle(a) // it joins again
+	})
+}

@@ -27,9 +27,11 @@ func FuzzRequests(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, choices []byte) {
 		inWorld(t, func(w *world) {
+			w.catalog.Catalog.FeatureLevel = fsm.StreamsLevel
+			w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "log", Partitions: 3, Groups: 1}))
 			s := &oddClient{w: w, choices: choices}
 			for len(s.choices) > 0 && !t.Failed() {
-				oneOf(s, s.join, s.join, s.join, s.sync, s.beat, s.beat, s.commit, s.leave, s.delete, s.wait, s.wait, w.takeOver)()
+				oneOf(s, s.join, s.join, s.join, s.sync, s.beat, s.beat, s.streamsBeat, s.streamsBeat, s.commit, s.leave, s.delete, s.wait, s.wait, w.takeOver)()
 				synctest.Wait()
 				w.expectUsable()
 				w.expectSums()
@@ -121,7 +123,7 @@ func (s *oddClient) bytes() []byte {
 }
 
 func (s *oddClient) group(usual string) string {
-	return mostly(s, usual, "", "g", "e", longestText, longestText+"x")
+	return mostly(s, usual, "", "g", "e", "s", longestText, longestText+"x")
 }
 
 func (s *oddClient) instance() *string { return oneOf(s, nil, nil, kmsg.StringPtr(s.text("static"))) }
@@ -181,7 +183,7 @@ func (s *oddClient) beat() {
 
 func (s *oddClient) commit() {
 	m, answered := s.member()
-	commit := consumers.OffsetCommit{Group: s.group(oneOf(s, "g", "e")), RetentionMs: oneOf[int64](s, -1, 0, math.MaxInt64),
+	commit := consumers.OffsetCommit{Group: s.group(oneOf(s, "g", "e", "s")), RetentionMs: oneOf[int64](s, -1, 0, math.MaxInt64),
 		Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: int64(s.number(7)), Metadata: string(s.bytes())}}}
 	s.w.coordinator().Commit(Committer{MemberID: m.id, Generation: m.epoch, Version: 9}, commit, func(int16, []int16) { answered(m) })
 }

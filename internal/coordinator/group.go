@@ -86,7 +86,7 @@ func (c *Coordinator) newGroup(name string) *group {
 // load gives a new consumer group its committed members.
 func (c *Coordinator) load(g *group, has Committed) error {
 	if has.Members != nil {
-		return c.loadEpochs(g, has.Members, has.Share)
+		return c.loadEpochs(g, has)
 	}
 	committed := has.Generation
 	if committed == nil {

@@ -84,7 +84,7 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		c.groups[j.Group] = g
 	}
 	defer c.dropUnused(g)
-	if g.isShare() {
+	if g.isShare() || g.typeName() != consumerProtocol && g.epochs.size() > 0 {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
 	}

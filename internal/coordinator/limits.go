@@ -29,6 +29,23 @@ func (c *Coordinator) hasNoRoom(g *group, name string) bool {
 	return g == nil && c.settings().Full && !c.log.HasGroup(name)
 }
 
+// CatalogFull says whether the catalog takes nothing that makes it larger.
+func (c *Coordinator) CatalogFull() bool { return c.settings().CatalogFull }
+
+// hasNoRoomFor says whether the catalog is full, and a commit would add to it.
+func (c *Coordinator) hasNoRoomFor(group string, offsets []consumers.OffsetToCommit) (grows bool) {
+	if c.CatalogFull() {
+		c.log.Read(func(s *fsm.Group) {
+			g := s.Catalog.Consumers.Groups[group]
+			grows = g == nil || slices.ContainsFunc(offsets, func(o consumers.OffsetToCommit) bool {
+				before, has := g.Offsets[o.TP]
+				return !has || len(o.Metadata) > len(before.Metadata)
+			})
+		})
+	}
+	return grows
+}
+
 // lastEpoch is the generation or epoch in which a consumer group begins to refuse its members.
 // The state machine rejects a counter that has wrapped, and that would end the coordinator of
 // all consumer groups. The numbers above are for removing the members, so that the consumer
@@ -56,8 +73,12 @@ func (c *Coordinator) rosterFits(g *group, j *joinRequest) bool {
 			size += len(m.ClientID) + len(m.ClientHost) + len(m.Instance) - memberBytes(&m.GroupMember)
 		}
 	}
-	return size <= c.settings().MaxBytes
+	known := g.members[j.MemberID] != nil || g.static[joins.Instance] != ""
+	return size <= c.settings().MaxBytes && (!c.CatalogFull() || known && memberBytes(&joins) <= bytesWhenFull)
 }
+
+// bytesWhenFull is what a member that joins again, or a group's assignments, may have in a full catalog.
+const bytesWhenFull = 64 << 10
 
 // memberBytes counts the id and the protocols' names twice: the roster repeats one of each.
 func memberBytes(m *consumers.GroupMember) int {
@@ -80,13 +101,21 @@ func (c *Coordinator) membersFit(g *group, before, next *consumers.EpochMember) 
 			size += epochMemberBytes(&m.EpochMember)
 		}
 	}
-	return len(g.name)+size <= c.settings().MaxBytes
+	var rest consumers.UpdateMembers
+	g.epochs.kind.mark(g.epochs, &rest)
+	return len(g.name)+len(rest.Topology)+size <= c.settings().MaxBytes && !c.CatalogFull()
 }
 
 func epochMemberBytes(m *consumers.EpochMember) int {
 	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.Rack) + len(m.ClientID) + len(m.ClientHost) + len(m.Pattern)
 	if m.Classic != nil {
 		size += memberBytes(&consumers.GroupMember{Protocols: m.Classic.Protocols})
+	}
+	if s := m.Streams; s != nil {
+		size += shownID + len(s.Process) + len(s.Endpoint.Host)
+		for _, tag := range s.Tags {
+			size += stringOverhead + len(tag.Key) + len(tag.Value)
+		}
 	}
 	for _, names := range [][]string{m.Topics, m.Matches} {
 		for _, name := range names {

@@ -40,7 +40,7 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 	}
 	c.proposeFor(g, cmd, func(fsm.Result) {
 		g.dropClassic()
-		g.useEpochs(false)
+		g.useEpochs(consumerType{})
 		c.applyUpdate(g, u)
 		if r := c.beat(g, h); r != nil {
 			h.refuse(r)
@@ -115,7 +115,7 @@ func (g *group) dropClassic() {
 // is refused a commit. The generation has no leader, and a rebalance follows that chooses one.
 func (c *Coordinator) resumeClassic(g *group) {
 	e := g.epochs
-	if g.proposing || e.classic < e.size() || e.state() != "Stable" {
+	if g.proposing || e.classic < e.size() || e.state(c.topics) != "Stable" {
 		return
 	}
 	a := &consumers.ResumeGeneration{BeginGeneration: consumers.BeginGeneration{Term: c.term, Group: g.name, Number: e.Group}}

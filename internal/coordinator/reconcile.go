@@ -26,12 +26,7 @@ func (e *epochGroup) reconcile(m *consumers.EpochMember, target int32, topics *T
 // it shall not keep; until then it stays in its epoch. Then it gets those that no other
 // member has. owned is what the member reports; nil if it reports nothing.
 func (e *epochGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
-	reads := func(tp fsm.TP) bool {
-		name, exists := topics.names[tp.Topic]
-		_, named := slices.BinarySearch(m.Topics, name)
-		_, matched := slices.BinarySearch(m.Matches, name)
-		return exists && (named || matched)
-	}
+	reads := func(tp fsm.TP) bool { return e.kind.reads(topics, m, tp) }
 	released := func(partitions []fsm.TP) bool {
 		return len(partitions) == 0 || owned != nil && !overlap(owned, partitions)
 	}
@@ -51,7 +46,7 @@ func (e *epochGroup) moveMember(m *consumers.EpochMember, target int32, topics *
 		m.Assigned, m.Revoking = kept, lost
 		return
 	}
-	free := filter(without(wanted, kept), func(tp fsm.TP) bool { return e.owners[tp] == "" || e.owners[tp] == m.ID })
+	free := filter(without(wanted, kept), func(tp fsm.TP) bool { return e.isFree(m, tp) })
 	m.Assigned, m.Revoking = union(kept, free), nil
 	m.Waits = len(m.Assigned) < len(wanted)
 	if m.Epoch != target {

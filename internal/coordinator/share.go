@@ -18,7 +18,28 @@ import (
 const shareProtocol = "share"
 
 // isShare says whether g is a share group; g may be nil.
-func (g *group) isShare() bool { return g != nil && g.epochs != nil && g.epochs.share }
+func (g *group) isShare() bool { return g.typeName() == shareProtocol }
+
+type shareType struct{ consumerType }
+
+func (shareType) name() string                                       { return shareProtocol }
+func (shareType) mark(_ *epochGroup, u *consumers.UpdateMembers)     { u.Of = consumers.OfShareGroup }
+func (shareType) state(*Topics) string                               { return "Stable" }
+func (shareType) assign(t *Topics, members []*consumers.EpochMember) { t.assign(members, assignShared) }
+func (shareType) claims(*consumers.EpochMember, fsm.TP) []claim      { return nil }
+func (shareType) subscriptions(*epochGroup, func([]string))          {}
+
+func (shareType) admit(c *Coordinator, g *group, _ *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal {
+	if changed || g.epochs.topics != c.topics.Version {
+		return c.tooManyQueues(g.name, c.topics.subscribed(next))
+	}
+	return nil
+}
+
+// wantsAssignment also holds for a member that has missed a response.
+func (s shareType) wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool {
+	return h.MemberEpoch != m.Epoch || s.consumerType.wantsAssignment(h, m, owned)
+}
 
 // lookUp returns a group, nil if there is none. A share group may have entered the catalog without a member.
 func (c *Coordinator) lookUp(name string) *group {
@@ -26,8 +47,8 @@ func (c *Coordinator) lookUp(name string) *group {
 		c.log.Read(func(s *fsm.Group) {
 			if stored := s.Catalog.Consumers.Groups[name]; stored != nil && stored.Shared != nil {
 				g := c.newGroup(name)
-				g.useEpochs(true)
-				g.epochs.Epochs, g.epochs.committed = stored.Members.Epochs, true
+				g.useEpochs(shareType{})
+				c.applyUpdate(g, &consumers.UpdateMembers{Epochs: stored.Members.Epochs})
 				c.groups[name] = g
 			}
 		})
@@ -48,7 +69,7 @@ func (c *Coordinator) lookUpShareGroups() {
 func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Client, answer func(*kmsg.ShareGroupHeartbeatResponse)) {
 	as := &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.GroupID, MemberID: req.MemberID, MemberEpoch: req.MemberEpoch, RackID: req.RackID,
 		SubscribedTopicNames: req.SubscribedTopicNames, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: as, Client: from, share: true, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: as, Client: from, kind: shareType{}, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		resp := &kmsg.ShareGroupHeartbeatResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, MemberID: r.MemberID,
 			MemberEpoch: r.MemberEpoch, HeartbeatIntervalMillis: r.HeartbeatIntervalMillis}
 		if r.Assignment != nil {
@@ -64,17 +85,6 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from 
 		return
 	}
 	c.EpochHeartbeat(h)
-}
-
-// otherType refuses a heartbeat if the name belongs to the other type of group.
-func (c *Coordinator) otherType(g *group, h *EpochHeartbeat) *refusal {
-	switch {
-	case !h.share && g.isShare():
-		return refused(kerr.GroupIDNotFound, "Group %s is not a consumer group.", h.Group)
-	case h.share && !g.isShare() && (g != nil || c.log.HasGroup(h.Group)):
-		return refused(kerr.GroupIDNotFound, "Group %s is not a share group.", h.Group)
-	}
-	return nil
 }
 
 // tooManyQueues refuses topics, each named once, that the catalog has no room for.
@@ -121,7 +131,7 @@ func (c *Coordinator) AlterQueues(a consumers.AlterQueues, done func(code int16,
 
 // DescribeShare returns a share group. It returns false for any other.
 func (c *Coordinator) DescribeShare(name string) (kmsg.ShareGroupDescribeResponseGroup, bool) {
-	as, ok := c.describeEpochs(name, true)
+	as, ok := c.describeEpochs(name, shareProtocol)
 	d := kmsg.ShareGroupDescribeResponseGroup{GroupID: name, GroupState: as.State, GroupEpoch: as.Epoch, AssignmentEpoch: as.AssignmentEpoch, Assignor: shareAssignor}
 	for _, m := range as.Members {
 		one := kmsg.ShareGroupDescribeResponseGroupMember{MemberID: m.MemberID, RackID: m.RackID, MemberEpoch: m.MemberEpoch,

@@ -105,6 +105,9 @@ func TestLimitOfQueues(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.upgrade()
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "wide", Partitions: fsm.MaxPartitions, Groups: 1}))
+		if w.catalog.Catalog.Consumers.QueuesFit(w.catalog.Catalog, longestText, []uint64{2}) {
+			t.Error("the longest name fits 10,000 times")
+		}
 		for i := range consumers.MaxQueues / fsm.MaxPartitions {
 			w.apply(fsm.Control(fsm.KindAlterQueues, consumers.AlterQueues{Term: w.term, Group: fmt.Append(nil, i), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 2}}}}))
 		}

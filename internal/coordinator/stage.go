@@ -19,11 +19,15 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 		return
 	}
 	c.withGroup(stage.Group, func(g *group) {
+		if c.CatalogFull() { // the ends of open transactions make room
+			done(kerr.CoordinatorLoadInProgress.Code, nil)
+			return
+		}
 		if c.hasNoRoom(g, stage.Group) {
 			done(kerr.InvalidCommitOffsetSize.Code, nil)
 			return
 		}
-		if code := g.mayStage(by, stage.Offsets); code != codeNone {
+		if code := c.mayStage(g, by, stage.Offsets); code != codeNone {
 			done(code, nil)
 			return
 		}
@@ -45,7 +49,7 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 
 // mayStage is mayCommit for a transaction. Older producers name no member, so such a request is taken
 // beside members. A rebalance does not hold it up. g may be nil.
-func (g *group) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16 {
+func (c *Coordinator) mayStage(g *group, by Committer, offsets []consumers.OffsetToCommit) int16 {
 	switch {
 	case g.isShare():
 		return kerr.GroupIDNotFound.Code
@@ -54,7 +58,7 @@ func (g *group) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16
 	case g == nil:
 		return kerr.IllegalGeneration.Code
 	case g.epochs.size() > 0:
-		return g.epochs.mayStage(by, offsets)
+		return g.epochs.mayStage(c.latestTopics(), by, offsets)
 	}
 	if _, code := g.find(by.MemberID, by.Instance); code != codeNone {
 		return code
@@ -67,7 +71,7 @@ func (g *group) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16
 
 // mayStage takes an older epoch if the member has had all the partitions since. Producers do not know
 // STALE_MEMBER_EPOCH.
-func (e *epochGroup) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16 {
+func (e *epochGroup) mayStage(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
 	m := e.members[by.MemberID]
 	switch {
 	case m == nil:
@@ -78,7 +82,7 @@ func (e *epochGroup) mayStage(by Committer, offsets []consumers.OffsetToCommit) 
 		return kerr.IllegalGeneration.Code
 	}
 	for i := range offsets {
-		if since, ok := m.Holds(offsets[i].TP); !ok || since > by.Generation {
+		if !e.hasHad(m, t, offsets[i].TP, by.Generation) {
 			return kerr.IllegalGeneration.Code
 		}
 	}

@@ -93,7 +93,7 @@ func (c *Coordinator) assign(g *group, req *kmsg.SyncGroupRequest) {
 		next.Assignments = append(next.Assignments, given[m.ID])
 	}
 	cmd := fsm.Binary(&next)
-	if !c.fits(cmd) { // as in Kafka
+	if !c.fits(cmd) || c.CatalogFull() && cmd.Size() > bytesWhenFull { // as in Kafka
 		leader := g.members[g.leader]
 		leader.answerSync(kerr.UnknownServerError.Code)
 		leader.session.set(ms(leader.SessionMs))

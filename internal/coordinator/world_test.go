@@ -63,7 +63,7 @@ func (w *world) takeOver() {
 	committed := make(map[string]Committed)
 	for name, g := range w.catalog.Catalog.Consumers.Groups {
 		if g.Generation != nil || g.Members != nil || g.LastMemberMs != 0 {
-			committed[name] = Committed{g.Generation, g.Members, g.Shared != nil}
+			committed[name] = Committed{g.Generation, g.Members, g.Of()}
 		}
 	}
 	w.mu.Unlock()

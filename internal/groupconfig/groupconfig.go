@@ -24,6 +24,12 @@ const (
 	Renewal        = "share.renew.acknowledge.enable"
 )
 
+// The configs of streams groups.
+const (
+	InitialDelay = "streams.initial.rebalance.delay.ms"
+	Standbys     = "streams.num.standby.replicas"
+)
+
 // The configs of members. Each follows the type of its group, such as "share".
 const (
 	Session   = ".session.timeout.ms"
@@ -31,11 +37,13 @@ const (
 	Interval  = ".assignment.interval.ms"
 )
 
-// Limits that only brokers' settings have.
-const (
-	maxMembers  = "group.share.max.size"
-	maxSessions = "group.share.max.share.sessions"
-)
+// maxSessions is a limit that only brokers' settings have.
+const maxSessions = "group.share.max.share.sessions"
+
+// maxMembers has Kafka's default of another, by the type of group.
+var maxMembers = map[string]int{"share": 200, "streams": math.MaxInt32}
+
+func maxMembersSetting(kind string) string { return "group." + kind + ".max.size" }
 
 // numbers has Kafka's default and bounds of each config that is a number. Brokers' settings replace them.
 var numbers = map[string]struct{ usual, least, most int }{
@@ -49,12 +57,11 @@ var numbers = map[string]struct{ usual, least, most int }{
 	MaxLocks:               {2_000, 100, 4_000},
 	LockDuration:           {30_000, 15_000, 60_000},
 
-	// These are only stored.
-	"streams" + Session:                  {45_000, 45_000, 60_000},
-	"streams" + Heartbeat:                {5_000, 5_000, 15_000},
-	"streams" + Interval:                 {1_000, 0, 15_000},
-	"streams.initial.rebalance.delay.ms": {3_000, 0, math.MaxInt32},
-	"streams.num.standby.replicas":       {0, 0, 2},
+	"streams" + Session:   {45_000, 45_000, 60_000},
+	"streams" + Heartbeat: {5_000, 5_000, 15_000},
+	"streams" + Interval:  {1_000, 0, 15_000},
+	InitialDelay:          {3_000, 0, math.MaxInt32},
+	Standbys:              {0, 0, 2},
 }
 
 // words has the values of the other configs, the default first.
@@ -92,10 +99,17 @@ func boundSetting(name, bound string) string {
 
 // BrokerSettings returns the brokers' settings that a Config reads.
 func BrokerSettings() []string {
-	all := []string{maxMembers, maxSessions}
+	all := []string{maxSessions}
+	for kind := range maxMembers {
+		all = append(all, maxMembersSetting(kind))
+	}
 	for name := range numbers {
-		if !strings.HasPrefix(name, "streams.") {
-			all = append(all, DefaultSetting(name), boundSetting(name, "min"), boundSetting(name, "max"))
+		switch all = append(all, DefaultSetting(name)); name {
+		case InitialDelay:
+		case Standbys:
+			all = append(all, boundSetting(name, "max"))
+		default:
+			all = append(all, boundSetting(name, "min"), boundSetting(name, "max"))
 		}
 	}
 	return all
@@ -138,8 +152,10 @@ func (c Config) Value(name string) string {
 	return strconv.Itoa(c.Number(name))
 }
 
-// MaxMembers returns how many members a share group may have.
-func (c Config) MaxMembers() int { return number(c.Brokers[maxMembers], 200) }
+// MaxMembers returns how many members a group of the type share or streams may have.
+func (c Config) MaxMembers(kind string) int {
+	return number(c.Brokers[maxMembersSetting(kind)], maxMembers[kind])
+}
 
 // MaxSessions returns how many share sessions a node may have.
 func (c Config) MaxSessions() int { return number(c.Brokers[maxSessions], 2_000) }

@@ -11,6 +11,9 @@ import (
 // The newest versions that both Burrow and kminion read.
 const keyVersion, valueVersion = 1, 3
 
+// groupKeyVersion marks the key of a whole group. Burrow forgets a group only by its tombstone.
+const groupKeyVersion = 2
+
 // recordOverhead is at least what a batch adds to a record's payload.
 const recordOverhead = 24
 
@@ -40,7 +43,10 @@ func encode(records []*record, maxBytes int) (batches []byte) {
 // payload returns the record's key, its value, and no headers.
 func (r *record) payload() []byte {
 	sized := func(b, field []byte) []byte { return append(binary.AppendVarint(b, int64(len(field))), field...) }
-	b := sized(nil, (&kmsg.OffsetCommitKey{Version: keyVersion, Group: r.group, Topic: r.topic, Partition: r.partition}).AppendTo(nil))
+	b := sized(nil, (&kmsg.OffsetCommitKey{Version: keyVersion, Group: r.key.Group, Topic: r.key.Topic, Partition: r.key.Partition}).AppendTo(nil))
+	if r.key.Topic == "" {
+		b = sized(nil, (&kmsg.GroupMetadataKey{Version: groupKeyVersion, Group: r.key.Group}).AppendTo(nil))
+	}
 	if r.deleted {
 		return append(binary.AppendVarint(b, -1), 0)
 	}

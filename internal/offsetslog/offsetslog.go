@@ -3,7 +3,8 @@
 //
 // The coordinator numbers them in its memory, from an offset that grows with its term. A later commit or deletion
 // takes the next number, and replaces its key's record. So a reader sees a compacted log, and a new coordinator is a
-// hole, after which everything comes again. Nothing is replicated, and nothing is done while nobody reads.
+// hole, after which everything comes again, with the deletions that the catalog remembers. Nothing is done
+// while nobody reads.
 package offsetslog
 
 import (
@@ -26,10 +27,11 @@ const (
 	// termBits leave a term room for 10,000 commits a second over two months.
 	termBits = 36
 	// A look at all offsets is followed by a pause of leastPause, or of pauseFactor times what it took.
-	leastPause  = 100 * time.Millisecond
-	pauseFactor = 50
-	// tombstonesFor is Kafka's delete.retention.ms.
-	tombstonesFor = 24 * time.Hour
+	leastPause    = 100 * time.Millisecond
+	pauseFactor   = 50
+	tombstonesFor = consumers.DeletionsKeptMs * time.Millisecond
+	// tombstonesBytes bounds those of earlier looks. It is above the catalog's bound, or they would come again.
+	tombstonesBytes = 8 * consumers.MaxDeletionsBytes
 )
 
 // Catalog is the catalog's Raft group, as the leader of one term sees it.
@@ -54,13 +56,10 @@ type Log struct {
 	due     time.Time // of the next look
 }
 
-type key struct {
-	group, topic string
-	partition    int32
-}
+type key = consumers.OffsetKey
 
 type record struct {
-	key
+	key         key
 	value       consumers.CommittedOffset
 	deleted     bool
 	offset      int64
@@ -87,6 +86,7 @@ func (l *Log) refresh() {
 		for _, name := range groups { // one at a time, because commits wait for the state's lock
 			l.catalog.Read(func(s *fsm.Group) { news = l.compare(news, s, name) })
 		}
+		l.catalog.Read(func(s *fsm.Group) { news = l.recall(news, s) })
 		l.append(news, now)
 	}
 	l.due = time.Now().Add(max(leastPause, pauseFactor*time.Since(now)))
@@ -98,11 +98,14 @@ func (l *Log) compare(news []*record, s *fsm.Group, name string) []*record {
 	if g == nil {
 		return news
 	}
+	if len(g.Offsets) > 0 { // it may have been deleted before, and its commits follow
+		delete(l.byKey, key{Group: name})
+	}
 	for tp, o := range g.Offsets {
-		k := key{name, s.Catalog.Topics[tp.Topic].Name, tp.Partition}
+		k := key{Group: name, Topic: s.Catalog.Topics[tp.Topic].Name, Partition: tp.Partition}
 		r := l.byKey[k]
 		if r == nil || r.deleted || r.value != o {
-			r = &record{key: k, value: o, timestampMs: l.catalog.ChangedAt().UnixMilli() - (s.ClockMs - o.CommitMs)}
+			r = &record{key: k, value: o, timestampMs: l.wallMs(s, o.CommitMs)}
 			l.byKey[k], news = r, append(news, r)
 		}
 		r.seen = l.index
@@ -110,19 +113,56 @@ func (l *Log) compare(news []*record, s *fsm.Group, name string) []*record {
 	return news
 }
 
-// append numbers new commits and deletions, and compacts the log. The newest record always stays, because readers
-// wait for it to know that they have caught up.
+func (l *Log) wallMs(s *fsm.Group, replicatedMs int64) int64 {
+	return l.catalog.ChangedAt().UnixMilli() - (s.ClockMs - replicatedMs)
+}
+
+// recall adds the deletions that this log has not seen: those of whole groups, and those before its first look.
+func (l *Log) recall(news []*record, s *fsm.Group) []*record {
+	for k, at := range s.Catalog.Consumers.Deleted {
+		exists := false
+		if g := s.Catalog.Consumers.Groups[k.Group]; g != nil {
+			t := s.Catalog.TopicByName(k.Topic)
+			exists = k.Topic == "" || t != nil && hasOffset(g, fsm.TP{Topic: t.ID, Partition: k.Partition})
+		}
+		if ms := l.wallMs(s, at); !exists && l.byKey[k] == nil && time.Since(time.UnixMilli(ms)) < tombstonesFor {
+			l.byKey[k] = &record{key: k, deleted: true, timestampMs: ms}
+			news = append(news, l.byKey[k])
+		}
+	}
+	return news
+}
+
+func hasOffset(g *consumers.Group, tp fsm.TP) bool {
+	_, has := g.Offsets[tp]
+	return has
+}
+
+// dropTombstones keeps the newest that fit, for a day. The last record always stays, because readers wait for it
+// to know that they have caught up.
+func (l *Log) dropTombstones(now time.Time) {
+	bytes := 0
+	for _, r := range slices.Backward(l.records) {
+		if !r.deleted || l.byKey[r.key] != r {
+			continue
+		}
+		if bytes += r.key.Bytes(); r.offset < l.next-1 && (bytes > tombstonesBytes || now.Sub(time.UnixMilli(r.timestampMs)) > tombstonesFor) {
+			delete(l.byKey, r.key)
+		}
+	}
+}
+
+// append numbers new commits and deletions, and compacts the log.
 func (l *Log) append(news []*record, now time.Time) {
+	l.dropTombstones(now)
 	for k, r := range l.byKey {
 		if !r.deleted && r.seen != l.index {
 			l.byKey[k] = &record{key: k, deleted: true, timestampMs: now.UnixMilli()}
 			news = append(news, l.byKey[k])
-		} else if r.deleted && r.offset < l.next-1 && now.Sub(time.UnixMilli(r.timestampMs)) > tombstonesFor {
-			delete(l.byKey, k)
 		}
 	}
 	slices.SortFunc(news, func(a, b *record) int {
-		return cmp.Or(cmp.Compare(a.timestampMs, b.timestampMs), cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+		return cmp.Or(cmp.Compare(a.timestampMs, b.timestampMs), a.key.Compare(b.key))
 	})
 	for _, r := range news {
 		r.offset = l.next

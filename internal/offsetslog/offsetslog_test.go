@@ -15,10 +15,12 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-// A reader sees commits and deletions, a compacted log from its start, and everything again from the next coordinator.
+// A reader sees commits and deletions, a compacted log from its start, and everything again from the next coordinator,
+// deletions included.
 func TestReaderFollowsTheOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
+		r.LevelIs(r.Members[1], fsm.FeatureLevel)
 		topic, began := r.Create(r.Members[1], "orders", 1), time.Now().UnixMilli()
 		commit := func(group string, offset int64) {
 			r.Commit(group, consumers.OffsetToCommit{TP: fsm.TP(topic.At(0)), Offset: offset})
@@ -33,6 +35,10 @@ func TestReaderFollowsTheOffsets(t *testing.T) {
 			got := ""
 			for _, record := range p.Records {
 				k, v := kmsg.OffsetCommitKey{}, kmsg.OffsetCommitValue{Offset: -1}
+				if g := new(kmsg.GroupMetadataKey); g.ReadFrom(record.Key) == nil && g.Version == 2 && record.Value == nil {
+					got, next = got+"no "+g.Group+" ", record.Offset+1
+					continue
+				}
 				if k.ReadFrom(record.Key) != nil || k.Topic != "orders" ||
 					record.Value != nil && (v.ReadFrom(record.Value) != nil || v.CommitTimestamp < began || v.CommitTimestamp > time.Now().UnixMilli()) {
 					t.Errorf("%+v: %+v", k, v)
@@ -53,12 +59,17 @@ func TestReaderFollowsTheOffsets(t *testing.T) {
 		reads(next, 1000, "b=4 ")
 		_, c := r.Coordinator()
 		c.Delete("c", func(int16) {})
-		reads(next, 1000, "c=-1 ")
-		reads(0, 1000, "a=1 b=4 c=-1 ")
+		reads(next, 1000, "no c c=-1 ")
+		reads(0, 1000, "a=1 b=4 no c c=-1 ")
 		if _, _, code := r.Members[1].Cluster.OffsetsLog().Read(r.Ctx(), next+1, 1000, 0); code != kerr.OffsetOutOfRange.Code {
 			t.Errorf("beyond the end: code %d", code)
 		}
+		deleted := make(chan int16, 1)
+		c.Delete("a", func(code int16) { deleted <- code }) // the reader is away
+		<-deleted
 		r.Stop(1)
-		reads(next, 1000, "a=1 b=4 ")
+		reads(next, 1000, "b=4 no c c=-1 no a a=-1 ")
+		commit("c", 5)
+		reads(0, 1000, "b=4 no a a=-1 c=5 ")
 	})
 }

@@ -41,7 +41,9 @@ func (c *Requests) offsetsLoop(ctx context.Context) {
 // is none, members cannot show that they are there.
 func (c *Requests) expireOffsets(ctx context.Context) error {
 	co := c.GroupCoordinator()
-	if co == nil || !c.HasGroups() {
+	var groups int
+	c.node.Catalog().Read(func(s *fsm.Group) { groups = len(s.Catalog.Consumers.Groups) })
+	if co == nil || groups == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)

@@ -64,6 +64,16 @@ func (c forClients) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from pr
 	c.Coordinator.ShareHeartbeat(req, coordinator.Client(from), answer)
 }
 
+func (c forClients) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from proxy.Sender) (resp *kmsg.StreamsGroupHeartbeatResponse, missing []kmsg.CreateTopicsRequestTopic) {
+	done := make(chan struct{})
+	c.Coordinator.StreamsHeartbeat(req, coordinator.Client(from), func(r *kmsg.StreamsGroupHeartbeatResponse, topics []kmsg.CreateTopicsRequestTopic) {
+		resp, missing = r, topics
+		close(done)
+	})
+	<-done // the coordinator answers also when it ends
+	return resp, missing
+}
+
 func (c forClients) AlterQueues(group string, starts map[proxy.TopicPartition]int64, deleted []uint64) *proxy.KafkaError {
 	a := consumers.AlterQueues{Group: []byte(group), Deleted: deleted}
 	for tp, offset := range starts {

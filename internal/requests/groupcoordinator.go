@@ -123,7 +123,7 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 	g.Read(func(s *fsm.Group) {
 		for name, consumer := range s.Catalog.Consumers.Groups {
 			if consumer.Generation != nil || consumer.Members != nil || consumer.LastMemberMs != 0 {
-				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members, Share: consumer.Shared != nil}
+				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members, Of: consumer.Of()}
 			}
 		}
 	})

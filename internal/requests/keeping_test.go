@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/statesize"
 	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/proxy"
 )
 
 // The catalog's leader has a mistake in its file. The other two keep offsets for a week.
@@ -60,6 +61,29 @@ func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 			func(code int16, _ []int16) { done <- code })
 		if code := <-done; code != kerr.InvalidCommitOffsetSize.Code {
 			t.Errorf("a new consumer group: code %d", code)
+		}
+	})
+}
+
+func TestFullCatalogTakesNoPartitionsAndNoTransactions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.StateLimits = statesize.Limits{State: 4000, ConsumerGroups: 1 << 20} })
+		topic := r.Create(r.Members[1], "orders", 1)
+		r.Commit(strings.Repeat("g", 4000), offsetOf(topic, 5))
+		m, _ := r.Coordinator()
+		r.Reports(m, "the limit", func(s status.Cluster) bool {
+			return strings.Contains(fmt.Sprint(s.Problems), fmt.Sprintf("node %d: the state", m.ID))
+		})
+		for _, err := range []error{m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "new", Partitions: 1}), m.Cluster.CreatePartitions(r.Ctx(), "orders", 2)} {
+			if code, _ := proxy.AsKafkaError(err).Wire(); code != kerr.PolicyViolation.Code {
+				t.Errorf("more partitions: %v", err)
+			}
+		}
+		done := make(chan int16, 1)
+		m.Cluster.Transactions.AddConsumerGroup(proxy.TransactionalProducer{ID: "tx"}, "g", func(code int16) { done <- code })
+		if code := <-done; code != kerr.CoordinatorLoadInProgress.Code {
+			t.Errorf("AddOffsetsToTxn: code %d", code)
 		}
 	})
 }

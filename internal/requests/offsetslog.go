@@ -12,7 +12,7 @@ import (
 
 // HasGroups implements proxy.ConsumerGroups.
 func (c *Requests) HasGroups() (some bool) {
-	c.node.Catalog().Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups) > 0 })
+	c.node.Catalog().Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups)+len(s.Catalog.Consumers.Deleted) > 0 })
 	return some
 }
 

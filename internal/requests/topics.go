@@ -76,8 +76,13 @@ func (c *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.P
 	return err
 }
 
+var errCatalogFull = proxy.Errorf(kerr.PolicyViolation, "the cluster has no room for more partitions: delete unused topics and groups; lockstep status has the sizes")
+
 // CreateTopic implements proxy.Cluster.
 func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error {
+	if c.cfg.GroupSettings().CatalogFull {
+		return errCatalogFull
+	}
 	if err := c.checkBrokersTake(ctx, spec); err != nil {
 		return err
 	}
@@ -135,6 +140,9 @@ func (c *Requests) topicID(name string) uint64 {
 
 // CreatePartitions implements proxy.Cluster.
 func (c *Requests) CreatePartitions(ctx context.Context, name string, total int32) error {
+	if c.cfg.GroupSettings().CatalogFull {
+		return errCatalogFull
+	}
 	id := c.topicID(name)
 	if id == 0 {
 		return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "no such topic"}

@@ -84,6 +84,13 @@ func (m *Meter) ConsumerGroupsFull() bool {
 	return m.consumerGroups >= m.limits.ConsumerGroups
 }
 
+// CatalogFull says whether the state of the catalog's Raft group has reached its limit.
+func (m *Meter) CatalogFull() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.states) > 0 && m.states[fsm.CatalogGroup] >= m.limits.State
+}
+
 // Findings are for monitor.Config.Findings.
 func (m *Meter) Findings() (problems, warnings []string) {
 	m.mu.Lock()
@@ -102,7 +109,11 @@ func (m *Meter) Findings() (problems, warnings []string) {
 	judge("consumer groups take", m.consumerGroups, m.limits.ConsumerGroups, "new ones are refused",
 		"delete unused consumer groups, or lower groups.offsets_retention")
 	for group, size := range m.states {
-		judge(fmt.Sprintf("the state of Raft group %d takes", group), size, m.limits.State, "snapshots may fail and the Raft log grows",
+		atLimit := "snapshots may fail and the Raft log grows"
+		if group == int(fsm.CatalogGroup) {
+			atLimit = "new topics, members, offsets and transactions are refused, and " + atLimit
+		}
+		judge(fmt.Sprintf("the state of Raft group %d takes", group), size, m.limits.State, atLimit,
 			"delete unused topics and consumer groups")
 	}
 	return problems, warnings

@@ -47,7 +47,7 @@ func TestWarnsAtHalfAndFillsAtTheLimit(t *testing.T) {
 		}{{300, 0, 0, false}, {400, 0, 1, false}, {600, 0, 2, false}, {800, 1, 1, true}, {1100, 2, 0, true}, {1, 0, 0, false}} {
 			c.hold(want.groups)
 			problems, warnings := m.Findings()
-			if len(problems) != want.problems || len(warnings) != want.warnings || m.ConsumerGroupsFull() != want.full {
+			if len(problems) != want.problems || len(warnings) != want.warnings || m.ConsumerGroupsFull() != want.full || m.CatalogFull() != (want.problems == 2) {
 				t.Errorf("want %+v: problems %q, warnings %q, full %t", want, problems, warnings, m.ConsumerGroupsFull())
 			}
 			c.Read(func(s *fsm.Group) {

@@ -100,13 +100,22 @@ func (c *Transactions) AddPartitions(p proxy.TransactionalProducer, partitions [
 	for i, tp := range partitions {
 		add.Partitions[i] = fsm.TP(tp)
 	}
-	c.enqueue(p.ID, fsm.Binary(&add), func(r fsm.TransactionResult) { done(r.Code) })
+	c.add(&add, done)
 }
 
 // AddConsumerGroup implements proxy.Transactions.
 func (c *Transactions) AddConsumerGroup(p proxy.TransactionalProducer, group string, done func(int16)) {
 	add := txnids.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Groups: []string{group}}
-	c.enqueue(p.ID, fsm.Binary(&add), func(r fsm.TransactionResult) { done(r.Code) })
+	c.add(&add, done)
+}
+
+// add has a producer ask again while the catalog is full. The ends of open transactions make room.
+func (c *Transactions) add(a *txnids.AddToTransaction, done func(int16)) {
+	if groups := c.requests.GroupCoordinator(); groups != nil && groups.CatalogFull() {
+		go done(kerr.CoordinatorLoadInProgress.Code)
+		return
+	}
+	c.enqueue(a.ID, fsm.Binary(a), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
 // EndTransaction implements proxy.Transactions. As Kafka, it answers when the decision is committed: the

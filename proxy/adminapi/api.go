@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
@@ -58,10 +57,4 @@ func hasTopics(names []string) func(*proxy.View) bool {
 	return func(v *proxy.View) bool {
 		return !slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil })
 	}
-}
-
-// IsInternalTopic reports whether a topic belongs to a broker or its node alone. Such
-// topics are not replicated, and clients do not see them.
-func IsInternalTopic(name string) bool {
-	return kafkawire.IsScratchTopic(name) || name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state" || name == "__cluster_metadata"
 }

@@ -33,6 +33,19 @@ var tooManyPartitions = proxy.Errorf(kerr.PolicyViolation, "one request may crea
 func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
+	resp := create(ctx, r, req)
+	if r.Version >= 5 {
+		hideSettings(ctx, r, resp)
+	}
+	return resp, nil
+}
+
+// CreateTopics creates topics with the rights of a client that has sent another request.
+func CreateTopics(ctx context.Context, r *client.Request, topics []kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {
+	return create(ctx, r, &kmsg.CreateTopicsRequest{Topics: topics}).Topics
+}
+
+func create(ctx context.Context, r *client.Request, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
 	topics, repeated := client.OnceEach(req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic })
 	req.Topics = topics
 	names := client.TopicNames(req)
@@ -54,10 +67,7 @@ func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Respon
 		}
 		resp.Topics[i] = createdTopic(r.Cluster.View(), specs[i], p)
 	})
-	if r.Version >= 5 {
-		hideSettings(ctx, r, resp)
-	}
-	return resp, nil
+	return resp
 }
 
 // hideSettings removes what the topics are like from the answer if the client may create
@@ -157,7 +167,7 @@ func (n *topicNames) check(name string) *proxy.KafkaError {
 	if p := kafkawire.TopicNameProblem(name); p != "" {
 		return proxy.Errorf(kerr.InvalidTopicException, "%s", p)
 	}
-	if IsInternalTopic(name) {
+	if kafkawire.IsInternalTopic(name) {
 		return proxy.Errorf(kerr.InvalidTopicException, "this name belongs to the brokers' internal topics")
 	}
 	if n.exact[name] != nil {

@@ -1,4 +1,4 @@
-// Package groupapi serves the requests about consumer groups and share groups.
+// Package groupapi serves the requests about consumer groups, share groups and streams groups.
 //
 // The catalog's leader coordinates all consumer groups: it manages their members
 // (internal/coordinator), and the catalog holds what they have committed. Other nodes
@@ -22,11 +22,12 @@ import (
 
 // API serves the requests about consumer groups that reach one node.
 type API struct {
+	createTopics  CreateTopics
 	lastHeartbeat atomic.Pointer[time.Time] // nil before the first
 }
 
 // New returns the API of a node.
-func New() *API { return new(API) }
+func New(create CreateTopics) *API { return &API{createTopics: create} }
 
 // Handlers returns the handler of each API by its key.
 func (a *API) Handlers() map[kmsg.Key]client.Handler {
@@ -50,6 +51,9 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 		kmsg.DescribeShareGroupOffsets: client.Handle(describeShareOffsets),
 		kmsg.AlterShareGroupOffsets:    client.Handle(alterShareOffsets),
 		kmsg.DeleteShareGroupOffsets:   client.Handle(deleteShareOffsets),
+
+		kmsg.StreamsGroupHeartbeat: client.Handle(a.streamsGroupHeartbeat),
+		kmsg.StreamsGroupDescribe:  client.Handle(streamsGroupDescribe),
 	}
 }
 
@@ -118,10 +122,17 @@ func sender(r *client.Request) proxy.Sender {
 // replyOrRefuse returns the function that answers a request which waits for other
 // members. If the connection ends first, refusal is the answer.
 func replyOrRefuse(r *client.Request, refusal kmsg.Response) func(kmsg.Response) {
-	stop := context.AfterFunc(r.Context, func() { r.Reply(refusal) })
+	var waiting atomic.Pointer[client.Request] // the coordinator may keep the function for days, and must not keep the frame
+	waiting.Store(r)
+	reply := func(resp kmsg.Response) {
+		if r := waiting.Swap(nil); r != nil {
+			r.Reply(resp)
+		}
+	}
+	stop := context.AfterFunc(r.Context, func() { reply(refusal) })
 	return func(resp kmsg.Response) {
 		stop()
-		r.Reply(resp)
+		reply(resp)
 	}
 }
 

@@ -44,7 +44,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 		add("metadata.version", v.MetadataVersion)
 	}
 	add("share.version", on[mayHave(v, kafkawire.ShareLevel)])
-	add("streams.version", 0)
+	add("streams.version", on[mayHave(v, kafkawire.StreamsLevel)])
 	add("transaction.version", 1)
 	return resp, nil
 }

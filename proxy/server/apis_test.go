@@ -55,7 +55,7 @@ func TestAPIVersions(t *testing.T) {
 		for _, f := range resp.FinalizedFeatures {
 			features += fmt.Sprint(f.Name, "=", f.MaxVersionLevel, " ")
 		}
-		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != int(version)+1) {
+		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=1 streams.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != int(version)+1) {
 			t.Errorf("v%d: finalized %s, supported %v", version, features, resp.SupportedFeatures)
 		}
 		if resp.ErrorCode != 0 || len(resp.ApiKeys) != len(kafkawire.Served()) {

@@ -31,6 +31,9 @@ func swollenRequests(t testing.TB) (all []swollen) {
 	walk = func(base kmsg.Request, typ reflect.Type, path []int, name string) {
 		for i := range typ.NumField() {
 			f := typ.Field(i)
+			if f.Type == reflect.TypeFor[*kmsg.StreamsGroupHeartbeatRequestTopology]() {
+				walk(base, f.Type.Elem(), append(path[:len(path):len(path)], i), name+"."+f.Name)
+			}
 			if f.Type.Kind() != reflect.Slice || f.Type.Elem().Kind() == reflect.Uint8 {
 				continue
 			}
@@ -65,6 +68,12 @@ func (s swollen) frame(n int) []byte {
 func (s swollen) fill(parent reflect.Value, path []int, n int) {
 	list := parent.Field(path[0])
 	first := reflect.New(list.Type().Elem()).Elem()
+	if list.Kind() == reflect.Pointer {
+		first.Set(list.Elem())
+		s.fill(first, path[1:], n)
+		list.Set(first.Addr())
+		return
+	}
 	if list.Len() > 0 {
 		first.Set(list.Index(0))
 	}

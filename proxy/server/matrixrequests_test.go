@@ -41,7 +41,7 @@ var needsNoRight = map[kmsg.Key]bool{kmsg.ApiVersions: true, kmsg.SASLHandshake:
 // matrixRows returns the requests of every served API but those of the login itself.
 func matrixRows(t testing.TB) (rows []matrixRow) {
 	t.Helper()
-	rows = slices.Concat(recordRows(), groupRows(), shareRows(), transactionRows(), adminRows())
+	rows = slices.Concat(recordRows(), groupRows(), shareRows(), streamsRows(), transactionRows(), adminRows())
 	has := make(map[int16]bool)
 	for _, row := range rows {
 		api, _ := kafkawire.Lookup(row.req.Key())
@@ -129,6 +129,17 @@ func shareRows() []matrixRow {
 		row(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: secretGroup, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: secretTopic}}}, ofGroup(remove), ofTopic(read)),
 		row(groupConfigOf("share.delivery.count.limit", nil), ofGroup(alterConfigs)),
 		row(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shared}}}, ofGroup(seeConfigs)),
+	}
+}
+
+// streamsRows name a share group, so that a join that is allowed changes nothing.
+func streamsRows() []matrixRow {
+	internal, none := []kmsg.TopicInfo{{Topic: secretTopic}}, []kmsg.TaskIDs{}
+	part := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SourceTopics: []string{secretTopic}, RepartitionSourceTopics: internal, StateChangelogTopics: internal}
+	return []matrixRow{
+		row(&kmsg.StreamsGroupHeartbeatRequest{Group: secretGroup + "-shared", MemberID: "m", ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+			Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{part}}}, ofGroup(read), ofTopic(see)),
+		row(&kmsg.StreamsGroupDescribeRequest{Groups: []string{secretGroup}}, ofGroup(see)),
 	}
 }
 

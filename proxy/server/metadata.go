@@ -9,7 +9,6 @@ import (
 
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/adminapi"
 	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
@@ -138,7 +137,7 @@ func (r *request) autoCreate(names []string) map[string]error {
 func missingTopics(v *proxy.View, names []string, allowed rights.Topics) []string {
 	var missing []string
 	for _, name := range names {
-		if v.Topics[name] == nil && !v.Awaits(name) && allowed.May(rights.Describe, name).Yes() && kafkawire.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
+		if v.Topics[name] == nil && !v.Awaits(name) && allowed.May(rights.Describe, name).Yes() && kafkawire.TopicNameProblem(name) == "" && !kafkawire.IsInternalTopic(name) {
 			missing = append(missing, name)
 		}
 	}

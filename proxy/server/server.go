@@ -70,7 +70,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		responses: memory.NewResponses(int64(cfg.Limits.MaxResponseBytes)),
 		conns:     make(map[*conn]struct{}),
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes, LargestBatch: cfg.Topics.LargestBatch},
-		groups:    groupapi.New(),
+		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
 	}
 	s.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)

@@ -56,7 +56,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	ofBroker := cfg.Requests.GroupSettings
 	cfg.Requests.GroupSettings = func() coordinator.Settings {
 		s := ofBroker()
-		s.Full = p.StateSize.ConsumerGroupsFull()
+		s.Full, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
 		return s
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}

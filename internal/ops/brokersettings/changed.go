@@ -52,8 +52,8 @@ var changed = []row{
 		change: "A committed offset may have 4096 characters of metadata. Consumers that commit more get OFFSET_METADATA_TOO_LARGE: keep it elsewhere."},
 	{fate: Lost, names: `offsets.retention.check.interval.ms=600000`,
 		change: "Offsets are kept for half an hour beyond their retention. Lower groups.offsets_retention if that is too long."},
-	{fate: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic|classic,consumer,share`,
-		change: "The nodes offer the protocols classic, consumer and share, and no other. Give Kafka Streams group.protocol=classic."},
+	{fate: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic|classic,consumer,share|classic,consumer,streams|classic,consumer,share,streams`,
+		change: "The nodes always offer the protocols classic, consumer, share and streams. Set group.protocol in the clients to keep one out."},
 	{fate: Lost, names: `group.consumer.assignors=uniform,range|org.apache.kafka.coordinator.group.assignor.UniformAssignor,org.apache.kafka.coordinator.group.assignor.RangeAssignor`,
 		change: "The nodes have the assignors uniform, which is the default, and range. Name one in group.remote.assignor, or use group.protocol=classic" +
 			" with the client's own."},
@@ -65,12 +65,6 @@ var changed = []row{
 		change: "The nodes always offer share groups, with 100,000 partitions for all of them together. Use ACLs to limit who has one."},
 	{fate: Lost, names: `group.share.assignors=simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor`,
 		change: "The nodes have one assignor for share groups, which gives each partition at least two members. Remove the setting."},
-	{fate: Lost, names: `group.streams.assignment.interval.ms group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
-		group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
-		group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
-		group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms group.streams.num.standby.replicas
-		group.streams.session.timeout.ms`,
-		change: "The nodes offer no streams groups. Give Kafka Streams group.protocol=classic; lockstep doctor names those that exist."},
 	{fate: Lost, names: `delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
 		delegation.token.max.lifetime.ms delegation.token.secret.key`,
 		change: "The nodes offer no delegation tokens, and only this broker knows the present ones. Give their clients SCRAM users."},

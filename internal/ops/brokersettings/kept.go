@@ -23,7 +23,9 @@ var kept = []row{
 		group.max.size group.min.session.timeout.ms group.consumer.assignment.interval.ms group.consumer.heartbeat.interval.ms
 		group.consumer.max.size group.consumer.session.timeout.ms group.share.assignment.interval.ms group.share.delivery.count.limit
 		group.share.heartbeat.interval.ms group.share.max.share.sessions group.share.max.size group.share.partition.max.record.locks
-		group.share.record.lock.duration.ms group.share.session.timeout.ms`},
+		group.share.record.lock.duration.ms group.share.session.timeout.ms group.streams.assignment.interval.ms
+		group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms group.streams.max.size
+		group.streams.num.standby.replicas group.streams.session.timeout.ms`},
 	// ForKafka4 turns this into its two successors.
 	{fate: Node, names: `log.message.timestamp.difference.max.ms`},
 	// A broker does not start if the values above are outside these bounds. They bound group configs too.
@@ -32,7 +34,10 @@ var kept = []row{
 		group.share.max.assignment.interval.ms group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
 		group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
 		group.share.min.assignment.interval.ms group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms
-		group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms`},
+		group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms
+		group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
+		group.streams.max.standby.replicas group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms
+		group.streams.min.session.timeout.ms`},
 	// Each broker compacts its own logs.
 	{fate: Copied, names: `log.cleaner.enable`},
 	// A broker and its controller.

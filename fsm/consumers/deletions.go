@@ -1,0 +1,116 @@
+package consumers
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"lockstep/fsm/partlog"
+)
+
+// Monitors learn of deletions by tombstones in __consumer_offsets. A new coordinator must have those that its
+// predecessor had, so the catalog remembers them.
+
+const (
+	// DeletionsKeptMs is Kafka's delete.retention.ms.
+	DeletionsKeptMs = 24 * 3600 * 1000
+	// MaxDeletionsBytes bounds them. The oldest go first.
+	MaxDeletionsBytes = 4 << 20
+)
+
+// OffsetKey names a committed offset by its topic's name, which outlives the topic. Without that it names a group.
+type OffsetKey struct {
+	Group, Topic string
+	Partition    int32
+}
+
+// Compare orders keys by group, and the group's own first.
+func (k OffsetKey) Compare(o OffsetKey) int {
+	return cmp.Or(cmp.Compare(k.Group, o.Group), cmp.Compare(k.Topic, o.Topic), cmp.Compare(k.Partition, o.Partition))
+}
+
+// Bytes estimates what a deletion takes, in memory or encoded.
+func (k OffsetKey) Bytes() int { return 128 + 2*len(k.Group) + len(k.Topic) }
+
+// Deletion is an entry of State.Deleted as a state encodes it.
+type Deletion struct {
+	Group     []byte `json:"g"`
+	Topic     string `json:"t,omitempty"`
+	Partition int32  `json:"p,omitempty"`
+	AtMs      int64  `json:"ms"`
+}
+
+// Deletions returns State.Deleted, sorted.
+func (s *State) Deletions() (all []Deletion) {
+	for _, k := range slices.SortedFunc(maps.Keys(s.Deleted), OffsetKey.Compare) {
+		all = append(all, Deletion{[]byte(k.Group), k.Topic, k.Partition, s.Deleted[k]})
+	}
+	return all
+}
+
+// Remember is the inverse of Deletions.
+func (s *State) Remember(all []Deletion) {
+	for _, d := range all {
+		s.remember(OffsetKey{string(d.Group), d.Topic, d.Partition}, d.AtMs)
+	}
+}
+
+func (s *State) remember(k OffsetKey, atMs int64) {
+	if _, known := s.Deleted[k]; !known {
+		s.deletedBytes += k.Bytes()
+	}
+	s.Deleted[k] = atMs
+}
+
+// deleteOffsetsIf deletes the committed offsets of a group that match.
+func (s *State) deleteOffsetsIf(env Env, group string, match func(partlog.TP, CommittedOffset) bool) {
+	for tp, o := range s.Groups[group].Offsets {
+		if match(tp, o) {
+			s.deleteOffset(env, group, tp)
+		}
+	}
+}
+
+func (s *State) deleteOffset(env Env, group string, tp partlog.TP) {
+	if delete(s.Groups[group].Offsets, tp); env.Deletions {
+		s.remember(OffsetKey{group, env.TopicName(tp.Topic), tp.Partition}, env.ClockMs)
+	}
+}
+
+// drop deletes a group that exists.
+func (s *State) drop(env Env, group string) {
+	s.deleteOffsetsIf(env, group, func(partlog.TP, CommittedOffset) bool { return true })
+	if env.Deletions && s.Shared(group) == nil {
+		s.remember(OffsetKey{Group: group}, env.ClockMs)
+	}
+	delete(s.Groups, group)
+}
+
+// trimDeletions ends each command that deletes, so that what stays does not depend on the order of a map. It makes
+// room for many at once. Those of whole groups go last among equals: some monitors heed no others.
+func (s *State) trimDeletions() {
+	if s.deletedBytes <= MaxDeletionsBytes {
+		return
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(s.Deleted), func(a, b OffsetKey) int {
+		return cmp.Or(cmp.Compare(s.Deleted[a], s.Deleted[b]), cmp.Compare(b.Topic, a.Topic), a.Compare(b))
+	}) {
+		if s.deletedBytes <= MaxDeletionsBytes/4*3 {
+			break
+		}
+		s.forgetDeletion(k)
+	}
+}
+
+func (s *State) expireDeletions(env Env) {
+	for k, at := range s.Deleted {
+		if env.ClockMs-at >= DeletionsKeptMs {
+			s.forgetDeletion(k)
+		}
+	}
+}
+
+func (s *State) forgetDeletion(k OffsetKey) {
+	delete(s.Deleted, k)
+	s.deletedBytes -= k.Bytes()
+}

@@ -1,0 +1,149 @@
+package coordinator
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+)
+
+// groupType is what differs between the groups whose members have epochs: consumerType, shareType and
+// streamsType. The coordinator's lock is held in all methods.
+type groupType interface {
+	// name is Kafka's, also for the protocol type and the prefix of the configs.
+	name() string
+	// mark says in an update what type of group it changes.
+	mark(e *epochGroup, u *consumers.UpdateMembers)
+	// state returns the state of a group with members in Kafka's tools, "" if their epochs decide it.
+	state(t *Topics) string
+
+	// owned returns the partitions that a heartbeat reports, sorted; nil if it reports none.
+	owned(t *Topics, h *EpochHeartbeat) []fsm.TP
+	// admit may refuse a heartbeat after which a member would be next. changed says that its subscriptions have.
+	admit(c *Coordinator, g *group, h *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal
+	// wantsAssignment says whether the response has the assignment although it has not changed.
+	wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool
+	answer(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool)
+
+	// hash covers what the targets depend on, beside the members.
+	hash(t *Topics, members []*consumers.EpochMember) uint64
+	// assign computes all members' targets.
+	assign(t *Topics, members []*consumers.EpochMember)
+	// reads says whether a member may have a partition of its target.
+	reads(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool
+	// claims returns what no other member may have while this one has a partition.
+	claims(m *consumers.EpochMember, tp fsm.TP) []claim
+
+	// assignedAs returns what the member has that reads a partition, and false if none can.
+	assignedAs(t *Topics, tp fsm.TP) (fsm.TP, bool)
+	// subscriptions calls note with the topics whose offsets the members need.
+	subscriptions(e *epochGroup, note func(topics []string))
+}
+
+// claim is something that one member has at a time: a partition, or its place in one process.
+type claim struct {
+	tp      fsm.TP
+	local   bool
+	process string
+}
+
+// typeOf returns the type of a group in the catalog.
+func typeOf(has Committed) (groupType, error) {
+	switch has.Of {
+	case consumers.OfShareGroup:
+		return shareType{}, nil
+	case consumers.OfStreamsGroup:
+		return loadStreams(has.Members.Topology)
+	default:
+		return consumerType{}, nil
+	}
+}
+
+// typeName returns the name of a group's type. A group of the classic protocol is a consumer group, and so is nil.
+func (g *group) typeName() string {
+	if g == nil || g.epochs == nil {
+		return consumerProtocol
+	}
+	return g.epochs.kind.name()
+}
+
+// consumerType is that of the consumer protocol (KIP-848). The other types take from it what they have in common.
+type consumerType struct{}
+
+func (consumerType) name() string                               { return consumerProtocol }
+func (consumerType) mark(*epochGroup, *consumers.UpdateMembers) {}
+func (consumerType) state(*Topics) string                       { return "" }
+
+func (consumerType) owned(t *Topics, h *EpochHeartbeat) []fsm.TP {
+	if h.Topics == nil {
+		return nil
+	}
+	all := []fsm.TP{}
+	for _, one := range h.Topics {
+		for _, p := range one.Partitions {
+			all = append(all, fsm.TP{Topic: t.number(one.TopicID), Partition: p})
+		}
+	}
+	slices.SortFunc(all, fsm.TP.Compare)
+	return all
+}
+
+func (consumerType) admit(*Coordinator, *group, *EpochHeartbeat, *consumers.EpochMember, bool) *refusal {
+	return nil
+}
+
+// wantsAssignment holds for a heartbeat with all fields, which a member sends after an error.
+func (consumerType) wantsAssignment(h *EpochHeartbeat, _ *consumers.EpochMember, _ []fsm.TP) bool {
+	return h.MemberEpoch == epochJoins || h.RebalanceTimeoutMillis != -1 && h.Topics != nil &&
+		(h.SubscribedTopicNames != nil || h.SubscribedTopicRegex != nil)
+}
+
+func (consumerType) answer(c *Coordinator, _ *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool) {
+	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
+	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
+	resp.HeartbeatIntervalMillis = int32(t.heartbeat.Milliseconds())
+	if assignment {
+		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
+		for _, tp := range m.Assigned {
+			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != c.topics.kafkaID(tp.Topic) {
+				a.Topics = append(a.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: c.topics.kafkaID(tp.Topic)})
+			}
+			last := &a.Topics[len(a.Topics)-1]
+			last.Partitions = append(last.Partitions, tp.Partition)
+		}
+		resp.Assignment = &a
+	}
+	h.Answer(resp)
+}
+
+func (consumerType) hash(t *Topics, members []*consumers.EpochMember) uint64 {
+	return t.hash(t.subscribedByAny(members))
+}
+
+func (consumerType) assign(t *Topics, members []*consumers.EpochMember) {
+	if assignorOf(members) == rangeAssignor {
+		t.assign(members, assignRanges)
+	} else {
+		t.assign(members, assignEvenly)
+	}
+}
+
+func (consumerType) reads(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool {
+	name, exists := t.names[tp.Topic]
+	_, named := slices.BinarySearch(m.Topics, name)
+	_, matched := slices.BinarySearch(m.Matches, name)
+	return exists && (named || matched)
+}
+
+func (consumerType) claims(_ *consumers.EpochMember, tp fsm.TP) []claim { return []claim{{tp: tp}} }
+
+func (consumerType) assignedAs(_ *Topics, tp fsm.TP) (fsm.TP, bool) { return tp, true }
+
+func (consumerType) subscriptions(e *epochGroup, note func([]string)) {
+	for _, m := range e.members {
+		note(m.Topics)
+		note(m.Matches)
+	}
+}

@@ -1,0 +1,174 @@
+package streams
+
+import (
+	"cmp"
+	"container/heap"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+)
+
+// assignor divides the active tasks evenly among the members, and then the standby tasks as evenly as the
+// processes allow. A task stays where it is, or goes where its state is, while that keeps the balance.
+type assignor struct {
+	threads   []*thread
+	processes []*process
+	had       map[fsm.TP][]*thread // by task, active or standby
+	copies    map[placement]bool
+}
+
+// thread is a member. Its Target grows as tasks are given.
+type thread struct {
+	*consumers.EpochMember
+	of *process
+}
+
+// process is an instance of the application. It has one store for each task, so at most one copy of it.
+type process struct {
+	id      string
+	threads byLoad[*thread]
+	tasks   int
+}
+
+type placement struct {
+	task fsm.TP // active
+	in   *process
+}
+
+// Assign computes each member's Target from its last one. The result does not depend on the members' order.
+func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
+	a := newAssignor(members)
+	if !p.Ready() || len(members) == 0 {
+		return
+	}
+	var all, stateful []fsm.TP
+	for i := range p.subtopologies {
+		for n := range p.tasks(i) {
+			if all = append(all, activeTask(i, n)); len(p.subtopologies[i].StateChangelogTopics) > 0 {
+				stateful = append(stateful, activeTask(i, n))
+			}
+		}
+	}
+	a.assignActive(all)
+	standbys = min(standbys, len(a.processes)-1)
+	a.assignStandby(stateful, standbys, len(all)+standbys*len(stateful))
+	for _, m := range members {
+		slices.SortFunc(m.Target, fsm.TP.Compare)
+	}
+}
+
+func newAssignor(members []*consumers.EpochMember) *assignor {
+	a := &assignor{had: make(map[fsm.TP][]*thread), copies: make(map[placement]bool)}
+	byID := make(map[string]*process)
+	for _, m := range slices.SortedFunc(slices.Values(members), func(a, b *consumers.EpochMember) int { return cmp.Compare(a.ID, b.ID) }) {
+		id := m.Streams.Process
+		if byID[id] == nil {
+			byID[id] = &process{id: id}
+			a.processes = append(a.processes, byID[id])
+		}
+		t := &thread{m, byID[id]}
+		a.threads, t.of.threads = append(a.threads, t), append(t.of.threads, t)
+		for _, task := range m.Target {
+			a.had[task] = append(a.had[task], t)
+		}
+		m.Target = nil
+	}
+	return a
+}
+
+func (a *assignor) give(t *thread, task fsm.TP) {
+	t.Target, t.of.tasks = append(t.Target, task), t.of.tasks+1
+	a.copies[placement{ActiveOf(task), t.of}] = true
+}
+
+func (a *assignor) assignActive(tasks []fsm.TP) {
+	even, extra := len(tasks)/len(a.threads), len(tasks)%len(a.threads)
+	// keep gives each task to one of the candidates that has room, and returns the other tasks.
+	keep := func(tasks []fsm.TP, candidates func(fsm.TP) []*thread) []fsm.TP {
+		return slices.DeleteFunc(tasks, func(task fsm.TP) bool {
+			if len(candidates(task)) == 0 {
+				return false
+			}
+			t := slices.MinFunc(candidates(task), (*thread).compare)
+			if len(t.Target) == even && extra > 0 {
+				extra--
+			} else if len(t.Target) >= even {
+				return false
+			}
+			a.give(t, task)
+			return true
+		})
+	}
+	// A member that must give some away keeps tasks of all subtopologies.
+	slices.SortStableFunc(tasks, func(a, b fsm.TP) int { return cmp.Compare(a.Partition, b.Partition) })
+	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[task] })
+	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[standbyOf(task)] })
+	slices.SortFunc(tasks, fsm.TP.Compare)
+	a.spread(tasks)
+}
+
+func (a *assignor) assignStandby(tasks []fsm.TP, standbys, total int) {
+	most := (total + len(a.threads) - 1) / len(a.threads)
+	var rest []fsm.TP
+	for _, task := range tasks {
+		left := standbys
+		for _, t := range slices.Concat(a.had[task], a.had[standbyOf(task)]) {
+			if left > 0 && len(t.Target) < most && !a.copies[placement{task, t.of}] {
+				a.give(t, standbyOf(task))
+				left--
+			}
+		}
+		rest = append(rest, slices.Repeat([]fsm.TP{standbyOf(task)}, left)...)
+	}
+	a.spread(rest)
+}
+
+// spread gives each task to the member with the fewest, among the processes without a copy. There is such a process.
+func (a *assignor) spread(tasks []fsm.TP) {
+	free := byLoad[*process](slices.Clone(a.processes))
+	for _, p := range free {
+		heap.Init(&p.threads)
+	}
+	heap.Init(&free)
+	for _, task := range tasks {
+		var passed []any
+		for a.copies[placement{ActiveOf(task), free[0]}] {
+			passed = append(passed, heap.Pop(&free))
+		}
+		a.give(free[0].threads[0], task)
+		heap.Fix(&free[0].threads, 0)
+		heap.Fix(&free, 0)
+		for _, p := range passed {
+			heap.Push(&free, p)
+		}
+	}
+}
+
+func (t *thread) compare(o *thread) int {
+	return cmp.Or(cmp.Compare(len(t.Target), len(o.Target)), cmp.Compare(t.ID, o.ID))
+}
+
+// compare prefers the process with the idlest thread, and then the one with fewer tasks for each thread.
+func (p *process) compare(o *process) int {
+	return cmp.Or(cmp.Compare(len(p.threads[0].Target), len(o.threads[0].Target)),
+		cmp.Compare(p.tasks*len(o.threads), o.tasks*len(p.threads)), cmp.Compare(p.id, o.id))
+}
+
+// byLoad implements heap.Interface.
+type byLoad[T interface{ compare(T) int }] []T
+
+func (h *byLoad[T]) Len() int           { return len(*h) }
+func (h *byLoad[T]) Less(i, j int) bool { return (*h)[i].compare((*h)[j]) < 0 }
+func (h *byLoad[T]) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+
+func (h *byLoad[T]) Push(x any) {
+	one, _ := x.(T) // it is one that was popped
+	*h = append(*h, one)
+}
+
+func (h *byLoad[T]) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}

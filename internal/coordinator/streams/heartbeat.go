@@ -1,0 +1,154 @@
+package streams
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm/consumers"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+)
+
+// Heartbeat is a request that is valid in itself.
+type Heartbeat struct {
+	*kmsg.StreamsGroupHeartbeatRequest
+	Runs *Topology // nil unless the member joins
+}
+
+// Read checks what only a StreamsGroupHeartbeat has. It refuses what Kafka 4.3 refuses, in its words.
+func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *proxy.KafkaError) {
+	if problem := cmp.Or(unsupported(req), malformed(req)); problem != "" {
+		return nil, proxy.Errorf(kerr.InvalidRequest, "%s", problem)
+	}
+	if req.Topology == nil {
+		return &Heartbeat{req, nil}, nil
+	}
+	for _, s := range req.Topology.Subtopologies {
+		for _, t := range s.StateChangelogTopics {
+			if t.NumPartitions != 0 {
+				return nil, invalidTopology("Changelog topic %s must have an undefined partition count, but it is set to %d.", t.Topic, t.NumPartitions)
+			}
+		}
+	}
+	t, p := newTopology(req.Topology)
+	return &Heartbeat{req, t}, p
+}
+
+func unsupported(req *kmsg.StreamsGroupHeartbeatRequest) string {
+	switch {
+	case req.InstanceID != nil:
+		return "Static membership is not yet supported."
+	case req.TaskOffsets != nil:
+		return "TaskOffsets are not supported yet."
+	case req.TaskEndOffsets != nil:
+		return "TaskEndOffsets are not supported yet."
+	case len(req.WarmupTasks) > 0:
+		return "WarmupTasks are not supported yet."
+	case req.Topology != nil && slices.ContainsFunc(req.Topology.Subtopologies, func(s subtopology) bool { return len(s.SourceTopicRegex) > 0 }):
+		return "Regular expressions for source topics are not supported yet."
+	}
+	return ""
+}
+
+func malformed(req *kmsg.StreamsGroupHeartbeatRequest) string {
+	joins, named := req.MemberEpoch == 0, 0
+	for i, tasks := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks} {
+		if joins && (tasks == nil || len(tasks) > 0) {
+			return [...]string{"Active", "Standby", "Warmup"}[i] + "Tasks must be empty when (re-)joining."
+		}
+		if tasks != nil {
+			named++
+		}
+	}
+	switch {
+	case joins && req.Topology == nil:
+		return "Topology must be non-null when (re-)joining."
+	case named != 0 && named != 3:
+		return "If one task-type is non-null, all must be non-null."
+	case !joins && req.Topology != nil:
+		return "Topology can only be provided when (re-)joining."
+	}
+	return ""
+}
+
+// Admit checks a heartbeat against its group.
+func (p *Plan) Admit(h *Heartbeat) *proxy.KafkaError {
+	switch {
+	case h.Runs != nil && h.Runs.Epoch >= p.Epoch && !bytes.Equal(h.Runs.Encoded, p.Encoded):
+		return proxy.Errorf(kerr.InvalidRequest, "Topology updates are not supported yet.")
+	case p.Ready():
+		return p.checkOwned(h.StreamsGroupHeartbeatRequest)
+	}
+	return p.Invalid
+}
+
+// Update returns what a member has reported about itself, this heartbeat included. It returns before, which is
+// nil for a new member, if nothing has changed.
+func (h *Heartbeat) Update(before *consumers.StreamsMember) *consumers.StreamsMember {
+	var m consumers.StreamsMember
+	if before != nil {
+		m = *before
+	}
+	if h.Runs != nil {
+		m.TopologyEpoch = h.Runs.Epoch
+	}
+	if h.ProcessID != nil {
+		m.Process = *h.ProcessID
+	}
+	if e := h.UserEndpoint; e != nil {
+		m.Endpoint = consumers.Endpoint{Host: e.Host, Port: e.Port}
+	}
+	if h.ClientTags != nil {
+		m.Tags = nil
+		for _, tag := range h.ClientTags {
+			m.Tags = append(m.Tags, consumers.Tag{Key: tag.Key, Value: tag.Value})
+		}
+	}
+	if before != nil && m.TopologyEpoch == before.TopologyEpoch && m.Process == before.Process && m.Endpoint == before.Endpoint && slices.Equal(m.Tags, before.Tags) {
+		return before
+	}
+	return &m
+}
+
+// News is what the coordinator has to tell a member.
+type News struct {
+	Member    *consumers.EpochMember
+	Tasks     bool   // the response has its tasks
+	Delay     string // the config for which the targets wait, if they do
+	Shutdown  string // the member that has asked for it
+	Endpoints *Endpoints
+}
+
+// Response returns the response to a heartbeat, without its interval.
+func (p *Plan) Response(h *Heartbeat, n News) *kmsg.StreamsGroupHeartbeatResponse {
+	m := n.Member
+	resp := &kmsg.StreamsGroupHeartbeatResponse{MemberID: m.ID, MemberEpoch: m.Epoch, EndpointInformationEpoch: n.Endpoints.epoch, Status: []status{}}
+	if n.Tasks {
+		a := p.show(m.Assigned)
+		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = a.ActiveTasks, a.StandbyTasks, a.WarmupTasks
+	}
+	if h.EndpointInformationEpoch != n.Endpoints.epoch {
+		resp.PartitionsByUserEndpoint = n.Endpoints.all
+	}
+	tell := func(code int8, format string, args ...any) {
+		resp.Status = append(resp.Status, status{StatusCode: code, StatusDetail: *kafkawire.Message(fmt.Sprintf(format, args...))})
+	}
+	if m.Streams.TopologyEpoch < p.Epoch {
+		tell(kafkawire.StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.", m.Streams.TopologyEpoch, p.Epoch)
+	}
+	if n.Delay != "" {
+		tell(kafkawire.AssignmentDelayed, "Assignment delayed due to the configured %s.", n.Delay)
+	}
+	if p.waits != nil {
+		tell(p.waits.StatusCode, "%s", p.waits.StatusDetail)
+	}
+	if n.Shutdown != "" {
+		tell(kafkawire.ShutdownApplication, "Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", n.Shutdown)
+	}
+	return resp
+}

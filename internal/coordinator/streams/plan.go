@@ -1,0 +1,281 @@
+package streams
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+)
+
+type status = kmsg.StreamsGroupHeartbeatResponseStatus
+
+// Plan is what a topology makes of the topics that exist. It is never modified.
+type Plan struct {
+	*Topology
+	// Invalid refuses all heartbeats but those that leave.
+	Invalid *proxy.KafkaError
+	// Missing are the internal topics to create.
+	Missing []kmsg.CreateTopicsRequestTopic
+
+	waits   *status          // why there are no tasks yet
+	decided map[string]int32 // the partitions of internal topics
+	inputs  [][]input        // by subtopology; the one with the most partitions is the first
+}
+
+type input struct {
+	topic      string
+	partitions int32
+}
+
+// Ready says whether all topics are as the topology needs them. Else nobody gets a task.
+func (p *Plan) Ready() bool { return p.Invalid == nil && p.waits == nil }
+
+// tasks returns the number of a subtopology's tasks.
+func (p *Plan) tasks(subtopology int) int32 { return p.inputs[subtopology][0].partitions }
+
+// planner derives the numbers of partitions. They must be Kafka's in every case: an application that comes from a
+// broker has its internal topics already, and stops if one has another number.
+type planner struct {
+	*Plan
+	existing func(topic string) int32 // 0: there is no such topic
+	order    []*subtopology
+}
+
+// Plan returns the plan for some topics. partitions returns 0 for one that does not exist.
+func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
+	p := planner{&Plan{Topology: t, decided: make(map[string]int32)}, partitions, t.inKafkasOrder()}
+	for _, step := range []func(){p.findSources, p.deriveRepartitions, p.copartition, p.countTasks, p.findInternal} {
+		if step(); !p.Ready() {
+			break
+		}
+	}
+	return p.Plan
+}
+
+// inKafkasOrder returns the subtopologies as a Java hash map has their ids. What Kafka derives depends on it.
+func (t *Topology) inKafkasOrder() (all []*subtopology) {
+	buckets := uint32(16)
+	for len(t.subtopologies) > int(buckets/4*3) {
+		buckets *= 2
+	}
+	bucket := make(map[*subtopology]uint32)
+	for i := range t.subtopologies {
+		s, hash := &t.subtopologies[i], uint32(0)
+		for _, r := range s.SubtopologyID {
+			hash = 31*hash + uint32(r)
+		}
+		all, bucket[s] = append(all, s), (hash^hash>>16)%buckets
+	}
+	slices.SortStableFunc(all, func(a, b *subtopology) int { return cmp.Compare(bucket[a], bucket[b]) })
+	return all
+}
+
+func (p planner) wait(code int8, format string, args ...any) {
+	p.waits = &status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
+}
+
+func (p planner) partitions(topic string) int32 { return cmp.Or(p.existing(topic), p.decided[topic]) }
+
+// summary names the first of some topics.
+func summary(topics []string) string {
+	const shown = 3
+	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	if len(topics) <= shown {
+		return strings.Join(topics, ", ")
+	}
+	return fmt.Sprintf("%s and %d additional topics", strings.Join(topics[:shown], ", "), len(topics)-shown)
+}
+
+func (p planner) findSources() {
+	var missing []string
+	for _, s := range p.order {
+		for _, name := range s.SourceTopics {
+			if p.existing(name) == 0 {
+				missing = append(missing, name)
+			}
+		}
+	}
+	if missing != nil {
+		p.wait(kafkawire.MissingSourceTopics, "Source topics %s are missing.", summary(missing))
+	}
+}
+
+// deriveRepartitions gives a repartition topic as many partitions as the largest known input of its first writer.
+func (p planner) deriveRepartitions() {
+	largest, readers := make([]int32, len(p.order)), make(map[string][]int)
+	decide := func(topic string, partitions int32) {
+		if p.decided[topic] == 0 && partitions > 0 {
+			p.decided[topic] = partitions
+			for _, i := range readers[topic] {
+				largest[i] = max(largest[i], partitions)
+			}
+		}
+	}
+	var repartitions []kmsg.TopicInfo
+	for i, s := range p.order {
+		for _, name := range s.SourceTopics {
+			largest[i] = max(largest[i], p.existing(name))
+		}
+		for _, t := range s.RepartitionSourceTopics {
+			readers[t.Topic], repartitions = append(readers[t.Topic], i), append(repartitions, t)
+		}
+	}
+	for _, t := range repartitions {
+		decide(t.Topic, t.NumPartitions)
+	}
+	done := make([]bool, len(p.order))
+	for more := true; more; {
+		more = false
+		for i, s := range p.order {
+			if !done[i] && largest[i] > 0 {
+				done[i], more = true, true
+				for _, name := range s.RepartitionSinkTopics {
+					decide(name, largest[i])
+				}
+			}
+		}
+	}
+	p.checkDerived(repartitions)
+}
+
+func (p planner) checkDerived(repartitions []kmsg.TopicInfo) {
+	const failed = "Failed to compute number of partitions for all repartition topics"
+	undecided := func(topic string) bool { return p.decided[topic] == 0 }
+	if slices.ContainsFunc(p.order, func(s *subtopology) bool { return slices.ContainsFunc(s.RepartitionSinkTopics, undecided) }) {
+		p.Invalid = invalidTopology(failed + ". There may be loops in the topology that cannot be resolved.")
+	} else if slices.ContainsFunc(namesOf(repartitions), undecided) {
+		p.Invalid = invalidTopology(failed + ", because a repartition source topic is never used as a sink topic.")
+	}
+}
+
+// copartition gives the repartition topics of a join the partitions of the topics that they are joined with.
+func (p planner) copartition() {
+	fixed, fixedCounts := make(map[string]bool), make(map[int32]bool) // fixed has all repartition topics
+	for _, s := range p.order {
+		for _, t := range s.RepartitionSourceTopics {
+			if fixed[t.Topic] = fixed[t.Topic] || t.NumPartitions != 0; t.NumPartitions != 0 {
+				fixedCounts[p.partitions(t.Topic)] = true
+			}
+		}
+	}
+	for _, s := range p.order {
+		for _, g := range s.CopartitionGroups {
+			var names []string
+			for _, i := range g.SourceTopics {
+				names = append(names, s.SourceTopics[i])
+			}
+			for _, i := range g.RepartitionSourceTopics {
+				names = append(names, s.RepartitionSourceTopics[i].Topic)
+			}
+			if p.join(names, fixed, fixedCounts); !p.Ready() {
+				return
+			}
+		}
+	}
+}
+
+func (p planner) join(names []string, fixed map[string]bool, fixedCounts map[int32]bool) {
+	var sources, repartitions []string
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if _, internal := fixed[name]; internal {
+			repartitions = append(repartitions, name)
+		} else {
+			sources = append(sources, name)
+		}
+	}
+	counts, compared := make(map[int32]bool), sources // there must be one count
+	for _, name := range sources {
+		counts[p.partitions(name)] = true
+	}
+	if sources == nil && repartitions != nil { // as in Kafka, a fixed topic anywhere in the topology counts
+		counts, compared = fixedCounts, repartitions
+	}
+	if len(counts) > 1 {
+		for i, name := range compared {
+			compared[i] = fmt.Sprintf("%s=%d", name, p.partitions(name))
+		}
+		p.wait(kafkawire.IncorrectlyPartitionedTopics, "Following topics do not have the same number of partitions: [{%s}]", strings.Join(compared, ", "))
+		return
+	}
+	var largest, given int32
+	for _, name := range repartitions {
+		largest = max(largest, p.partitions(name))
+	}
+	for n := range counts {
+		given = n
+	}
+	for _, name := range repartitions {
+		if has := p.partitions(name); fixed[name] && has != given {
+			p.wait(kafkawire.IncorrectlyPartitionedTopics, "Number of partitions [%d] of repartition topic [%s] doesn't match number of partitions [%d] of the source topic.", has, name, given)
+			return
+		}
+		p.decided[name] = cmp.Or(given, largest)
+	}
+}
+
+// countTasks gives a subtopology a task, and its changelogs a partition, for each partition of its largest input.
+func (p planner) countTasks() {
+	p.inputs = make([][]input, len(p.order))
+	total := 0
+	for _, s := range p.order {
+		var all []input
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(inputsOf(s)))) {
+			all, total = append(all, input{name, p.partitions(name)}), total+int(p.partitions(name))
+		}
+		if all == nil {
+			p.Invalid = invalidTopology("No source topics found for subtopology %.100s", s.SubtopologyID)
+			return
+		}
+		slices.SortStableFunc(all, func(a, b input) int { return cmp.Compare(b.partitions, a.partitions) })
+		p.inputs[p.byID[s.SubtopologyID]] = all
+		for _, t := range s.StateChangelogTopics {
+			p.decided[t.Topic] = all[0].partitions
+		}
+	}
+	if total > MaxPartitions {
+		p.Invalid = invalidTopology("A topology may read %d partitions, and this one reads %d: split the application.", MaxPartitions, total)
+	}
+}
+
+// sized returns an internal topic with its number of partitions.
+func (p *Plan) sized(t kmsg.TopicInfo) kmsg.TopicInfo {
+	t.NumPartitions = cmp.Or(t.NumPartitions, p.decided[t.Topic])
+	return t
+}
+
+func (p planner) findInternal() {
+	internal := make(map[string]kmsg.TopicInfo)
+	for i := range p.subtopologies {
+		for _, t := range slices.Concat(p.subtopologies[i].RepartitionSourceTopics, p.subtopologies[i].StateChangelogTopics) {
+			internal[t.Topic] = p.sized(t)
+		}
+	}
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(internal)) {
+		switch has, needs := p.existing(name), internal[name].NumPartitions; has {
+		case 0:
+			names = append(names, name)
+		case needs:
+		default:
+			p.wait(kafkawire.IncorrectlyPartitionedTopics, "Existing topic %s has different number of partitions: expected %d, found %d", name, needs, has)
+			return
+		}
+	}
+	for _, name := range names {
+		t := internal[name]
+		one := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1)}
+		for _, c := range t.Configs {
+			one.Configs = append(one.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
+		}
+		p.Missing = append(p.Missing, one)
+	}
+	if names != nil {
+		p.wait(kafkawire.MissingInternalTopics, "Internal topics are missing: %s", summary(names))
+	}
+}

@@ -1,0 +1,89 @@
+package streams
+
+import (
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/proxy"
+)
+
+// Members have tasks where those of a consumer group have partitions, so a task is stored as a partition. In
+// place of a topic it has twice the place of its subtopology, plus 1 for a standby task.
+
+// unknownSubtopology is the place of an id that the topology lacks.
+const unknownSubtopology = math.MaxInt32
+
+func activeTask(subtopology int, partition int32) fsm.TP {
+	return fsm.TP{Topic: 2 * uint64(subtopology), Partition: partition}
+}
+
+func subtopologyOf(task fsm.TP) int { return int(task.Topic / 2) }
+
+func standbyOf(task fsm.TP) fsm.TP { return fsm.TP{Topic: task.Topic | 1, Partition: task.Partition} }
+
+// ActiveOf returns the active task of which a task is a copy, or the task itself.
+func ActiveOf(task fsm.TP) fsm.TP { return fsm.TP{Topic: task.Topic &^ 1, Partition: task.Partition} }
+
+// TaskOf returns the active task that reads a partition.
+func (t *Topology) TaskOf(topic string, partition int32) (fsm.TP, bool) {
+	i, reads := t.readers[topic]
+	return activeTask(i, partition), reads
+}
+
+// Owned returns the tasks that a member reports, sorted; nil if it reports nothing.
+func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
+	if req.ActiveTasks == nil {
+		return nil
+	}
+	all := []fsm.TP{}
+	for role, tasks := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks} {
+		for _, of := range tasks {
+			i, known := t.byID[of.SubtopologyID]
+			if !known {
+				i = unknownSubtopology
+			}
+			for _, n := range of.Partitions {
+				all = append(all, fsm.TP{Topic: 2*uint64(i) + uint64(role), Partition: n})
+			}
+		}
+	}
+	slices.SortFunc(all, fsm.TP.Compare)
+	return slices.Compact(all)
+}
+
+// checkOwned refuses tasks that do not exist.
+func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *proxy.KafkaError {
+	for _, of := range slices.Concat(req.ActiveTasks, req.StandbyTasks) {
+		i, known := p.byID[of.SubtopologyID]
+		if !known {
+			return proxy.Errorf(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", of.SubtopologyID)
+		}
+		for _, n := range of.Partitions {
+			if n < 0 || n >= p.tasks(i) {
+				return proxy.Errorf(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d", n, of.SubtopologyID, p.tasks(i))
+			}
+		}
+	}
+	return nil
+}
+
+// show returns sorted tasks as clients name them. No list is nil.
+func (t *Topology) show(tasks []fsm.TP) kmsg.StreamsAssignment {
+	a := kmsg.StreamsAssignment{ActiveTasks: []kmsg.TaskIDs{}, StandbyTasks: []kmsg.TaskIDs{}, WarmupTasks: []kmsg.TaskIDs{}}
+	for i, task := range tasks {
+		list := &a.StandbyTasks
+		if task == ActiveOf(task) {
+			list = &a.ActiveTasks
+		}
+		if i == 0 || tasks[i-1].Topic != task.Topic {
+			*list = append(*list, kmsg.TaskIDs{SubtopologyID: t.subtopologies[subtopologyOf(task)].SubtopologyID})
+		}
+		last := &(*list)[len(*list)-1]
+		last.Partitions = append(last.Partitions, task.Partition)
+	}
+	return a
+}

@@ -1,0 +1,301 @@
+package coordinator
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+)
+
+// offerStreams gives the world streams groups. g has one standby, and the topic of its state if that is asked for.
+func (w *world) offerStreams(changelog bool) {
+	w.upgrade()
+	w.catalog.Catalog.FeatureLevel = fsm.StreamsLevel
+	w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("g"), Set: map[string]string{"streams.num.standby.replicas": "1"}}))
+	if changelog {
+		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "log", Partitions: 3, Groups: 1}))
+	}
+}
+
+func topologyOf(source string) *kmsg.StreamsGroupHeartbeatRequestTopology {
+	return &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+		{SubtopologyID: "0", SourceTopics: []string{source}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}}}}}
+}
+
+// streamThread does what Java's does: it reports its tasks when they have changed, and after a failure.
+type streamThread struct {
+	w           *world
+	id, process string
+	source      string
+	epoch       int32
+	endpoints   int32
+	shutdown    bool
+
+	runs, told kmsg.StreamsAssignment
+	reported   bool
+	missing    []kmsg.CreateTopicsRequestTopic
+}
+
+func (w *world) thread(id string) *streamThread {
+	return &streamThread{w: w, id: id, process: id[:1], source: "orders", endpoints: -1}
+}
+
+func (m *streamThread) send() *kmsg.StreamsGroupHeartbeatResponse {
+	req := &kmsg.StreamsGroupHeartbeatRequest{Group: "g", MemberID: m.id, MemberEpoch: m.epoch, RebalanceTimeoutMillis: -1,
+		EndpointInformationEpoch: m.endpoints, ShutdownApplication: m.shutdown}
+	if m.epoch == epochJoins {
+		req.Topology, req.RebalanceTimeoutMillis, req.ProcessID = topologyOf(m.source), 300_000, &m.process
+		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process, Port: 80}
+	}
+	if none := []kmsg.TaskIDs{}; !m.reported || m.epoch == epochJoins {
+		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = append(none, m.runs.ActiveTasks...), append(none, m.runs.StandbyTasks...), none
+	}
+	m.reported = false
+	answers := make(chan *kmsg.StreamsGroupHeartbeatResponse, 1)
+	m.w.coordinator().StreamsHeartbeat(req, Client{}, func(r *kmsg.StreamsGroupHeartbeatResponse, missing []kmsg.CreateTopicsRequestTopic) {
+		m.missing = missing
+		answers <- r
+	})
+	return <-answers
+}
+
+// beat returns the error of a heartbeat, or its statuses.
+func (m *streamThread) beat() string {
+	r := m.send()
+	if r.ErrorCode != 0 {
+		m.epoch, m.runs, m.told = epochJoins, kmsg.StreamsAssignment{}, kmsg.StreamsAssignment{}
+		return kerr.TypedErrorForCode(r.ErrorCode).Message
+	}
+	if m.epoch, m.endpoints, m.reported = r.MemberEpoch, r.EndpointInformationEpoch, true; r.ActiveTasks != nil {
+		m.told = kmsg.StreamsAssignment{ActiveTasks: r.ActiveTasks, StandbyTasks: r.StandbyTasks}
+	}
+	var codes []int8
+	for _, s := range r.Status {
+		codes = append(codes, s.StatusCode)
+	}
+	return fmt.Sprint(codes)
+}
+
+func (m *streamThread) hears(want string) {
+	m.w.t.Helper()
+	if got := m.beat(); got != want {
+		m.w.t.Fatalf("%s hears %s, want %s", m.id, got, want)
+	}
+}
+
+func (m *streamThread) obey() {
+	if fmt.Sprint(m.runs) != fmt.Sprint(m.told) {
+		m.runs, m.reported = m.told, false
+	}
+}
+
+func (m *streamThread) leave() {
+	m.epoch = epochLeaves
+	m.beat()
+}
+
+func (w *world) settleStreams(threads ...*streamThread) {
+	w.t.Helper()
+	for range 8 {
+		for _, m := range threads {
+			m.beat()
+			m.obey()
+		}
+		pass(time.Second)
+	}
+	if d, _ := w.coordinator().DescribeStreams("g"); d.State != "Stable" || len(d.Members) != len(threads) {
+		w.t.Fatalf("%d threads have not settled: %+v", len(threads), d)
+	}
+}
+
+func partitionsOf(tasks []kmsg.TaskIDs) []int32 {
+	if len(tasks) == 0 {
+		return nil
+	}
+	return tasks[0].Partitions
+}
+
+// expectNoTaskTwice counts what the threads run, and what they have been told to. It returns the active tasks.
+func expectNoTaskTwice(t *testing.T, threads []*streamThread) (active int) {
+	t.Helper()
+	holders := make(map[string]string)
+	hold := func(m *streamThread, where string, tasks []kmsg.TaskIDs) {
+		for _, n := range partitionsOf(tasks) {
+			key := fmt.Sprint("task ", n, where)
+			if other := holders[key]; other != "" && other != m.id {
+				t.Fatalf("%s and %s have %s", other, m.id, key)
+			}
+			holders[key] = m.id
+		}
+	}
+	for _, m := range threads {
+		for _, a := range []kmsg.StreamsAssignment{m.runs, m.told} {
+			hold(m, " as active", a.ActiveTasks)
+			hold(m, " in "+m.process, a.ActiveTasks)
+			hold(m, " in "+m.process, a.StandbyTasks)
+		}
+		active += len(partitionsOf(m.runs.ActiveTasks))
+	}
+	return active
+}
+
+// Threads come and go and are slow to obey, responses are lost, and the coordinator changes.
+func TestNoTaskHasTwoOwnersAtAnyMoment(t *testing.T) {
+	for seed := range uint64(40) {
+		inWorld(t, func(w *world) {
+			w.offerStreams(true)
+			rng, threads := rand.New(rand.NewPCG(seed, 62)), []*streamThread{w.thread("a")}
+			for step := range 200 {
+				i := rng.IntN(len(threads))
+				switch n := rng.IntN(20); {
+				case n == 0 && len(threads) < 6:
+					threads = append(threads, w.thread(fmt.Sprint("abc"[rng.IntN(3):][:1], step)))
+				case n == 1 && len(threads) > 1:
+					threads[i].leave()
+					threads = slices.Delete(threads, i, i+1)
+				case n == 2:
+					w.takeOver()
+				case n < 5:
+					threads[i].send()
+				case n < 10:
+					threads[i].obey()
+				default:
+					threads[i].beat()
+					pass(200 * time.Millisecond)
+				}
+				expectNoTaskTwice(t, threads)
+			}
+			if w.settleStreams(threads...); expectNoTaskTwice(t, threads) != 3 {
+				t.Fatalf("seed %d: a task has no owner in the end", seed)
+			}
+			w.expectUsable()
+		})
+	}
+}
+
+func TestStreamsGroupWaitsForItsTopics(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.offerStreams(false)
+		a, b, changed := w.thread("a"), w.thread("b"), w.thread("c")
+		a.hears("[5 3]")
+		if len(a.missing) != 1 || a.missing[0].Topic != "log" || a.missing[0].NumPartitions != 3 || w.coordinator().List()[0].GroupState != "NotReady" {
+			t.Fatalf("%+v, %+v", a.missing, w.coordinator().List())
+		}
+		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "log", Partitions: 3, Groups: 1}))
+		w.settleStreams(a, b)
+		if n := len(partitionsOf(a.runs.StandbyTasks)) + len(partitionsOf(b.runs.StandbyTasks)); n != 3 {
+			t.Errorf("%d standby tasks", n)
+		}
+
+		w.takeOver()
+		written := w.written()
+		if r := a.send(); r.ErrorCode != 0 || r.MemberEpoch != a.epoch || r.PartitionsByUserEndpoint != nil || w.written() != written {
+			t.Errorf("the next coordinator writes %d entries, and says %+v", w.written()-written, r)
+		}
+		changed.source = "log"
+		changed.hears("INVALID_REQUEST")
+
+		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.AlterConfig{GroupConfig: consumers.GroupConfig{Group: []byte("g")}, Deleted: []string{"streams.num.standby.replicas"}}))
+		if w.settleStreams(a, b); len(a.runs.StandbyTasks)+len(b.runs.StandbyTasks) > 0 {
+			t.Error("the standby tasks outlast their config")
+		}
+		w.apply(fsm.Control(fsm.KindCreatePartitions, fsm.CreatePartitions{Topic: 1, Total: 4, Groups: 1}))
+		a.hears("[2]")
+	})
+}
+
+func TestShutdownLastsUntilAllHaveLeft(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.offerStreams(true)
+		a, b := w.thread("a"), w.thread("b")
+		w.settleStreams(a, b)
+		a.shutdown = true
+		a.leave()
+		w.takeOver()
+		b.hears("[4]")
+		b.leave()
+		w.thread("c").hears("[5]")
+	})
+}
+
+func TestStreamsMemberCommitsWhatItHasHad(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.offerStreams(true)
+		a, b := w.thread("a"), w.thread("b")
+		w.settleStreams(a)
+		old := a.epoch
+		w.settleStreams(a, b)
+		for n := range int32(3) {
+			done, want := make(chan int16, 1), kerr.StaleMemberEpoch.Code
+			if slices.Contains(partitionsOf(a.runs.ActiveTasks), n) {
+				want = 0
+			}
+			w.coordinator().Commit(Committer{MemberID: "a", Generation: old, Version: 9},
+				consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: n}}}},
+				func(code int16, codes []int16) { done <- slices.Max(append(codes, code)) })
+			if code := <-done; code != want {
+				t.Errorf("partition %d: code %d, want %d", n, code, want)
+			}
+		}
+		read := make(chan map[string]bool, 1)
+		w.coordinator().DeleteOffsets("g", []TopicOffsets{{"orders", []fsm.TP{{Topic: 1}}}}, func(_ int16, subscribed map[string]bool) { read <- subscribed })
+		if !(<-read)["orders"] {
+			t.Error("the offsets of a source topic can be deleted")
+		}
+	})
+}
+
+func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.offerStreams(true)
+		classic, a := w.consumer(""), w.thread("a")
+		w.settle(classic)
+		classic.commit(7)
+		a.hears("GROUP_ID_NOT_FOUND")
+		w.leave(classic)
+		pass(time.Second)
+		a.source = strings.Repeat("x", testSettings.MaxBytes-100)
+		if a.hears("GROUP_MAX_SIZE_REACHED"); w.coordinator().List()[0].GroupType != "classic" {
+			t.Error("a member that was refused has changed the type")
+		}
+		a.source = "orders"
+		w.settleStreams(a)
+		classic = w.consumer("")
+		if classic.join(); classic.joined() != kerr.InconsistentGroupProtocol.Code || w.state() != "Dead" {
+			t.Errorf("a classic member beside a streams member: %+v", classic.told)
+		}
+		a.leave()
+		if code := (&epochClient{w: w, id: "e", topics: []string{"orders"}}).beat(true).ErrorCode; code != kerr.GroupIDNotFound.Code {
+			t.Errorf("a member of the consumer protocol: code %d", code)
+		}
+		w.settle(classic)
+		if g := w.catalog.Catalog.Consumers.Groups["g"]; g.Members != nil || g.Offsets[fsm.TP{Topic: 1}].Offset != 7 {
+			t.Errorf("the catalog has %+v", g)
+		}
+	})
+}
+
+func (s *oddClient) streamsBeat() {
+	m, answered := s.member()
+	none := []kmsg.TaskIDs{}
+	r := &kmsg.StreamsGroupHeartbeatRequest{Group: s.group("s"), MemberID: oneOf(s, m.id, "a", "b"), MemberEpoch: oneOf(s, m.epoch, 0), RebalanceTimeoutMillis: s.number(3_000),
+		ActiveTasks: mostly(s, none, nil, []kmsg.TaskIDs{{SubtopologyID: s.text("0"), Partitions: []int32{s.number(1)}}}), StandbyTasks: none, WarmupTasks: none,
+		ProcessID: new(s.text("p")), UserEndpoint: &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: s.text("h")},
+		ClientTags: []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: string(s.bytes())}}, ShutdownApplication: mostly(s, false, true)}
+	if r.MemberEpoch == epochJoins {
+		r.Topology = topologyOf(s.text("orders"))
+		r.Topology.Epoch = s.number(0)
+	}
+	s.w.coordinator().StreamsHeartbeat(r, Client{}, func(r *kmsg.StreamsGroupHeartbeatResponse, _ []kmsg.CreateTopicsRequestTopic) {
+		answered(identity{r.MemberID, r.MemberEpoch})
+	})
+	s.w.coordinator().DescribeStreams(r.Group)
+}

@@ -1,0 +1,31 @@
+package groupapi
+
+import (
+	"context"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"weak"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy/client"
+	"lockstep/proxy/memory"
+)
+
+func TestWaitingMemberKeepsNoRequestOfAClosedConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, hangUp := context.WithCancel(t.Context())
+		replies := 0
+		r := &client.Request{Conn: &client.Conn{Context: ctx}, Finish: func(kmsg.Response, *memory.Hold) { replies++ }}
+		kept, answer := weak.Make(r), replyOrRefuse(r, nil)
+		hangUp()
+		synctest.Wait()
+		if runtime.GC(); kept.Value() != nil {
+			t.Error("the request is still in memory")
+		}
+		if answer(nil); replies != 1 {
+			t.Errorf("%d replies", replies)
+		}
+	})
+}
