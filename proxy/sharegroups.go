@@ -10,7 +10,7 @@ import (
 // ShareGroups is what the rest of the node knows of share groups' records. The Coordinator has their members.
 type ShareGroups interface {
 	// OpenShareSession returns nil if the node has group.share.max.share.sessions already.
-	OpenShareSession(group string) ShareSession
+	OpenShareSession(group, member string) ShareSession
 
 	// QueuePositions returns where a share group stands in each partition of its topics, sorted. It sees every
 	// acknowledgement that was confirmed before the call, and the topics that this node's catalog has.
@@ -56,6 +56,8 @@ type ShareFetch struct {
 	MaxBytes   int // the first batch may exceed it
 	MaxWait    time.Duration
 	Hurry      <-chan struct{} // ends the wait when it is closed
+	// OneNode says that the client asks no other node until it has the response.
+	OneNode bool
 }
 
 // ErrorPause is the longest wait of a ShareFetch with a partition that has an error. The client soon looks

@@ -156,6 +156,7 @@ type Announcement struct {
 	Restore *RestoreReport    `json:"restore,omitempty"`
 
 	ShareGroups []ShareGroupReport `json:"share_groups,omitempty"`
+	Backlogs    []Backlog          `json:"backlogs,omitempty"`
 
 	receivedAt time.Time // owned by the store
 	noted      receipt   // owned by the store

@@ -12,5 +12,15 @@ type ShareGroupReport struct {
 	Locks int64  `json:"locks"`
 }
 
+// MaxBacklogs is how many an announcement has.
+const MaxBacklogs = 256
+
+// Backlog is a queue with records that its leader could deliver now.
+type Backlog struct {
+	Group     uint32 `json:"g"` // a hash of the share group's name
+	Topic     uint64 `json:"t"`
+	Partition int32  `json:"p"`
+}
+
 // ShownGroup returns a group's name for reports and labels. A client may have chosen 32 KiB of any bytes.
 func ShownGroup(name string) string { return strings.ToValidUTF8(name[:min(len(name), 255)], "?") }

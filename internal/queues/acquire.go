@@ -29,6 +29,8 @@ type acquisition struct {
 	last     *stored // the batch of the last record
 	delivery proxy.Delivery
 	passed   settlement // what is no record, or past its limit
+
+	outOfTurn bool // see hasTurn
 }
 
 // acquire locks the lowest available records for a request, as far as they are read, and reports whether there
@@ -60,6 +62,7 @@ func (q *served) acquire(f *fetch, most int64) bool {
 //
 // From half the delivery limit on, a record comes only with its like, in half as many each time, and on its
 // last attempt alone. So one that makes its consumer fail does not use up its neighbours' attempts.
+// turns.go keeps the last attempts of different nodes apart.
 func (a *acquisition) takeFrom(s *stretch) bool {
 	limit := a.q.rules.limit
 	switch {
@@ -72,6 +75,8 @@ func (a *acquisition) takeFrom(s *stretch) bool {
 	case s.count < (limit+1)/2:
 		a.take(s, a.most)
 		return a.most > 0
+	case s.count == limit-1 && !a.hasTurn():
+		return true
 	case a.taken > 0 || len(a.f.deliveries) > 0:
 		return false
 	}
@@ -81,6 +86,9 @@ func (a *acquisition) takeFrom(s *stretch) bool {
 	}
 	if a.take(s, min(a.most, few)) > 0 {
 		a.most, a.f.records = 0, 0
+		if s.count == limit-1 {
+			a.q.missed = missed{}
+		}
 	}
 	return a.most > 0
 }

@@ -56,6 +56,7 @@ type Applier interface {
 type View interface {
 	Published() (*monitor.Published, <-chan struct{})
 	GroupOf(topic uint64, partition int32) *raftnode.Group
+	Announcements() map[int32]*monitor.Announcement
 	LeadershipConfirmed() bool
 	NowMs() int64
 }

@@ -46,8 +46,9 @@ type served struct {
 	start  int64         // as last read from the state machine
 
 	waiting  []*fetch // the oldest first
-	users    int      // sessions
-	commands int      // that are under way
+	missed   missed
+	users    int // sessions
+	commands int // that are under way
 	expiry   *time.Timer
 	expires  time.Time // when it fires; zero: it does not
 	ended    bool

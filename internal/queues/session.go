@@ -2,6 +2,7 @@ package queues
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -19,13 +20,18 @@ import (
 type session struct {
 	m       *Queues
 	group   string
+	member  string
 	queues  map[fsm.TP]*served // in which it may hold locks; nil once it is closed
 	entered map[fsm.TP]bool    // the catalog was current when the partition came
 	waiting *fetch
+
+	// Of the member's backlogs on other nodes; see patience. Its one request owns them.
+	progress int64
+	rounds   int // since progress has changed
 }
 
 // OpenShareSession implements proxy.ShareGroups.
-func (m *Queues) OpenShareSession(group string) proxy.ShareSession {
+func (m *Queues) OpenShareSession(group, member string) proxy.ShareSession {
 	most := m.requests.GroupConfig(group).MaxSessions()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -33,7 +39,7 @@ func (m *Queues) OpenShareSession(group string) proxy.ShareSession {
 		return nil
 	}
 	m.sessions++
-	return &session{m: m, group: group, queues: make(map[fsm.TP]*served), entered: make(map[fsm.TP]bool)}
+	return &session{m: m, group: group, member: member, queues: make(map[fsm.TP]*served), entered: make(map[fsm.TP]bool)}
 }
 
 func (s *session) LockDuration() time.Duration {
@@ -86,7 +92,10 @@ type fetch struct {
 	records int64 // that it may still get, like bytes
 	bytes   int
 	queues  []*served
+	oneNode bool // see proxy.ShareFetch
 	done    chan struct{}
+	timer   *time.Timer
+	due     time.Time // when it fires; zero: it is not set
 
 	deliveries []proxy.Delivery
 	from       []*served // of each delivery
@@ -95,6 +104,14 @@ type fetch struct {
 
 func (f *fetch) fail(tp fsm.TP, code int16) {
 	f.failures = append(f.failures, proxy.Delivery{Partition: proxy.TopicPartition(tp), Code: code})
+}
+
+// endIn makes sure that the wait ends by then. The lock of Queues is held.
+func (f *fetch) endIn(d time.Duration) {
+	if at := time.Now().Add(d); f.due.IsZero() || at.Before(f.due) {
+		f.due = at
+		f.timer.Reset(d)
+	}
 }
 
 // finish ends the wait, if there is one.
@@ -114,7 +131,8 @@ func (f *fetch) finish() {
 const readWait = 250 * time.Millisecond
 
 func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Delivery {
-	f := &fetch{session: s, records: req.MaxRecords, bytes: req.MaxBytes, done: make(chan struct{})}
+	f := &fetch{session: s, records: req.MaxRecords, bytes: req.MaxBytes, oneNode: req.OneNode, done: make(chan struct{}), timer: time.NewTimer(math.MaxInt64)}
+	defer f.timer.Stop()
 	s.enter(ctx, f, req.Partitions)
 	for _, q := range f.queues { // a queue's start is committed before its first answer
 		select {
@@ -125,15 +143,8 @@ func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Deliv
 	if ctx.Err() != nil {
 		return nil
 	}
-	if wait := s.takeOrWait(f, req.MaxWait); wait > 0 {
-		timer := time.NewTimer(wait)
-		defer timer.Stop()
-		select {
-		case <-f.done:
-		case <-timer.C:
-		case <-req.Hurry:
-		case <-ctx.Done():
-		}
+	if s.takeOrWait(f, req.MaxWait) {
+		s.await(ctx, f, req.Hurry)
 		s.m.mu.Lock()
 		f.finish()
 		s.m.mu.Unlock()
@@ -157,16 +168,31 @@ func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicP
 	r := rulesOf(m.requests.GroupConfig(s.group))
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	entered := make(map[fsm.TP]bool, len(partitions))
 	for _, partition := range partitions {
 		tp, code := fsm.TP(partition), notLeader
 		if s.queues != nil && (current || s.has(tp)) {
 			code = s.attach(queue.Key{Group: s.group, TP: tp}, r)
 		}
-		if s.entered[tp] = code == 0; code != 0 {
+		if entered[tp] = code == 0; code != 0 {
 			f.fail(tp, code)
 			continue
 		}
 		f.queues = append(f.queues, s.queues[tp])
+	}
+	s.entered = entered
+	s.leaveUnused()
+}
+
+// leaveUnused lets go of the queues that the session no longer reads and has no locks in. Its memory is counted
+// by the partitions that it reads.
+func (s *session) leaveUnused() {
+	for tp, q := range s.queues {
+		if _, reads := s.entered[tp]; !reads && !slices.ContainsFunc(q.undone, func(part stretch) bool { return part.holder == s }) {
+			delete(s.queues, tp)
+			q.users--
+			q.endIfUnused()
+		}
 	}
 }
 
@@ -189,8 +215,8 @@ func (s *session) attach(k queue.Key, r rules) (code int16) {
 	return 0
 }
 
-// takeOrWait acquires what is available. If nothing is, it has the request wait, and returns for how long.
-func (s *session) takeOrWait(f *fetch, wait time.Duration) time.Duration {
+// takeOrWait acquires what is available. If nothing is, it has the request wait, and reports true.
+func (s *session) takeOrWait(f *fetch, wait time.Duration) bool {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	f.queues = slices.DeleteFunc(f.queues, func(q *served) bool {
@@ -203,7 +229,7 @@ func (s *session) takeOrWait(f *fetch, wait time.Duration) time.Duration {
 		return lost
 	})
 	if len(f.deliveries) > 0 || f.records <= 0 {
-		return 0
+		return false
 	}
 	if wait < readWait && slices.ContainsFunc(f.queues, (*served).awaitsRead) {
 		wait = readWait
@@ -213,11 +239,43 @@ func (s *session) takeOrWait(f *fetch, wait time.Duration) time.Duration {
 	}
 	if wait > 0 {
 		s.waiting = f
+		f.endIn(wait)
 		for _, q := range f.queues {
 			q.waiting = append(q.waiting, f)
 		}
 	}
-	return wait
+	return wait > 0
+}
+
+// await returns when the wait of a request is over.
+func (s *session) await(ctx context.Context, f *fetch, hurry <-chan struct{}) {
+	for {
+		var look <-chan time.Time
+		if f.oneNode {
+			look = time.After(lookEvery)
+			s.sendOn(f)
+		}
+		select {
+		case <-look:
+			continue
+		case <-f.done:
+		case <-f.timer.C:
+		case <-hurry:
+		case <-ctx.Done():
+		}
+		return
+	}
+}
+
+// sendOn shortens the wait of a request whose member has records elsewhere, and none on their way here.
+func (s *session) sendOn(f *fetch) {
+	if wait, elsewhere := s.patience(); elsewhere {
+		s.m.mu.Lock()
+		defer s.m.mu.Unlock()
+		if !slices.ContainsFunc(f.queues, (*served).awaitsRead) {
+			f.endIn(wait)
+		}
+	}
 }
 
 // confirm takes deliveries back unless this node is known to lead. Another leader may have confirmed their

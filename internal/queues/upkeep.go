@@ -140,10 +140,11 @@ func (m *Queues) newReport(lag map[string]int64) (r report) {
 	return r
 }
 
-// Announce adds the first share groups to this node's announcement.
+// Announce adds the first share groups and the backlogs to this node's announcement.
 func (m *Queues) Announce(a *monitor.Announcement) {
 	groups := m.report.Get().groups
 	a.ShareGroups = groups[:min(len(groups), monitor.MaxShareGroups)]
+	a.Backlogs = m.backlogs()
 }
 
 // Findings returns what status shall say.

@@ -60,7 +60,7 @@ func (w *world) edit(f func()) {
 
 func (w *world) WhenVisible(tp fsm.TP, end int64, fn func(error)) {
 	w.edit(func() {
-		if w.end >= end {
+		if w.end >= end && tp.Partition == 1 { // the other stays empty
 			fn(nil)
 		} else {
 			w.waiters = append(w.waiters, func() { w.WhenVisible(tp, end, fn) })
@@ -170,16 +170,17 @@ type member struct {
 	proxy.ShareSession
 	w        *world
 	maxBytes int
+	oneNode  bool
 }
 
 func (w *world) member() *member {
-	return &member{w.LeaderOf(1).Cluster.Queues.OpenShareSession("g"), w, 1 << 20}
+	return &member{w.LeaderOf(1).Cluster.Queues.OpenShareSession("g", "m"), w, 1 << 20, true}
 }
 
 // fetch returns ranges such as 0-9#1, with their delivery counts, or an error code.
 func (m *member) fetch(most int64) string {
 	var all []string
-	for _, d := range m.Fetch(m.w.Ctx(), proxy.ShareFetch{Partitions: []proxy.TopicPartition{m.w.topic.At(1)}, MaxRecords: most, MaxBytes: m.maxBytes, MaxWait: time.Second}) {
+	for _, d := range m.Fetch(m.w.Ctx(), proxy.ShareFetch{Partitions: []proxy.TopicPartition{m.w.topic.At(1)}, MaxRecords: most, MaxBytes: m.maxBytes, MaxWait: time.Second, OneNode: m.oneNode}) {
 		if d.Code != 0 {
 			return fmt.Sprint("code ", d.Code)
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Library is what ApiVersions tells of a client's library, as far as transactions depend on it.
+// Library is what ApiVersions tells of a client's library, as far as transactions and share groups depend on it.
 type Library int32
 
 // The libraries.

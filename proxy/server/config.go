@@ -122,7 +122,7 @@ type Limits struct {
 	MaxResponseBytes        int           // largest answer of the broker, and all of them together
 	MaxInflightBytesPerConn int64         // request bytes held for one connection
 	MaxInflightBytes        int64         // request bytes held for all connections
-	FetchSessionBytes       int64         // memory of all fetch sessions
+	FetchSessionBytes       int64         // memory of all fetch sessions; share sessions have as much
 	MaxConnections          int           // more are closed at once
 	IdleTimeout             time.Duration // silence between requests (Kafka: connections.max.idle.ms)
 	PartialRequestTimeout   time.Duration // without progress while a request comes in

@@ -18,7 +18,7 @@ import (
 // tested in internal/queues.
 type fakeSession struct{ c *fakeCatalog }
 
-func (c *fakeCluster) OpenShareSession(group string) proxy.ShareSession {
+func (c *fakeCluster) OpenShareSession(group, _ string) proxy.ShareSession {
 	if group == "one too many" {
 		return nil
 	}

@@ -27,7 +27,7 @@ type handler func(*request) error
 
 // newHandlers returns the handler of every API that kafkawire.Served lists.
 func (s *Server) newHandlers() map[int16]handler {
-	shares := shareapi.New(s.responses)
+	shares := shareapi.New(s.responses, s.cfg.Limits.FetchSessionBytes)
 	all := map[kmsg.Key]client.Handler{
 		kmsg.OffsetForLeaderEpoch: client.Handle(s.offsetForLeaderEpoch),
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),

@@ -37,13 +37,15 @@ const (
 type API struct {
 	responses *memory.Responses
 
-	mu    sync.Mutex // guards conns, and the sessions of each
+	mu    sync.Mutex // guards what follows, and the sessions of each connection
 	conns map[*client.Conn]*connection
+	room  int64 // bytes for more sessions and their partitions
 }
 
-// New returns the API of a node. Records on their way to clients count against responses.
-func New(responses *memory.Responses) *API {
-	return &API{responses: responses, conns: make(map[*client.Conn]*connection)}
+// New returns the API of a node. Records on their way to clients count against responses, and the
+// sessions have room for so many bytes.
+func New(responses *memory.Responses, room int64) *API {
+	return &API{responses: responses, room: room, conns: make(map[*client.Conn]*connection)}
 }
 
 type member struct{ group, id string }
@@ -80,7 +82,8 @@ func (a *API) end(conn *client.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.conns[conn]
-	for _, s := range c.sessions {
+	for m, s := range c.sessions {
+		a.remove(c, m)
 		s.Close()
 	}
 	c.sessions = nil
@@ -112,7 +115,36 @@ func admit(r *client.Request, group, id *string) (member, *proxy.KafkaError, err
 	return member{strings.Clone(*group), strings.Clone(*id)}, nil, nil
 }
 
-var errSessionLimit = proxy.Errorf(kerr.ShareSessionLimitReached, "this node has group.share.max.share.sessions already")
+var (
+	errSessionLimit = proxy.Errorf(kerr.ShareSessionLimitReached, "this node has group.share.max.share.sessions already")
+	errSessionBytes = proxy.Errorf(kerr.ShareSessionLimitReached, "share sessions have used up their part of this node's limits.memory_budget")
+)
+
+// What a session takes here and at its queues, with a request that waits.
+const sessionBytes, partitionBytes = 2 << 10, 512
+
+// charge counts the partitions that a session has now. If they do not fit, it closes the session.
+func (a *API) charge(c *connection, m member, s *session) *proxy.KafkaError {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	bytes := int64(sessionBytes + len(m.group) + partitionBytes*len(s.parts))
+	switch {
+	case c.sessions[m] != s: // this is its last request
+	case bytes-s.bytes > a.room:
+		a.remove(c, m)
+		s.Close()
+		return errSessionBytes
+	default:
+		a.room, s.bytes = a.room+s.bytes-bytes, bytes
+	}
+	return nil
+}
+
+// remove gives a session's memory back. a.mu is held.
+func (a *API) remove(c *connection, m member) {
+	a.room += c.sessions[m].bytes
+	delete(c.sessions, m)
+}
 
 // sessionOf opens, continues or removes a session, as the epoch says. A member that opens again keeps its locks.
 // The caller closes a session that was removed.
@@ -124,7 +156,7 @@ func (a *API) sessionOf(r *client.Request, c *connection, m member, epoch int32)
 	case s == nil && (epoch != epochOpens || c.sessions == nil):
 		return nil, proxy.ReadError(kerr.ShareSessionNotFound.Code, nil)
 	case s == nil:
-		locks := r.Cluster.OpenShareSession(m.group)
+		locks := r.Cluster.OpenShareSession(m.group, m.id)
 		if locks == nil {
 			return nil, errSessionLimit
 		}
@@ -133,7 +165,7 @@ func (a *API) sessionOf(r *client.Request, c *connection, m member, epoch int32)
 	case epoch == epochOpens:
 		s.forget(func(*part) bool { return true })
 	case epoch == epochCloses:
-		delete(c.sessions, m)
+		a.remove(c, m)
 	case epoch != s.epoch:
 		return nil, proxy.ReadError(kerr.InvalidShareSessionEpoch.Code, nil)
 	}

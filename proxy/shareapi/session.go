@@ -20,6 +20,7 @@ type session struct {
 	proxy.ShareSession
 	epoch int32 // of its next request
 	parts []part
+	bytes int64 // that it is charged
 }
 
 // place is a partition as clients name it.

@@ -43,14 +43,17 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 	if refused = cmp.Or(refused, invalidFetch(req)); refused == nil {
 		s, refused = a.sessionOf(r, c, m, req.ShareSessionEpoch)
 	}
-	if refused == errSessionLimit { // clients ask again at once
+	f := &fetching{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait, OneNode: asksOneNode(r, req)}}
+	if refused == nil {
+		f.update(s)
+		refused = a.charge(c, m, s)
+	}
+	if refused == errSessionLimit || refused == errSessionBytes { // clients ask again at once
 		watch.Pause(r.Context, wait)
 	}
 	if resp.ErrorCode, resp.ErrorMessage = refused.Wire(); refused != nil {
 		return resp, nil
 	}
-	f := &fetching{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait}}
-	f.update(s)
 	s.acknowledge(f.parts.all, req.IsRenewAck, req.ShareSessionEpoch)
 	if quota.ThrottleMillis > 0 || req.MaxBytes <= 0 {
 		f.asked.MaxRecords = 0
@@ -64,6 +67,13 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 		r.Reply(resp)
 	})
 	return nil, nil
+}
+
+// asksOneNode says whether a client asks one node after the other.
+func asksOneNode(r *client.Request, req *kmsg.ShareFetchRequest) bool {
+	const recordLimit = 1 // share.acquire.mode
+	_, library := r.Producer.Get()
+	return req.ShareAcquireMode == recordLimit || library == client.Librdkafka
 }
 
 func invalidFetch(req *kmsg.ShareFetchRequest) *proxy.KafkaError {
