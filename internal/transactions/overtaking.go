@@ -16,10 +16,14 @@ import (
 // putOffFor is how long that lasts if it never does. It is above clients' delivery timeouts.
 const putOffFor = 5 * time.Minute
 
+// maxPutOff bounds the senders. A client may invent producers.
+const maxPutOff = 100_000
+
 // putOff holds the lowest sequence that got a retriable error. The zero value is ready.
 type putOff struct {
-	mu     sync.Mutex
-	lowest map[sender]putOffBatch
+	mu         sync.Mutex
+	lowest     map[sender]putOffBatch
+	overflowed time.Time // when one was last not noted: any first batch may be put off then
 }
 
 type sender struct {
@@ -38,7 +42,10 @@ func (o *putOff) note(s sender, sequence int32) {
 	if o.lowest == nil {
 		o.lowest = make(map[sender]putOffBatch)
 	}
-	if b, ok := o.lowest[s]; !ok || sequence <= b.sequence {
+	switch b, ok := o.lowest[s]; {
+	case !ok && len(o.lowest) >= maxPutOff:
+		o.overflowed = time.Now()
+	case !ok || sequence <= b.sequence:
 		o.lowest[s] = putOffBatch{sequence, time.Now()}
 	}
 }
@@ -49,7 +56,7 @@ func (o *putOff) overtakes(s sender, sequence int32, known func() bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	b, ok := o.lowest[s]
-	if ok && sequence > b.sequence && !known() {
+	if (ok || time.Since(o.overflowed) < putOffFor) && sequence > b.sequence && !known() {
 		return true
 	}
 	delete(o.lowest, s)

@@ -51,6 +51,7 @@ func (c *conn) readLoop() error {
 			s.abandon(err)
 			return c.endOf(err)
 		}
+		s.awaitWritten(c.Context)
 	}
 }
 

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"io"
 	"sync/atomic"
 	"time"
 
+	"lockstep/internal/watch"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"
 )
@@ -21,6 +23,7 @@ type slot struct {
 	size     int                   // of the frame, with rest
 	mem      *memory.Hold          // of the broker's answer
 	closeErr error                 // close the connection in place of an answer
+	released chan struct{}         // closed by release; nil unless resp is large
 
 	request *memory.Hold // of the request; released by the writer
 
@@ -38,6 +41,9 @@ func (s *slot) finish(code int16, resp []byte, mem *memory.Hold, closeErr error)
 		return
 	}
 	s.resp, s.mem, s.closeErr, s.code = resp, mem, closeErr, code
+	if mem == nil && len(resp) > largeResponse {
+		s.released = make(chan struct{})
+	}
 	close(s.doneCh)
 }
 
@@ -65,4 +71,21 @@ func (s *slot) release() {
 	s.rest.End(errStreamCut)
 	s.mem.Release()
 	s.request.Release()
+	if s.released != nil {
+		close(s.released)
+	}
+}
+
+// largeResponse is the size from which a connection has only one response that no budget counts. A small request may
+// ask for all topics, or for all offsets of a group.
+const largeResponse = 256 << 10
+
+// awaitWritten returns when a slot holds no such response.
+func (s *slot) awaitWritten(ctx context.Context) {
+	if watch.Closed(s.doneCh) && s.released != nil {
+		select {
+		case <-s.released:
+		case <-ctx.Done():
+		}
+	}
 }
