@@ -20,8 +20,17 @@ import (
 // are replaced, never modified: readers may keep them.
 type EpochMembers struct {
 	Epochs
-	Topology []byte            // nil unless it is a streams group
-	members  map[string][]byte // by id, encoded: snapshots copy them, and only a new leader decodes them
+	Topology []byte                   // nil unless it is a streams group
+	members  map[string]encodedMember // by id: snapshots copy them, and only a new leader decodes them
+}
+
+type encodedMember struct {
+	raw        []byte
+	partitions int // assigned, revoking and target
+}
+
+func (m *EpochMember) encodedAs(raw []byte) encodedMember {
+	return encodedMember{raw, len(m.Assigned) + len(m.Revoking) + len(m.Target)}
 }
 
 // Epochs are the epochs of a consumer group as a whole.
@@ -104,7 +113,7 @@ const (
 func (m *EpochMembers) All() ([]EpochMember, error) {
 	all := make([]EpochMember, 0, len(m.members))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
-		member, err := codec.ReadWhole(m.members[id], readEpochMember)
+		member, err := codec.ReadWhole(m.members[id].raw, readEpochMember)
 		if err != nil {
 			return nil, err
 		}
@@ -115,10 +124,10 @@ func (m *EpochMembers) All() ([]EpochMember, error) {
 
 // Member decodes one member; m may be nil.
 func (m *EpochMembers) Member(id string) (EpochMember, bool) {
-	if m.Size() == 0 || m.members[id] == nil {
+	if m.Size() == 0 || m.members[id].raw == nil {
 		return EpochMember{}, false
 	}
-	member, err := codec.ReadWhole(m.members[id], readEpochMember)
+	member, err := codec.ReadWhole(m.members[id].raw, readEpochMember)
 	return member, err == nil
 }
 
@@ -151,7 +160,7 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	if r.Code != 0 {
 		return r
 	}
-	next := &EpochMembers{Epochs: a.Epochs, Topology: topology, members: make(map[string][]byte)}
+	next := &EpochMembers{Epochs: a.Epochs, Topology: topology, members: make(map[string]encodedMember)}
 	switch before := g.Members; {
 	case g.Generation != nil && g.Generation.Size > 0 && (a.Of != FromClassic || !env.Shares):
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group has members of the classic protocol")
@@ -164,7 +173,7 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 		delete(next.members, id)
 	}
 	for i := range a.Changed {
-		next.members[a.Changed[i].ID] = bytes.Clone(a.encoded[i])
+		next.members[a.Changed[i].ID] = a.Changed[i].encodedAs(bytes.Clone(a.encoded[i]))
 	}
 	if g.Shared != nil {
 		g.Shared.addTargets(env, a.Changed)

@@ -186,7 +186,7 @@ func (m *EpochMembers) appendTo(b []byte) []byte {
 	b = m.Epochs.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(m.members)))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
-		b = codec.AppendBytes(b, m.members[id])
+		b = codec.AppendBytes(b, m.members[id].raw)
 	}
 	return b
 }
@@ -197,7 +197,7 @@ func readEpochMembers(r *codec.Reader, env Env) *EpochMembers {
 	if kind == 0 {
 		return nil
 	}
-	m, shutdown := &EpochMembers{members: make(map[string][]byte)}, ""
+	m, shutdown := &EpochMembers{members: make(map[string]encodedMember)}, ""
 	if kind == ofStreamsGroup {
 		if m.Topology, shutdown = r.Owned("topology"), r.String("member"); len(m.Topology) == 0 {
 			r.Fail("a streams group without a topology")
@@ -214,7 +214,7 @@ func readEpochMembers(r *codec.Reader, env Env) *EpochMembers {
 		if id <= last {
 			r.Fail("member %q follows %q: not sorted", id, last)
 		}
-		m.members[id], last = raw, id
+		m.members[id], last = member.encodedAs(raw), id
 	}
 	return m
 }

@@ -21,6 +21,7 @@ type State struct {
 	// Deleted has when committed offsets and groups were last deleted, by the replicated clock. They may exist again.
 	Deleted      map[OffsetKey]int64
 	deletedBytes int
+	deleting     deleting
 
 	// LastStaged is the order of the newest staged offset.
 	LastStaged uint64
@@ -65,7 +66,7 @@ func rejected(code int16, format string, args ...any) Result {
 
 // Apply applies a command of this package, and returns false for any other.
 func (s *State) Apply(env Env, args any) (Result, bool) {
-	defer s.trimDeletions()
+	defer s.endDeletions(env)
 	switch a := args.(type) {
 	case *CommitOffsets:
 		return s.commitOffsets(env, a), true
@@ -139,8 +140,12 @@ func (g *Group) HasMembers() bool {
 	return g.Generation != nil && g.Generation.Size > 0 || g.Members.Size() > 0
 }
 
-// groupBytes is about the memory of a group without offsets and members, which is more than its encoding.
-const groupBytes = 512
+// The coordinator's memory is far more than the encoding, and counts in its place.
+const (
+	groupBytes     = 512 // without offsets and members
+	partitionBytes = 128 // of a member's assignment or target
+	topologyFactor = 16  // for a decoded topology and its plan
+)
 
 func (g *Group) size() int {
 	n := groupBytes
@@ -154,9 +159,9 @@ func (g *Group) size() int {
 		n += len(g.Generation.roster) + len(g.Generation.assignments)
 	}
 	if g.Members != nil {
-		n += len(g.Members.Topology) + len(g.Members.Shutdown)
+		n += topologyFactor*len(g.Members.Topology) + len(g.Members.Shutdown)
 		for id, m := range g.Members.members {
-			n += 8 + len(id) + len(m)
+			n += 8 + len(id) + len(m.raw) + partitionBytes*m.partitions
 		}
 	}
 	return n

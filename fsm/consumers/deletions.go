@@ -71,9 +71,16 @@ func (s *State) deleteOffsetsIf(env Env, group string, match func(partlog.TP, Co
 	}
 }
 
+// deleting has the offsets that the current command has deleted, as far as they could be remembered.
+type deleting struct {
+	keys  []OffsetKey
+	bytes int
+}
+
 func (s *State) deleteOffset(env Env, group string, tp partlog.TP) {
-	if delete(s.Groups[group].Offsets, tp); env.Deletions {
-		s.remember(OffsetKey{group, env.TopicName(tp.Topic), tp.Partition}, env.ClockMs)
+	if delete(s.Groups[group].Offsets, tp); env.Deletions && s.deleting.bytes <= MaxDeletionsBytes {
+		k := OffsetKey{group, env.TopicName(tp.Topic), tp.Partition}
+		s.deleting = deleting{append(s.deleting.keys, k), s.deleting.bytes + k.Bytes()}
 	}
 }
 
@@ -86,31 +93,49 @@ func (s *State) drop(env Env, group string) {
 	delete(s.Groups, group)
 }
 
-// trimDeletions ends each command that deletes, so that what stays does not depend on the order of a map. It makes
-// room for many at once. Those of whole groups go last among equals: some monitors heed no others.
-func (s *State) trimDeletions() {
-	if s.deletedBytes <= MaxDeletionsBytes {
-		return
+// endDeletions ends each command that deletes, so that what stays does not depend on the order of a map. If the
+// command's offsets do not fit, none is remembered: to choose among millions would stall the catalog.
+func (s *State) endDeletions(env Env) {
+	if s.deleting.bytes <= MaxDeletionsBytes {
+		for _, k := range s.deleting.keys {
+			s.remember(k, env.ClockMs)
+		}
 	}
-	for _, k := range slices.SortedFunc(maps.Keys(s.Deleted), func(a, b OffsetKey) int {
-		return cmp.Or(cmp.Compare(s.Deleted[a], s.Deleted[b]), cmp.Compare(b.Topic, a.Topic), a.Compare(b))
-	}) {
-		if s.deletedBytes <= MaxDeletionsBytes/4*3 {
+	if s.deleting = (deleting{}); s.deletedBytes > MaxDeletionsBytes {
+		s.keepNewestDeletions()
+	}
+}
+
+// keepNewestDeletions makes room for many at once. Among equals those of whole groups stay: some monitors heed no others.
+func (s *State) keepNewestDeletions() {
+	type entry struct {
+		OffsetKey
+		atMs int64
+	}
+	all := make([]entry, 0, len(s.Deleted))
+	for k, at := range s.Deleted {
+		all = append(all, entry{k, at})
+	}
+	slices.SortFunc(all, func(a, b entry) int {
+		if a.atMs != b.atMs || a.Topic != b.Topic {
+			return cmp.Or(cmp.Compare(b.atMs, a.atMs), cmp.Compare(a.Topic, b.Topic))
+		}
+		return a.Compare(b.OffsetKey)
+	})
+	s.Deleted, s.deletedBytes = make(map[OffsetKey]int64), 0 // a map does not shrink
+	for _, e := range all {
+		if s.deletedBytes >= MaxDeletionsBytes/4*3 {
 			break
 		}
-		s.forgetDeletion(k)
+		s.remember(e.OffsetKey, e.atMs)
 	}
 }
 
 func (s *State) expireDeletions(env Env) {
 	for k, at := range s.Deleted {
 		if env.ClockMs-at >= DeletionsKeptMs {
-			s.forgetDeletion(k)
+			delete(s.Deleted, k)
+			s.deletedBytes -= k.Bytes()
 		}
 	}
-}
-
-func (s *State) forgetDeletion(k OffsetKey) {
-	delete(s.Deleted, k)
-	s.deletedBytes -= k.Bytes()
 }

@@ -258,5 +258,5 @@ func (s *State) DeleteTopic(env Env, topic uint64) {
 		delete(g.Shared, topic)
 		s.dropIfEmpty(env, name)
 	}
-	s.trimDeletions()
+	s.endDeletions(env)
 }

@@ -108,7 +108,7 @@ func (s *State) shareGroup(env Env, name string) (*Group, Result) {
 		return nil, rejected(kerr.InvalidGroupID.Code, "the name of a share group has 1 to %d bytes", MaxGroupID)
 	case !s.Has(name):
 		s.Groups[name] = &Group{Offsets: make(map[partlog.TP]CommittedOffset), Shared: make(SharedTopics),
-			Members: &EpochMembers{Epochs: Epochs{Group: 1, Target: 1}, members: make(map[string][]byte)}}
+			Members: &EpochMembers{Epochs: Epochs{Group: 1, Target: 1}, members: make(map[string]encodedMember)}}
 	case s.Shared(name) == nil:
 		return nil, otherType()
 	}
