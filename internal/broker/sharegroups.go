@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -89,7 +90,8 @@ func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string,
 	return all, nil
 }
 
-// ReplaceGroupConfig gives a group these configs and no others. A broker without any returns ErrUnsupported.
+// ReplaceGroupConfig gives a group these configs and no others. It returns ErrUnsupported if the broker does
+// not know one of them.
 func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map[string]string) error {
 	res := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
 	for name, value := range config {
@@ -101,7 +103,8 @@ func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map
 	} else if err == nil {
 		err = codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 	}
-	if HasCode(err, kerr.InvalidRequest) {
+	// Only its words tell an unknown name from a value out of range.
+	if HasCode(err, kerr.InvalidRequest) || HasCode(err, kerr.InvalidConfig) && strings.Contains(err.Error(), "Unknown group config name") {
 		return ErrUnsupported
 	} else if err != nil {
 		return fmt.Errorf("set the configs of group %q: %w", group, err)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -72,5 +73,19 @@ func TestWhereAShareGroupContinues(t *testing.T) {
 	}
 	if got := continueAt(-1, -1, 100, 100, "latest"); got.Guessed || got.Offset != 100 {
 		t.Errorf("in an empty log: %+v", got)
+	}
+}
+
+// Kafka 4.0 has group configs, and none of streams groups. To try again would not help.
+func TestUnknownGroupConfigIsUnsupported(t *testing.T) {
+	for message, want := range map[string]bool{"Unknown group config name: streams.num.standby.replicas": true, "must be greater than 1": false} {
+		c, addr := brokertest.New(t)
+		c.ControlKey(int16(kmsg.AlterConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			return &kmsg.AlterConfigsResponse{Version: req.GetVersion(),
+				Resources: []kmsg.AlterConfigsResponseResource{{ErrorCode: kerr.InvalidConfig.Code, ErrorMessage: &message}}}, nil, true
+		})
+		if err := newAdmin(t, addr).ReplaceGroupConfig(brokertest.Context(t), "app", nil); err == nil || errors.Is(err, ErrUnsupported) != want {
+			t.Errorf("%s: %v", message, err)
+		}
 	}
 }

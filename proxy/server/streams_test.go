@@ -17,7 +17,13 @@ func TestStreamsMemberWaitsForAdoptionAndGetsItsTopics(t *testing.T) {
 	none := []kmsg.TaskIDs{}
 	join := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
 		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
-			{SourceTopics: []string{"orders"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}, {Topic: "wrong", ReplicationFactor: 99}}}}}}
+			{SourceTopics: []string{"orders"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "foreign"}, {Topic: "log"}, {Topic: "wrong", ReplicationFactor: 99}}}}}}
+	f.cluster.create = func(spec proxy.TopicSpec) error {
+		if spec.Name == "foreign" {
+			return proxy.Errorf(kerr.TopicAlreadyExists, "adopt it")
+		}
+		return nil
+	}
 	c := f.dial()
 	f.cluster.update(func(v *proxy.View) { v.Adoption.Waiting = []string{"log"} })
 	if code := do[*kmsg.StreamsGroupHeartbeatResponse](c, 0, join).ErrorCode; code != kerr.CoordinatorLoadInProgress.Code {
@@ -26,7 +32,7 @@ func TestStreamsMemberWaitsForAdoptionAndGetsItsTopics(t *testing.T) {
 	f.cluster.update(func(v *proxy.View) { v.Adoption.Waiting = nil })
 	resp := do[*kmsg.StreamsGroupHeartbeatResponse](c, 0, join)
 	log := f.cluster.View().Topics["log"]
-	if len(resp.Status) != 2 || !strings.Contains(resp.Status[1].StatusDetail, "Creation failed: wrong (") || log == nil || len(log.Partitions) != 3 {
+	if len(resp.Status) != 2 || !strings.Contains(resp.Status[1].StatusDetail, "Creation failed: foreign (adopt it), wrong (") || log == nil || len(log.Partitions) != 3 {
 		t.Errorf("%+v, and the changelog is %+v", resp, log)
 	}
 }
