@@ -218,14 +218,6 @@ func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 	return fed
 }
 
-func (m *moveRun) startStreams(name, dir string) (*runningApp, error) {
-	args := []string{m.seeds[0], name, streamsGuarantees[name], dir}
-	if name == "streams-group" {
-		args = append(args, "group.protocol=streams")
-	}
-	return startWith(appJars, dir, name, "compat/apps/StreamsApp.java", args...)
-}
-
 func (m *moveRun) startApplications(python string) {
 	t, fed := m.t, m.startOrdinary(python, "Java", "librdkafka", "franz-go", "sarama", "sarama-patient", "streams", "streams-eos", "streams-group")
 	var err error

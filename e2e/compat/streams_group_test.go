@@ -68,3 +68,12 @@ func findHosts(ctx context.Context, hosts []string) error {
 	}
 	return nil
 }
+
+// startStreams starts one of streamsGuarantees.
+func (m *moveRun) startStreams(name, dir string) (*runningApp, error) {
+	args := []string{m.seeds[0], name, streamsGuarantees[name], dir}
+	if name == "streams-group" {
+		args = append(args, "group.protocol=streams")
+	}
+	return startWith(appJars, dir, name, "compat/apps/StreamsApp.java", args...)
+}

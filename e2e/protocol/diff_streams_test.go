@@ -30,18 +30,19 @@ type subtopology = kmsg.StreamsGroupHeartbeatRequestTopologySubtopology
 // streamer is the member of a streams group. The names of its internal topics begin with that of the group.
 type streamer struct {
 	sharer
-	parts []subtopology
-	told  *kmsg.StreamsGroupHeartbeatResponse
+	parts    []subtopology
+	endpoint *kmsg.StreamsGroupHeartbeatRequestUserEndpoint
+	told     *kmsg.StreamsGroupHeartbeatResponse
 }
 
 // streamsTopologies have the source topics streams-2, streams-other-2 and streams-5, with so many partitions.
 var streamsTopologies = map[string]func(m *streamer){
-	"a join": func(m *streamer) { m.part("0", "streams-2 streams-other-2", "", "left right", true) },
+	"a join": func(m *streamer) { m.queried().part("0", "streams-2 streams-other-2", "", "left right", true) },
 	"a repartition": func(m *streamer) {
-		m.part("0", "streams-5", "moved", "", false).part("1", "moved", "", "counts", false)
+		m.queried().part("0", "streams-5", "moved", "", false).part("1", "moved", "", "counts", false)
 	},
 	"a join with a repartition": func(m *streamer) {
-		m.part("0", "streams-5", "moved", "", false).part("1", "streams-2 moved", "", "joined", true)
+		m.queried().part("0", "streams-5", "moved", "", false).part("1", "streams-2 moved", "", "joined", true)
 	},
 	"a fixed repartition": func(m *streamer) {
 		m.part("0", "streams-5", "fixed free", "", false).part("1", "fixed free", "", "joined", true).parts[1].RepartitionSourceTopics[0].NumPartitions = 3
@@ -64,6 +65,12 @@ var streamsTopologies = map[string]func(m *streamer){
 	"a changelog of other size": func(m *streamer) {
 		m.part("0", "streams-2", "", "a", false).parts[0].StateChangelogTopics[0].Topic = "streams-5"
 	},
+}
+
+// queried gives the member an endpoint for interactive queries.
+func (m *streamer) queried() *streamer {
+	m.endpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: "host", Port: 80}
+	return m
 }
 
 // part adds a subtopology with the configs that Kafka Streams gives its internal topics.
@@ -96,12 +103,14 @@ func (m *streamer) part(id, sources, sinks, changelogs string, joined bool) *str
 
 func streamsJoin(group, member string, parts ...subtopology) *kmsg.StreamsGroupHeartbeatRequest {
 	return &kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: member, RebalanceTimeoutMillis: 300_000, EndpointInformationEpoch: -1, ProcessID: &member,
-		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: parts}, UserEndpoint: &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: member, Port: 80},
+		Topology:    &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: parts},
 		ActiveTasks: []kmsg.TaskIDs{}, StandbyTasks: []kmsg.TaskIDs{}, WarmupTasks: []kmsg.TaskIDs{}}
 }
 
 func (m *streamer) join(member string) *kmsg.StreamsGroupHeartbeatRequest {
-	return streamsJoin(m.group, member, m.parts...)
+	req := streamsJoin(m.group, member, m.parts...)
+	req.UserEndpoint = m.endpoint
+	return req
 }
 
 func (m *streamer) beat() *kmsg.StreamsGroupHeartbeatRequest {
@@ -216,6 +225,17 @@ func streamsHeartbeatScript(r *recorder) {
 	}
 	join := streamsTopologies["a join"]
 	r.asStreamer("internal topics are missing", join, func(m *streamer) kmsg.Response { return m.ask(m.join("member")) })
+	r.asStreamer("an endpoint before its topics", streamsTopologies["a missing source topic"], func(m *streamer) kmsg.Response {
+		return m.ask(m.queried().join("member"))
+	})
+	r.asStreamer("a stopped classic group", join, func(m *streamer) kmsg.Response {
+		m.ask(&kmsg.OffsetCommitRequest{Version: 8, Group: m.group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: "streams-2", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7}}}}})
+		if m.settled().told.ErrorCode != 0 {
+			return m.told
+		}
+		return m.ask(&kmsg.OffsetFetchRequest{Version: 4, Group: m.group})
+	})
 	for name, edit := range map[string]func(m *streamer, req *kmsg.StreamsGroupHeartbeatRequest){
 		"a changed topology": func(m *streamer, req *kmsg.StreamsGroupHeartbeatRequest) {
 			*req = *m.part("1", "streams-5", "", "", false).join("other")
@@ -230,9 +250,6 @@ func streamsHeartbeatScript(r *recorder) {
 		"an unknown member": func(_ *streamer, req *kmsg.StreamsGroupHeartbeatRequest) { req.MemberID = "other" },
 		"an unknown group":  func(_ *streamer, req *kmsg.StreamsGroupHeartbeatRequest) { req.Group = "unknown" },
 		"a static member":   func(_ *streamer, req *kmsg.StreamsGroupHeartbeatRequest) { req.InstanceID = new("static") },
-		"a classic group": func(m *streamer, req *kmsg.StreamsGroupHeartbeatRequest) {
-			*req = *streamsJoin("first", "member", m.parts...)
-		},
 		"an unknown task": func(_ *streamer, req *kmsg.StreamsGroupHeartbeatRequest) {
 			req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{{SubtopologyID: "0", Partitions: []int32{2}}}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 		},

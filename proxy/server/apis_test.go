@@ -36,7 +36,7 @@ func TestEveryServedAPIHasAHandler(t *testing.T) {
 func TestAPIVersions(t *testing.T) {
 	f := newFixture(t, nil)
 	f.cluster.update(func(v *proxy.View) { v.FeatureLevel = 2 })
-	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-9 {
+	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-11 {
 		t.Errorf("%d APIs are offered before every node knows the consumer protocol", len(served))
 	}
 	f.cluster.update(func(v *proxy.View) { v.CatalogReady = false })
@@ -44,7 +44,7 @@ func TestAPIVersions(t *testing.T) {
 		t.Errorf("%d APIs are offered by a node that does not know yet what the others know", len(served))
 	}
 	f.cluster.update(func(v *proxy.View) {
-		v.CatalogReady, v.FeatureLevel, v.MetadataVersion = true, kafkawire.ShareLevel, 21
+		v.CatalogReady, v.FeatureLevel, v.MetadataVersion = true, kafkawire.StreamsLevel, 21
 	})
 	c := f.dial()
 	for version := int16(0); version <= 4; version++ {
@@ -55,7 +55,7 @@ func TestAPIVersions(t *testing.T) {
 		for _, f := range resp.FinalizedFeatures {
 			features += fmt.Sprint(f.Name, "=", f.MaxVersionLevel, " ")
 		}
-		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=1 streams.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != int(version)+1) {
+		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=1 streams.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != 5) {
 			t.Errorf("v%d: finalized %s, supported %v", version, features, resp.SupportedFeatures)
 		}
 		if resp.ErrorCode != 0 || len(resp.ApiKeys) != len(kafkawire.Served()) {

@@ -132,12 +132,12 @@ func shareRows() []matrixRow {
 	}
 }
 
-// streamsRows name a share group, so that a join that is allowed changes nothing.
+// streamsRows have a topology that is refused in the end, so that a join that is allowed changes nothing.
 func streamsRows() []matrixRow {
 	internal, none := []kmsg.TopicInfo{{Topic: secretTopic}}, []kmsg.TaskIDs{}
 	part := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SourceTopics: []string{secretTopic}, RepartitionSourceTopics: internal, StateChangelogTopics: internal}
 	return []matrixRow{
-		row(&kmsg.StreamsGroupHeartbeatRequest{Group: secretGroup + "-shared", MemberID: "m", ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+		row(&kmsg.StreamsGroupHeartbeatRequest{Group: secretGroup + "-streams", MemberID: "m", ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
 			Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{part}}}, ofGroup(read), ofTopic(see)),
 		row(&kmsg.StreamsGroupDescribeRequest{Groups: []string{secretGroup}}, ofGroup(see)),
 	}
