@@ -55,8 +55,8 @@ linters:
         below-the-core:
           list-mode: lax
           files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
-          allow: [lockstep/internal/watch, lockstep/internal/hostrules, lockstep/internal/quota, lockstep/internal/groupconfig,
-            lockstep/internal/testkit/failpoint, lockstep/internal/testkit/mutant, lockstep/internal/testkit/poison]
+          allow: [lockstep/internal/sys/watch, lockstep/internal/security/hostrules, lockstep/internal/security/quota, lockstep/internal/kafkaconfig/,
+            lockstep/internal/sys/failpoint, lockstep/internal/sys/mutant, lockstep/internal/sys/poison]
           deny:
             - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}
             - {pkg: lockstep/fsm, desc: "proxy and transport know the core by interfaces of their own"}
@@ -91,9 +91,9 @@ linters:
           allow: [lockstep/proxy/upstream]
           deny:
             - {pkg: lockstep/proxy/, desc: "rights asks the broker through an interface of its own, and knows no handler"}
-        proxy-topicsettings:
+        topicsettings:
           list-mode: lax
-          files: ["${base-path}/proxy/topicsettings/**"]
+          files: ["${base-path}/internal/kafkaconfig/topicsettings/**"]
           deny:
             - {pkg: lockstep/proxy/, desc: "topicsettings knows values, not requests"}
         proxy-client:
@@ -137,15 +137,15 @@ linters:
             - {pkg: lockstep/proxy, desc: "transport serves peers, not clients"}
         raftnode:
           list-mode: lax
-          files: ["${base-path}/internal/raftnode/**"]
+          files: ["${base-path}/internal/raft/raftnode/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "raftnode runs Raft groups and knows no clients"}
             - {pkg: github.com/IBM/sarama, desc: "raftnode runs Raft groups and knows no broker"}
         proposer:
           list-mode: lax
-          files: ["${base-path}/internal/proposer/**"]
+          files: ["${base-path}/internal/raft/proposer/**"]
           deny:
-            - {pkg: lockstep/internal/raftnode, desc: "proposer reaches its Raft group through its Config"}
+            - {pkg: lockstep/internal/raft/raftnode, desc: "proposer reaches its Raft group through its Config"}
             - {pkg: lockstep/proxy, desc: "proposer answers through a Sink and knows no clients"}
             - {pkg: github.com/IBM/sarama, desc: "proposer is told what the broker has"}
         broker:
@@ -157,28 +157,28 @@ linters:
             - {pkg: lockstep/proxy, desc: "broker serves the applier, not clients"}
         apply:
           list-mode: lax
-          files: ["${base-path}/internal/apply/**"]
+          files: ["${base-path}/internal/replica/apply/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "apply reads entries through an interface of its own"}
             - {pkg: lockstep/proxy, desc: "apply comes after the commit and knows no clients"}
         apply-parts:
           list-mode: lax
-          files: ["${base-path}/internal/apply/*/*.go"]
-          allow: [lockstep/internal/apply/store, lockstep/internal/apply/topics]
+          files: ["${base-path}/internal/replica/apply/*/*.go"]
+          allow: [lockstep/internal/replica/apply/store, lockstep/internal/replica/apply/topics]
           deny:
-            - {pkg: lockstep/internal/apply, desc: "the applier's parts know no lanes"}
+            - {pkg: lockstep/internal/replica/apply, desc: "the applier's parts know no lanes"}
         repair:
           list-mode: lax
-          files: ["${base-path}/internal/repair/**"]
+          files: ["${base-path}/internal/replica/repair/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "repair compares logs with the state machine's hashes and reads no Raft log"}
             - {pkg: github.com/IBM/sarama, desc: "repair reads the broker through interfaces of its own"}
             - {pkg: lockstep/proxy, desc: "repair serves the applier, not clients"}
-            - {pkg: lockstep/internal/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
+            - {pkg: lockstep/internal/replica/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
         foreigntopics:
           list-mode: lax
-          files: ["${base-path}/internal/foreigntopics/**"]
-          allow: [lockstep/internal/foreigntopics, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
+          files: ["${base-path}/internal/replica/foreigntopics/**"]
+          allow: [lockstep/internal/replica/foreigntopics, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "foreigntopics reads the broker, and asks the applier through an interface of its own"}
         partlog:
@@ -189,29 +189,29 @@ linters:
             - {pkg: lockstep/, desc: "partlog is a leaf: it describes a log and knows nobody who writes or reads it"}
         aclsync:
           list-mode: lax
-          files: ["${base-path}/internal/aclsync/**"]
+          files: ["${base-path}/internal/security/aclsync/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "aclsync reads the catalog through an interface of its own"}
             - {pkg: github.com/IBM/sarama, desc: "aclsync reaches the broker through an interface of its own"}
             - {pkg: lockstep/proxy, desc: "aclsync follows the catalog and knows no clients"}
         fitness:
           list-mode: lax
-          files: ["${base-path}/internal/fitness/**"]
+          files: ["${base-path}/internal/cluster/fitness/**"]
           deny:
             - {pkg: lockstep/, desc: "fitness is pure: it is given what nodes announce, and the time"}
         # The four parts of a node in its cluster. Their tests connect all of them.
         monitor:
           list-mode: lax
-          files: ["${base-path}/internal/monitor/**", "!$test"]
+          files: ["${base-path}/internal/cluster/monitor/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "monitor knows the other nodes, and none of its users"}
-            - {pkg: lockstep/internal/controller, desc: "monitor reports changes through an interface of its own"}
+            - {pkg: lockstep/internal/cluster/controller, desc: "monitor reports changes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "monitor knows the other nodes, and none of its users"}
-            - {pkg: lockstep/internal/status, desc: "monitor knows the other nodes, and none of its users"}
+            - {pkg: lockstep/internal/cluster/status, desc: "monitor knows the other nodes, and none of its users"}
             - {pkg: github.com/IBM/sarama, desc: "monitor is handed reports on the broker"}
         controller:
           list-mode: lax
-          files: ["${base-path}/internal/controller/**", "!$test"]
+          files: ["${base-path}/internal/cluster/controller/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "controller proposes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "adopted topics are topics like any other"}
@@ -221,14 +221,14 @@ linters:
           files: ["${base-path}/internal/adopt/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "adopt proposes through an interface of its own"}
-            - {pkg: lockstep/internal/controller, desc: "the controller opens adopted topics by itself"}
+            - {pkg: lockstep/internal/cluster/controller, desc: "the controller opens adopted topics by itself"}
             - {pkg: github.com/IBM/sarama, desc: "adopt reaches the broker through interfaces of its own"}
         requests:
           list-mode: lax
           files: ["${base-path}/internal/requests/**", "!$test"]
           allow: [lockstep/internal/requests]
           deny:
-            - {pkg: lockstep/internal/controller, desc: "the controller follows the catalog, not the requests of clients"}
+            - {pkg: lockstep/internal/cluster/controller, desc: "the controller follows the catalog, not the requests of clients"}
             - {pkg: lockstep/internal/adopt, desc: "requests asks about topics through an interface of its own"}
             - {pkg: github.com/IBM/sarama, desc: "requests reaches the broker through internal/broker"}
         transactions:
@@ -236,12 +236,12 @@ linters:
           files: ["${base-path}/internal/transactions/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "transactions appends and proposes through an interface of its own"}
-            - {pkg: lockstep/internal/controller, desc: "the controller follows the catalog, not the requests of clients"}
+            - {pkg: lockstep/internal/cluster/controller, desc: "the controller follows the catalog, not the requests of clients"}
             - {pkg: lockstep/internal/broker, desc: "markers reach the broker through the log"}
         coordinator:
           list-mode: lax
-          files: ["${base-path}/internal/coordinator/**"]
-          allow: [lockstep/internal/coordinator, lockstep/internal/groupconfig, lockstep/fsm, lockstep/kafkawire]
+          files: ["${base-path}/internal/groups/coordinator/**"]
+          allow: [lockstep/internal/groups/coordinator, lockstep/internal/kafkaconfig/groupconfig, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "coordinator judges members and commits through an interface of its own"}
             - {pkg: github.com/hashicorp/raft, desc: "coordinator commits through an interface of its own"}
@@ -254,14 +254,14 @@ linters:
             - {pkg: lockstep/, desc: "configs is a leaf: each package is handed its own settings by internal/node"}
         progress:
           list-mode: lax
-          files: ["${base-path}/internal/progress/**"]
-          allow: [lockstep/internal/progress]
+          files: ["${base-path}/internal/sys/progress/**"]
+          allow: [lockstep/internal/sys/progress]
           deny:
             - {pkg: lockstep/, desc: "progress is a leaf that every command may use"}
         watch:
           list-mode: lax
-          files: ["${base-path}/internal/watch/**"]
-          allow: [lockstep/internal/watch]
+          files: ["${base-path}/internal/sys/watch/**"]
+          allow: [lockstep/internal/sys/watch]
           deny:
             - {pkg: lockstep/, desc: "watch is a leaf that every package may use"}
         verify:
@@ -269,7 +269,7 @@ linters:
           files: ["${base-path}/internal/ops/verify/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "verify asks the nodes' admin ports"}
-            - {pkg: lockstep/internal/raftnode, desc: "verify asks the nodes' admin ports"}
+            - {pkg: lockstep/internal/raft/raftnode, desc: "verify asks the nodes' admin ports"}
             - {pkg: github.com/hashicorp/raft, desc: "verify asks the nodes' admin ports"}
             - {pkg: github.com/IBM/sarama, desc: "verify asks the nodes' admin ports"}
         doctor:
@@ -277,20 +277,20 @@ linters:
           files: ["${base-path}/internal/ops/doctor/**"]
           deny:
             - {pkg: lockstep/proxy/server, desc: "doctor looks at a node from outside, and starts none"}
-            - {pkg: lockstep/internal/raftnode, desc: "doctor looks at a node from outside, and starts none"}
+            - {pkg: lockstep/internal/raft/raftnode, desc: "doctor looks at a node from outside, and starts none"}
             - {pkg: github.com/hashicorp/raft, desc: "doctor looks at a node from outside, and starts none"}
             - {pkg: github.com/spf13/cobra, desc: "flags and printing belong to cmd/lockstep"}
         brokersettings:
           list-mode: lax
           files: ["${base-path}/internal/ops/brokersettings/**", "!$test"]
-          allow: [lockstep/configs, lockstep/internal/broker/synonyms]
+          allow: [lockstep/configs, lockstep/internal/kafkaconfig/synonyms]
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
             - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}
         backup-reading:
           list-mode: lax
           files: ["${base-path}/internal/backup/format/**", "${base-path}/internal/backup/store/**", "${base-path}/internal/backup/archive/**"]
-          allow: [lockstep/internal/backup/, lockstep/internal/keyfile, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/kafkawire]
+          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "a backup is read without a cluster, and its format must not follow the state machine's"}
         container:
@@ -321,7 +321,7 @@ linters:
         embedded:
           list-mode: lax
           files: ["${base-path}/internal/demo/embedded/**", "!$test"]
-          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/internal/demo/weakbroker, lockstep/kafkawire, lockstep/internal/watch]
+          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/internal/demo/weakbroker, lockstep/kafkawire, lockstep/internal/sys/watch]
           deny:
             - {pkg: lockstep/, desc: "the embedded broker stands for a foreign process"}
             - {pkg: github.com/hashicorp/raft, desc: "the embedded broker stands for a foreign process"}
@@ -337,7 +337,7 @@ linters:
         e2e:
           list-mode: lax
           files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go", "!${base-path}/e2e/brokertransactions_test.go",
-            "!${base-path}/e2e/settingstable_test.go"]
+            "!${base-path}/e2e/settingstable_test.go", "!${base-path}/e2e/bench/bareraft/**"]
           allow: [lockstep/e2e, lockstep/internal/testkit/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}
@@ -403,7 +403,7 @@ linters:
       - source: '"Raft group '
         linters: [staticcheck]
         text: ST1005
-      - path: ^cmd/
+      - path: ^(cmd|e2e/bench/bare\w+)/
         linters: [forbidigo]
         text: fmt\.Print
       - path: ^(proxy/rights|internal|cmd|kafkawire)/|_test\.go$|^e2e/harness/

@@ -38,10 +38,10 @@ TEST_JOBS    ?= $(shell echo $$(($$(nproc 2>/dev/null || echo 2) + 1)))
 TEST_TIMEOUT ?= 20m
 GO_TEST       = $(GO) test -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
-SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./internal/boltfile ./internal/testkit/failpoint ./internal/testkit/treetest
+SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/treetest
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
 # They start first, so that none is left to run alone at the end.
-SLOWEST    := ./cmd/lockstep ./internal/raftnode ./proxy/server
+SLOWEST    := ./cmd/lockstep ./internal/raft/raftnode ./proxy/server
 
 # For each folder of e2e.
 E2E_TIMEOUT  ?= 55m
@@ -127,7 +127,7 @@ ifeq ($(RACE),)
 endif
 	GORACE="atexit_sleep_ms=0 $$GORACE" $(GO_TEST) $(RACE) $(SLOWEST) $(CONCURRENT)
 	$(GO_TEST) $(SEQUENTIAL)
-	$(GO_TEST) -run '^TestIdleLaneStack$$' ./internal/apply
+	$(GO_TEST) -run '^TestIdleLaneStack$$' ./internal/replica/apply
 
 .PHONY: test-busy
 test-busy: ## make test five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
@@ -141,7 +141,7 @@ largest: ## ten times the request costs at most twelve times the statements; the
 
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raftnode
+	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raft/raftnode
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...

@@ -29,7 +29,7 @@ const CodeNotReserved = -1002
 
 // Adopted describes a topic at the time of its adoption. It is never modified.
 type Adopted struct {
-	// Holders are the ids of the brokers' copies that are adopted; internal/foreigntopics makes and
+	// Holders are the ids of the brokers' copies that are adopted; internal/replica/foreigntopics makes and
 	// reads them. Each copy has exactly the logs in Partitions.
 	Holders []string `json:"holders"`
 	// Discard are the ids of copies with other records. The operator gave them up:

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Call sends a request to a node and waits for its handler's answer. All calls to a node share

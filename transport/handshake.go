@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // maxHandshakes is how many incoming connections may be in their handshake at one time.

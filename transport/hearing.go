@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // A leader's read lease rests on its followers: each helps to elect nobody for a time after it has

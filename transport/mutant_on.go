@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/sys/mutant"
 )
 
 // heartbeatMutant gives heartbeats to Raft's own handler, which runs beside the main loop.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Raft sends heartbeats by the leader's own timeout, and cannot lower that below the leader's lease

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"sync"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 const (

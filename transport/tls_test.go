@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // authority is a certificate authority.

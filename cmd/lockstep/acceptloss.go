@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/ops/admin"
 )
 

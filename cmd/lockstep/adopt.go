@@ -13,7 +13,7 @@ import (
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // errNotAdopted ends adopt with exit code 1. The output names the topics and reasons.

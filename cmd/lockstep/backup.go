@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/backup"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // withNode runs do with the first node of --admin that responds.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lockstep/internal/adopt"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 func TestBareBackupSaysThatItStoredNothing(t *testing.T) {

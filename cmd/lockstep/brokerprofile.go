@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // printProfiles writes a line for each difference between a broker and Kafka.

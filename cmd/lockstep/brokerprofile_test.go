@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 func TestStatusNamesABrokerWithoutTransactions(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testcert"
-	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 

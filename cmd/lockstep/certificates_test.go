@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testcert"
-	"lockstep/internal/watch"
 )
 
 // Every certificate that a node depends on has a metric, and a line in the status near its end.

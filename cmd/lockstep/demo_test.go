@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/demo"
 	"lockstep/internal/ops/verify"
-	"lockstep/internal/status"
 )
 
 func commas(ports []int) string {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 func drainCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // leadersNode takes every order, and reports one leader of group 1 after the other. The last one stays.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/exchange"
+	"lockstep/internal/adopt/exchange"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
-	"lockstep/internal/status"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
 )
 
 // handOverWithin is how long the other nodes get to lead everything, whatever --wait says.

@@ -14,8 +14,8 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
-	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/ops/fillers"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // emptyFillers is lockstep leave --log-dir.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/logqueue"
+	"lockstep/internal/sys/logqueue"
 )
 
 // version is set by the linker.

@@ -15,7 +15,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/roster"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // membersSet has the flags of lockstep members set.

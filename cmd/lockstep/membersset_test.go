@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 func TestMembersSetRefusesBadLists(t *testing.T) {

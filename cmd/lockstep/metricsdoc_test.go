@@ -14,13 +14,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/internal/backup"
-	"lockstep/internal/certwatch"
-	"lockstep/internal/logqueue"
+	"lockstep/internal/cluster/statesize"
+	"lockstep/internal/groups/queues"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/queues"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
-	"lockstep/internal/statesize"
+	"lockstep/internal/security/certwatch"
+	"lockstep/internal/sys/logqueue"
 	"lockstep/internal/transactions"
 	"lockstep/proxy/server"
 )

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lockstep/internal/advice"
+	"lockstep/internal/sys/advice"
 )
 
 // mistake is what an operator does wrong, and what the program must say.

@@ -19,8 +19,8 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
-	"lockstep/internal/watch"
 )
 
 var printedExchange = regexp.MustCompile(`exchange begin[^&]*`)

@@ -15,7 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // ownAccess is what a command takes from this machine's node.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/controller"
+	"lockstep/internal/cluster/controller"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 const placementAskEvery = 500 * time.Millisecond

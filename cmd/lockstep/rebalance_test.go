@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"lockstep/internal/controller"
+	"lockstep/internal/cluster/controller"
 )
 
 func TestRebalanceSaysWhyItWaits(t *testing.T) {

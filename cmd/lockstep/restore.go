@@ -17,8 +17,8 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 

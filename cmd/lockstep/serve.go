@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/logqueue"
-	"lockstep/internal/maxprocs"
 	"lockstep/internal/node"
+	"lockstep/internal/sys/logqueue"
+	"lockstep/internal/sys/maxprocs"
 )
 
 func serveCommand() *cobra.Command {

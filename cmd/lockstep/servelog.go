@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/logqueue"
 	"lockstep/internal/node"
+	"lockstep/internal/sys/logqueue"
 )
 
 // queueFor returns the queue through which a node writes to out.

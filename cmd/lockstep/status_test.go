@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/monitor"
-	"lockstep/internal/repair"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/repair"
 )
 
 func sampleStatus() status.Cluster {

@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
-	"lockstep/internal/status"
+	"lockstep/internal/sys/progress"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/testkit/failpoint"
-	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/mutant"
 )
 
 // testCommands return the failpoints and mutants of this build to a test.

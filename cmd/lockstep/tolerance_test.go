@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // The group with the fewest voters to spare decides how many nodes may fail.

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // errNotIdentical ends verify with exit code 1. The output has the differences.

@@ -13,7 +13,7 @@ import (
 
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // differs runs a command against a node. It returns nil if the command ends with that code, and its

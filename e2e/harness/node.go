@@ -67,7 +67,7 @@ type (
 type Program struct {
 	variable string // of the environment: a binary to use instead of building one
 	tags     string
-	command  string // in place of lockstep
+	command  string // its folder, in place of cmd/lockstep
 	once     sync.Once
 	dir      string
 	path     string
@@ -80,9 +80,9 @@ var (
 	// takes marked batches unchecked.
 	Sabotaged = Program{variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,mutants,poison"}
 	// BareRaftProgram is a node of hashicorp/raft alone.
-	BareRaftProgram = Program{variable: "BARERAFT_BIN", command: "bareraft"}
+	BareRaftProgram = Program{variable: "BARERAFT_BIN", command: "e2e/bench/bareraft"}
 	// BareBytesProgram moves bytes as three proxies must, and does nothing else.
-	BareBytesProgram = Program{variable: "BAREBYTES_BIN", command: "barebytes"}
+	BareBytesProgram = Program{variable: "BAREBYTES_BIN", command: "e2e/bench/barebytes"}
 )
 
 // LockstepBinary returns the binary under test; the first call builds it.
@@ -109,14 +109,14 @@ func (p *Program) build() (err error) {
 	}
 	command := p.command
 	if command == "" {
-		command = "lockstep"
+		command = "cmd/lockstep"
 	}
-	p.path = filepath.Join(p.dir, command)
+	p.path = filepath.Join(p.dir, filepath.Base(command))
 	args, cgo := []string{"build", "-trimpath", "-o", p.path, "-tags", p.tags}, "0" // as make build does
 	if os.Getenv("E2E_RACE") == "1" {
 		args, cgo = append(args, "-race"), "1"
 	}
-	cmd := exec.Command("go", append(args, "./cmd/"+command)...)
+	cmd := exec.Command("go", append(args, "./"+command)...)
 	cmd.Dir, cmd.Env = "..", append(os.Environ(), "CGO_ENABLED="+cgo)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", command, err, out)

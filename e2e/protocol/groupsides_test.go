@@ -17,7 +17,7 @@ import (
 	"lockstep/e2e/harness"
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
 )
 
 // groupSide answers requests of consumer groups. An answer may take as long as

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // Brokers may hold topics from before Lockstep. Each node can list those of its own broker. An
 // operator orders the adoption of a topic at any node. That node reads the copies, compares
 // them, and enters the topic in the catalog. From then on it is a topic like any other;
-// internal/apply/adopt.go handles the copies.
+// internal/replica/apply/adopt.go handles the copies.
 //
 // Nothing is stored before the entry in the catalog, except that a topic id is used up. After a
 // crash the order can be given again.

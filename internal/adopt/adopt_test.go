@@ -13,9 +13,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 	"lockstep/transport"

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
 )

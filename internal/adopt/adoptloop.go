@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 const (

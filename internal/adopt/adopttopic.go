@@ -10,8 +10,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
-	"lockstep/proxy/topicsettings"
+	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // AdoptOrder is an operator's order to adopt a topic.

@@ -12,12 +12,12 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/peercall"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // ForeignTopics reads the topics on the local broker that are not Lockstep's (foreigntopics.Scanner).

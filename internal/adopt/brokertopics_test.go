@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // scanned is a broker with one topic.

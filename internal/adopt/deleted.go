@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 )
 
 // A broker keeps a deleted topic if its node lost data_dir before it learned of the deletion. That node

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/testkit/clustertest"
 )
 

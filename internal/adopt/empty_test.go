@@ -10,8 +10,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )

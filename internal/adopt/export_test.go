@@ -3,7 +3,7 @@ package adopt
 import (
 	"context"
 
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // The tests that run whole nodes see this much of the inside.

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )

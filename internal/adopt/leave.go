@@ -11,8 +11,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/peercall"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // When Lockstep is removed, every broker has all records. But the offsets that consumer groups

@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/testkit/clustertest"
 )
 

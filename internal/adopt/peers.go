@@ -1,6 +1,6 @@
 package adopt
 
-import "lockstep/internal/watch"
+import "lockstep/internal/sys/watch"
 
 // askEach asks all nodes at the same time. Each node is in answers or in errs.
 func askEach[A any](nodes []int32, ask func(id int32) (A, error)) (answers map[int32]A, errs map[int32]error) {

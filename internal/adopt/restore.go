@@ -11,7 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // A restore writes topics onto one broker, and has them adopted. Until then its node lists their names as

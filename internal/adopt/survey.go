@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/proxy"
 )
 

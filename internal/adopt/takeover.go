@@ -15,8 +15,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/watch"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 

@@ -16,11 +16,11 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
 	"lockstep/internal/adopt"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 

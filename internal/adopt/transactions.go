@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // maxReservations bounds the topic ids that one adoption tries.

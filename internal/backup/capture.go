@@ -8,8 +8,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/repair"
-	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/mutant"
 )
 
 // Cluster is what the uploader reads. Any goroutine may call its methods.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lockstep/internal/backup/format"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // flight has the objects that are on their way to the store. One request at a time would leave a store far

@@ -12,8 +12,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/monitor"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/watch"
 )
 
 var testFolder = format.ClusterFolder("test", 1)

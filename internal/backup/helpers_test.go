@@ -20,7 +20,7 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/backup/store"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/store"
-	"lockstep/internal/testkit/mutant"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
 )
 
 const (

@@ -11,14 +11,14 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/monitor"
-	"lockstep/internal/peercall"
-	"lockstep/internal/queues"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/repair"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/queues"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // Requests confirms that what a node reads is current, and changes it.

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // lingering is a store whose listings take a while for each name, and are followed by something.

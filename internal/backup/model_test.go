@@ -15,7 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 var seeds = flag.Uint64("seeds", 4, "how many worlds TestEveryPointIsRight runs")

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/internal/backup/archive"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // unreadFor is how long Now waits for a partition that cannot be read. An election takes far less.

@@ -12,8 +12,8 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
-	"lockstep/internal/repair"
-	"lockstep/internal/watch"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 

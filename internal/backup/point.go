@@ -14,7 +14,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/repair"
-	"lockstep/internal/watch"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 

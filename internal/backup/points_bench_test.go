@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // distant is a store that takes a while for each request.

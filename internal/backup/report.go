@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/internal/backup/format"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 )
 
 // Report is what a node announces.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/internal/backup/format"
-	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/sys/mutant"
 )
 
 // listingShare keeps the listings of a very large folder from taking more than that part of the time.

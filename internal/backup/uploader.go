@@ -19,8 +19,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/monitor"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/watch"
 )
 
 // Config are the settings of an Uploader.

@@ -15,7 +15,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
-	"lockstep/internal/repair"
+	"lockstep/internal/replica/repair"
 	"lockstep/kafkawire"
 )
 

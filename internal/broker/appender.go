@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Appender holds the connection over which committed batches are appended to the

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // awaitLed returns when the broker lists at least total partitions and can append to

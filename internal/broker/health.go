@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Reconnect back-off of Health.

@@ -3,7 +3,7 @@ package broker
 import (
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // A broker charges by the request: one costs it as much as ten to twenty further partitions in it.

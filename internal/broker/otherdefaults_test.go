@@ -3,8 +3,8 @@ package broker
 import (
 	"testing"
 
-	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/testkit/brokertest"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/testkit/failpoint"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/sys/failpoint"
 )
 
 // keptBuffer is the largest request buffer kept between requests.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/groupconfig"
+	"lockstep/internal/kafkaconfig/groupconfig"
 )
 
 // The start offset that Kafka has stored for a share group is not its oldest record that is not done. It trails

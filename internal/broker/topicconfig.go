@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/internal/broker/synonyms"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // setting is one topic setting with the values to try, best first.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/broker/synonyms"
-	"lockstep/internal/groupconfig"
+	"lockstep/internal/kafkaconfig/groupconfig"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // TopicDefaults returns what the broker's settings give to topics without own settings,

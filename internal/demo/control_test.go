@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/demo/drill"
-	"lockstep/internal/status"
 )
 
 // What is printed to be pasted into a shell is one command there.

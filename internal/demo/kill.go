@@ -9,7 +9,7 @@ import (
 
 	"lockstep/internal/demo/drill"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // ErrRecordsAtFault ends kill-leader with exit code 1. The output has the counts.

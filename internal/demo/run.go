@@ -14,12 +14,12 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/demo/child"
 	"lockstep/internal/demo/embedded"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/progress"
-	"lockstep/internal/status"
+	"lockstep/internal/sys/progress"
 )
 
 const (

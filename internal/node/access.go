@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"lockstep/configs"
-	"lockstep/internal/aclsync"
+	"lockstep/internal/security/aclsync"
 	"lockstep/transport"
 )
 

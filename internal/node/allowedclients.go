@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"lockstep/internal/allowlist"
+	"lockstep/internal/security/allowlist"
 	"lockstep/proxy/server"
 )
 

@@ -10,18 +10,18 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
-	"lockstep/internal/aclsync"
 	"lockstep/internal/backup"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/backup/store"
 	"lockstep/internal/broker"
-	"lockstep/internal/diskspace"
-	"lockstep/internal/monitor"
-	"lockstep/internal/peercall"
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/requests"
-	"lockstep/proxy/topicsettings"
+	"lockstep/internal/security/aclsync"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // safekeeping has the parts that guard against what replication repeats on every node: a mistake, and a

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"lockstep/configs"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // BrokerSecurity returns how Lockstep itself connects to its broker; nil means without.

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/certwatch"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/certwatch"
+	"lockstep/internal/security/tlsfiles"
 	"lockstep/proxy/server"
 )
 

@@ -1,6 +1,6 @@
 package node
 
-import "lockstep/internal/exchange"
+import "lockstep/internal/adopt/exchange"
 
 // newExchange returns the part behind lockstep exchange.
 func (n *Node) newExchange() *exchange.Exchange {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"lockstep/configs"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 var errAsksBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")

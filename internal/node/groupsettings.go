@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"lockstep/internal/broker/synonyms"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // coordinatorSettings returns the settings for consumer groups that hold now.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/repair"
-	"lockstep/internal/throttle"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/throttle"
 )
 
 // logConnections write the local broker's logs, and read them for copies. No lane waits behind a copy.

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // passLeader tells the applier whether another node leads a group, until ctx ends. Only then may

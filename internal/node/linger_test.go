@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 func TestLingerOnlyWhileAnotherNodeLeads(t *testing.T) {

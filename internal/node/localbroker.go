@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
-	"lockstep/internal/monitor"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy/server"
 )
 

@@ -1,6 +1,6 @@
 package node
 
-import "lockstep/internal/logqueue"
+import "lockstep/internal/sys/logqueue"
 
 // LogOutput is where a node's log goes.
 type LogOutput struct {

@@ -10,8 +10,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
-	"lockstep/internal/broker/synonyms"
-	"lockstep/internal/topicdefaults"
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/proxy"
 )
 

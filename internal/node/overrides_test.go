@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lockstep/configs"
-	"lockstep/internal/broker/synonyms"
-	"lockstep/internal/topicdefaults"
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/proxy"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/retention"
+	"lockstep/internal/replica/retention"
 )
 
 // newRetention returns the part that deletes what has expired.

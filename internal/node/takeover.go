@@ -5,8 +5,8 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
-	"lockstep/internal/foreigntopics"
 	"lockstep/internal/node/parts"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // scanReaders is how many logs are read at the same time for an adoption.

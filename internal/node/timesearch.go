@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
-	"lockstep/internal/timesearch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/timesearch"
 	"lockstep/proxy"
 	"lockstep/proxy/server"
 )

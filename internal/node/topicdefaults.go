@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/topicdefaults"
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"

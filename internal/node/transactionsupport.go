@@ -6,7 +6,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Pauses between two examinations of a broker that stays up.

@@ -9,14 +9,14 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
-	"lockstep/internal/status"
-	"lockstep/internal/topicdefaults"
 	"lockstep/internal/transactions"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/aclsync"
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/aclsync"
+	"lockstep/internal/security/hostrules"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )

@@ -9,8 +9,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/requests"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 

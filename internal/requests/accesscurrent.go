@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 

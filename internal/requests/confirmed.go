@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/proposer"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/proxy"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 

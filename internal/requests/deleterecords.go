@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/sys/mutant"
 	"lockstep/proxy"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/proxy"
 )
 

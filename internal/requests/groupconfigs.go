@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/groupconfig"
+	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/proxy"
 )
 

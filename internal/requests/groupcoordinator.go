@@ -7,11 +7,11 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/offsetslog"
-	"lockstep/internal/proposer"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/groups/offsetslog"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 

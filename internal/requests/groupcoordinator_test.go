@@ -9,9 +9,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/statesize"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/statesize"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"lockstep/internal/throttle"
+	"lockstep/internal/replica/throttle"
 )
 
 // stages measures how long acknowledged batches took, by stage. Any goroutine.

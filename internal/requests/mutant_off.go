@@ -4,7 +4,7 @@ package requests
 
 import (
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 )
 
 // ackUncommitted is the mistake of a test build.

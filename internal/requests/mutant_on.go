@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )

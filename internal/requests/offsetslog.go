@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/offsetslog"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/groups/offsetslog"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/proxy"
 )
 

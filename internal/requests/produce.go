@@ -10,12 +10,12 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/apply"
-	"lockstep/internal/proposer"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/testkit/failpoint"
-	"lockstep/internal/testkit/mutant"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )

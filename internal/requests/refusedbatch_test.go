@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )

@@ -12,15 +12,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/aclsync"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
-	"lockstep/internal/peercall"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/security/aclsync"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // Config are the settings of Requests.

@@ -5,8 +5,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )

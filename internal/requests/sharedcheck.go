@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/proposer"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/peercall"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // A committed batch is stranded if this node's broker lacks it, and either this node no longer

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
-	"lockstep/internal/proposer"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/proposer"
 	"lockstep/proxy"
 )
 

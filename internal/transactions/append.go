@@ -11,7 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"

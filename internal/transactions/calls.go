@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/peercall"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/transport/peercall"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/proxy"
 )
 

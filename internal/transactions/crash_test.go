@@ -13,9 +13,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/internal/watch"
 )
 
 // The replicated clock stands still without entries. find-hanging must see a producer grow old all the same.

@@ -9,9 +9,9 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/proposer"
-	"lockstep/internal/testkit/failpoint"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // The catalog's leader compares what it does for an id with the catalog: after each of its requests, and

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
-	"lockstep/internal/proposer"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
 )
 
 // The coordinator asks about an end until it is answered, which lasts as long as a broker is down. So a

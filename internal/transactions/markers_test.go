@@ -11,8 +11,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/apply"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 )
 

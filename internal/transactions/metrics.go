@@ -13,7 +13,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // counts are what this node has done as the coordinator.

@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 

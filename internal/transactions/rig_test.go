@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"

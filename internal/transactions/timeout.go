@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // startTimeout starts the timer of an id's open transaction. Each coordinator counts the whole

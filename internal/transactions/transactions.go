@@ -14,13 +14,13 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
-	"lockstep/internal/peercall"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // Config are the settings of Transactions.

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/testkit/clustertest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/hostrules"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"

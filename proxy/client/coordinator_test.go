@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 )

@@ -11,11 +11,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
-	"lockstep/proxy/topicsettings"
 	"lockstep/proxy/upstream"
 )
 

@@ -1,7 +1,7 @@
 // Package groupapi serves the requests about consumer groups, share groups and streams groups.
 //
 // The catalog's leader coordinates all consumer groups: it manages their members
-// (internal/coordinator), and the catalog holds what they have committed. Other nodes
+// (internal/groups/coordinator), and the catalog holds what they have committed. Other nodes
 // answer NOT_COORDINATOR, and the client looks for the coordinator again. The local
 // broker only says what the client may do.
 package groupapi

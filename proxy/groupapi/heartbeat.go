@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/hostrules"
 )
 
 // fixedBroker answers every question about a consumer group with one code.

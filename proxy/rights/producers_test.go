@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/hostrules"
 )
 
 // kafka2 has a code for each transactional id, and closes the connection at any other request than FindCoordinator.

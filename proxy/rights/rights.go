@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/hostrules"
 	"lockstep/proxy"
 	"lockstep/proxy/upstream"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/hostrules"
 )
 
 // silentBroker answers Metadata with this error code, and without operations.

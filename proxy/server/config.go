@@ -13,11 +13,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
-	"lockstep/internal/quota"
+	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/security/hostrules"
+	"lockstep/internal/security/quota"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/topicsettings"
 )
 
 // Config is everything a Server is made of besides the Cluster and the Producer. Its functions are

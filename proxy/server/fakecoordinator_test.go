@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/requests"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 

@@ -9,13 +9,13 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/offsetslog"
+	"lockstep/internal/groups/offsetslog"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
 // fakeSession delivers the last two of three records from partition 0, and waits at the others. The real one is
-// tested in internal/queues.
+// tested in internal/groups/queues.
 type fakeSession struct{ c *fakeCatalog }
 
 func (c *fakeCluster) OpenShareSession(group, _ string) proxy.ShareSession {

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 	"lockstep/proxy/fetchsession"

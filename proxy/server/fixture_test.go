@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"lockstep/internal/hostrules"
-	"lockstep/internal/quota"
+	"lockstep/internal/security/hostrules"
+	"lockstep/internal/security/quota"
 	"lockstep/proxy"
 )
 

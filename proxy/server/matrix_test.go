@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/hostrules"
-	"lockstep/internal/watch"
+	"lockstep/internal/security/hostrules"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy/rights"
 )

@@ -16,8 +16,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/hostrules"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/security/hostrules"
 	"lockstep/internal/testkit/testcert"
 	"lockstep/kafkawire"
 	"lockstep/proxy"

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/sys/failpoint"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"

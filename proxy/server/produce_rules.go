@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/topicsettings"
 )
 
 // topicRules is what a topic's settings require of batches. To read them takes longer than to

@@ -14,15 +14,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/quota"
-	"lockstep/internal/watch"
+	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/security/quota"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
 	"lockstep/proxy/client"
 	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/groupapi"
 	"lockstep/proxy/memory"
-	"lockstep/proxy/topicsettings"
 	"lockstep/proxy/transactionapi"
 )
 

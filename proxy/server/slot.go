@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"
 )

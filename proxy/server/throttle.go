@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/quota"
-	"lockstep/internal/watch"
+	"lockstep/internal/security/quota"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy/shareapi"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/quota"
+	"lockstep/internal/security/quota"
 	"lockstep/kafkawire"
 )
 

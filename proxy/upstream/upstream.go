@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
 )

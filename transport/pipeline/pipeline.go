@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Stream is a connection to a follower. One goroutine sends, and another receives the answers in the

@@ -15,7 +15,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/store"
-	"lockstep/internal/keyfile"
+	"lockstep/internal/security/keyfile"
 )
 
 // ErrEmpty is returned for a store without points.

@@ -15,8 +15,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/access"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/aclsync"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/security/aclsync"
 	"lockstep/kafkawire"
 )
 

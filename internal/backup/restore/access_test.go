@@ -9,8 +9,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/access"
-	"lockstep/internal/aclsync"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/security/aclsync"
 	"lockstep/kafkawire"
 )
 

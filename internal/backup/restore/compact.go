@@ -11,7 +11,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 	"lockstep/kafkawire"
 )
 

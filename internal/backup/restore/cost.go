@@ -11,7 +11,7 @@ import (
 
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // What a small Kafka broker needs.

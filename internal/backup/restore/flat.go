@@ -8,7 +8,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/kafkawire"
 )
 

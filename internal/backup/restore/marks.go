@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/kafkawire"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/throttle"
+	"lockstep/internal/replica/throttle"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/progress"
-	"lockstep/proxy/topicsettings"
+	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/sys/progress"
 )
 
 // Plan is what a restore will do. The node keeps it in data_dir until it is done.

@@ -10,8 +10,8 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
-	"lockstep/proxy/topicsettings"
 )
 
 // MaxSkipOffsets takes each broker about half an hour for each partition.

@@ -11,14 +11,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/aclsync"
 	"lockstep/internal/adopt"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
-	"lockstep/internal/throttle"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/throttle"
+	"lockstep/internal/security/aclsync"
+	"lockstep/internal/sys/watch"
 )
 
 // Config are the settings of a Restorer, and the parts of the node that it uses.

@@ -18,7 +18,7 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Process is a child process. Safe for use by many goroutines.

@@ -5,11 +5,11 @@ import (
 	"errors"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
-	"lockstep/internal/apply/topics"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/repair"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 )
 
 // NoApplier returns the Applier of a witness. It serves nothing and has nothing on a disk. No entry

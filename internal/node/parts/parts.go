@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"lockstep/internal/adopt"
-	"lockstep/internal/controller"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
-	"lockstep/internal/queues"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/statesize"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/groups/queues"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
-	"lockstep/internal/statesize"
-	"lockstep/internal/status"
 	"lockstep/internal/transactions"
 )
 

@@ -21,14 +21,14 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
+	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/broker"
-	"lockstep/internal/controller"
-	"lockstep/internal/exchange"
-	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/repair"
-	"lockstep/internal/status"
-	"lockstep/internal/topicdefaults"
+	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/repair"
 )
 
 // Config of a Server.

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"lockstep/internal/adopt"
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
-	"lockstep/internal/topicdefaults"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/cluster/topicdefaults"
 )
 
 const (

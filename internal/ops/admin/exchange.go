@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strings"
 
-	"lockstep/internal/exchange"
+	"lockstep/internal/adopt/exchange"
 )
 
 // The steps of an exchange. They concern the broker of the node that is asked.

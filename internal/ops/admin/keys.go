@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"lockstep/fsm"
-	"lockstep/internal/repair"
+	"lockstep/internal/replica/repair"
 )
 
 // keysAnswer is the response to /keys. Both fields are empty if the keys agree.

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 )
 
 // orderLoss accepts the loss of a partition's offsets from ?from= to below ?to=.

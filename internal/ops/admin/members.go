@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // Orders for members. Any node accepts them.

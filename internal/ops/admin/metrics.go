@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"lockstep/internal/diskspace"
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
 )
 
 // metrics are the metrics of the cluster's status, without the prefix "lockstep_". If a name

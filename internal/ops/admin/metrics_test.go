@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // Only the leader reports how far the others are behind.

@@ -6,7 +6,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 func (p *page) nodesCard() g.Node {

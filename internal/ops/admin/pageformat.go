@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // partitionName returns TOPIC/PARTITION.

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/fitness"
-	"lockstep/internal/monitor"
-	"lockstep/internal/progress"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/progress"
 )
 
 // Limits of the page. /status has everything.

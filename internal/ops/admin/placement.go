@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/internal/controller"
+	"lockstep/internal/cluster/controller"
 )
 
 // orderPlacement moves a group to a set of nodes.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"lockstep/internal/apply"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 )
 

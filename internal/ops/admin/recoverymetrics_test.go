@@ -6,9 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
-	"lockstep/internal/repair"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
 )
 
 // reported is a collector of one report.

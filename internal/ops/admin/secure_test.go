@@ -23,8 +23,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/internal/security/tlsfiles"
 	"lockstep/internal/testkit/testaddr"
-	"lockstep/internal/tlsfiles"
 )
 
 // testCA signs certificates into files of a directory of its own.

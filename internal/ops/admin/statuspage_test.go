@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
-	"lockstep/internal/progress"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/repair"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/progress"
 )
 
 var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

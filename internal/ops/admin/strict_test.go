@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 // needsBroker refuses a request on a witness.

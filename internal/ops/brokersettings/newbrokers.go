@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/internal/broker/synonyms"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // successors are the classes of Kafka 4 for those that it has dropped.

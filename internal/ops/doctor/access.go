@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/aclsync"
 	"lockstep/internal/broker"
-	"lockstep/internal/hostrules"
+	"lockstep/internal/security/aclsync"
+	"lockstep/internal/security/hostrules"
 	"lockstep/kafkawire"
 )
 

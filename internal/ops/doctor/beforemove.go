@@ -19,11 +19,11 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
+	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/kafkaconf"
-	"lockstep/internal/progress"
-	"lockstep/proxy/topicsettings"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/progress"
 )
 
 // RunningBroker says how doctor reaches a broker that still has the port which its node is to take.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"lockstep/configs"
-	"lockstep/internal/certwatch"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/certwatch"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // certificateCheck checks the certificate of a PEM file that expires first.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/progress"
+	"lockstep/internal/sys/progress"
 )
 
 // What the time of a copy assumes: less than a small broker does.

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
-	"lockstep/internal/diskspace"
+	"lockstep/internal/cluster/diskspace"
 )
 
 // diskGuardCheck says whether the node can see its broker's disks fill, and what stays free of each.

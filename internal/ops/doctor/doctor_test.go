@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/testkit/testaddr"
 )
 

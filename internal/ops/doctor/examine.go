@@ -14,12 +14,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/apply/brokerdisk"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/whereis"
+	"lockstep/internal/replica/apply/brokerdisk"
 )
 
 // requestTimeout bounds each request to the broker.

@@ -14,9 +14,9 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/replica/foreigntopics"
 )
 
 // topicLister finds topics that the brokers held before Lockstep. It asks the node, or

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
 )
 
 const (

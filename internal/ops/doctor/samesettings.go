@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/topicdefaults"
 )
 
 // errAlone is returned when no other node's broker was asked.

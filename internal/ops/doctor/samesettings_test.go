@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/topicdefaults"
+	"lockstep/internal/cluster/topicdefaults"
 )
 
 func TestSameSettings(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"lockstep/configs"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/whereis"
-	"lockstep/internal/status"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 func TestDistanceOfAWitness(t *testing.T) {

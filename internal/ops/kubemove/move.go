@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Move leads the broker's clients to the nodes. Node 1 reaches the broker only by a Service that

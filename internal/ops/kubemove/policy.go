@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // Kubernetes accepts a NetworkPolicy whether or not its network enforces any. So the Job, which no

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
-	"lockstep/internal/broker/synonyms"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 )

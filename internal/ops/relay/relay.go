@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 const (

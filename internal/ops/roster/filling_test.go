@@ -3,7 +3,7 @@ package roster
 import (
 	"testing"
 
-	"lockstep/internal/status"
+	"lockstep/internal/cluster/status"
 )
 
 func TestOneBarForAllNewNodes(t *testing.T) {

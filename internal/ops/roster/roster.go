@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
 )
 
 // Node is an entry of the list.

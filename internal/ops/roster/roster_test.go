@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
 )
 
 // cluster reads words such as 1, 2:joining and 3w. The first leads.

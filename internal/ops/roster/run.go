@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
 )
 
 // Config says whom Run asks, and whom it tells.

@@ -12,7 +12,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // plainBroker has the listeners of the file that Kafka ships.

@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/whereis"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // InstallOptions are the choices of lockstep init install.

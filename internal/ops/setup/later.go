@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lockstep/internal/ops/kafkaconf"
-	"lockstep/internal/tlsfiles"
+	"lockstep/internal/security/tlsfiles"
 )
 
 // directory is the operator's directory, locked against another command.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/broker/synonyms"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/kafkaconf"
 )
 

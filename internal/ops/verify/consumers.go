@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/repair"
-	"lockstep/internal/watch"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 )
 
 // Equal batches are not enough. A consumer must also find the same log start through every node, and

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/repair"
+	"lockstep/internal/replica/repair"
 )
 
 func TestWhatConsumersWouldGet(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/watch"
+	"lockstep/internal/sys/watch"
 )
 
 // ErrOtherKeys is returned when the nodes' hashes cannot be compared.

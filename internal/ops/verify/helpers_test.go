@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
 )
 
 // fakeNode answers the admin requests of a node with one topic, "t", of one

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
 )
 
 // target is a node whose broker is compared.

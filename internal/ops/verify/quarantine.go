@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/replica/apply"
 )
 
 // noteQuarantines asks each node which partitions it has quarantined. Such a copy is

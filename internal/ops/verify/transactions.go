@@ -6,7 +6,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/repair"
+	"lockstep/internal/replica/repair"
 )
 
 // Equal batches and markers are not enough either. Each broker computes by itself which records are

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/status"
+	"lockstep/internal/replica/apply"
 )
 
 func TestIdenticalLogsAndStateMachines(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
-	"lockstep/internal/apply/topics"
-	"lockstep/internal/raftnode"
-	"lockstep/internal/repair"
-	"lockstep/internal/watch"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 )
 
 // FakeApplier is an applier whose broker has everything at once, unless a test says otherwise.

@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
-	"lockstep/internal/coordinator"
+	"lockstep/internal/groups/coordinator"
 )
 
 // FakeGroupBroker is the consumer group API of a broker.

@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/adopt"
-	"lockstep/internal/controller"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
+	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/statesize"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/groups/queues"
 	"lockstep/internal/node/parts"
-	"lockstep/internal/queues"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
-	"lockstep/internal/statesize"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/transactions"
-	"lockstep/internal/watch"
 )
 
 // Config are the settings of all parts of a node. The parts' own Configs describe them.

@@ -18,13 +18,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
-	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
-	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )

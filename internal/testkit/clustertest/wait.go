@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
-	"lockstep/internal/status"
-	"lockstep/internal/watch"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/watch"
 )
 
 // LevelIs waits until a node's catalog has a feature level.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
 )
 
 // Witnessed is Running with node 3 as the witness. Nodes 1 and 2 lead all groups.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/sys/mutant"
 )
 
 // step is one check. It must end within stepLimit on two cores.

@@ -27,7 +27,7 @@ func TestNoAdviceEmptiesTheOnlyCopy(t *testing.T) {
 			if !is || text.Kind != token.STRING || !empties.MatchString(text.Value) {
 				continue
 			}
-			if path.Dir(s.path) != "internal/advice" || !afterAcceptance.MatchString(text.Value) {
+			if path.Dir(s.path) != "internal/sys/advice" || !afterAcceptance.MatchString(text.Value) {
 				t.Errorf("%s:%d advises %q: use package advice, or have the data moved aside", s.path, s.line(text.Pos()), empties.FindString(text.Value))
 			}
 		}

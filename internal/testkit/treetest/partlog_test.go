@@ -14,7 +14,7 @@ var ofClients = []string{
 	"fsm/partition.go", "fsm/statepartition.go", // the table of clients' producers
 	"proxy/server/produce_refused.go",                                                                                 // tells that table of refused batches
 	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
-	"internal/offsetslog/encode.go", // its batches are in no log, and have no producer
+	"internal/groups/offsetslog/encode.go", // its batches are in no log, and have no producer
 }
 
 // TestOnlyPartlogKnowsTheLog holds the hash, the applier's producer id and the arithmetic of its

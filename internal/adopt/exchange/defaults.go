@@ -1,0 +1,55 @@
+package exchange
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/kafkaconfig/synonyms"
+)
+
+// deleting are the settings of topics by which records are deleted.
+var deleting = []string{"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"}
+
+// shortened names the defaults that would delete more if only the other brokers counted. The new broker's
+// settings are not known yet, and it may keep as little as they do.
+func shortened(s *topicdefaults.State, others []int32) (string, error) {
+	if !s.Complete {
+		return "", errors.New("the brokers' defaults for topics are not known yet")
+	}
+	for _, id := range others {
+		if _, known := s.Nodes[id]; !known {
+			return "", fmt.Errorf("node %d has not told its broker's defaults for topics yet", id)
+		}
+	}
+	var changes []string
+	for _, name := range deleting {
+		var values []string
+		for _, id := range others {
+			if value, told := s.Nodes[id][name]; told {
+				values = append(values, value)
+			}
+		}
+		now, inForce := s.Merged[name]
+		if !inForce || values == nil { // the new broker alone is no majority, and so cannot lower it
+			continue
+		}
+		if then := keepsMost(name, values...); keepsMost(name, then, now) != keepsMost(name, then, then) {
+			changes = append(changes, fmt.Sprintf("%s from %s to %s", synonyms.BrokerSettingOf(name), now, then))
+		}
+	}
+	return strings.Join(changes, ", "), nil
+}
+
+// keepsMost returns the value that counts if brokers have these.
+func keepsMost(name string, values ...string) string {
+	brokers := make(map[int32]map[string]string)
+	for i, value := range values {
+		brokers[int32(i)] = map[string]string{name: value}
+	}
+	if d := topicdefaults.Differences(brokers); len(d) > 0 {
+		return d[0].Counts
+	}
+	return values[0]
+}

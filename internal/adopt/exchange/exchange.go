@@ -1,0 +1,283 @@
+// Package exchange replaces a node's broker by an empty one while the node runs: lockstep exchange. The
+// node refills any broker by itself. This package only says when the old one may go, and when the new one
+// has everything.
+package exchange
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/adopt"
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/security/aclsync"
+)
+
+// askTimeout bounds the questions to the local broker.
+const askTimeout = 20 * time.Second
+
+// What an operator may leave behind on the old broker.
+const (
+	Topics = "topics"
+	Users  = "users"
+	ACLs   = "acls"
+	Quotas = "quotas"
+	// Defaults are the settings by which only the old broker makes topics keep records.
+	Defaults = "defaults"
+)
+
+// Kinds are all of those.
+var Kinds = []string{Topics, Users, ACLs, Quotas, Defaults}
+
+// Cluster is the node's controller.
+type Cluster interface {
+	Standing(ctx context.Context) (controller.Standing, error)
+	OthersHaveAll(ctx context.Context, logEnd controller.LogEnd) error
+	HasAll(ctx context.Context, logEnd controller.LogEnd) error
+	Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error)
+}
+
+// Broker is the local broker.
+type Broker interface {
+	ClusterID(ctx context.Context) (string, error)
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+}
+
+// Access is the local broker's users, ACLs and quotas.
+type Access interface {
+	OnlyHere(ctx context.Context) (users, acls, quotas aclsync.Direct, err error)
+	Complete() error
+}
+
+// Config of an Exchange.
+type Config struct {
+	Self    int32
+	DataDir string
+	LogDirs []string // broker.log_dirs
+	Cluster Cluster
+	Broker  Broker
+	Access  Access
+	Health  func() broker.HealthState
+	Foreign func(ctx context.Context) (*adopt.ForeignReport, error)
+	Bound   func(limit int) []topics.Bound
+	Logger  hclog.Logger
+
+	Defaults func() *topicdefaults.State
+	// Drained reads this node's copy of the catalog. The channel is closed when that changes.
+	Drained func() (drained bool, changed <-chan struct{})
+}
+
+// Exchange is one node's. Any goroutine may call its methods.
+type Exchange struct {
+	cfg Config
+	mu  sync.Mutex // held while the note and the drain change
+}
+
+// New returns an Exchange. It runs nothing by itself.
+func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
+
+// Answer is what one look has found. The step was taken if it has neither Refusals nor Waiting.
+type Answer struct {
+	Refusals []string `json:"refusals,omitempty"` // they last until an operator acts
+	Waiting  string   `json:"waiting,omitempty"`  // it may pass by itself
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+func (a *Answer) refuse(format string, args ...any) {
+	a.Refusals = append(a.Refusals, fmt.Sprintf(format, args...))
+}
+
+// unless reports whether nothing stands in the way. err is worth waiting for.
+func (a *Answer) unless(err error) bool {
+	if err != nil {
+		a.Waiting = strings.ReplaceAll(err.Error(), "\n", "; ")
+	}
+	return err == nil && len(a.Refusals) == 0
+}
+
+// Begin drains the node if its broker has nothing that the others lack, but for the Kinds in leave.
+// It may be repeated until Finish, and looks afresh each time: a broker that is down may have anything.
+func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error) {
+	s, err := e.cfg.Cluster.Standing(ctx)
+	if !a.unless(err) || !a.unless(a.judge(s)) {
+		return a, nil
+	}
+	old, err := readNote(e.cfg.DataDir)
+	if err != nil {
+		return a, err
+	}
+	if !s.Drained { // an earlier exchange was called off
+		old = nil
+	}
+	if h := e.cfg.Health(); !h.Up {
+		next := "If it is lost for good, start an empty one, which needs no command"
+		if old != nil {
+			next = "If you have stopped it after exchange begin had succeeded, start the new one, and run lockstep exchange finish"
+		}
+		a.Waiting = fmt.Sprintf("its broker is down (%s), so nobody can tell what only that one has: start it. %s", h.Err, next)
+		return a, nil
+	}
+	if !a.unless(e.lookAtBroker(ctx, &a, s, leave)) {
+		return a, nil
+	}
+	if old == nil {
+		if old, err = e.describe(ctx); !a.unless(err) {
+			return a, nil
+		}
+	}
+	if !a.unless(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
+		return Answer{Waiting: a.Waiting}, nil // nothing is left behind yet
+	}
+	return a, e.drain(ctx, &a, old)
+}
+
+// judge looks at the members.
+func (a *Answer) judge(s controller.Standing) error {
+	switch {
+	case s.Unsettled != "":
+		return fmt.Errorf("the members change: %s", s.Unsettled)
+	case len(s.Brokers) == 0:
+		a.refuse("no other member has a broker, so this one has the only copy of every record: let the other nodes join first (lockstep members set)")
+	case len(s.DrainedOthers) > 0:
+		a.refuse("node %d is drained, so its broker may be about to stop: finish that first, or run lockstep undrain %[1]d", s.DrainedOthers[0])
+	}
+	return nil
+}
+
+// lookAtBroker finds what no other broker would get.
+func (e *Exchange) lookAtBroker(ctx context.Context, a *Answer, s controller.Standing, leave []string) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	found := func(kind, what, next string) {
+		if slices.Contains(leave, kind) {
+			a.Warnings = append(a.Warnings, "left behind: "+what)
+		} else {
+			a.refuse("%s: %s, or pass --leave-behind %s", what, next, kind)
+		}
+	}
+	foreign, err := e.foreignTopics(ctx)
+	if err != nil {
+		return err
+	}
+	if foreign != "" {
+		found(Topics, "the broker has topics that are not adopted: "+foreign, "see lockstep adopt")
+	}
+	if s.Quarantined != "" {
+		found(Topics, "the broker has quarantined replicas, which may hold records that no other has: "+s.Quarantined, "see lockstep status")
+	}
+	users, acls, quotas, err := e.cfg.Access.OnlyHere(ctx)
+	if err != nil {
+		return err
+	}
+	for _, k := range []struct {
+		aclsync.Direct
+		kind, name, next string
+	}{
+		{users, Users, "SCRAM users", "set their passwords through a node"},
+		{acls, ACLs, "ACLs", "create them through a node"},
+		{quotas, Quotas, "quotas", "set them through a node"},
+	} {
+		if k.Unknown != nil {
+			found(k.kind, fmt.Sprintf("the broker does not say whether it has %s of its own (%v)", k.name, k.Unknown), "if it has any, "+k.next+"; then say that they are not needed")
+		} else if k.Names != "" {
+			found(k.kind, fmt.Sprintf("the broker has %s that were not set through a node, and a new one would lack them: %s", k.name, k.Names), k.next)
+		}
+	}
+	changes, err := shortened(e.cfg.Defaults(), s.Brokers)
+	if changes != "" {
+		found(Defaults, "the other brokers keep less, so topics without a value of their own would lose records by a change of "+changes,
+			"set the present value for all brokers, through a node, with kafka-configs.sh --alter --entity-type brokers --entity-default --add-config")
+	}
+	return err
+}
+
+// foreignTopics names some of the local broker's topics that are not the cluster's.
+func (e *Exchange) foreignTopics(ctx context.Context) (string, error) {
+	const most = 10
+	report, err := e.cfg.Foreign(ctx)
+	if err != nil {
+		return "", err
+	}
+	if why, silent := report.Silent[e.cfg.Self]; silent {
+		return "", fmt.Errorf("the broker's topics cannot be listed: %s", why)
+	}
+	var names []string
+	for _, t := range report.Topics {
+		if slices.ContainsFunc(t.Copies, func(c adopt.ForeignCopy) bool { return c.Node == e.cfg.Self }) {
+			names = append(names, t.Name)
+		}
+	}
+	if len(names) > most {
+		names = append(names[:most], fmt.Sprintf("and %d more", len(names)-most))
+	}
+	return strings.Join(names, ", "), nil
+}
+
+// drain looks at the members again afterwards. Of two nodes that begin at once, one at least sees the other.
+func (e *Exchange) drain(ctx context.Context, a *Answer, old *note) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := writeNote(e.cfg.DataDir, old); err != nil {
+		return err
+	}
+	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, true); err != nil {
+		return err
+	}
+	s, err := e.cfg.Cluster.Standing(ctx)
+	if !a.unless(err) || !a.unless(a.judge(s)) {
+		a.Warnings = append(a.Warnings, fmt.Sprintf("node %d is drained: lockstep undrain %[1]d ends that", e.cfg.Self))
+		return nil
+	}
+	if len(s.Brokers) == 1 {
+		a.Warnings = append(a.Warnings, fmt.Sprintf("until the exchange is finished, only the broker of node %d has the records", s.Brokers[0]))
+	}
+	e.cfg.Logger.Info("the broker may be exchanged", "broker", old.Kind, "cluster-id", old.ClusterID)
+	return nil
+}
+
+// Finish ends the drain if another broker has taken the old one's place, and has everything.
+func (e *Exchange) Finish(ctx context.Context) (a Answer, _ error) {
+	old, err := readNote(e.cfg.DataDir)
+	if err != nil {
+		return a, err
+	}
+	if old == nil {
+		a.refuse("no exchange is under way: run lockstep exchange begin first. If one was finished, nothing is left to do")
+		return a, nil
+	}
+	h := e.cfg.Health()
+	if !h.Up {
+		a.Waiting = fmt.Sprintf("no broker responds at the node's broker.bootstrap_server (%s)", h.Err)
+		return a, nil
+	}
+	if !a.unless(e.compare(ctx, &a, old)) {
+		return a, nil
+	}
+	if _, err := e.cfg.Cluster.Standing(ctx); !a.unless(err) || !a.unless(e.cfg.Cluster.HasAll(ctx, e.cfg.Broker.LogEnd)) || !a.unless(e.cfg.Access.Complete()) {
+		return a, nil
+	}
+	if now := e.cfg.Health(); !now.Up || !now.Since.Equal(h.Since) {
+		a.Waiting = "the broker has restarted"
+		return a, nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, false); !a.unless(err) {
+		return a, nil
+	}
+	if _, err := e.cfg.Cluster.Standing(ctx); !a.unless(err) { // so that this node's status shows it
+		return a, nil
+	}
+	a.Warnings = append(a.Warnings, e.checkLogDirs(ctx)...)
+	e.cfg.Logger.Info("the broker was exchanged", "old", old.Kind, "new", h.Kind)
+	return a, removeNote(e.cfg.DataDir)
+}

@@ -1,0 +1,157 @@
+package exchange
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/topics"
+)
+
+const (
+	// noteFile is in data_dir, because the machine may restart between the two steps.
+	noteFile = "exchange.json"
+	// notedTopics is how many topics a note has. One that is left is enough.
+	notedTopics = 8
+	// callOffAgain is the pause after a failure to remove it.
+	callOffAgain = time.Second
+)
+
+// note says how to recognise the old broker. A cluster id is not enough: images have a fixed one.
+type note struct {
+	ClusterID string         `json:"cluster_id"`
+	Kind      string         `json:"kind"`
+	Topics    []topics.Bound `json:"topics"` // none if the broker has no topic ids
+}
+
+func (e *Exchange) describe(ctx context.Context) (*note, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	id, err := e.cfg.Broker.ClusterID(ctx)
+	return &note{ClusterID: id, Kind: e.cfg.Health().Kind, Topics: e.cfg.Bound(notedTopics)}, err
+}
+
+// compare refuses unless the broker is known to be another than the old one.
+func (e *Exchange) compare(ctx context.Context, a *Answer, old *note) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	now, err := e.describe(ctx)
+	if err != nil {
+		return err
+	}
+	same, other := false, now.ClusterID != old.ClusterID || now.Kind != old.Kind
+	var missing error
+	for _, t := range old.Topics {
+		switch info, err := e.cfg.Broker.Topic(ctx, t.Name); {
+		case errors.Is(err, broker.ErrNoTopic):
+			missing = fmt.Errorf("the broker has the old one's cluster id, and lacks topic %s so far", t.Name)
+		case err != nil:
+			return err
+		case hex.EncodeToString(info.UUID[:]) == t.UUID:
+			same = true
+		default:
+			other = true
+		}
+	}
+	switch {
+	case same:
+		a.refuse("the old broker still runs, with its data: stop it, and start an empty one at the same address")
+	case other:
+	case missing != nil:
+		return missing
+	default:
+		a.refuse("the broker has the old one's cluster id and release, and no topic id tells them apart: " +
+			"if it is a new one, wait with lockstep status --wait, and run lockstep undrain")
+	}
+	return nil
+}
+
+// Run removes the note when the node is undrained, which calls the exchange off. A later drain must not
+// find it. Run returns when the context ends.
+func (e *Exchange) Run(ctx context.Context) {
+	for {
+		drained, changed := e.cfg.Drained()
+		var again <-chan time.Time
+		if !drained {
+			if err := e.callOff(ctx); err != nil {
+				e.cfg.Logger.Debug("cannot end an exchange that was called off", "error", err)
+				again = time.After(callOffAgain)
+			}
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (e *Exchange) callOff(ctx context.Context) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if old, err := readNote(e.cfg.DataDir); old == nil && err == nil {
+		return nil
+	}
+	// The node's own copy of the catalog is old after a restart.
+	if s, err := e.cfg.Cluster.Standing(ctx); err != nil || s.Drained {
+		return err
+	}
+	e.cfg.Logger.Info("the exchange is called off, because the node is not drained")
+	return removeNote(e.cfg.DataDir)
+}
+
+// readNote returns nil if there is none.
+func readNote(dir string) (*note, error) {
+	file := filepath.Join(dir, noteFile)
+	raw, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	n := new(note)
+	if err := json.Unmarshal(raw, n); err != nil || n.Kind == "" {
+		return nil, fmt.Errorf("%s is damaged: delete it; if the new broker runs already, wait with lockstep status --wait, and run lockstep undrain", file)
+	}
+	return n, nil
+}
+
+func writeNote(dir string, n *note) error {
+	file := filepath.Join(dir, noteFile)
+	raw, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(raw)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(file+".new", file); err != nil {
+		return err
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
+
+// removeNote need not be durable: a note of a node that is not drained is removed again.
+func removeNote(dir string) error {
+	if err := os.Remove(filepath.Join(dir, noteFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

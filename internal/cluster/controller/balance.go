@@ -1,0 +1,184 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+)
+
+// A leader hands over when its broker is down or slow, when its clock is off, when its node stops or
+// is drained, and when the group's preferred leader is healthy and current again. The preferred leader of
+// group g is the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
+
+const (
+	balanceEvery = 250 * time.Millisecond
+	// handOverPause is the pause between two transfers of a group. Without it the group would
+	// be handed around while no node is healthy.
+	handOverPause = 2 * time.Second
+	// handOverTimeout bounds one transfer of leadership.
+	handOverTimeout = 3 * time.Second
+)
+
+// balancer hands groups over that another node should lead.
+type balancer struct {
+	links
+	contacts contacts
+}
+
+func (c *balancer) balanceLoop(ctx context.Context) {
+	t := time.NewTicker(balanceEvery)
+	defer t.Stop()
+	healthySince := make(map[int32]time.Time)
+	moved := make(map[uint32]time.Time)
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+		c.noteHealthy(healthySince)
+		c.contacts.note(c.cfg.Self, c.view.Known(), time.Now())
+		for _, g := range c.node.Groups() {
+			l := g.Leading.Get()
+			if l == nil || time.Since(moved[g.ID]) < handOverPause {
+				continue
+			}
+			to, why := c.transferTarget(g, l, healthySince)
+			if to == 0 {
+				continue
+			}
+			moved[g.ID] = time.Now()
+			if err := c.handOver(ctx, g, to, why); err != nil {
+				c.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "why", why, "error", err)
+			}
+		}
+	}
+}
+
+func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, why string) error {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	return g.Transfer(ctx, to, why)
+}
+
+// noteHealthy keeps the time since which each node has had its broker.
+func (c *balancer) noteHealthy(since map[int32]time.Time) {
+	announced := c.view.Announcements()
+	for _, id := range c.node.Peers() {
+		if !monitor.HasBroker(announced[id]) {
+			delete(since, id)
+		} else if _, ok := since[id]; !ok {
+			since[id] = time.Now()
+		}
+	}
+}
+
+// transferTarget returns the node that should lead the group instead of this one, and why; 0 if
+// there is none.
+func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
+	announced := c.view.Announcements()
+	s, self := c.succession(g, announced, healthySince), "node "+itoa(c.cfg.Self)
+	if c.leaving() {
+		return s.best(fitness.Leave), self + " leaves the cluster"
+	}
+	own, mine := c.cfg.Broker(), announced[c.cfg.Self]
+	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
+		return s.best(fitness.Leave), "the broker of " + self + " is unreachable"
+	}
+	if c.isDrained(c.cfg.Self) {
+		if to := s.best(fitness.Drain); to != 0 {
+			return to, self + " is drained"
+		}
+	}
+	if mine != nil && mine.Clock.Wrong {
+		if to := s.best(fitness.RightClock); to != 0 {
+			return to, "the clock of " + self + " is " + fitness.AheadOrBehind(mine.Clock.Off())
+		}
+	}
+	if to := s.best(fitness.Faster); to != 0 {
+		return to, fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, s.own.Lag.Seconds())
+	}
+	if own.Up && s.own.Incomplete > 0 {
+		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
+			return s.best(fitness.Sounder), self + " quarantines " + quarantined[0]
+		}
+		return s.best(fitness.Sounder), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete)
+	}
+	if place := c.node.Placements()[g.ID]; !place.Includes(c.cfg.Self) {
+		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"
+	}
+	if to := c.betterConnected(g); to != 0 {
+		return to, "node " + itoa(to) + " reaches more nodes than node " + itoa(c.cfg.Self)
+	}
+	preferred := c.preferredLeader(g)
+	delay := c.cfg.RebalanceDelay
+	g.Read(func(s *fsm.Group) {
+		if len(s.Partitions) == 0 {
+			delay = 0 // no partitions, so no client is disturbed
+		}
+	})
+	if preferred == c.cfg.Self || time.Since(l.Since) < delay || c.contacts.worse(preferred, c.cfg.Self, delay) {
+		return 0, ""
+	}
+	since, ok := healthySince[preferred]
+	if !ok || time.Since(since) < delay || s.among(func(id int32) bool { return id == preferred }).best(fitness.Preferred) == 0 {
+		return 0, ""
+	}
+	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"
+}
+
+// leaving says whether this node is leaving the cluster.
+func (c *balancer) leaving() bool {
+	_, nodes := c.node.CatalogNodes()
+	n := nodes[c.cfg.Self]
+	return n != nil && n.State == fsm.NodeLeaving
+}
+
+// preferredLeader returns the node that leads the group when all nodes are healthy, 0 if none
+// can.
+func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
+	ids := c.onlyPlaced(g.ID, c.node.Remaining(c.node.WithBroker(g.Voters())))
+	if len(ids) == 0 {
+		return 0
+	}
+	return ids[int(g.ID)%len(ids)]
+}
+
+// HandOver transfers every group that this node leads to a healthy node, before the node stops.
+func (c *balancer) HandOver(ctx context.Context) {
+	c.view.AnnounceStop()
+	for _, g := range c.node.Groups() {
+		if r := g.Raft(); r == nil || r.State() != raft.Leader {
+			continue
+		}
+		announced := c.view.Announcements()
+		to := c.bestFollower(g, announced)
+		if to == 0 {
+			c.log.Warn("no other node is healthy: the Raft group must elect a leader", "group", g.ID)
+			continue
+		}
+		if err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" stops"); err != nil {
+			c.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "error", err)
+		}
+	}
+	c.view.Announce()
+}
+
+// onlyPlaced drops the nodes from ids that are not to hold the group. If that would drop all,
+// it returns ids.
+func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
+	p := c.node.Placements()[group]
+	out := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !p.Includes(id) })
+	if len(out) == 0 {
+		return ids
+	}
+	return out
+}

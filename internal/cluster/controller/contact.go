@@ -1,0 +1,59 @@
+package controller
+
+import (
+	"maps"
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+)
+
+// If only the link between two nodes is cut, each keeps its groups with the third node's vote. But
+// neither gets the other's entries, and no topic can be opened in the groups of both. So leaders
+// hand over to a node that is in contact with more nodes, and never to a preferred leader that is
+// in contact with fewer.
+
+// contacts compares the other nodes' contacts with this node's. It belongs to balanceLoop.
+type contacts struct {
+	count       map[int32]int
+	betterSince map[int32]time.Time // of the nodes that have more now
+	worseAt     map[int32]time.Time // when a node that was heard of last had fewer
+}
+
+func (k *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {
+	if k.count == nil {
+		k.betterSince, k.worseAt = make(map[int32]time.Time), make(map[int32]time.Time)
+	}
+	k.count = monitor.Contacts(known)
+	maps.DeleteFunc(k.betterSince, func(id int32, _ time.Time) bool { return k.count[id] <= k.count[self] })
+	for id := range known {
+		if _, noted := k.betterSince[id]; !noted && k.count[id] > k.count[self] {
+			k.betterSince[id] = now
+		}
+		if k.count[id] < k.count[self] {
+			k.worseAt[id] = now
+		}
+	}
+}
+
+// worse says whether a node has fewer contacts than this one, or had within the last delay.
+func (k *contacts) worse(id, self int32, delay time.Duration) bool {
+	at, was := k.worseAt[id]
+	return k.count[id] < k.count[self] || was && time.Since(at) < delay
+}
+
+// betterConnected returns the follower with the most contacts among those that have long had
+// more than this node and can serve the group at once, 0 if there is none.
+func (c *balancer) betterConnected(g *raftnode.Group) int32 {
+	k := &c.contacts
+	if len(k.betterSince) == 0 {
+		return 0
+	}
+	s := c.succession(g, c.view.Known(), nil)
+	for i := range s.candidates {
+		it := &s.candidates[i]
+		it.Contacts, it.MoreContactsSince = k.count[it.ID], k.betterSince[it.ID]
+	}
+	return s.best(fitness.BetterConnected)
+}

@@ -1,0 +1,177 @@
+// Package controller brings topics, members and leaders to what the catalog says. Each of its parts
+// compares the catalog with reality and makes the next change. None reacts to single events, so if a
+// leader dies in between, the next one finds the same difference.
+package controller
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// Config are the settings of a Controller.
+type Config struct {
+	Self int32
+
+	// AutoRebuild rebuilds topics with quarantined partitions without an order
+	// (recovery.rebuild: auto).
+	AutoRebuild bool
+	// ReplicationFactor is on how many nodes a rebalance places each group.
+	ReplicationFactor int
+	// ReapAfter is raft.reap_after: a member that was silent for so long is removed; 0: never.
+	ReapAfter time.Duration
+	// ExcuseAtLimit is raft.excuse_at_limit: a node that producers wait for is excused.
+	ExcuseAtLimit bool
+	// AutoReplace is recovery.replace: auto. BrokerTopics counts the local broker's topics; nil on a witness.
+	AutoReplace  bool
+	BrokerTopics func(context.Context) (int, error)
+
+	// Broker reports on the local broker. Any goroutine.
+	Broker           func() monitor.BrokerReport
+	UnreachableAfter time.Duration // a leader whose broker is down for longer hands over
+	RebalanceDelay   time.Duration // a preferred leader that was healthy for so long gets its group back
+
+	Logger hclog.Logger
+}
+
+// View is what this node knows about the others (monitor.Monitor).
+type View interface {
+	Announcements() map[int32]*monitor.Announcement
+	Known() map[int32]*monitor.Announcement
+	LastKnown(id int32) *monitor.Announcement
+	Announce()
+	AnnounceStop()
+	GroupOf(topic uint64, partition int32) *raftnode.Group
+	Away(g *raftnode.Group) bool
+	LastReplicas() []monitor.LastReplica
+}
+
+// Proposer commits commands, and waits until this node's catalog is up to date.
+type Proposer interface {
+	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
+	CatalogCurrent(ctx context.Context) error
+}
+
+// Applier is the part of the applier that the Controller reads and gives orders.
+type Applier interface {
+	Ready(tp fsm.TP, required int64) bool
+
+	Damaged() []apply.Damage
+	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
+	Dispensable(ctx context.Context, topic uint64) []int32
+	Rebuild(ctx context.Context, topic uint64, force bool) error
+	ReleaseEmpty(ctx context.Context, topic uint64) error
+	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)
+
+	Refusals() []apply.Refusal
+	QuarantineRefused(b apply.Batch, reason string) bool
+	BatchStatus(b apply.Batch, pledge int32) string
+	Unpledge(tp fsm.TP, to int32)
+}
+
+// links are what every part of the controller works with.
+type links struct {
+	cfg      Config
+	log      hclog.Logger
+	node     *raftnode.Node
+	view     View
+	requests Proposer
+	applier  Applier
+}
+
+// submit proposes a command to the catalog, and waits for at most submitTimeout.
+func (c *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	return err
+}
+
+// Controller brings topics, members and leaders to what the catalog says. Each part compares the
+// catalog with reality and makes the next change.
+type Controller struct {
+	links
+
+	*memberReconciler
+	*balancer
+	*rebuilder
+	*refusalResolver
+	replacer replacer
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// New returns a Controller that changes nothing until Open. It registers its peer
+// calls, so the node must not be open yet.
+func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Controller {
+	l := links{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, applier: a}
+	c := &Controller{links: l,
+		memberReconciler: &memberReconciler{links: l, reconciled: reconciledIndexes{at: make(map[uint32]uint64), marks: make(map[uint32]voteMark)}},
+		balancer:         &balancer{links: l},
+		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
+		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	for method, h := range c.peerHandlers() {
+		n.Handle(method, h)
+	}
+	n.HandleStrangers(transport.MethodReplace, c.handleReplace)
+	return c
+}
+
+// peerHandlers answer the calls of members, by method.
+func (c *Controller) peerHandlers() map[uint8]transport.Handler {
+	return map[uint8]transport.Handler{
+		transport.MethodBatchStatus: peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
+		transport.MethodVerified:    peercall.Handler("a request for a proof", c.handleVerified),
+		transport.MethodTransfer:    peercall.Handler("a request to transfer leadership", c.handleTransfer),
+	}
+}
+
+const (
+	// retryEvery is the pause before a failed step is tried again.
+	retryEvery = 250 * time.Millisecond
+	// submitTimeout bounds one proposal.
+	submitTimeout = 5 * time.Second
+)
+
+func itoa(n int32) string { return strconv.Itoa(int(n)) }
+
+// Open starts to compare and to change.
+func (c *Controller) Open() {
+	for _, g := range c.node.Groups() {
+		c.wg.Go(func() { c.memberLoop(c.ctx, g) })
+		if c.isWitness() {
+			c.wg.Go(func() { c.yieldLoop(c.ctx, g) })
+		}
+	}
+	if !c.isWitness() {
+		c.wg.Go(func() { c.balanceLoop(c.ctx) })
+	}
+	c.wg.Go(func() { c.reconcileLoop(c.ctx) })
+	c.wg.Go(func() { c.rebuildLoop(c.ctx) })
+	c.wg.Go(func() { c.refillLoop(c.ctx) })
+	c.wg.Go(func() { c.refusalLoop(c.ctx) })
+	c.wg.Go(func() { c.producerLoop(c.ctx) })
+	if c.cfg.AutoReplace {
+		c.wg.Go(func() { c.askForReplacement(c.ctx) })
+	}
+}
+
+// Close returns when all goroutines have ended.
+func (c *Controller) Close() {
+	c.cancel()
+	c.wg.Wait()
+}

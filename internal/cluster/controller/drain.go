@@ -1,0 +1,35 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+)
+
+// Drain keeps a node free of leadership, or ends that. The balancers do the rest. It returns warnings
+// for the operator. Any goroutine, on any node.
+func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	if err := c.checkLevel(fsm.MajorityLevel, "a drained node"); err != nil {
+		return nil, err
+	}
+	if err := c.proposeOrder(ctx, fsm.KindDrainNode, fsm.DrainNode{ID: id, Drained: drained}); err != nil || !drained {
+		return nil, err
+	}
+	// A node is drained in order to be stopped.
+	for _, bad := range c.unfit(raftnode.Without(c.node.Catalog().Voters(), id), c.view.Announcements()) {
+		warnings = append(warnings, fmt.Sprintf("%v: mend that before you stop node %d", bad, id))
+	}
+	return warnings, nil
+}
+
+func (c *links) isDrained(id int32) bool {
+	_, nodes := c.node.CatalogNodes()
+	return nodes[id] != nil && nodes[id].Drained
+}

@@ -1,0 +1,228 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/watch"
+)
+
+// An exchange takes every replica of a broker away at once. So the other brokers prove theirs first,
+// as they do before a rebuild. Package exchange has the steps.
+
+// catchUpFor is how long the other brokers get for what was applied when the question was asked.
+const catchUpFor = 3 * time.Second
+
+// LogEnd asks the local broker where a log starts and ends.
+type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+
+// Standing is this node's place in the cluster.
+type Standing struct {
+	Drained bool
+	// Brokers are the other members with a broker, and DrainedOthers those of them that are drained.
+	Brokers, DrainedOthers []int32
+	// Quarantined names topics of which this node's broker has a replica that is not served.
+	Quarantined string
+	// Unsettled says why the members are about to change, or why this node is none.
+	Unsettled string
+}
+
+// Standing asks the catalog's leader first, so it is not out of date. Any goroutine.
+func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return s, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	_, nodes := c.node.CatalogNodes()
+	for _, id := range c.node.WithBroker(slices.Sorted(maps.Keys(nodes))) {
+		switch n := nodes[id]; {
+		case id == c.cfg.Self:
+			s.Drained = n.Drained
+		case n.State == fsm.NodeMember:
+			if s.Brokers = append(s.Brokers, id); n.Drained {
+				s.DrainedOthers = append(s.DrainedOthers, id)
+			}
+		}
+	}
+	if s.Unsettled = strings.Join(pendingChanges(nodes), ", "); nodes[c.cfg.Self] == nil || !c.node.Member() {
+		s.Unsettled = fmt.Sprintf("node %d is not a member yet", c.cfg.Self)
+	}
+	var names []string
+	for _, d := range c.applier.Damaged() {
+		names = append(names, d.Name)
+	}
+	s.Quarantined = someNames(slices.Compact(slices.Sorted(slices.Values(names))))
+	return s, nil
+}
+
+// OthersHaveAll returns nil if all other members are healthy, and each of their brokers has verified its
+// replicas from the log starts to the log ends of now. It takes as long as they need to read what they have not
+// verified lately.
+func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
+	_, nodes := c.node.CatalogNodes()
+	others := raftnode.Without(c.node.Catalog().Voters(), c.cfg.Self)
+	fit := func() error { return errors.Join(c.unfit(others, c.view.Announcements())...) }
+	if err := fit(); err != nil {
+		return err
+	}
+	var marks reaper
+	for begun := time.Now(); ; {
+		why := c.onlyCopy(&marks, c.cfg.Self, nodes, c.view.Announcements())
+		if why == "" {
+			break
+		}
+		if time.Since(begun) > catchUpFor || !watch.Pause(ctx, retryEvery) {
+			return errors.New(why)
+		}
+	}
+	return c.proveTopics(ctx, fit, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition) error {
+		starts, err := c.othersProve(ctx, t.ID, local)
+		if err != nil {
+			return err
+		}
+		return c.compareStarts(ctx, t, starts, logEnd)
+	})
+}
+
+// peerStart is where a log starts on a node's broker.
+type peerStart struct {
+	node   int32
+	offset int64
+}
+
+// othersProve returns the highest log start of each partition.
+func (c *Controller) othersProve(ctx context.Context, topic uint64, local []localPartition) (map[int32]peerStart, error) {
+	shared := make(map[int32][]localPartition)
+	for _, p := range local {
+		if len(p.others) == 0 {
+			return nil, fmt.Errorf("no other broker has partition %d", p.number)
+		}
+		for _, id := range p.others {
+			shared[id] = append(shared[id], p)
+		}
+	}
+	ids := slices.Sorted(maps.Keys(shared))
+	copies := watch.Gather(ids, func(id int32) map[int32]peerCopy { return c.askProof(ctx, id, topic, shared[id]) })
+	starts := make(map[int32]peerStart)
+	for _, id := range ids {
+		for _, p := range shared[id] {
+			if got := copies[id][p.number]; got.is != copyVerified {
+				return nil, fmt.Errorf("node %d: %w", id, got.why)
+			} else if got.start > starts[p.number].offset {
+				starts[p.number] = peerStart{id, got.start}
+			}
+		}
+	}
+	return starts, nil
+}
+
+// compareStarts fails if another broker has lost first records that this one still has, and that are not deleted.
+// A proof does not show that: it may be older than the loss.
+func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, starts map[int32]peerStart, logEnd LogEnd) error {
+	local, err := c.localPartitions(t.ID) // again, because retention has gone on
+	if err != nil {
+		return err
+	}
+	for _, p := range local {
+		other := starts[p.number]
+		if other.offset <= p.start {
+			continue
+		}
+		if own, _, err := logEnd(ctx, t.Name, p.number); err != nil {
+			return err
+		} else if other.offset > own {
+			return fmt.Errorf("node %d: partition %d: its broker lacks offsets %d to %d", other.node, p.number, max(own, p.start), other.offset-1)
+		}
+	}
+	return nil
+}
+
+// HasAll returns nil if this node is healthy, and its broker has verified replicas up to the log ends of
+// now. logEnd asks that broker: just after an exchange, the node may still remember the old one's logs.
+func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
+	fit := func() error {
+		own := c.view.Announcements()[c.cfg.Self]
+		for i := 0; own != nil && i < len(own.Groups); i++ {
+			for _, p := range own.Groups[i].Troubled {
+				if apply.State(p.State) != apply.StateOpening { // new topics come at any time
+					return errors.New(strings.TrimSuffix(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self)+": "+p.Reason, ": "))
+				}
+			}
+		}
+		if why := monitor.UnhealthyReason(own); why != "" {
+			return fmt.Errorf("node %d %s", c.cfg.Self, why)
+		}
+		return nil
+	}
+	return c.proveTopics(ctx, fit, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition) error {
+		proofs := proofsByPartition(c.applier.Verified(ctx, t.ID))
+		for _, p := range local {
+			if got := judgeProof(proofs, p); got.is != copyVerified {
+				return got.why
+			}
+			if _, end, err := logEnd(ctx, t.Name, p.number); err != nil {
+				return err
+			} else if end < p.end {
+				return fmt.Errorf("partition %d: the broker's log ends at offset %d of %d", p.number, end, p.end)
+			}
+		}
+		return nil
+	})
+}
+
+// proveTopics calls prove with what this node holds of each topic. It gives up as soon as fit fails: a node
+// whose broker is down never answers.
+func (c *Controller) proveTopics(ctx context.Context, fit func() error, prove func(context.Context, *fsm.CatalogTopic, []localPartition) error) error {
+	if err := fit(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	watched := make(chan struct{})
+	defer func() { cancel(nil); <-watched }()
+	go func() {
+		defer close(watched)
+		for watch.Pause(ctx, retryEvery) {
+			if err := fit(); err != nil {
+				cancel(err)
+			}
+		}
+	}()
+	for _, t := range c.openTopics() {
+		local, err := c.localPartitions(t.ID)
+		if errors.Is(err, errNotHeld) {
+			continue
+		} else if err == nil {
+			err = prove(ctx, t, local)
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err == nil {
+			continue
+		}
+		if _, now := c.localPartitions(t.ID); !errors.Is(now, errNotHeld) { // else it was deleted meanwhile
+			return fmt.Errorf("topic %s: %w", t.Name, err)
+		}
+	}
+	return fit()
+}
+
+// openTopics returns the ids and names of the catalog's topics.
+func (c *Controller) openTopics() (all []*fsm.CatalogTopic) {
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		for _, id := range slices.Sorted(maps.Keys(g.Catalog.Topics)) {
+			all = append(all, &fsm.CatalogTopic{ID: id, Name: g.Catalog.Topics[id].Name})
+		}
+	})
+	return all
+}

@@ -1,0 +1,52 @@
+package controller
+
+import (
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+)
+
+func TestHasEverything(t *testing.T) {
+	n := &fsm.CatalogNode{Incarnation: "b", Excused: true, ExcuseIndex: 90}
+	for name, spoil := range map[string]func(*monitor.Announcement, *monitor.GroupReport){
+		"":                    func(*monitor.Announcement, *monitor.GroupReport) {},
+		"its broker is down":  func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Broker.Up = false },
+		"another incarnation": func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Incarnation = "c" },
+		"before the excuse":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.AppliedIndex = 89 },
+		"it lags":             func(_ *monitor.Announcement, g *monitor.GroupReport) { g.BrokerIndex = 79 },
+		"it is not on disk":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.DurableIndex = 0 },
+		"it attaches":         func(_ *monitor.Announcement, g *monitor.GroupReport) { g.Troubled = []apply.PartitionStatus{{}} },
+	} {
+		a := &monitor.Announcement{Incarnation: "b", Broker: monitor.BrokerReport{Up: true},
+			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}
+		spoil(a, &a.Groups[0])
+		if got := hasEverything(n, a, []uint64{80}); got != (name == "") {
+			t.Errorf("%q: the excuse ends: %t", name, got)
+		}
+	}
+}
+
+func TestWhoHoldsProducers(t *testing.T) {
+	for name, c := range map[string]struct {
+		full, up      bool
+		broker, other uint64 // node 2's broker index, and node 1's checkpoint
+		want          int32
+	}{
+		"its broker is down":     {true, false, 100, 90, 2},
+		"it is slow":             {true, true, 60, 90, 2},
+		"there is room":          {false, false, 60, 90, 0},
+		"it only has to flush":   {true, true, 100, 90, 0},
+		"the other is no faster": {true, false, 60, 50, 0},
+	} {
+		floor := &monitor.FloorReport{Full: c.full, Index: 50, WaitsFor: 2, Checkpoints: map[int32]uint64{1: c.other, 2: 50}}
+		known := map[int32]*monitor.Announcement{
+			1: {Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{{Leading: true, Log: monitor.GroupLogReport{Floor: floor}}}},
+			2: {Broker: monitor.BrokerReport{Up: c.up}, Groups: []monitor.GroupReport{{BrokerIndex: c.broker}}},
+		}
+		if got := holdsProducers(1, known); got != c.want {
+			t.Errorf("%s: node %d would be excused", name, got)
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package controller
+
+import (
+	"context"
+	"time"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/transport"
+)
+
+// The tests that run whole nodes see this much of the inside.
+
+const (
+	RebuildEvery  = rebuildEvery
+	RefusalsEvery = refusalsEvery
+)
+
+type (
+	BatchQuery    = batchQuery
+	TransferOrder = transferOrder
+)
+
+// Handlers are the handlers of peer calls.
+func (c *Controller) Handlers() []transport.Handler {
+	h := c.peerHandlers()
+	return []transport.Handler{h[transport.MethodBatchStatus], h[transport.MethodVerified], h[transport.MethodTransfer]}
+}
+
+// NextChange returns the next change of a group's configuration, and what says why it must wait; empty if
+// there is none.
+func (c *Controller) NextChange(group uint32) (name string, check func() error) {
+	_, nodes, place := c.readMembership(group)
+	next := c.nextChange(c.node.Group(group), nodes, place)
+	if next == nil {
+		return "", nil
+	}
+	return next.name, next.check
+}
+
+func (c *Controller) CheckCatalogLast(id int32, announced map[int32]*monitor.Announcement) error {
+	return c.checkCatalogLast(c.node.Catalog(), id, announced)
+}
+
+func (c *Controller) CheckLeave(id int32) error { return c.checkLeave(id) }
+
+func (c *Controller) ReconciledSince(index uint64) bool { return c.reconciledSince(index) }
+
+// BalanceBy gives the balancer other announcements than the node's own, and has it forget those.
+func (c *Controller) BalanceBy(v View) { c.balancer.view, c.contacts = v, contacts{} }
+
+func (c *Controller) TransferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
+	return c.transferTarget(g, l, healthySince)
+}
+
+func (c *Controller) RaiseFeatureLevel(ctx context.Context) {
+	c.raiseFeatureLevel(ctx, new(levelRaise))
+}
+
+func (c *Controller) NoteTruncation(b apply.Batch) { c.refusals.noteTruncation(b) }
+
+func (c *Controller) TruncationResolved(b apply.Batch) { c.refusals.truncationResolved(b) }
+
+func (c *Controller) NotePeerRefusal(r apply.Refusal) { c.refusals.notePeerRefusal(r) }
+
+func (c *Controller) PeerRefusals() []apply.Refusal { return c.refusals.peerRefusals(nil) }
+
+func HeardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
+	return heardBySome(announced)
+}
+
+// Reaper counts the silence of members.
+type Reaper struct{ r *reaper }
+
+func NewReaper(after time.Duration) Reaper { return Reaper{newReaper(after)} }
+
+func (r Reaper) SetSilence(id int32, silence time.Duration) {
+	r.r.silent[id], r.r.lastCount, r.r.lastOrder = silence, time.Now(), time.Time{}
+}
+
+func (r Reaper) Silence(id int32) time.Duration { return r.r.silent[id] }
+
+func (c *Controller) Reap(ctx context.Context, r Reaper) { c.reap(ctx, r.r) }
+
+func (c *Controller) ExpireProducers(ctx context.Context) { c.expireProducers(ctx) }
+
+var Successor = successor

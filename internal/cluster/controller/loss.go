@@ -1,0 +1,154 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+)
+
+// lossHint ends the refusal of an order that would drop the last complete replica.
+const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
+
+// AcceptLoss gives up the offsets of a partition from from to below to. They must be just those that
+// this node's broker lacks now, and no node that is up may have them. Any goroutine.
+func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
+		return fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.MajorityLevel, level)
+	}
+	last := c.view.LastReplicas()
+	i := slices.IndexFunc(last, func(r monitor.LastReplica) bool { return r.Topic == topic && r.TP.Partition == partition })
+	if i < 0 {
+		return fmt.Errorf("node %d does not have the last replica of %s/%d, or it is complete: run lockstep accept-loss without arguments", c.cfg.Self, topic, partition)
+	}
+	loss := last[i].Loss
+	if named := loss.From == from && loss.To == to || loss.From == loss.To && from == to; !named {
+		return fmt.Errorf("%s/%d would lose other offsets than those: run lockstep accept-loss without arguments", topic, partition)
+	}
+	g := c.view.GroupOf(loss.TP.Topic, partition)
+	if g == nil {
+		return fmt.Errorf("there is no partition %s/%d", topic, partition)
+	}
+	if err := c.checkLost(g, topic, loss.TP); err != nil {
+		return err
+	}
+	if err := c.proposeOrder(ctx, fsm.KindAcceptLoss, fsm.AcceptLoss(loss)); err != nil {
+		return err
+	}
+	c.log.Warn("an operator accepted the loss of records", "topic", topic, "partition", partition, "from", loss.From, "below", loss.To)
+	return nil
+}
+
+// ForgetLostBatches lets producers write again what they have in an accepted loss. Any goroutine.
+func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
+	g := c.view.GroupOf(l.TP.Topic, l.TP.Partition)
+	if g == nil {
+		return fmt.Errorf("there is no partition %s", l.TP)
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	_, err := c.requests.Submit(ctx, g.ID, fsm.KindForgetLostBatches, fsm.ForgetLostBatches(l))
+	return err
+}
+
+// LoseOffsets has the catalog keep a part of an accepted loss, and returns when this node's catalog has it.
+// Any goroutine.
+func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindLoseOffsets, fsm.LoseOffsets(l)); err != nil {
+		return err
+	}
+	return c.requests.CatalogCurrent(ctx)
+}
+
+// errGivenUp stops a rebuild that no operator has ordered.
+var errGivenUp = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
+
+// spareGivenUp returns an error if a rebuild must wait for an operator, who gave up records in the belief
+// that they were gone. Of the replica that was left then, the operator has been told what it loses.
+func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
+	if _, ordered := c.rebuilds.order(d.Topic); ordered || d.Begun {
+		return nil
+	}
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	ranges := slices.DeleteFunc(c.node.LostRanges().OfTopic(d.Topic), func(l fsm.Loss) bool { return l.Node == c.cfg.Self })
+	has, err := c.applier.GivenUp(ctx, ranges)
+	if !has && err == nil {
+		return nil
+	}
+	if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, errGivenUp.Error()) {
+		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errGivenUp)
+	}
+	return errors.Join(errGivenUp, err)
+}
+
+// checkLost also counts the nodes that only others hear, and those whose broker is down.
+func (c *Controller) checkLost(g *raftnode.Group, topic string, tp fsm.TP) error {
+	known := c.view.Known()
+	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
+		if slices.Contains(g.Voters(), id) && !known[id].Lacks(g.ID, tp) {
+			return fmt.Errorf("node %d is up, and its broker may have all of %s/%d: start that broker and check the network, or stop that node if its broker is lost", id, topic, tp.Partition)
+		}
+	}
+	return nil
+}
+
+// endLosses has the catalog forget the losses of the partitions that this node's broker serves.
+func (c *rebuilder) endLosses(ctx context.Context) {
+	var losses []fsm.Loss
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		for _, t := range g.Catalog.Topics {
+			losses = append(losses, t.Losses...)
+		}
+	})
+	for _, l := range losses {
+		if !c.holds(l.TP.Topic, l.TP.Partition) || !c.applier.Ready(l.TP, l.To) {
+			continue
+		}
+		if err := c.submit(ctx, fsm.KindEndLoss, fsm.EndLoss(l)); err != nil {
+			c.log.Debug("cannot note yet that a partition is served after its loss", "partition", l.TP, "error", err)
+		}
+	}
+}
+
+// needsNobody says whether a node's only trouble is partitions that another node's absence cannot make
+// worse: their loss is accepted, or their broker lacks nothing that was acknowledged.
+func (c *Controller) needsNobody(id int32, a *monitor.Announcement) bool {
+	if !a.OnlySettled() {
+		return false
+	}
+	// Such partitions keep an excuse from ending, so the others are looked at here.
+	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool {
+		return len(rep.Troubled) > rep.Settled || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
+	})
+}
+
+// needing drops the nodes from ids that need nobody.
+func (c *Controller) needing(ids []int32, announced map[int32]*monitor.Announcement) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return c.needsNobody(id, announced[id]) })
+}
+
+// settledWarnings tells the operator of partitions that stay out of service after an order.
+func settledWarnings(announced map[int32]*monitor.Announcement) (warnings []string) {
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		if announced[id].OnlySettled() {
+			warnings = append(warnings, fmt.Sprintf("node %d has the last replica of partitions that are not served: lockstep accept-loss at that node lists them", id))
+		}
+	}
+	return warnings
+}

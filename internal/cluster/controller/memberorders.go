@@ -1,0 +1,242 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// orderTimeout bounds one order of an operator.
+const orderTimeout = 10 * time.Second
+
+// AddNode lets a node in at a Raft address. Without an address it takes back the removal of a
+// node that is still leaving. Any goroutine, on any node.
+func (c *Controller) AddNode(ctx context.Context, id int32, address string) error {
+	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address})
+}
+
+func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
+	id, address := order.ID, order.Raft
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	_, nodes := c.node.CatalogNodes()
+	n := nodes[id]
+	switch leaving := n != nil && n.State == fsm.NodeLeaving; {
+	case leaving && address != "":
+		return fmt.Errorf("node %d is leaving: wait until it is gone, or cancel the removal: run the same command without --address", id)
+	case leaving:
+		c.log.Info("a removal is cancelled", "node", id)
+		return c.proposeOrder(ctx, fsm.KindKeepNode, fsm.KeepNode{ID: id, StateIndex: n.StateIndex})
+	case address == "":
+		return fmt.Errorf("node %d is not leaving: to add a node, pass its address (--address HOST:PORT)", id)
+	}
+	if other := c.nodeAt(address, id, nodes); other != 0 {
+		return fmt.Errorf("node %d is at %s: give node %d another address, or remove node %d first", other, address, id, other)
+	}
+	if order.Witness {
+		if err := c.checkLevel(fsm.WitnessLevel, "a witness"); err != nil {
+			return err
+		}
+	}
+	return c.proposeOrder(ctx, fsm.KindAddNode, order)
+}
+
+// checkLevel returns an error if a member's build would stop at a command about what.
+func (c *Controller) checkLevel(level int, what string) error {
+	if c.node.FeatureLevel() >= level {
+		return nil
+	}
+	_, nodes := c.node.CatalogNodes()
+	if _, why := monitor.CommonFeatureLevel(c.node, nodes, c.view.Announcements()); why != "" {
+		return fmt.Errorf("the cluster cannot have %s yet: %s; upgrade every node, and have all of them up once", what, why)
+	}
+	return fmt.Errorf("the cluster is about to reach feature level %d, which %s needs: try again", level, what)
+}
+
+// nodeAt returns another node of the cluster that has the Raft address, 0 if there is none.
+func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.CatalogNode) int32 {
+	for _, other := range c.node.ListedNodes(nodes) {
+		at := c.node.Address(other)
+		if n := nodes[other]; n != nil && n.Raft != "" {
+			at = n.Raft
+		}
+		if other != id && at == address {
+			return other
+		}
+	}
+	return 0
+}
+
+// RemoveNode begins the removal of a node. With again the cluster then awaits a new incarnation
+// of it. The order is refused unless a majority of the remaining nodes is healthy and has sound
+// copies of everything. It returns warnings for the operator. Any goroutine, on any node.
+func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	if err := c.checkLeave(id); err != nil {
+		return nil, err
+	}
+	refused := c.refusedPartitions(id)
+	if again {
+		warnings = c.ownTopicsWarnings(id)
+	}
+	if err := c.proposeOrder(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
+		return nil, err
+	}
+	if len(refused) > 0 {
+		parts := strings.Join(refused, ", ")
+		c.log.Warn("removing an unreachable node that may hold the only copy of batches that other brokers refuse; they will be lost",
+			"node", id, "partitions", parts, "next", "keep its broker's data until you know that nobody needs it")
+		warnings = append(warnings, fmt.Sprintf("node %d is unreachable, and other brokers refuse batches of %s: those that only its broker holds are lost to the cluster; keep its broker's data until you know that nobody needs it", id, parts))
+	}
+	return append(warnings, settledWarnings(c.view.Announcements())...), nil
+}
+
+// refusedPartitions lists the partitions of which other brokers refuse a batch, if the node is
+// not heard of: its broker may have that batch.
+func (c *Controller) refusedPartitions(id int32) []string {
+	announced := c.view.Announcements()
+	if announced[id] != nil {
+		return nil // it still answers, so its broker counts
+	}
+	var out []string
+	for _, a := range announced {
+		for i := range a.Groups {
+			for _, p := range a.Groups[i].Troubled {
+				if apply.State(p.State) == apply.StateRefused {
+					out = append(out, p.Topic+"/"+itoa(p.Partition))
+				}
+			}
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+func (c *Controller) checkLeave(id int32) error {
+	_, nodes := c.node.CatalogNodes()
+	if n := nodes[id]; n == nil || n.State == fsm.NodeAwaited || n.State == fsm.NodeGone {
+		return nil // the catalog refuses the order with the right reason
+	}
+	announced := c.view.Announcements()
+	stay := raftnode.Without(c.node.Remaining(c.node.Catalog().Voters()), id)
+	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
+	if c.view.Known()[id] == nil { // one that is up can still mend what is settled
+		unfit = func(ids []int32) []error { return c.unfit(c.needing(ids, announced), announced) }
+	}
+	bad := unfit(stay)
+	if group, ok := c.soundWithout(id, announced); !ok {
+		return fmt.Errorf("without node %d a majority of the others that hold Raft group %d would not be healthy: %w; fix that first", id, group, errors.Join(bad...))
+	}
+	if 2*len(bad) >= len(stay) {
+		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; %s", id, len(stay), errors.Join(bad...), lossHint)
+	}
+	// A witness makes a majority, but has no copy. The catalog itself keeps the last broker.
+	brokers := c.node.WithBroker(stay)
+	if bad := unfit(brokers); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
+		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; %s", id, len(brokers), errors.Join(bad...), lossHint)
+	}
+	return nil
+}
+
+// unhealthy returns an error for each of the nodes that cannot take over anything.
+func unhealthy(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
+	for _, id := range ids {
+		if why := monitor.UnhealthyReason(announced[id]); why != "" {
+			bad = append(bad, fmt.Errorf("node %d %s", id, why))
+		}
+	}
+	return bad
+}
+
+// proposeOrder is submit within the caller's orderTimeout, which is longer.
+func (c *Controller) proposeOrder(ctx context.Context, kind fsm.Kind, body any) error {
+	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	return err
+}
+
+// transferOrder is the request of transport.MethodTransfer.
+type transferOrder struct {
+	Group uint32 `json:"group"`
+	To    int32  `json:"to"` // 0: the best follower
+}
+
+// Transfer hands leadership of a group to a node; 0 stands for the best follower. It returns
+// when the new leader is known, or why the transfer failed. Any goroutine, on any node.
+func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error {
+	g := c.node.Group(group)
+	if g == nil {
+		return fmt.Errorf("there is no Raft group %d", group)
+	}
+	leader := g.Leader.Get()
+	switch leader {
+	case 0:
+		return fmt.Errorf("Raft group %d has no leader now", group)
+	case c.cfg.Self:
+		return c.transferHere(ctx, transferOrder{group, to})
+	}
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferOrder{group, to})
+	return err
+}
+
+func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
+	g := c.node.Group(o.Group)
+	if g == nil || g.Leading.Get() == nil {
+		return fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, o.Group)
+	}
+	announced := c.view.Announcements()
+	to := o.To
+	if to == 0 {
+		to = c.bestFollower(g, announced)
+	}
+	switch {
+	case to == c.cfg.Self:
+		return nil
+	case to == 0:
+		return fmt.Errorf("no other node is eligible to lead Raft group %d", o.Group)
+	case o.To != 0 && c.isDrained(to):
+		return fmt.Errorf("node %d is drained: run lockstep undrain %[1]d first", to)
+	}
+	if why := monitor.UnhealthyReason(announced[to]); why != "" {
+		return fmt.Errorf("node %d %s", to, why)
+	}
+	return c.handOver(ctx, g, to, "an operator asked for it")
+}
+
+// handleTransfer answers transport.MethodTransfer.
+func (c *Controller) handleTransfer(ctx context.Context, o transferOrder) (peercall.None, error) {
+	return peercall.None{}, c.transferHere(ctx, o)
+}
+
+// soundWithout returns false and a placed group if the removal of a node would leave that group
+// without a majority of complete copies.
+func (c *Controller) soundWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
+	places := c.node.Placements()
+	for _, group := range slices.Sorted(maps.Keys(places)) {
+		p := places[group]
+		others := raftnode.Without(p.Nodes, id)
+		if p.Includes(id) && len(others) > 0 && 2*len(unhealthy(others, announced)) >= len(others) {
+			return group, false
+		}
+	}
+	return 0, true
+}

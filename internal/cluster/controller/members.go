@@ -1,0 +1,188 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+)
+
+// The catalog says which nodes belong to the cluster; each group's configuration says which of
+// them vote there. Each group's leader compares its configuration with the catalog and changes
+// one server at a time. If it dies in between, the next leader finds the same difference. When
+// no group's leader has anything left to change, the catalog's leader moves the joining or
+// leaving node to its next state. docs/internals/catalog.md has the states and crash points.
+
+const (
+	// memberEvery is the pause before a change that had to wait is tried again.
+	memberEvery = 500 * time.Millisecond
+	// memberTimeout bounds the wait until the catalog is up to date.
+	memberTimeout = 5 * time.Second
+)
+
+// memberReconciler brings the configurations of the groups that this node leads to what the catalog
+// says.
+type memberReconciler struct {
+	links
+	reconciled reconciledIndexes
+}
+
+// memberLoop reconciles the configuration of one group while this node leads it.
+func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
+	t := time.NewTicker(memberEvery)
+	defer t.Stop()
+	said := ""
+	for {
+		_, changed := c.node.Catalog().CatalogChanged().Changed()
+		_, leadershipChanged := g.Leading.Changed()
+		if g.Leading.Get() == nil {
+			c.reconciled.reset(g.ID)
+		} else if err := c.reconcileMembers(ctx, g); err == nil {
+			said = ""
+		} else if text := err.Error(); text != said && ctx.Err() == nil {
+			said = text
+			c.log.Info("a Raft group's membership change is waiting", "group", g.ID, "reason", text)
+		}
+		select {
+		case <-changed:
+		case <-leadershipChanged:
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// ReconciledIndex returns the index of the catalog up to which a group that this node leads needed no
+// change, 0 if it does not lead it, or a change is due. Any goroutine.
+func (c *memberReconciler) ReconciledIndex(group uint32) uint64 { return c.reconciled.get(group) }
+
+// reconcileMembers makes changes until none is left, or returns why one must wait.
+func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Group) error {
+	for current := false; g.Leading.Get() != nil; {
+		// The catalog is read before the configuration, which then has every change that was
+		// made for an older catalog.
+		index, nodes, place := c.readMembership(g.ID)
+		next := c.nextChange(g, nodes, place)
+		if next == nil {
+			if index > c.reconciled.get(g.ID) {
+				c.reconciled.set(g.ID, index)
+			}
+			return nil
+		}
+		c.reconciled.set(g.ID, 0)
+		if !current {
+			try, cancel := context.WithTimeout(ctx, memberTimeout)
+			err := c.requests.CatalogCurrent(try)
+			cancel()
+			if err != nil {
+				return fmt.Errorf("is the catalog up to date: %w", err)
+			}
+			current = true
+			continue
+		}
+		current = false
+		if err := next.check(); err != nil {
+			return err
+		}
+		if err := next.apply(); err != nil {
+			return fmt.Errorf("%s: %w", next.name, err)
+		}
+		c.log.Info("Raft group's members changed", "group", g.ID, "change", next.name)
+		c.view.Announce()
+	}
+	return nil
+}
+
+// memberChange is one change of a group's configuration.
+type memberChange struct {
+	name  string
+	check func() error // returns why it must wait
+	apply func() error
+}
+
+func noCheck() error { return nil }
+
+// nextChange returns the next change of the group's configuration, nil if there is none. Nodes
+// that left the cluster are removed before others are added. Nodes that only lost their place
+// in this group are removed last.
+func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
+	servers := g.Servers()
+	in := make(map[string]raftnode.Server)
+	var last *memberChange // made when all placed nodes are voters
+	for _, s := range servers {
+		in[s.ID] = s
+		n := nodes[s.Node]
+		own := n != nil && n.RaftServer() == s.ID
+		if n == nil || own && n.BelongsInGroups() && place.Includes(s.Node) {
+			continue // a founder that has not registered yet
+		}
+		change := &memberChange{name: "remove node " + itoa(s.Node),
+			check: func() error { return c.checkRemove(g, servers, s) },
+			apply: func() error { return g.Remove(s.ID) }}
+		if place != nil && own && (n.BelongsInGroups() || n.State == fsm.NodeLeaving) {
+			last = cmp.Or(last, change)
+			continue
+		}
+		return change
+	}
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		n := nodes[id]
+		if !n.BelongsInGroups() || !place.Includes(id) {
+			continue
+		}
+		s, ok := in[n.RaftServer()]
+		if !ok || !s.Voter {
+			if move := c.freeAddress(g, servers, n, nodes); move != nil {
+				return move
+			}
+		}
+		switch {
+		case !ok:
+			return &memberChange{name: "add node " + itoa(id) + ", without a vote", check: noCheck,
+				apply: func() error { return g.AddNonvoter(n.RaftServer(), n.Raft) }}
+		case !s.Voter:
+			return &memberChange{name: "let node " + itoa(id) + " vote",
+				check: func() error { return c.checkVote(g, n) },
+				apply: func() error { return g.Promote(s.ID, n.Raft) }}
+		}
+	}
+	return last
+}
+
+// freeAddress returns the change that must come first if another server still has the node's
+// address in the group's configuration, nil if none has. Raft takes no address twice. The other
+// node has moved, and the configuration still has its old address.
+func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Server, n *fsm.CatalogNode, nodes map[int32]*fsm.CatalogNode) *memberChange {
+	i := slices.IndexFunc(servers, func(s raftnode.Server) bool { return s.Address == n.Raft && s.ID != n.RaftServer() })
+	if i < 0 {
+		return nil
+	}
+	s := servers[i]
+	other := nodes[s.Node]
+	change := &memberChange{name: "write down where node " + itoa(s.Node) + " is", check: noCheck}
+	switch {
+	case other == nil || other.RaftServer() != s.ID || other.Raft == "" || other.Raft == s.Address:
+		change.check = func() error {
+			return fmt.Errorf("node %d has the address of node %d, %s: give one of them another raft.advertise", s.Node, n.ID, n.Raft)
+		}
+	case s.Voter:
+		change.apply = func() error { return g.Promote(s.ID, other.Raft) }
+	default:
+		change.apply = func() error { return g.AddNonvoter(s.ID, other.Raft) }
+	}
+	return change
+}
+
+// readMembership is view.CatalogNodes, with the placement of a group.
+func (c *memberReconciler) readMembership(group uint32) (index uint64, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) {
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		index, nodes, place = g.Index, maps.Clone(g.Catalog.Nodes), g.Catalog.Placements[group]
+	})
+	return index, nodes, place
+}

@@ -1,0 +1,38 @@
+package controller_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/clustertest"
+)
+
+// A dead node can be replaced, and the answer names what only its broker may have.
+func TestReplacementNamesTheBrokersOwnTopics(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		one, three := r.Members[1], r.Members[3]
+		r.Holds(one, fsm.CatalogGroup, "the feature level", func(g *fsm.Group) bool { return g.Catalog.FeatureLevel >= fsm.WitnessLevel })
+		three.Applier.Edit(func() {
+			three.Applier.Trouble[1] = []apply.PartitionStatus{
+				{Topic: "mine", State: string(apply.StateQuarantined), Reason: repair.CauseForeign.Reasonf("kept aside")},
+				{Topic: "copied", State: string(apply.StateCopying)},
+			}
+		})
+		watch.Pause(t.Context(), 5*time.Second)
+		r.Stop(3)
+		watch.Pause(t.Context(), 30*time.Second) // its announcement expires
+		r.Submit(one.Node, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: []string{"legacy"}})
+		warnings, err := one.Cluster.RemoveNode(r.Ctx(), 3, true)
+		if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0], ": legacy; move its data aside") || !strings.Contains(warnings[1], ": mine; ") {
+			t.Errorf("the operator is told %q, %v", warnings, err)
+		}
+	})
+}

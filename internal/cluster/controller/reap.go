@@ -1,0 +1,209 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/advice"
+)
+
+// If no node has heard of a member for raft.reap_after, the catalog's leader removes it, by the
+// same order that an operator would give.
+
+const (
+	// reapStep bounds what one count adds to a node's silence: a suspended process has not
+	// listened.
+	reapStep = 4 * retryEvery
+	// reapPause is the pause before a refused removal is ordered again.
+	reapPause = 5 * time.Second
+)
+
+// reaper counts how long members have been silent since this node began to lead the catalog. It
+// belongs to reconcileLoop's goroutine.
+type reaper struct {
+	after     time.Duration
+	lastCount time.Time
+	silent    map[int32]time.Duration
+	lastOrder time.Time
+	logged    string // why the last removal was not ordered
+
+	markedNode      int32             // the node that requiredIndexes are for, 0: none
+	requiredIndexes map[uint32]uint64 // by group: what was applied when the node had been silent for too long
+}
+
+func newReaper(after time.Duration) *reaper {
+	return &reaper{after: after, silent: make(map[int32]time.Duration)}
+}
+
+// reset starts all counts again.
+func (r *reaper) reset() {
+	clear(r.silent)
+	r.lastCount, r.markedNode, r.logged = time.Time{}, 0, ""
+}
+
+// noteHeard ends a member's silence.
+func (r *reaper) noteHeard(id int32) {
+	delete(r.silent, id)
+	if r.markedNode == id {
+		r.markedNode = 0
+	}
+}
+
+// count adds the time since the last count to the silence of every member that no node hears.
+// It returns the member that has been silent for longest, 0 if none has been silent for too
+// long.
+func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard map[int32]bool) (dead int32) {
+	step := min(now.Sub(r.lastCount), reapStep)
+	if r.lastCount.IsZero() {
+		step = 0
+	}
+	r.lastCount = now
+	for id := range r.silent {
+		if n := nodes[id]; n == nil || n.State != fsm.NodeMember {
+			r.noteHeard(id)
+		}
+	}
+	for id, n := range nodes {
+		if n.State != fsm.NodeMember {
+			continue
+		}
+		if heard[id] {
+			r.noteHeard(id)
+			continue
+		}
+		r.silent[id] += step
+		if s := r.silent[id]; s >= r.after && (dead == 0 || s > r.silent[dead] || s == r.silent[dead] && id < dead) {
+			dead = id
+		}
+	}
+	return dead
+}
+
+// heardBySome returns the nodes that this node or another one hears: only the connection
+// between two of them may have failed. Announcements of a former incarnation do not matter,
+// because no node accepts them.
+func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
+	heard := make(map[int32]bool)
+	for id, a := range announced {
+		heard[id] = true
+		for _, other := range a.Hears {
+			heard[other] = true
+		}
+	}
+	return heard
+}
+
+// reap removes a member that has been silent for too long. Only the catalog's leader calls it.
+func (c *Controller) reap(ctx context.Context, r *reaper) {
+	if r.after <= 0 {
+		return
+	}
+	_, nodes := c.node.CatalogNodes()
+	now := time.Now()
+	announced := c.view.Announcements()
+	dead := r.count(now, nodes, heardBySome(announced))
+	if dead == 0 || now.Sub(r.lastOrder) < reapPause && !r.lastOrder.IsZero() {
+		return
+	}
+	r.lastOrder = now
+	if changes := pendingChanges(nodes); len(changes) > 0 {
+		r.logWaiting(c, dead, "another membership change is in progress: "+changes[0])
+		return
+	}
+	if why := c.onlyCopy(r, dead, nodes, announced); why != "" {
+		r.logWaiting(c, dead, "it may have the only copy of something: "+why,
+			"next", "start node "+itoa(dead)+" again, or check its broker, and if losing its data is acceptable, run lockstep members remove "+itoa(dead))
+		return
+	}
+	silent := r.silent[dead].Round(time.Second)
+	if _, err := c.RemoveNode(ctx, dead, false); err != nil {
+		if ctx.Err() == nil {
+			r.logWaiting(c, dead, err.Error())
+		}
+		return
+	}
+	r.logged = ""
+	again := advice.Rejoin("add " + itoa(dead) + " --address " + nodes[dead].Raft)
+	if nodes[dead].Witness {
+		again = "move its data_dir aside, then lockstep members add " + itoa(dead) + " --witness --address " + nodes[dead].Raft
+	}
+	c.log.Warn("removing a member that has been unreachable for raft.reap_after", "node", dead, "silent", silent.String(),
+		"raft.reap_after", r.after.String(), "incarnation", nodes[dead].Incarnation, "raft", nodes[dead].Raft,
+		"next", "to add it again: "+again)
+}
+
+// logWaiting logs why a silent member cannot be removed yet, once for each reason.
+func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) {
+	if why == r.logged {
+		return
+	}
+	r.logged = why
+	c.log.Warn("cannot remove an unreachable member yet", append([]any{"node", dead,
+		"silent", r.silent[dead].Round(time.Second).String(), "raft.reap_after", r.after.String(), "reason", why}, more...)...)
+}
+
+// onlyCopy returns why the silent member's broker may hold the only copy of a batch, empty if
+// it does not. If the other brokers refuse a batch, it is truncated without asking removed
+// nodes, although their leader may have acknowledged it. So every remaining broker must first
+// have everything that was applied when the member had been silent for too long. An operator
+// may know better.
+func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
+	if nodes[dead].Witness {
+		return "" // it has acknowledged nothing to a client
+	}
+	if refused := c.applier.Refusals(); len(refused) > 0 {
+		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)
+	}
+	groups := c.node.Groups()
+	if r.markedNode != dead {
+		r.requiredIndexes = make(map[uint32]uint64)
+		for _, g := range groups {
+			// A leader has applied everything that was committed under earlier ones.
+			_, lead := monitor.AnnouncedLeader(g.ID, announced)
+			if lead == nil {
+				return fmt.Sprintf("no node announces that it leads Raft group %d", g.ID)
+			}
+			r.requiredIndexes[g.ID] = lead.AppliedIndex
+		}
+		r.markedNode = dead
+	}
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		if n := nodes[id]; id == dead || n == nil || n.Witness || !n.BelongsInGroups() {
+			continue
+		}
+		for _, g := range groups {
+			rep := &announced[id].Groups[g.ID]
+			switch {
+			case rep.Role == monitor.RoleAway, announced[id].Replica(g.ID).Has(r.requiredIndexes[g.ID]):
+			case len(rep.Troubled) > 0:
+				p := &rep.Troubled[0]
+				return partitionIs(p.Topic, p.Partition, p.State, id)
+			default:
+				return fmt.Sprintf("the broker of node %d does not have everything of Raft group %d yet", id, g.ID)
+			}
+		}
+	}
+	return ""
+}
+
+func partitionIs(topic string, partition int32, state string, node int32) string {
+	return fmt.Sprintf("partition %s/%d is %s on node %d", topic, partition, state, node)
+}
+
+// pendingChanges lists the nodes that are joining or leaving.
+func pendingChanges(nodes map[int32]*fsm.CatalogNode) []string {
+	var out []string
+	for _, n := range nodes {
+		if n.State == fsm.NodeJoining || n.State == fsm.NodeLeaving {
+			out = append(out, "node "+itoa(n.ID)+" is "+string(n.State))
+		}
+	}
+	slices.Sort(out)
+	return out
+}

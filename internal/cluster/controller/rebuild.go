@@ -1,0 +1,367 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
+)
+
+// A rebuild ends a quarantine: the topic is deleted on this node's broker and copied again from
+// the others. The catalog's rebuild lock lets one node at a time rebuild a topic. The node only
+// begins when enough others have verified their own copies (tally.go). Otherwise the partition stays
+// in quarantine, and if too few can become complete, an operator must decide.
+
+const (
+	rebuildEvery = 500 * time.Millisecond
+	refillEvery  = 2 * time.Second
+	// rebuildTimeout bounds one attempt, with the verification of the other copies. That goes
+	// on where it stopped at the next attempt.
+	rebuildTimeout = 10 * time.Minute
+
+	minRebuildPause = time.Second
+	maxRebuildPause = 30 * time.Second
+)
+
+// ErrNoDamage is returned when a topic is to be rebuilt that has no quarantined partition on
+// this node.
+var ErrNoDamage = errors.New("the topic has no quarantined partition on this node")
+
+// rebuilder rebuilds the topics that this node has in quarantine.
+type rebuilder struct {
+	links
+	rebuilds rebuilds
+}
+
+// rebuilds holds the orders and the progress of this node's rebuilds.
+type rebuilds struct {
+	wake chan struct{} // capacity 1
+
+	mu     sync.Mutex      // guards the fields below
+	orders map[uint64]bool // topics that an operator wants rebuilt; true: by force
+	stages map[uint64]monitor.RebuildStatus
+}
+
+func newRebuilds() rebuilds {
+	return rebuilds{wake: make(chan struct{}, 1), orders: make(map[uint64]bool), stages: make(map[uint64]monitor.RebuildStatus)}
+}
+
+// set stores a stage. It returns whether the stage has changed.
+func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.stages[topic]
+	if old.Stage == stage && old.Reason == reason {
+		return false
+	}
+	since := time.Now()
+	if old.Stage == stage {
+		since = old.Since
+	}
+	r.stages[topic] = monitor.RebuildStatus{Topic: name, TopicID: topic, Stage: stage, Reason: reason, Since: since}
+	return old.Stage != stage
+}
+
+// noteVerifying stores that the other copies are being verified. A frozen rebuild stays frozen
+// until an answer changes.
+func (r *rebuilds) noteVerifying(topic uint64, name string) {
+	r.mu.Lock()
+	frozen := r.stages[topic].Stage == monitor.StageFrozen
+	r.mu.Unlock()
+	if !frozen {
+		r.set(topic, name, monitor.StageVerifying, "")
+	}
+}
+
+func (r *rebuilds) forget(topic uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.stages, topic)
+	delete(r.orders, topic)
+}
+
+func (r *rebuilds) order(topic uint64) (force, ordered bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	force, ordered = r.orders[topic]
+	return force, ordered
+}
+
+// Rebuilds reports on the topics that this node rebuilds, or has to. Any goroutine.
+func (c *rebuilder) Rebuilds() []monitor.RebuildStatus {
+	c.rebuilds.mu.Lock()
+	defer c.rebuilds.mu.Unlock()
+	return slices.SortedFunc(maps.Values(c.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
+}
+
+// Rebuild orders the rebuild of a topic with quarantined partitions on this node, whatever
+// recovery.rebuild says. It returns at once; Rebuilds shows the progress. With force one
+// complete copy on another node is enough, and a topic with records that Lockstep did not write
+// may be deleted. Any goroutine.
+func (c *rebuilder) Rebuild(topic string, force bool) error {
+	for _, d := range c.applier.Damaged() {
+		if d.Name != topic {
+			continue
+		}
+		c.rebuilds.mu.Lock()
+		c.rebuilds.orders[d.Topic] = force
+		c.rebuilds.mu.Unlock()
+		watch.Signal(c.rebuilds.wake)
+		return nil
+	}
+	return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
+}
+
+// retry is when a topic is tried again.
+type retry struct {
+	at    time.Time
+	pause time.Duration
+}
+
+// attempt is the outcome of one attempt.
+type attempt struct {
+	d   apply.Damage
+	err error
+}
+
+// rebuildLoop rebuilds one topic after the other. An attempt may take long, because other nodes
+// read their copies. The loop releases locks meanwhile.
+func (c *rebuilder) rebuildLoop(ctx context.Context) {
+	t := time.NewTicker(rebuildEvery)
+	defer t.Stop()
+	retries := make(map[uint64]retry)
+	done := make(chan attempt, 1)
+	var trying uint64           // the topic of the attempt under way
+	var stop context.CancelFunc // ends that attempt; nil: there is none
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for {
+		select {
+		case <-t.C:
+		case <-c.rebuilds.wake:
+			clear(retries)
+		case end := <-done:
+			stop = nil
+			c.noteAttempt(end, retries)
+		case <-ctx.Done():
+			return
+		}
+		damaged := c.localDamage(c.applier.Damaged())
+		if stop != nil && !slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == trying }) {
+			stop() // its lock is released next
+		}
+		c.releaseLocks(ctx, damaged)
+		for _, d := range damaged {
+			force, due := c.rebuildDue(d, retries)
+			if !due || stop != nil || ctx.Err() != nil {
+				continue
+			}
+			try, cancel := context.WithTimeout(ctx, rebuildTimeout)
+			trying, stop = d.Topic, cancel
+			wg.Go(func() {
+				defer cancel()
+				done <- attempt{d, c.rebuild(try, d, force)}
+			})
+		}
+	}
+}
+
+// refillLoop ends the quarantines of replicas that are gone. That deletes nothing, so it needs no
+// lock, no other node and no order.
+func (c *rebuilder) refillLoop(ctx context.Context) {
+	for watch.Pause(ctx, refillEvery) {
+		c.endLosses(ctx)
+		for _, d := range c.localDamage(c.applier.Damaged()) {
+			if err := c.applier.ReleaseEmpty(ctx, d.Topic); err != nil {
+				c.log.Debug("cannot tell whether a quarantined replica is empty", "topic", d.Name, "reason", err)
+			}
+		}
+	}
+}
+
+// holds says whether this node holds a partition's group. In doubt it does.
+func (c *rebuilder) holds(topic uint64, partition int32) bool {
+	g := c.view.GroupOf(topic, partition)
+	return g == nil || !c.view.Away(g)
+}
+
+// localDamage drops the topics of which this node holds no damaged partition. Its broker keeps
+// what it has of them.
+func (c *rebuilder) localDamage(all []apply.Damage) []apply.Damage {
+	if len(c.node.Placements()) == 0 {
+		return all
+	}
+	return slices.DeleteFunc(all, func(d apply.Damage) bool {
+		return !d.Begun && !slices.ContainsFunc(d.Partitions, func(p apply.PartitionStatus) bool { return c.holds(p.TopicID, p.Partition) })
+	})
+}
+
+// rebuildLocks returns the topics whose rebuild lock this node holds.
+func (c *rebuilder) rebuildLocks() map[uint64]*fsm.CatalogTopic {
+	out := make(map[uint64]*fsm.CatalogTopic)
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		for id, node := range g.Catalog.Rebuilds {
+			if node == c.cfg.Self {
+				out[id] = g.Catalog.Topics[id]
+			}
+		}
+	})
+	return out
+}
+
+// releaseLocks releases the locks of topics that are complete again, and forgets topics that
+// are no longer damaged.
+func (c *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
+	still := make(map[uint64]bool)
+	for _, d := range damaged {
+		still[d.Topic] = true
+	}
+	locks := c.rebuildLocks()
+	for _, s := range c.Rebuilds() {
+		if _, mine := locks[s.TopicID]; !mine && !still[s.TopicID] {
+			c.rebuilds.forget(s.TopicID)
+		}
+	}
+	for id, t := range locks {
+		if t == nil || still[id] {
+			continue
+		}
+		if lacks := c.incompletePartitions(t); lacks > 0 {
+			c.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", lacks, t.Opened))
+			continue
+		}
+		if c.releaseLock(ctx, id) {
+			c.log.Info("the topic is complete again on this node's broker: released its rebuild lock", "topic", t.Name)
+			c.rebuilds.forget(id)
+		}
+	}
+}
+
+// incompletePartitions counts a topic's partitions that this node holds and its broker cannot serve.
+func (c *rebuilder) incompletePartitions(t *fsm.CatalogTopic) int {
+	n := 0
+	for p := range t.Opened {
+		if c.holds(t.ID, p) && !c.applier.Ready(fsm.TP{Topic: t.ID, Partition: p}, 0) {
+			n++
+		}
+	}
+	return n
+}
+
+func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
+	failpoint.Hit(failpoint.RebuildLockReleased)
+	return c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.cfg.Self}) == nil
+}
+
+// rebuildDue says whether a damaged topic is to be tried now.
+func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force, due bool) {
+	force, ordered := c.rebuilds.order(d.Topic)
+	if !c.cfg.AutoRebuild && !ordered && !d.Begun {
+		if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, "recovery.rebuild is manual") {
+			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
+		}
+		return false, false
+	}
+	return force, !time.Now().Before(retries[d.Topic].at)
+}
+
+// noteAttempt stores the outcome of an attempt and the time of the next one.
+func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
+	id := end.d.Topic
+	if end.err == nil {
+		delete(retries, id)
+		c.rebuilds.mu.Lock()
+		delete(c.rebuilds.orders, id)
+		c.rebuilds.mu.Unlock()
+		c.rebuilds.set(id, end.d.Name, monitor.StageCopying, "")
+		return
+	}
+	r := retries[id]
+	r.pause = min(max(2*r.pause, minRebuildPause), maxRebuildPause)
+	r.at = time.Now().Add(r.pause)
+	retries[id] = r
+	c.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", r.pause)
+}
+
+// rebuild takes the lock, waits until enough other copies are verified, and rebuilds the topic.
+// The lock comes first: otherwise two nodes could delete their copies, each relying on the
+// other's. If an attempt fails before the old copy is deleted, the lock is released.
+func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) error {
+	if err := c.spareGivenUp(ctx, d); err != nil {
+		return err
+	}
+	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.cfg.Self}); err != nil {
+		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
+			c.rebuilds.set(d.Topic, d.Name, monitor.StageLock, ke.Message)
+			if force {
+				return errors.Join(err, c.breakLock(ctx, d))
+			}
+		}
+		return err
+	}
+	failpoint.Hit(failpoint.RebuildLockTaken)
+	if !d.Begun {
+		c.rebuilds.noteVerifying(d.Topic, d.Name)
+		if err := c.othersComplete(ctx, d, force); err != nil {
+			return errors.Join(err, c.giveUpLock(ctx, d.Topic))
+		}
+	}
+	c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
+	if err := c.applier.Rebuild(ctx, d.Topic, force); err != nil {
+		if errors.Is(err, topics.ErrNotOurs) {
+			c.waitForOperator(d, err.Error())
+		} else {
+			c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, err.Error())
+		}
+		for _, now := range c.applier.Damaged() {
+			if now.Topic == d.Topic && !now.Begun {
+				return errors.Join(err, c.giveUpLock(ctx, d.Topic))
+			}
+		}
+		return err
+	}
+	return nil
+}
+
+// breakLock releases the lock of a node that is not heard of, by an operator's order. That node
+// may be in the middle of a rebuild and never come back. The next attempt takes the lock.
+func (c *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
+	var holder int32
+	c.node.Catalog().Read(func(g *fsm.Group) { holder = g.Catalog.Rebuilds[d.Topic] })
+	announced := c.view.Announcements()
+	if holder == 0 || holder == c.cfg.Self || announced[holder] != nil {
+		return nil
+	}
+	if err := c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {
+		return err
+	}
+	c.log.Warn("broke the rebuild lock of an unreachable node: its replica of the topic may be incomplete", "topic", d.Name, "node", holder)
+	return nil
+}
+
+func (c *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
+	if !c.releaseLock(context.WithoutCancel(ctx), topic) {
+		return errors.New("the rebuild lock could not be released yet")
+	}
+	return nil
+}
+
+// waitForOperator notes that the rebuild cannot go on without an operator.
+func (c *rebuilder) waitForOperator(d apply.Damage, why string) {
+	if c.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
+		c.log.Error("a quarantined topic is left as it is: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
+			"topic", d.Name, "reason", why)
+	}
+}

@@ -1,0 +1,235 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
+)
+
+// The catalog's leader opens, configures and closes topics in their groups as the catalog says.
+// It compares the two and never reacts to single events. If a leader dies in between, the next
+// one finds the same difference.
+
+// topicWorkers is how many topics are opened, configured or closed at once.
+const topicWorkers = 32
+
+func (c *Controller) reconcileLoop(ctx context.Context) {
+	t := time.NewTicker(retryEvery)
+	defer t.Stop()
+	work := &topicWork{topics: make(map[uint64]struct{}), ended: make(chan struct{}, 1)}
+	defer work.wg.Wait()
+	reaping := newReaper(c.cfg.ReapAfter)
+	var raise levelRaise
+	var excused excuses
+	for {
+		g := c.node.Catalog()
+		_, changed := g.CatalogChanged().Changed()
+		_, leadershipChanged := g.Leading.Changed()
+		if g.Leading.Get() != nil {
+			c.reconcileTopics(ctx, work)
+			c.advanceMembers(ctx)
+			c.reap(ctx, reaping)
+			c.raiseFeatureLevel(ctx, &raise)
+			c.reviewExcuses(ctx, &excused)
+		} else {
+			raise.majoritySince = time.Time{} // this node did not watch while another one led
+			reaping.reset()
+			excused = excuses{}
+		}
+		select {
+		case <-changed:
+		case <-leadershipChanged:
+		case <-work.ended:
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// topicWork is the set of topics that are being reconciled. A topic whose group has no leader
+// delays no other topic.
+type topicWork struct {
+	wg    sync.WaitGroup
+	ended chan struct{} // a topic is done; capacity 1
+
+	mu     sync.Mutex // guards the fields below
+	topics map[uint64]struct{}
+}
+
+// begin claims a topic. It returns false if another goroutine has it, or if too many topics are
+// in work.
+func (t *topicWork) begin(id uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, busy := t.topics[id]; busy || len(t.topics) >= topicWorkers {
+		return false
+	}
+	t.topics[id] = struct{}{}
+	return true
+}
+
+func (t *topicWork) end(id uint64, ok bool) {
+	t.mu.Lock()
+	delete(t.topics, id)
+	t.mu.Unlock()
+	if ok {
+		watch.Signal(t.ended) // there may be more to do; a failed topic waits for the ticker
+	}
+}
+
+// pendingTopics returns the topics that their groups do not have as the catalog says, and the index
+// at which they were read.
+func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) {
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		// Not the catalog's version: groups compare this number, and only the applied index
+		// grows with every entry.
+		index = g.Index
+		for _, t := range g.Catalog.Topics {
+			if t.State != fsm.TopicLive || t.Configured < t.Revision {
+				topics = append(topics, t)
+			}
+		}
+	})
+	slices.SortFunc(topics, func(a, b *fsm.CatalogTopic) int { return cmp.Compare(a.ID, b.ID) })
+	return index, topics
+}
+
+func (c *Controller) reconcileTopics(ctx context.Context, work *topicWork) {
+	index, topics := c.pendingTopics()
+	for _, t := range topics {
+		if !work.begin(t.ID) {
+			continue
+		}
+		work.wg.Go(func() {
+			err := c.reconcileTopic(ctx, index, t)
+			var ke *proxy.KafkaError
+			stale := errors.As(err, &ke) && ke.Code == fsm.CodeStaleCatalog
+			work.end(t.ID, err == nil || stale)
+			if err != nil && ctx.Err() == nil {
+				c.log.Debug("a topic does not match the catalog yet", "topic", t.Name, "state", t.State, "error", err)
+			}
+		})
+	}
+}
+
+func (c *Controller) reconcileTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
+	if t.State == fsm.TopicDeleting {
+		return c.closeTopic(ctx, index, t)
+	}
+	if t.State == fsm.TopicOpening {
+		if err := c.openTopic(ctx, index, t); err != nil {
+			return err
+		}
+	}
+	if t.Configured < t.Revision {
+		return c.configureTopic(ctx, index, t)
+	}
+	return nil
+}
+
+// openTopic opens a topic's partitions in their groups and notes that in the catalog.
+func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
+	byGroup := make(map[uint32][]int32)
+	for n := int(t.Opened); n < len(t.Groups); n++ {
+		byGroup[t.Groups[n]] = append(byGroup[t.Groups[n]], int32(n))
+	}
+	kind := fsm.KindOpen
+	if t.Adopted != nil {
+		kind = fsm.KindOpenAdopted
+	}
+	err := c.inGroups(ctx, t.Groups[t.Opened:], kind, func(group uint32) any {
+		return fsm.Open{CatalogIndex: index, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
+			Partitions: byGroup[group], Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated}
+	})
+	if err != nil {
+		return err
+	}
+	return c.submit(ctx, fsm.KindTopicOpened, fsm.TopicOpened{Topic: t.ID, Partitions: int32(len(t.Groups))})
+}
+
+// configureTopic proposes a topic's settings to all of its groups and notes that in the
+// catalog.
+func (c *Controller) configureTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
+	err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
+		return fsm.Config{CatalogIndex: index, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
+	})
+	if err != nil {
+		return err
+	}
+	return c.submit(ctx, fsm.KindTopicConfigured, fsm.TopicConfigured{Topic: t.ID, Revision: t.Revision})
+}
+
+// closeTopic closes a topic in all of its groups, then frees its name.
+func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
+	err := c.inGroups(ctx, t.Groups, fsm.KindClose, func(uint32) any {
+		return fsm.Close{CatalogIndex: index, Topic: t.ID, Name: t.Name}
+	})
+	if err != nil {
+		return err
+	}
+	return c.submit(ctx, fsm.KindTopicClosed, fsm.TopicClosed{Topic: t.ID})
+}
+
+// inGroups proposes one command to each group, however often groups lists it. It returns the first
+// error.
+func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kind, body func(group uint32) any) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	var all errgroup.Group
+	for _, g := range slices.Compact(slices.Sorted(slices.Values(groups))) {
+		all.Go(func() error {
+			_, err := c.requests.Submit(ctx, g, kind, body(g))
+			return err
+		})
+	}
+	return all.Wait()
+}
+
+// advanceMembers moves joining and leaving nodes to their next state when all groups are
+// reconciled. Only the catalog's leader calls it.
+func (c *Controller) advanceMembers(ctx context.Context) {
+	_, nodes := c.node.CatalogNodes()
+	for _, n := range nodes {
+		if n.State != fsm.NodeJoining && n.State != fsm.NodeLeaving || !c.reconciledSince(n.StateIndex) {
+			continue
+		}
+		var err error
+		if n.State == fsm.NodeJoining {
+			err = c.submit(ctx, fsm.KindNodeJoined, fsm.NodeJoined{ID: n.ID, StateIndex: n.StateIndex})
+		} else {
+			err = c.submit(ctx, fsm.KindNodeLeft, fsm.NodeLeft{ID: n.ID, StateIndex: n.StateIndex})
+		}
+		if err != nil {
+			c.log.Debug("cannot change a node's state yet", "node", n.ID, "state", n.State, "error", err)
+			return
+		}
+		c.log.Info("a node has joined or left the cluster", "node", n.ID, "was", n.State)
+	}
+}
+
+// reconciledSince says whether every group's leader had nothing left to change when it had read
+// the catalog up to index.
+func (c *Controller) reconciledSince(index uint64) bool {
+	announced := c.view.Announcements()
+	for _, g := range c.node.Groups() {
+		ok := false
+		for id, a := range announced {
+			rep := &a.Groups[g.ID]
+			ok = ok || rep.Leading && rep.ReconciledIndex >= index && g.Leader.Get() == id
+		}
+		if !ok {
+			return false
+		}
+	}
+	return true
+}

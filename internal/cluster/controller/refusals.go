@@ -1,0 +1,247 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// A refused batch blocks its partition. If any node's broker holds the batch, the refusing
+// broker is at fault, and its node quarantines the copy. If every broker refuses or lacks the
+// batch, no broker has anything behind it, and nothing from there on was acknowledged. The
+// group's leader then truncates the log. All nodes wait as long as one member does not answer.
+// A witness is not asked: it has served no batch.
+
+const (
+	refusalsEvery      = 500 * time.Millisecond
+	batchStatusTimeout = 2 * time.Second
+
+	// peerRefusalTTL is how long a leader believes a refusal that another node reported. That
+	// node reports it again in every round.
+	peerRefusalTTL = 5 * time.Second
+)
+
+// batchQuery asks a node whether its broker has a batch. Pledge asks the node for a pledge,
+// Release gives the pledge back. Refusal is set if the asking node's broker refuses the batch:
+// a leader whose broker was never given it learns it from there.
+type batchQuery struct {
+	apply.Batch
+	Pledge  bool           `json:"pledge,omitempty"`
+	Release bool           `json:"release,omitempty"`
+	Refusal *apply.Refusal `json:"refusal,omitempty"`
+}
+
+// refusalResolver decides about batches that brokers refuse.
+type refusalResolver struct {
+	links
+	refusals refusals
+}
+
+// refusals holds the refused batches that this node deals with. Each map has one batch for each
+// partition, because no broker gets anything behind a refused batch.
+type refusals struct {
+	mu          sync.Mutex // guards the fields below
+	byPeers     map[fsm.TP]peerRefusal
+	truncations map[fsm.TP]apply.Batch // with a proposed truncation whose outcome is unknown
+}
+
+type peerRefusal struct {
+	apply.Refusal
+	at time.Time
+}
+
+// refusalLoop resolves the refusals of this node's broker, and those that other nodes reported.
+func (c *refusalResolver) refusalLoop(ctx context.Context) {
+	t := time.NewTicker(refusalsEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+		own := c.applier.Refusals()
+		for _, r := range own {
+			c.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch(), Refusal: &r})
+		}
+		for _, r := range c.refusals.peerRefusals(own) {
+			c.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch()}) // without Refusal: only the node whose broker refuses the batch reports it
+		}
+	}
+}
+
+// notePeerRefusal stores a refusal that another node reported.
+func (rs *refusals) notePeerRefusal(r apply.Refusal) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.byPeers[r.TP] = peerRefusal{r, time.Now()}
+}
+
+// peerRefusals returns the refusals that other nodes reported recently, except for partitions
+// where this node's own broker refuses a batch.
+func (rs *refusals) peerRefusals(own []apply.Refusal) (out []apply.Refusal) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for tp, h := range rs.byPeers {
+		switch {
+		case time.Since(h.at) > peerRefusalTTL:
+			delete(rs.byPeers, tp)
+		case !slices.ContainsFunc(own, func(r apply.Refusal) bool { return r.TP == tp }):
+			out = append(out, h.Refusal)
+		}
+	}
+	return out
+}
+
+// noteTruncation stores that a truncation may be on its way into the log.
+func (rs *refusals) noteTruncation(b apply.Batch) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.truncations[b.TP] = b
+}
+
+// truncationResolved stores that its outcome is known.
+func (rs *refusals) truncationResolved(b apply.Batch) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.truncations[b.TP] == b {
+		delete(rs.truncations, b.TP)
+	}
+}
+
+// truncationPending says whether a truncation of that batch may be on its way.
+func (rs *refusals) truncationPending(b apply.Batch) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.truncations[b.TP] == b
+}
+
+func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
+	switch holder, all := c.askMembers(ctx, q); {
+	case holder != 0 && r.Unexplained():
+		// The broker may be in a bad state as a whole, and others at the same time. The node
+		// keeps its copy and goes on trying.
+		return
+	case holder != 0:
+		c.applier.QuarantineRefused(r.Batch(), fmt.Sprintf("offset %d: %s, and the broker of node %d holds it", r.Offset, r.String(), holder))
+		return
+	case !all:
+		return
+	}
+	g := c.node.Group(r.Group)
+	if g == nil || g.Leading.Get() == nil {
+		return // the leader resolves it
+	}
+	q.Pledge = true
+	if holder, all := c.askMembers(ctx, q); holder != 0 || !all {
+		// An earlier proposal may still be committed. It relies on the pledges.
+		if !c.refusals.truncationPending(q.Batch) {
+			q.Pledge, q.Release = false, true
+			c.askMembers(ctx, q)
+		}
+		return
+	}
+	if err := c.proposeTruncation(ctx, g, &r); err != nil {
+		c.log.Warn("cannot truncate the log yet at a batch that every broker refuses", "topic", r.Topic, "partition", r.TP.Partition, "offset", r.Offset, "error", err)
+		return
+	}
+	c.log.Warn("every broker refuses a committed batch: truncated the partition's log there",
+		"topic", r.Topic, "partition", r.TP.Partition, "group", r.Group, "offset", r.Offset, "code", r.Code, "message", r.Message)
+}
+
+// proposeTruncation proposes to this node's own Raft only. Pledges expire, and a forwarded
+// proposal could arrive too late.
+func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Group, r *apply.Refusal) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	c.refusals.noteTruncation(r.Batch())
+	cut := fsm.Control(fsm.KindTruncate, fsm.Truncate{TP: r.TP, Index: r.Index, Offset: r.Offset, Hash: r.Hash, Sequence: r.Sequence})
+	truncated := proposer.NewFuture()
+	g.Propose(cut, func(res fsm.Result, err error) {
+		if err == nil && res.Verdict == fsm.Rejected {
+			err = &proxy.KafkaError{Code: res.Code, Message: res.Message}
+		}
+		if !errors.Is(err, proposer.ErrUnknownOutcome) {
+			c.refusals.truncationResolved(r.Batch())
+		}
+		truncated.Answer(res, err)
+	})
+	_, err := truncated.Wait(ctx)
+	return err
+}
+
+// allowsTruncation says whether a node's answer allows the truncation.
+func allowsTruncation(said string) bool {
+	return said == apply.BatchRefused || said == apply.BatchMissing
+}
+
+// askMembers asks all members with a broker, this node included. It returns a node whose broker
+// holds the batch, 0 if none does, and whether all answers allow the truncation.
+func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
+	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
+	defer cancel()
+	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
+	answers := watch.Gather(raftnode.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
+		said, err := peercall.Ask[string](ctx, c.node, id, transport.MethodBatchStatus, q)
+		if err != nil {
+			return apply.BatchUnknown
+		}
+		return said
+	})
+	for id, said := range answers {
+		all = all && allowsTruncation(said)
+		if said == apply.BatchPresent {
+			holder = id
+		}
+	}
+	return holder, all
+}
+
+func (c *refusalResolver) batchStatus(asks int32, q batchQuery) string {
+	if q.Release {
+		c.applier.Unpledge(q.TP, asks)
+	}
+	if !q.Pledge {
+		asks = 0
+	}
+	return c.applier.BatchStatus(q.Batch, asks)
+}
+
+// handleBatchStatus answers transport.MethodBatchStatus.
+func (c *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, q batchQuery) (string, error) {
+	said := c.batchStatus(from.NodeID, q)
+	if r := q.Refusal; r != nil && r.Index != 0 && r.Batch() == q.Batch && said == apply.BatchMissing {
+		c.refusals.notePeerRefusal(*r)
+	}
+	return said, nil
+}
+
+// replicaNodes returns the voters and learners of a partition's group.
+func (c *refusalResolver) replicaNodes(tp fsm.TP) []int32 {
+	g := c.view.GroupOf(tp.Topic, tp.Partition)
+	if g == nil {
+		return c.node.Peers()
+	}
+	servers := g.Servers()
+	if servers == nil {
+		return c.node.Peers()
+	}
+	var ids []int32
+	for _, s := range servers {
+		ids = append(ids, s.Node)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}

@@ -1,0 +1,143 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+)
+
+// With recovery.replace: auto, a node that has neither state nor topics asks for the place of the
+// member with its id. The catalog's leader gives the order that an operator would give, but only if
+// nothing can be lost by it: the empty node may just have been started on the wrong disks.
+
+const (
+	askReplaceEvery = time.Second
+	// forgetAsker is the pause after which a request counts as a new one. The old member may have
+	// been back in between.
+	forgetAsker = 10 * time.Second
+)
+
+// replacer is what the catalog's leader remembers of the node that asks.
+type replacer struct {
+	mu     sync.Mutex // held while a request is judged and its order given
+	asker  string     // its incarnation
+	asked  time.Time
+	marks  reaper // what the others' brokers must have; see onlyCopy
+	logged string // why it was refused
+}
+
+// askForReplacement runs until this node is a member.
+func (c *Controller) askForReplacement(ctx context.Context) {
+	logged := ""
+	for watch.Pause(ctx, askReplaceEvery) && !c.node.Member() {
+		if why := c.askOnce(ctx); why != "" && why != logged && ctx.Err() == nil {
+			logged = why
+			c.log.Warn("this node does not replace a member automatically", "reason", why)
+		}
+	}
+}
+
+// askOnce returns why this node may not take a member's place, empty if there is no answer.
+func (c *Controller) askOnce(ctx context.Context) (why string) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	witness := c.cfg.Broker().Witness
+	if !witness {
+		switch topics, err := c.cfg.BrokerTopics(ctx); {
+		case err != nil:
+			return "" // the broker's health is logged elsewhere
+		case topics > 0:
+			return "data_dir is empty and the broker has topics; if this node has lost its data_dir, restore it. Otherwise " + advice.Replace
+		}
+	}
+	request := []byte(post(c.node.Address(c.cfg.Self), witness))
+	answers := make(chan string)
+	peers := raftnode.Without(c.node.Peers(), c.cfg.Self)
+	for _, id := range peers {
+		go func() {
+			answer, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join reports a silent peer
+			answers <- string(answer)
+		}()
+	}
+	for range peers {
+		why = max(why, <-answers) // only the catalog's leader gives a reason
+	}
+	return why
+}
+
+// post is what a new node must have in common with the old one.
+func post(address string, witness bool) string {
+	if witness {
+		return "the witness at " + address
+	}
+	return "a node with a broker at " + address
+}
+
+// handleReplace answers transport.MethodReplace. The request is the caller's post. The
+// answer is why it must wait, and empty if it need not or if this node does not decide that.
+func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, asker []byte) ([]byte, error) {
+	if c.node.Catalog().Leading.Get() == nil {
+		return nil, nil
+	}
+	r := &c.replacer
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return nil, err
+	}
+	_, nodes := c.node.CatalogNodes()
+	old := nodes[from.NodeID]
+	if old == nil || !old.BelongsInGroups() || old.Incarnation == from.Incarnation {
+		return nil, nil // there is nobody to replace
+	}
+	if r.asker != from.Incarnation || time.Since(r.asked) > forgetAsker {
+		r.asker, r.marks.markedNode, r.logged = from.Incarnation, 0, ""
+	}
+	r.asked = time.Now()
+	err := c.checkReplace(old, string(asker), nodes)
+	if err == nil {
+		_, err = c.RemoveNode(ctx, old.ID, true)
+	}
+	if err == nil {
+		c.log.Warn("replacing a member that came back with empty disks", "node", old.ID, "incarnation", old.Incarnation, "new", from.Incarnation)
+		return nil, nil
+	}
+	if err.Error() != r.logged {
+		r.logged = err.Error()
+		c.log.Warn("cannot replace a member automatically yet", "node", old.ID, "reason", err)
+	}
+	return []byte(err.Error()), nil
+}
+
+// checkReplace returns why a member must not be replaced by an empty node with that post. The
+// caller holds c.replacer.mu.
+func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[int32]*fsm.CatalogNode) error {
+	announced := c.view.Announcements()
+	switch {
+	case !c.cfg.AutoReplace:
+		return fmt.Errorf("node %d leads the catalog, and has recovery.replace: manual", c.cfg.Self)
+	case asker != post(old.Raft, old.Witness):
+		return fmt.Errorf("node %d was %s, and the empty node is not", old.ID, post(old.Raft, old.Witness))
+	case heardBySome(announced)[old.ID]:
+		c.replacer.marks.markedNode = 0
+		return fmt.Errorf("the old node %d still runs", old.ID)
+	}
+	others := raftnode.Without(c.node.Remaining(c.node.ListedNodes(nodes)), old.ID)
+	if bad := c.unfit(others, announced); len(bad) > 0 {
+		return fmt.Errorf("all other members must be healthy: %w", bad[0])
+	}
+	if why := c.onlyCopy(&c.replacer.marks, old.ID, nodes, announced); why != "" {
+		return errors.New("the old disks may have the only copy of something: " + why)
+	}
+	return nil
+}

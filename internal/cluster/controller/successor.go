@@ -1,0 +1,47 @@
+package controller
+
+import (
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+)
+
+// succession is what a leader knows when it looks for a successor in one group.
+type succession struct {
+	own        fitness.Leader
+	candidates []fitness.Candidate
+}
+
+// succession lists the other voters that stay and are to hold the group. upSince may be nil.
+func (c *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
+	s := succession{own: announced[c.cfg.Self].AsLeader(g)}
+	for _, id := range c.onlyPlaced(g.ID, raftnode.Without(c.node.Remaining(g.Voters()), c.cfg.Self)) {
+		a := announced[id]
+		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(g.ID),
+			Drained: c.isDrained(id), UpSince: upSince[id]})
+	}
+	return s
+}
+
+// best returns the successor for a motive, 0 if there is none.
+func (s succession) best(m fitness.Motive) int32 {
+	return fitness.Successor(m, s.own, s.candidates, time.Now())
+}
+
+// among keeps the candidates for which keep is true.
+func (s succession) among(keep func(id int32) bool) succession {
+	out := succession{own: s.own}
+	for _, c := range s.candidates {
+		if keep(c.ID) {
+			out.candidates = append(out.candidates, c)
+		}
+	}
+	return out
+}
+
+// bestFollower returns the successor of a leader that must go, 0 if there is none. Any goroutine.
+func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
+	return c.succession(g, announced, nil).best(fitness.Leave)
+}

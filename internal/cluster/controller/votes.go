@@ -1,0 +1,134 @@
+package controller
+
+import (
+	"fmt"
+	"sync"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+)
+
+// reconciledIndexes holds, for each group that this node leads, the index up to which it had
+// read the catalog when the group's configuration needed no change.
+type reconciledIndexes struct {
+	mu    sync.Mutex
+	at    map[uint32]uint64   // by group
+	marks map[uint32]voteMark // by group
+}
+
+// voteMark is a group's applied index when its leader first considered a node for a vote.
+type voteMark struct {
+	incarnation string
+	index       uint64
+}
+
+// hasCaughtUp says whether a learner may vote, by what was applied when this leader first considered it.
+func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, applied uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, ok := s.marks[group]
+	if !ok || m.incarnation != incarnation {
+		m = voteMark{incarnation, applied}
+		s.marks[group] = m
+	}
+	if !r.MayVote(m.index, applied) {
+		return false
+	}
+	delete(s.marks, group)
+	return true
+}
+
+// reset forgets what was found during a leadership.
+func (s *reconciledIndexes) reset(group uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.at[group] = 0
+	delete(s.marks, group)
+}
+
+func (s *reconciledIndexes) get(group uint32) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.at[group]
+}
+
+func (s *reconciledIndexes) set(group uint32, index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.at[group] = index
+}
+
+// checkRemove refuses a removal that would leave the group without a reachable majority. The
+// leader does not remove itself: it first hands over (transferTarget).
+func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
+	if gone.Node == c.cfg.Self {
+		return fmt.Errorf("node %d leads the Raft group: it hands over first", c.cfg.Self)
+	}
+	announced := c.view.Announcements()
+	if err := c.checkCatalogLast(g, gone.Node, announced); err != nil {
+		return err
+	}
+	if !gone.Voter {
+		return nil
+	}
+	voters, here := 0, 0
+	for _, s := range servers {
+		if !s.Voter || s.ID == gone.ID {
+			continue
+		}
+		voters++
+		if s.Node == c.cfg.Self || announced[s.Node].Replica(g.ID).Follows() {
+			here++
+		}
+	}
+	if 2*here <= voters {
+		return fmt.Errorf("remove node %d: of the %d remaining voters only %d are up", gone.Node, voters, here)
+	}
+	return nil
+}
+
+// checkCatalogLast keeps a leaving node in the catalog's group until all other groups have
+// removed it. Without the catalog the node would not learn that it has to hand over its
+// leaderships.
+func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
+	if _, nodes := c.node.CatalogNodes(); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
+		return nil
+	}
+	for _, other := range c.node.Groups() {
+		if other.ID == fsm.CatalogGroup {
+			continue
+		}
+		_, said := monitor.AnnouncedLeader(other.ID, announced)
+		if said == nil {
+			return fmt.Errorf("remove node %d: no node announces that it leads Raft group %d, which may still have it", id, other.ID)
+		}
+		if _, in := said.Servers[id]; in {
+			return fmt.Errorf("remove node %d: Raft group %d still has it", id, other.ID)
+		}
+	}
+	return nil
+}
+
+// checkVote refuses to make a node a voter before its broker has everything committed, because
+// records survive on a majority of copies. No partition may still be on its way. An
+// announcement of the node's previous incarnation does not count. A witness announces its log in
+// place of a broker.
+func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
+	id := n.ID
+	announced := c.view.Announcements()
+	a := announced[id]
+	if !monitor.CanVote(a) || !n.Witness && !monitor.HasBroker(a) || a.Incarnation != n.Incarnation {
+		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
+	}
+	switch r := a.Replica(g.ID); {
+	case r.Incomplete > 0 || r.Troubled > 0:
+		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
+	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, g.Log().Applied().Get()):
+		return nil
+	case n.Witness:
+		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)
+	}
+	return fmt.Errorf("let node %d vote: its broker does not have everything yet", id)
+}

@@ -1,0 +1,80 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+// A witness may win an election, because it may have the only log with an acknowledged entry. No
+// client is served while it leads. So it hands over at once, and again and again until that
+// succeeds: Raft ends a transfer after one election timeout, also if the other node is still
+// catching up.
+
+// yieldAgain is the pause before a witness tries again to hand over.
+const yieldAgain = 20 * time.Millisecond
+
+func (c *links) isWitness() bool { return c.node.IsWitness(c.cfg.Self) }
+
+// yieldLoop takes the place of balanceLoop on a witness.
+func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
+	var warned *raftnode.Leadership
+	for ctx.Err() == nil {
+		l, changed := g.Leading.Changed()
+		if l == nil {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if to := successor(g.ID, c.node.WithBroker(g.Voters()), c.node.Remaining(g.Voters()), c.isDrained, c.view.Announcements()); to != 0 {
+			err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" is a witness")
+			if err != nil && warned != l && ctx.Err() == nil {
+				warned = l
+				c.log.Warn("the witness has not handed over yet, and keeps trying", "group", g.ID, "to", to, "error", err)
+			}
+		}
+		watch.Pause(ctx, yieldAgain)
+	}
+}
+
+// successor returns the one of ids that a witness hands a group to, 0 if none can lead it.
+func successor(group uint32, ids, remaining []int32, drained func(int32) bool, announced map[int32]*monitor.Announcement) int32 {
+	var s succession
+	for _, id := range ids {
+		a := announced[id]
+		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(group),
+			Leaving: !slices.Contains(remaining, id), Drained: drained(id)})
+	}
+	return s.best(fitness.Yield)
+}
+
+// unfit returns an error for each of the nodes that the cluster cannot rely on. A witness only has
+// to vote.
+func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
+	for _, id := range ids {
+		switch why := monitor.UnhealthyReason(announced[id]); {
+		case c.node.IsWitness(id) && monitor.CanVote(announced[id]):
+		case why != "":
+			bad = append(bad, fmt.Errorf("node %d %s", id, why))
+		case slices.Contains(c.node.Excused(), id):
+			bad = append(bad, fmt.Errorf("node %d is excused, and its broker does not have everything yet", id))
+		}
+	}
+	return bad
+}
+
+// RefusePlacement returns why no Raft group can be placed in a cluster with that witness, nil for 0.
+func RefusePlacement(witness int32) error {
+	if witness == 0 {
+		return nil
+	}
+	return fmt.Errorf("node %d is a witness, and with one every node holds every Raft group: first make it a full node, or remove it", witness)
+}

@@ -1,0 +1,83 @@
+package diskspace
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// onDiskAfter is how long the broker may need until its disk shows what it was given.
+	onDiskAfter = time.Second
+
+	unlimited  = math.MaxInt64
+	unmeasured = math.MinInt64
+)
+
+// budget is what copies may still write. They are faster than measurements, so it counts their bytes.
+type budget struct {
+	spare watch.Value[int64] // above the reserve, at the last measurement
+
+	mu            sync.Mutex
+	recent, older int64 // were taken, and may not be on the disk yet
+	agedAt        time.Time
+	waiting       int // at the reserve
+}
+
+// measured is told when the measurement began.
+func (b *budget) measured(at time.Time, spare int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if at.Sub(b.agedAt) >= onDiskAfter {
+		b.recent, b.older, b.agedAt = 0, b.recent, time.Now()
+	}
+	b.spare.Set(spare)
+}
+
+// take returns nil if the bytes fit, and else a channel that is closed at the next measurement.
+func (b *budget) take(n int64) (spare int64, again <-chan struct{}) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if spare, again = b.spare.Changed(); b.recent+b.older+n > spare {
+		return spare, again
+	}
+	b.recent += n
+	return spare, nil
+}
+
+func (b *budget) wait(more int) (waiting int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting += more
+	return b.waiting
+}
+
+// Take returns when a copy or a restore may give the broker n bytes, and its disks still keep their reserve.
+// If the reserve is reached, show is told so, and "" afterwards. Any goroutine.
+//
+// Only the broker's disks count. That of data_dir gets its room back when the copies end.
+func (g *Guard) Take(ctx context.Context, n int64, show func(why string)) error {
+	for shown := false; ; {
+		spare, again := g.budget.take(n)
+		if again == nil {
+			return nil
+		}
+		if !shown && spare != unmeasured && spare < n {
+			shown = true
+			g.budget.wait(1)
+			show("it waits, because the broker's disk has reached disk.reserve: delete a topic, lower a retention or add space")
+			defer func() {
+				g.budget.wait(-1)
+				show("")
+			}()
+		}
+		select {
+		case <-again:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}

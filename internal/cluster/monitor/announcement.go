@@ -1,0 +1,234 @@
+package monitor
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
+)
+
+// BrokerReport is a node's report on its broker.
+type BrokerReport struct {
+	Up    bool      `json:"up"`
+	Since time.Time `json:"since"`
+	Error string    `json:"error,omitempty"`
+	Kind  string    `json:"kind,omitempty"`
+	// Witness: the node has no broker by design. It is never up.
+	Witness bool `json:"witness,omitempty"`
+	// Authorizer is what the broker last said of itself, nil if it has not.
+	Authorizer *bool `json:"authorizer,omitempty"`
+	// Profile is nil until the broker has been up once.
+	Profile *broker.Profile `json:"profile,omitempty"`
+	// APIs are the broker's API keys, each with its lowest and highest version.
+	APIs [][3]int16 `json:"apis,omitempty"`
+	// MetadataVersion is its level of that feature, 0 if it names none.
+	MetadataVersion int16 `json:"metadata_version,omitempty"`
+	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
+	Topics []topics.Bound `json:"topics,omitempty"`
+}
+
+// Findings are what other parts of a node have found. They change nothing in who leads.
+type Findings struct {
+	Problems []string `json:"problems,omitempty"` // the cluster is not healthy
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// GroupReport is a node's report on its instance of a Raft group.
+type GroupReport struct {
+	Group uint32 `json:"group"`
+	Role  string `json:"role"`
+	Term  uint64 `json:"term"`
+	// Leading: this node leads the group and has applied every earlier entry.
+	Leading      bool   `json:"leading"`
+	CommitIndex  uint64 `json:"commit"`
+	AppliedIndex uint64 `json:"applied"` // the last entry with commands that the state machine has processed
+	BrokerIndex  uint64 `json:"broker"`  // the broker has every entry up to this one
+	DurableIndex uint64 `json:"trusted"` // the broker holds every entry up to this one on disk
+	LagReport
+	Pace PaceReport     `json:"-"` // see wireGroupReport
+	Log  GroupLogReport `json:"-"` // the same
+	// NotReady are the partitions that this leader cannot serve.
+	NotReady    []fsm.TP `json:"not_ready,omitempty"`
+	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
+	// QuarantinedCount is not bounded by maxTroubled. A node knows only its own.
+	QuarantinedCount int `json:"-"`
+	// Incomplete counts the partitions without a complete copy on the node's broker: quarantined,
+	// being rebuilt, or not completely copied.
+	Incomplete int `json:"unsound,omitempty"`
+	// Settled counts those of them whose loss is accepted, or that lack nothing that was acknowledged.
+	Settled int `json:"settled_partitions,omitempty"`
+	// ReconciledIndex: when this leader had read the catalog up to this index, the group's
+	// configuration needed no change.
+	ReconciledIndex uint64 `json:"settled,omitempty"`
+	// Servers are the nodes in the group's configuration, as its leader reports them: true for
+	// a voter.
+	Servers map[int32]bool `json:"servers,omitempty"`
+	// Troubled are partitions that are not ready, at most maxTroubled.
+	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+	// Stuck is the first partition that keeps failing to open or to attach: "topic/partition: reason".
+	Stuck string `json:"stuck,omitempty"`
+}
+
+// LagReport is how far a node's broker is behind the node's state machine of a group.
+type LagReport struct {
+	// LagBytes is the size of the entries that the broker lacks. Entries that the Raft log no
+	// longer holds are not counted.
+	LagBytes int64 `json:"lag_bytes"`
+	// LagSeconds is the minimum age of the oldest entry that the broker lacks.
+	LagSeconds float64 `json:"lag_seconds"`
+	// QueuedBytes and QueuedBatches wait in memory for the broker.
+	QueuedBytes   int64 `json:"queued_bytes"`
+	QueuedBatches int64 `json:"queued_batches"`
+}
+
+// maxTroubled bounds the partitions in trouble that an announcement lists: it is sent four
+// times a second.
+const maxTroubled = 32
+
+// incomplete says that a partition in this state has no complete copy on its broker, and will not
+// have one soon. A partition that is attaching will, unless it is stuck.
+func incomplete(s apply.State) bool {
+	return s == apply.StateQuarantined || s == apply.StateRebuilding || s == apply.StateCopying
+}
+
+// How long a partition may stay in these states while its broker is up. After that it counts as
+// incomplete, and leadership goes to another node.
+const (
+	maxOpening   = 10 * time.Second // the broker refuses the topic, such as for a colliding name
+	maxAttaching = 30 * time.Second // the broker answers probes, but other requests hang or fail
+	// maxCreating replaces maxOpening while nothing has failed. A slow broker needs long for many
+	// partitions, and the group's other partitions gain nothing if leadership moves for that.
+	maxCreating = 2 * time.Minute
+)
+
+func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
+	state, waited := apply.State(p.State), min(time.Since(b.Since), time.Since(p.Since))
+	if state == apply.StateOpening && p.Reason == "" {
+		return b.Up && waited > maxCreating
+	}
+	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxAttaching)
+}
+
+// Announcement is what a node regularly sends to all other nodes.
+type Announcement struct {
+	Node int32 `json:"node"`
+	// Process is random for each process; Number counts its announcements. Of two announcements
+	// from one process the higher number is the newer one.
+	Process     string           `json:"boot"`
+	Host        string           `json:"host,omitempty"`
+	Number      uint64           `json:"number"`
+	Incarnation string           `json:"incarnation"`
+	Place       string           `json:"place,omitempty"` // see raftnode.Node.Place
+	Moved       bool             `json:"moved,omitempty"`
+	Version     string           `json:"version"`
+	Stopping    bool             `json:"stopping,omitempty"`
+	Problem     string           `json:"problem,omitempty"`
+	Strangers   map[int32]string `json:"strangers,omitempty"`
+	Broker      BrokerReport     `json:"broker"`
+	Groups      []GroupReport    `json:"groups"`
+	Recovery    *RecoveryReport  `json:"recovery,omitempty"`
+	Rebuilds    []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
+	// Hears are the nodes with an unexpired announcement at this node. The node itself is
+	// always one of them.
+	Hears []int32 `json:"hears,omitempty"`
+	// Misses are the nodes whose announcements the receiver is asked to relay.
+	Misses []int32 `json:"misses,omitempty"`
+	// FormerTopics are topics on the broker that an earlier cluster wrote, at most
+	// maxFormerTopics.
+	FormerTopics []string `json:"former_topics,omitempty"`
+	// FeatureLevel is fsm.FeatureLevel of the node's build.
+	FeatureLevel int         `json:"feature_level,omitempty"`
+	Findings     Findings    `json:"findings,omitzero"`
+	Keeping      Keeping     `json:"keeping,omitzero"`
+	Clock        ClockReport `json:"clock,omitzero"`
+	// Settings is configs.Config.Shared: one string is cheap to send, and only status reads it.
+	Settings string `json:"settings,omitempty"`
+
+	Disk    *diskspace.Report `json:"disk,omitempty"`
+	Backup  *BackupReport     `json:"backup,omitempty"`
+	Restore *RestoreReport    `json:"restore,omitempty"`
+
+	ShareGroups []ShareGroupReport `json:"share_groups,omitempty"`
+	Backlogs    []Backlog          `json:"backlogs,omitempty"`
+
+	receivedAt time.Time // owned by the store
+	noted      receipt   // owned by the store
+}
+
+// receipt is what the receiver of an announcement notes about it.
+type receipt struct {
+	replicaProgress           // of another node
+	heardSince      time.Time // no announcement of the node has expired since
+	relayed         bool
+}
+
+// ParseAnnouncement reads an announcement that came from a node of a cluster with that many groups.
+func ParseAnnouncement(payload []byte, from int32, groups int) (*Announcement, error) {
+	a := new(Announcement)
+	if err := json.Unmarshal(payload, a); err != nil {
+		return nil, fmt.Errorf("read an announcement: %w", err)
+	}
+	return a, a.check(from, groups)
+}
+
+// check refuses an announcement that would break the code that reads it.
+func (a *Announcement) check(from int32, groups int) error {
+	if a.Node != from {
+		return fmt.Errorf("an announcement of node %d came from node %d", a.Node, from)
+	}
+	if len(a.Groups) != groups {
+		return fmt.Errorf("an announcement of %d groups, there are %d", len(a.Groups), groups)
+	}
+	for i := range a.Groups {
+		if a.Groups[i].Group != uint32(i) {
+			return fmt.Errorf("an announcement has group %d in place %d", a.Groups[i].Group, i)
+		}
+	}
+	return nil
+}
+
+// addTroubled adds the partitions in trouble, the worst first.
+func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport) {
+	all = slices.Clone(all)
+	slices.SortFunc(all, func(a, b apply.PartitionStatus) int {
+		bad := func(s string) int {
+			if incomplete(apply.State(s)) {
+				return 0
+			}
+			return 1
+		}
+		return cmp.Or(cmp.Compare(bad(a.State), bad(b.State)), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
+	})
+	for i := range all {
+		p := &all[i]
+		if incomplete(apply.State(p.State)) || stuck(p, b) {
+			rep.Incomplete++
+		}
+		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
+			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)
+		}
+		quarantined := apply.State(p.State) == apply.StateQuarantined
+		if quarantined {
+			rep.QuarantinedCount++
+		}
+		if len(rep.Troubled) == maxTroubled {
+			continue
+		}
+		rep.Troubled = append(rep.Troubled, *p)
+		if quarantined {
+			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
+		}
+	}
+}
+
+// troubled says whether the report lists a partition as in trouble.
+func (rep *GroupReport) troubled(tp fsm.TP) bool {
+	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
+}

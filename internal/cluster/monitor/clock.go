@@ -1,0 +1,165 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+// ClockReport is a node's report on its wall clock. Older builds do not send it.
+type ClockReport struct {
+	WallMs int64 `json:"wall_ms"`
+	// OffsetSeconds is how far the clock is ahead of the cluster's time, as the node itself finds. If
+	// the clocks have never agreed, it is how far they are apart.
+	OffsetSeconds float64 `json:"offset_seconds,omitempty"`
+	// Wrong: that is more than fitness.MaxClockOff.
+	Wrong bool `json:"wrong,omitempty"`
+	// Confirmed is that of fitness.Reading.
+	Confirmed bool `json:"confirmed,omitempty"`
+}
+
+// Off returns the offset of a clock that is wrong, else 0.
+func (r ClockReport) Off() time.Duration {
+	if !r.Wrong {
+		return 0
+	}
+	return seconds(r.OffsetSeconds)
+}
+
+const (
+	// An older build tells its time only when it is asked whether it reaches this node. That makes it
+	// dial, so it is asked rarely, and this node counts on from its answer.
+	askClockEvery = 5 * time.Minute
+	askClockAgain = time.Second
+)
+
+// clocks is what this node knows of its own wall clock, and of those of older builds.
+type clocks struct {
+	judged atomic.Pointer[fitness.Clock] // never nil; written with mu held
+
+	mu    sync.Mutex
+	asked map[int32]askedClock
+}
+
+// askedClock is what the clock of an older build's process showed, at the latest, when its answer arrived.
+type askedClock struct {
+	process string
+	wallMs  int64
+	at      time.Time
+}
+
+// judgeClock compares this node's wall clock with those of the catalog's voters. The time that an
+// announcement was under way is not counted, so a reading is rather early than late. Any goroutine.
+func (c *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
+	voters := c.node.Catalog().Voters()
+	c.clocks.mu.Lock()
+	defer c.clocks.mu.Unlock()
+	known, wallMs, now := c.Known(), c.cfg.Clock().UnixMilli(), time.Now()
+	var readings []fitness.Reading
+	for _, id := range voters {
+		switch a, asked := known[id], c.clocks.asked[id]; {
+		case id == c.cfg.Self || mutant.On(mutant.TrustOwnClock):
+			readings = append(readings, fitness.Reading{WallMs: wallMs})
+		case a == nil:
+		case a.Clock.WallMs != 0:
+			readings = append(readings, fitness.Reading{WallMs: a.Clock.WallMs + now.Sub(a.receivedAt).Milliseconds(), Confirmed: a.Clock.Confirmed})
+		case asked.wallMs != 0 && asked.process == a.Process:
+			readings = append(readings, fitness.Reading{WallMs: asked.wallMs + now.Sub(asked.at).Milliseconds()})
+		}
+	}
+	before := c.clocks.judged.Load()
+	judged = before.Next(wallMs, readings, len(voters), now)
+	c.clocks.judged.Store(&judged)
+	if judged.Wrong() && !before.Wrong() {
+		c.log.Warn("this node's clock is off: it hands over what it leads", "clock", fitness.AheadOrBehind(judged.Offset), "next", "set the clock")
+	} else if before.Wrong() && !judged.Wrong() {
+		c.log.Info("this node's clock is right again")
+	}
+	return judged, wallMs
+}
+
+// addClock completes this node's announcement.
+func (c *Monitor) addClock(a *Announcement) {
+	judged, wallMs := c.judgeClock()
+	if a.FeatureLevel < fsm.MajorityLevel { // a test plays an older build
+		return
+	}
+	a.Clock = ClockReport{WallMs: wallMs, OffsetSeconds: judged.Offset.Seconds(), Wrong: judged.Wrong(), Confirmed: judged.Confirmed}
+	if !judged.Agreed && !judged.Confirmed && !judged.Wrong() && judged.Spread > fitness.MaxClockOff {
+		a.Clock.OffsetSeconds = judged.Spread.Seconds() // it is not known whose clock that is
+	}
+	for g := range a.Groups { // older builds read no clock, and give no group back to a node that backs off
+		a.Groups[g].Pace.BackingOff = a.Groups[g].Pace.BackingOff || judged.Wrong()
+	}
+	if p := clockProblem(judged); p != "" {
+		a.Findings.Problems = append(a.Findings.Problems, p)
+	}
+}
+
+func clockProblem(c fitness.Clock) string {
+	switch {
+	case c.Wrong() && c.Agreed:
+		return fmt.Sprintf("its clock is %s, compared with the majority's: set the clock; until then the node leads only what no other can", fitness.AheadOrBehind(c.Offset))
+	case c.Wrong():
+		return fmt.Sprintf("its clock is %s, and no majority confirms that time, so retention goes by the earlier one: set the clock, or restart the node if the clock is right",
+			fitness.AheadOrBehind(c.Offset))
+	case !c.Agreed && c.Spread > fitness.MaxClockOff:
+		return fmt.Sprintf("no majority of the clocks agrees, and the latest is %s, so retention goes by the earliest: set the clocks", fitness.AheadOrBehind(c.Spread))
+	}
+	return ""
+}
+
+// DeleteByMs returns the time by which records may expire. It is not known while the clocks of a majority
+// are not. Any goroutine.
+func (c *Monitor) DeleteByMs() (ms int64, known bool) {
+	judged, _ := c.judgeClock()
+	return judged.DeleteByMs()
+}
+
+// ClusterTime returns the time that a majority has reached. If that is not known, it returns NowMs and false.
+func (c *Monitor) ClusterTime() (time.Time, bool) {
+	if ms, known := c.DeleteByMs(); known {
+		return time.UnixMilli(ms), true
+	}
+	return time.UnixMilli(c.NowMs()), false
+}
+
+// NowMs implements proxy.Cluster.
+func (c *Monitor) NowMs() int64 {
+	judged, wallMs := c.clocks.judged.Load(), c.cfg.Clock().UnixMilli()
+	// A process that has just started may lead before its next announcement.
+	if _, known := judged.DeleteByMs(); !known || !judged.Holds(wallMs, time.Now()) {
+		again, wallMs := c.judgeClock()
+		return again.StampMs(wallMs)
+	}
+	return judged.StampMs(wallMs)
+}
+
+// askClocks keeps the clocks of nodes that announce none, until the context ends.
+func (c *Monitor) askClocks(ctx context.Context) {
+	for watch.Pause(ctx, askClockAgain) {
+		for id, a := range c.Announcements() {
+			c.clocks.mu.Lock()
+			last := c.clocks.asked[id]
+			c.clocks.mu.Unlock()
+			if id == c.cfg.Self || a.Clock.WallMs != 0 || last.process == a.Process && time.Since(last.at) < askClockEvery {
+				continue
+			}
+			answer, err := c.askReach(ctx, id)
+			if err != nil {
+				c.log.Debug("a node of an older version does not tell its time", "node", id, "error", err)
+				continue
+			}
+			c.clocks.mu.Lock()
+			c.clocks.asked[id] = askedClock{a.Process, time.Unix(0, answer.Sent).UnixMilli(), time.Now()}
+			c.clocks.mu.Unlock()
+		}
+	}
+}

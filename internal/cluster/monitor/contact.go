@@ -1,0 +1,167 @@
+package monitor
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/proxy"
+)
+
+// A node that hears no majority cannot tell whether the others are down or it is cut off. Clients
+// forget every broker that Metadata leaves out. So such a node lists all other members, and the
+// leaders that it last knew among them. It leaves itself out, as the majority does.
+
+// hearsMajority says whether a majority of the catalog's voters is among the known nodes.
+func (c *Monitor) hearsMajority(known map[int32]*Announcement) bool {
+	voters, heard := c.node.Catalog().Voters(), 0
+	if len(voters) == 0 { // it has not received its first configuration
+		voters = c.node.Peers()
+	}
+	for _, id := range voters {
+		if id == c.cfg.Self || known[id] != nil {
+			heard++
+		}
+	}
+	return 2*heard > len(voters)
+}
+
+// contact judges what this node can know. catalogLeader is the one that clients are told.
+func (c *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) proxy.Contact {
+	switch {
+	case !c.hearsMajority(known):
+		return proxy.CutOff
+	case catalogLeader >= 0 && c.node.Catalog().Leader.Get() != catalogLeader:
+		return proxy.CatalogOutOfReach
+	}
+	return proxy.InTouch
+}
+
+// pointToOthers lists the nodes as a node that is cut off does. It stays in the list if it leads
+// a group that is placed on its side of the cut, or if all others are known to have ended.
+func (c *Monitor) pointToOthers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
+	hope := false
+	for i := range nodes {
+		if n := &nodes[i]; n.ID != c.cfg.Self && known[n.ID] == nil {
+			ended := c.Gone(n.ID) || last[n.ID] != nil && last[n.ID].Stopping
+			n.Alive, hope = true, hope || !ended
+		}
+	}
+	for i := range nodes {
+		if n := &nodes[i]; n.ID == c.cfg.Self && hope && !slices.Contains(leaders, n.ID) {
+			n.Alive = false
+		}
+	}
+}
+
+// formerLeader returns the node that led a group when this node last heard of it, -1 if that
+// node is known not to lead any more.
+func (c *Monitor) formerLeader(g *raftnode.Group, last, known map[int32]*Announcement) (int32, *GroupReport) {
+	leader, said := AnnouncedLeader(g.ID, last)
+	if leader < 0 || leader == c.cfg.Self || known[leader] != nil || c.Gone(leader) || outdatedTerm(g, said) {
+		return -1, nil
+	}
+	return leader, said
+}
+
+// outdatedTerm says whether this node has seen a later term than that of a report.
+func outdatedTerm(g *raftnode.Group, said *GroupReport) bool {
+	r := g.Raft()
+	return r != nil && r.CurrentTerm() > said.Term
+}
+
+// inSync returns those of ids that are in-sync replicas of a group: their broker is up, and the
+// leader hears them. What the leader announces of that lags a little, so a node also counts if
+// this node hears both itself. direct are the announcements that were not relayed.
+func (c *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Announcement) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
+		switch {
+		case known[id] == nil || !known[id].Broker.Up:
+			return true
+		case direct[id] != nil && (leader < 0 || direct[leader] != nil):
+			return false
+		}
+		return leader == c.cfg.Self || leader >= 0 && !slices.Contains(known[leader].Hears, id)
+	})
+}
+
+// logContact logs that this node lost or regained its majority. Before its first contact it is
+// only starting.
+func (c *Monitor) logContact(old, now *proxy.View) {
+	was, is := old.Contact == proxy.CutOff, now.Contact == proxy.CutOff
+	switch {
+	case is && !was:
+		c.views.wasCutOff = true
+		c.log.Warn("this node hears no majority of the members; it sends clients to the others",
+			"next", "start the other nodes, or check the network between them")
+	case was && !is && c.views.wasCutOff:
+		c.log.Info("this node hears a majority of the members again")
+	}
+}
+
+// Contacts returns for each node with how many others it exchanges announcements both ways.
+func Contacts(known map[int32]*Announcement) map[int32]int {
+	out := make(map[int32]int, len(known))
+	for id, a := range known {
+		for other, b := range known {
+			if other != id && slices.Contains(a.Hears, other) && slices.Contains(b.Hears, id) {
+				out[id]++
+			}
+		}
+	}
+	return out
+}
+
+// Unserved counts the partitions that have no leader as far as this node knows. Clients may be
+// told a former one.
+func (s *Published) Unserved() (n int) {
+	for _, t := range s.View.Topics {
+		for i, p := range t.Partitions {
+			if g := s.topics.routes[t.ID][i]; p.Leader < 0 || s.Leaders[g] < 0 {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// addGroups adds the leaders and replicas of all groups to a view under construction, and lists
+// the nodes as this node's contact with them requires.
+func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*fsm.Placement, last, known map[int32]*Announcement) {
+	v, direct, cutOff := s.View, c.Announcements(), !c.hearsMajority(known)
+	for _, g := range c.node.Groups() {
+		leader, report := c.groupLeader(g, places[g.ID], known)
+		s.Leaders = append(s.Leaders, leader)
+		if g.ID == fsm.CatalogGroup {
+			followed := leader
+			if v.Contact = c.contact(known, leader); v.Contact != proxy.InTouch {
+				followed = -1
+			}
+			v.CatalogReady = c.views.catalogSeen.reached(followed, report, g.Log().Applied().Get())
+		}
+		isr := c.inSync(from.isr, leader, known, direct)
+		if leader < 0 && cutOff {
+			if leader, report = c.formerLeader(g, last, known); leader >= 0 {
+				isr = c.inSync(raftnode.Without(from.replicas, c.cfg.Self), leader, last, nil)
+			}
+		}
+		replicas := from.replicas
+		if p := places[g.ID]; p != nil {
+			replicas = PlacedReplicas(p, report, replicas)
+		}
+		v.Replicas = max(v.Replicas, int32(len(replicas)))
+		from.leaders, from.groupISR = append(from.leaders, leader), append(from.groupISR, isr)
+		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
+		from.notReady, from.full = append(from.notReady, c.notReadyIn(g, leader, report)...), append(from.full, disksFull(g.ID, known))
+	}
+	if cutOff {
+		c.pointToOthers(v.Nodes, last, known, s.Leaders)
+	}
+}
+
+// FailsToHear says whether a's node does not hear b's, although this node has heard both for so long
+// that it should.
+func (a *Announcement) FailsToHear(b *Announcement) bool {
+	together := min(a.receivedAt.Sub(b.noted.heardSince), b.receivedAt.Sub(a.noted.heardSince))
+	return len(a.Hears) > 0 && !slices.Contains(a.Hears, b.Node) && together > 2*announcementTTL && b.receivedAt.Sub(a.receivedAt) > -missedAfter
+}

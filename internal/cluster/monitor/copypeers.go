@@ -1,0 +1,56 @@
+package monitor
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+)
+
+// Complete returns the other nodes that may have all of a partition: healthy, and not in
+// trouble with it. Followers come first, because they have less to do. Any goroutine. It
+// implements apply.Peers, with Call.
+func (c *Monitor) Complete(tp fsm.TP) []int32 {
+	g := c.GroupOf(tp.Topic, tp.Partition)
+	if g == nil {
+		return nil
+	}
+	announced := c.Announcements()
+	var followers, leaders []int32
+	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
+		switch rep := &announced[id].Groups[g.ID]; {
+		case !HasBroker(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
+		case rep.Leading:
+			leaders = append(leaders, id)
+		default:
+			followers = append(followers, id)
+		}
+	}
+	return append(followers, leaders...)
+}
+
+// BeingCopied reports whether a healthy node may be copying a partition from a peer. Any goroutine.
+func (c *Monitor) BeingCopied(tp fsm.TP) bool {
+	g := c.GroupOf(tp.Topic, tp.Partition)
+	for _, a := range c.Announcements() {
+		if g != nil && HasBroker(a) && a.Groups[g.ID].mayCopy(tp) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayCopy counts any copy if the report cannot name all partitions in trouble.
+func (rep *GroupReport) mayCopy(tp fsm.TP) bool {
+	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
+		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Troubled) == maxTroubled)
+	})
+}
+
+// Call calls a peer; see raftnode.Node.Call.
+func (c *Monitor) Call(ctx context.Context, id int32, method uint8, payload []byte) ([]byte, error) {
+	return c.node.Call(ctx, id, method, payload)
+}

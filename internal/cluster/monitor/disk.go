@@ -1,0 +1,57 @@
+package monitor
+
+import "lockstep/internal/cluster/diskspace"
+
+// disksFull reports whether at least half of a group's running brokers are low on space. One of three stops
+// nobody. A broker that does not tell counts as one with room, and that of a learner not at all.
+func disksFull(group uint32, announced map[int32]*Announcement) bool {
+	var leader GroupReport
+	for _, a := range announced {
+		if g := &a.Groups[group]; len(g.Servers) > 0 && g.Term >= leader.Term {
+			leader = *g
+		}
+	}
+	running, low := 0, 0
+	for id, a := range announced {
+		if !a.Broker.Up || a.Groups[group].Role == RoleAway || leader.Servers != nil && !leader.Servers[id] {
+			continue
+		}
+		if running++; a.Disk != nil && a.Disk.Low {
+			low++
+		}
+	}
+	return low > 0 && 2*low >= running
+}
+
+// DisksFull reports whether any Raft group takes no records for lack of space.
+func DisksFull(announced map[int32]*Announcement) bool {
+	for _, a := range announced {
+		for _, g := range a.Groups {
+			if disksFull(g.Group, announced) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Disks returns the reports of the nodes that know their free space. Any goroutine.
+func (c *Monitor) Disks() map[int32]*diskspace.Report {
+	all := make(map[int32]*diskspace.Report)
+	for id, a := range c.Announcements() {
+		if a.Disk != nil {
+			all[id] = a.Disk
+		}
+	}
+	return all
+}
+
+// LackedBytes returns the size of what is committed, and not on the local broker yet. Any goroutine.
+func (c *Monitor) LackedBytes() (n int64) {
+	if a := c.Announcements()[c.cfg.Self]; a != nil {
+		for i := range a.Groups {
+			n += a.Groups[i].LagBytes
+		}
+	}
+	return n
+}

@@ -1,0 +1,71 @@
+package monitor
+
+import (
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/raft/raftnode"
+)
+
+// Package fitness judges nodes. This file gives it their announcements, and decides nothing.
+
+// Fitness returns what a node announces of itself as a whole, nil for nil.
+func (a *Announcement) Fitness() *fitness.Node {
+	if a == nil {
+		return nil
+	}
+	n := &fitness.Node{Stopping: a.Stopping, Problem: a.Problem, Witness: a.IsWitness(), BrokerUp: a.Broker.Up, ClockOff: a.Clock.Off()}
+	for i := range a.Groups {
+		rep := &a.Groups[i]
+		if n.Incomplete == 0 {
+			n.Incomplete, n.IncompleteGroup = rep.Incomplete, uint32(i)
+		}
+		n.RecentlyLate = n.RecentlyLate || rep.Pace.RecentlyLate
+	}
+	return n
+}
+
+// Replica returns what a node announces of one group. Of a nil announcement it has no role.
+func (a *Announcement) Replica(group uint32) fitness.Replica {
+	if a == nil || int(group) >= len(a.Groups) {
+		return fitness.Replica{Group: group}
+	}
+	rep := &a.Groups[group]
+	r := fitness.Replica{Group: group, Role: rep.Role, Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Durable: rep.DurableIndex,
+		Lag: seconds(rep.LagSeconds), RecentLag: rep.RecentLag(), Slow: rep.Pace.Slow, BackingOff: rep.Pace.BackingOff,
+		Troubled: len(rep.Troubled), Incomplete: rep.Incomplete}
+	if f := rep.Log.Floor; f != nil {
+		r.Checkpoint = f.Checkpoint
+	}
+	return r
+}
+
+// AsLeader returns this node's own announcement as what others are compared with.
+func (a *Announcement) AsLeader(g *raftnode.Group) fitness.Leader {
+	l := fitness.Leader{Replica: a.Replica(g.ID)}
+	l.Applied = g.Log().Applied().Get()
+	if l.AppliedBefore = l.Applied; a != nil {
+		l.AppliedBefore = a.Groups[g.ID].Pace.AppliedBefore
+	}
+	return l
+}
+
+// seconds converts a number from an announcement, which may be too large for a duration.
+func seconds(s float64) time.Duration {
+	return time.Duration(max(min(s, 9e9), -9e9) * float64(time.Second))
+}
+
+// CanVote says whether majorities count a node.
+func CanVote(a *Announcement) bool { return a.Fitness().Is(fitness.Votes) }
+
+// HasBroker says whether a node can vote, and has its broker. Copies count these nodes.
+func HasBroker(a *Announcement) bool { return a.Fitness().Is(fitness.HasBroker) }
+
+// Healthy says whether a node can take over anything.
+func Healthy(a *Announcement) bool { return a.Fitness().Is(fitness.Healthy) }
+
+// UnhealthyReason returns why a node is not Healthy, empty if it is.
+func UnhealthyReason(a *Announcement) string {
+	_, why := fitness.Judge(a.Fitness())
+	return why
+}

@@ -1,0 +1,114 @@
+package monitor
+
+import (
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/proxy"
+)
+
+// replicaProgress is how closely another node's broker follows this node's state machines.
+type replicaProgress struct {
+	applied  []uint64           // by group: this node's applied index when the announcement arrived
+	progress []fitness.Progress // by group
+}
+
+// noteProgress compares an announcement with the previous one of the node, nil if there was
+// none.
+func (a *Announcement) noteProgress(old *Announcement) {
+	if len(a.noted.applied) != len(a.Groups) {
+		return // this node's own
+	}
+	a.noted.progress = make([]fitness.Progress, len(a.Groups))
+	if old != nil && old.Process == a.Process {
+		copy(a.noted.progress, old.noted.progress)
+	}
+	for g, p := range a.noted.progress {
+		a.noted.progress[g] = p.Next(a.Groups[g].BrokerIndex, a.noted.applied[g], a.receivedAt)
+	}
+}
+
+// canServe says whether consumers can read a partition from that node's broker.
+func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
+	if int(group) >= len(a.noted.progress) || !a.noted.progress[group].Serves(time.Now()) {
+		return false
+	}
+	rep := &a.Groups[group]
+	if len(rep.Troubled) >= maxTroubled {
+		return false // the list is full, so the partition may be missing from it
+	}
+	return rep.Role != RoleAway && !rep.troubled(fsm.TP{Topic: p.Topic, Partition: p.Partition})
+}
+
+// appliedIndexes returns this node's applied index of every group.
+func (c *Monitor) appliedIndexes() []uint64 {
+	groups := c.node.Groups()
+	out := make([]uint64, len(groups))
+	for i, g := range groups {
+		out[i] = g.Log().Applied().Get()
+	}
+	return out
+}
+
+// ReadReplicas implements proxy.Cluster.
+func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
+	out := make([]int32, len(partitions))
+	groups := make([]*raftnode.Group, len(partitions))
+	for i, p := range partitions {
+		groups[i] = c.GroupOf(p.Topic, p.Partition)
+	}
+	announced := c.Announcements()
+	for _, n := range c.views.published.Get().View.Nodes {
+		a := announced[n.ID]
+		if n.Rack != rack || n.ID == c.cfg.Self || a == nil || a.Stopping || !a.Broker.Up {
+			continue
+		}
+		for i, g := range groups {
+			if out[i] == 0 && g != nil && a.canServe(g.ID, partitions[i]) {
+				out[i] = n.ID
+			}
+		}
+	}
+	return out
+}
+
+// Follows implements proxy.Cluster.
+func (c *Monitor) Follows(p proxy.TopicPartition) bool {
+	if g := c.GroupOf(p.Topic, p.Partition); g != nil && (c.Away(g) || g.Leader.Get() == 0) {
+		return false // without a leader this node may be cut off, and its log old
+	}
+	tp := fsm.TP{Topic: p.Topic, Partition: p.Partition}
+	c.applier.NoteFollowerRead(tp)
+	return c.cfg.Broker().Up && c.applier.Ready(tp, 0)
+}
+
+// OthersDurable says whether a majority of the other nodes' brokers hold every entry of a group
+// up to index on disk, by their unexpired announcements. Nodes with an incomplete copy in the
+// group do not count, and the witness is not asked. Any goroutine.
+func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
+	g := c.node.Group(group)
+	return g != nil && c.othersDurable(c.node.WithBroker(g.Voters()), group, index)
+}
+
+func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
+	announced := c.Announcements()
+	others, durable := raftnode.Without(voters, c.cfg.Self), 0
+	for _, id := range others {
+		a := announced[id]
+		if !HasBroker(a) || int(group) >= len(a.Groups) {
+			continue
+		}
+		if rep := &a.Groups[group]; rep.Incomplete == 0 && rep.DurableIndex >= index {
+			durable++
+		}
+	}
+	return 2*durable > len(others)
+}
+
+// Gone implements proxy.ConsumerGroups.
+func (c *Monitor) Gone(node int32) bool {
+	died, last := c.node.DiedAt(node), c.store.lastKnown()[node] // a firewall refuses connections too
+	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
+}

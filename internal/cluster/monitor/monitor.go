@@ -1,0 +1,296 @@
+package monitor
+
+import (
+	"context"
+	"crypto/rand"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// Config are the settings of a Monitor.
+type Config struct {
+	Self      int32
+	ClusterID string
+	Version   string
+
+	// Broker reports on the local broker. Any goroutine.
+	Broker func() BrokerReport
+	// BrokerChanged returns a channel that is closed at the next change of the report.
+	BrokerChanged func() <-chan struct{}
+
+	// Recovery reports on logs, copies and damage; nil: there is no such report. It is called
+	// four times a second, from one goroutine.
+	Recovery func() RecoveryReport
+
+	// Findings are called as often, and must not wait.
+	Findings []func() (problems, warnings []string)
+
+	// Reports adds those on disks and backup, as often; nil: there are none.
+	Reports func(*Announcement)
+
+	// Keeping and Settings are announced to the others.
+	Keeping  Keeping
+	Settings string
+
+	// Surveys says that the nodes ask their brokers for topics from before Lockstep.
+	Surveys bool
+
+	// Lease is raft.leader_lease_timeout. If this process stood still for half of it, its
+	// leaderships must be confirmed before it serves them.
+	Lease time.Duration
+
+	// UnreachableAfter is how long a node's broker may be down before clients no longer see
+	// the node.
+	UnreachableAfter time.Duration
+
+	Logger hclog.Logger
+
+	Clock         func() time.Time // nil: the wall clock; tests suspend the process with it, or set its clock wrong
+	UnknownLevels int              // tests of mixed builds: how many of the newest feature levels this node does not announce
+}
+
+// Applier is the part of the applier that the Monitor reports on.
+type Applier interface {
+	Ready(tp fsm.TP, required int64) bool
+	WhenVisible(tp fsm.TP, end int64, fn func(error))
+	NoteFollowerRead(tp fsm.TP)
+	NoteLeaderApplied(group uint32, applied uint64)
+	Status(group uint32) apply.GroupStatus
+	Changes() *watch.Index
+	BoundTopics(limit int) []topics.Bound
+}
+
+// Changes are the changes of the controller that the Monitor reports on.
+type Changes interface {
+	Rebuilds() []RebuildStatus
+	ReconciledIndex(group uint32) uint64
+}
+
+// Monitor knows which nodes are up and which of them lead. It announces this node to the
+// others, collects their announcements, and publishes what clients are told.
+type Monitor struct {
+	cfg     Config
+	log     hclog.Logger
+	node    *raftnode.Node
+	applier Applier
+	changes Changes // set by Open
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	own        announcer
+	views      publisher
+	store      *store
+	readiness  readiness
+	suspension suspendGuard
+	outdated   outdatedNodes
+	clocks     clocks
+}
+
+// announcer is what this node's own announcements are made from.
+type announcer struct {
+	host         string // of this process
+	process      string // random
+	number       atomic.Uint64
+	stopping     atomic.Bool
+	formerTopics atomic.Pointer[[]string] // topics of the local broker that an earlier cluster wrote
+
+	announceDue chan struct{}     // capacity 1
+	outboxes    map[int32]*outbox // by peer; owned by announceLoop
+	commitMarks []commitMarks     // by group; owned by announceLoop
+	paces       []pace            // by group; owned by announceLoop
+}
+
+// publisher is what views are made from, beside the announcements. Its last fields belong to
+// publishLoop.
+type publisher struct {
+	published watch.Value[*Published]
+	viewStale chan struct{} // capacity 1
+
+	catalogSeen catalogMark
+	lastTopics  *publishedTopics
+	visibility  visibility
+	wasCutOff   bool // after it had been in touch
+}
+
+// New returns a Monitor that does nothing until Open. It registers its peer calls, so
+// the node must not be open yet.
+func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
+	host, _ := os.Hostname() // only shown to operators, and may be empty
+	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
+		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
+			commitMarks: make([]commitMarks, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
+		views:     publisher{viewStale: make(chan struct{}, 1), visibility: visibility{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerVisibility)}},
+		store:     newStore(),
+		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
+	if cfg.Clock == nil {
+		c.cfg.Clock = failpoint.Now
+	}
+	c.suspension.limit, c.suspension.now = cfg.Lease/2, c.cfg.Clock
+	c.clocks.asked = make(map[int32]askedClock)
+	c.clocks.judged.Store(new(fitness.Clock))
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.views.published.Set(c.buildView())
+	n.Handle(transport.MethodAnnounce, c.handleAnnouncement)
+	n.Handle(transport.MethodReach, peercall.HandlerFrom("a request to dial the caller", c.handleReach))
+	return c
+}
+
+// Open starts to announce and to publish.
+func (c *Monitor) Open(changes Changes) {
+	c.changes = changes
+	for _, g := range c.node.Groups() {
+		c.wg.Go(func() { c.watchGroup(c.ctx, g) })
+		c.wg.Go(func() { c.announceChanges(c.ctx, g.LogFullChanged) })
+	}
+	c.suspension.begin()
+	c.wg.Go(func() { c.watchSuspensions(c.ctx) })
+	c.wg.Go(func() { c.announceChanges(c.ctx, c.cfg.BrokerChanged) })
+	c.wg.Go(func() { c.announceChanges(c.ctx, c.applierChanged) })
+	c.wg.Go(func() { c.announceLoop(c.ctx) })
+	c.wg.Go(func() { c.publishLoop(c.ctx) })
+	c.wg.Go(func() { c.askClocks(c.ctx) })
+}
+
+// Close returns when all goroutines have ended.
+func (c *Monitor) Close() {
+	c.cancel()
+	c.wg.Wait()
+}
+
+// Announce asks for an announcement at once. Any goroutine.
+func (c *Monitor) Announce() { watch.Signal(c.own.announceDue) }
+
+func (c *Monitor) refreshView() { watch.Signal(c.views.viewStale) }
+
+// AnnounceStop announces that this node stops.
+func (c *Monitor) AnnounceStop() {
+	c.own.stopping.Store(true)
+	c.Announce()
+}
+
+// watchGroup announces changes of leadership and of the set of partitions.
+func (c *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
+	for {
+		leading, leadershipChanged := g.Leading.Changed()
+		_, leaderChanged := g.Leader.Changed()
+		_, shapeChanged := g.PartitionsChanged().Changed()
+		_, catalogChanged := g.CatalogChanged().Changed()
+		select {
+		case <-leadershipChanged:
+			c.Announce()
+			if l := g.Leading.Get(); l != nil && l != leading {
+				c.announceWhenReady(l)
+			}
+		case <-leaderChanged:
+		case <-shapeChanged:
+			c.Announce()
+		case <-catalogChanged:
+		case <-ctx.Done():
+			return
+		}
+		c.refreshView()
+	}
+}
+
+// announceWhenReady announces each partition when the broker has what a new leader must have.
+func (c *Monitor) announceWhenReady(l *raftnode.Leadership) {
+	for tp, end := range l.Required {
+		if !c.applier.Ready(tp, end) {
+			c.applier.WhenVisible(tp, end, func(error) { c.Announce() })
+		}
+	}
+}
+
+// announceChanges announces every change of the broker or the applier. It takes the channel first,
+// so it misses no change.
+func (c *Monitor) announceChanges(ctx context.Context, next func() <-chan struct{}) {
+	for {
+		changed := next()
+		c.Announce()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *Monitor) applierChanged() <-chan struct{} {
+	_, changed := c.applier.Changes().Changed()
+	return changed
+}
+
+// publishLoop builds a new view when its inputs may have changed, and when an announcement
+// expires.
+func (c *Monitor) publishLoop(ctx context.Context) {
+	expiry := time.NewTimer(announcementTTL)
+	defer expiry.Stop()
+	for {
+		begin, confirmed := time.Now(), c.suspension.confirmedCount()
+		s := c.buildView()
+		if old := c.views.published.Get(); !s.same(old) {
+			c.logContact(old.View, s.View)
+			c.views.published.Set(s)
+		}
+		c.suspension.notePublished(confirmed)
+		if !s.expires.IsZero() {
+			expiry.Reset(time.Until(s.expires) + time.Millisecond)
+		}
+		if !pauseAfter(ctx, begin) {
+			return
+		}
+		select {
+		case <-c.views.viewStale:
+		case <-expiry.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func roleName(s raft.RaftState) string {
+	switch s {
+	case raft.Leader:
+		return "leader"
+	case raft.Candidate:
+		return "candidate"
+	case raft.Follower:
+		return "follower"
+	default:
+		return "down"
+	}
+}
+
+// Announcements returns the valid announcements by node. Any goroutine.
+func (c *Monitor) Announcements() map[int32]*Announcement {
+	announced, _ := c.store.unexpired()
+	return announced
+}
+
+// Published returns the newest published view, and a channel that is closed at the next one.
+// Any goroutine.
+func (c *Monitor) Published() (*Published, <-chan struct{}) { return c.views.published.Changed() }
+
+// LeadershipConfirmed says whether this node may rely on its leaderships. It returns false after
+// a suspension of the process, until a majority has confirmed them. Any goroutine.
+func (c *Monitor) LeadershipConfirmed() bool { return c.suspension.leadershipConfirmed() }
+
+// SetFormerTopics sets the topics of the local broker that an earlier cluster wrote.
+func (c *Monitor) SetFormerTopics(names []string) { c.own.formerTopics.Store(&names) }

@@ -1,0 +1,94 @@
+package monitor
+
+import (
+	"testing"
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/replica/apply"
+)
+
+// paceRun gives a pace four samples a second, in simulated time.
+type paceRun struct {
+	pace
+	now time.Time
+}
+
+// run samples for a time, and returns the last report and whether any was slow.
+func (r *paceRun) run(d time.Duration, serving, leading bool, lag func(since time.Duration) time.Duration) (last PaceReport, slow bool) {
+	for since := time.Duration(0); since < d; since += announceEvery {
+		r.now = r.now.Add(announceEvery)
+		last = r.note(r.now, lag(since).Seconds(), serving, leading)
+		slow = slow || last.Slow
+	}
+	return last, slow
+}
+
+func noLag(time.Duration) time.Duration           { return 0 }
+func growingLag(d time.Duration) time.Duration    { return d }
+func oneSecondEach(d time.Duration) time.Duration { return d % time.Second }
+
+func TestWhatIsSlow(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		lasts   time.Duration
+		lag     func(time.Duration) time.Duration
+		serving bool
+		want    bool
+	}{
+		{"falls behind", 5 * time.Second, growingLag, true, true},
+		{"a second for each request, one at a time", 5 * time.Second, oneSecondEach, true, true},
+		{"one pause", 3 * time.Second, growingLag, true, false},
+		{"a pause now and then", time.Minute, func(d time.Duration) time.Duration { return max(0, d%(10*time.Second)-8*time.Second) }, true, false},
+		{"always a little behind", time.Minute, func(time.Duration) time.Duration { return announceEvery }, true, false},
+		{"creates a large topic", time.Minute, growingLag, false, false},
+	} {
+		r := paceRun{now: time.Now()}
+		if last, ever := r.run(c.lasts, c.serving, false, c.lag); last.Slow != c.want || ever != c.want {
+			t.Errorf("%s: slow at the end: %v, ever: %v; want %v", c.name, last.Slow, ever, c.want)
+		}
+		if last, _ := r.run(20*time.Second, true, false, noLag); last.Slow || last.Peak > 0 {
+			t.Errorf("%s: after it has caught up: %+v", c.name, last)
+		}
+	}
+}
+
+// Between two slow requests a broker has no lag, and still does not look better than the others.
+func TestPeakOutlastsTheLag(t *testing.T) {
+	r := paceRun{now: time.Now()}
+	r.run(time.Second, true, false, oneSecondEach)
+	if last, _ := r.run(2*announceEvery, true, false, oneSecondEach); last.Peak < fitness.Late.Seconds() {
+		t.Errorf("the peak is %.2f s, half a second after a lag of 0.75 s", last.Peak)
+	}
+}
+
+// A broker that is slow only while its node leads gets the group back less and less often.
+func TestBackoffGrows(t *testing.T) {
+	r := paceRun{now: time.Now()}
+	backoff := func() time.Duration {
+		r.run(5*time.Second, true, true, growingLag)
+		for d := time.Duration(0); ; d += announceEvery {
+			if last, _ := r.run(announceEvery, true, false, noLag); !last.BackingOff {
+				return d
+			}
+		}
+	}
+	for _, want := range []time.Duration{5, 10, 20, 40, 80, 160, 300, 300} {
+		if got := backoff(); got != want*time.Second {
+			t.Errorf("rests for %s, want %s", got, want*time.Second)
+		}
+	}
+	r.run(forgetBackoffs, true, true, noLag)
+	if got := backoff(); got != firstBackoff {
+		t.Errorf("rests for %s after a long good time, want %s", got, firstBackoff)
+	}
+}
+
+// A quarantine may last for days, and must not hide a slow broker.
+func TestOnlyPartitionsThatGetBatchesExplainALag(t *testing.T) {
+	for state, explains := range map[apply.State]bool{apply.StateQuarantined: false, apply.StateRebuilding: false, apply.StateCopying: true, apply.StateOpening: true} {
+		if rep := (GroupReport{Troubled: []apply.PartitionStatus{{State: string(state)}}}); rep.waitsForAPartition() != explains {
+			t.Errorf("%s: explains a lag is not %t", state, explains)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package monitor
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+const (
+	// reachDial bounds one attempt to connect, reachTimeout all of them.
+	reachDial    = 2 * time.Second
+	reachTimeout = 4 * time.Second
+)
+
+// reachAnswer is the answer to transport.MethodReach. A node only dials addresses that its own catalog
+// has for the asking node: no peer can make it connect elsewhere.
+type reachAnswer struct {
+	Dialed map[string]string `json:"dialed"` // by address: empty if reached, else the error
+	// Received and Sent are the times of the question and the answer, in nanoseconds since
+	// 1970.
+	Received int64 `json:"came"`
+	Sent     int64 `json:"went"`
+}
+
+// PeerReach is another node's answer about this one.
+type PeerReach struct {
+	Error  string            `json:"error,omitempty"` // why the node could not be asked
+	Dialed map[string]string `json:"dialed,omitempty"`
+	// Clock is how far the other node's clock is ahead of this one's, give or take Within.
+	Clock  time.Duration `json:"clock_ns"`
+	Within time.Duration `json:"within_ns"`
+}
+
+// Reach asks the live nodes whether they reach the addresses that this node advertises, and
+// compares their clocks with its own. Any goroutine.
+func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
+	announced := c.Announcements()
+	// The status shows the nodes that are down.
+	live := slices.DeleteFunc(c.node.Peers(), func(id int32) bool { return id == c.cfg.Self || announced[id] == nil })
+	return watch.Gather(live, func(id int32) PeerReach { return c.reachFrom(ctx, id) })
+}
+
+func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
+	begin := c.suspension.now()
+	a, err := c.askReach(ctx, id)
+	end := c.suspension.now()
+	if err != nil {
+		return PeerReach{Error: err.Error()}
+	}
+	// The four times of NTP (RFC 5905, section 8). The time for dialing is no part of the round
+	// trip.
+	came, went := time.Unix(0, a.Received).Sub(begin), time.Unix(0, a.Sent).Sub(end)
+	return PeerReach{Dialed: a.Dialed, Clock: (came + went) / 2, Within: ((came - went) / 2).Abs()}
+}
+
+func (c *Monitor) askReach(ctx context.Context, id int32) (a reachAnswer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	return peercall.Ask[reachAnswer](ctx, c.node, id, transport.MethodReach, peercall.None{})
+}
+
+// handleReach answers transport.MethodReach.
+func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachAnswer, error) {
+	a := reachAnswer{Received: c.suspension.now().UnixNano()}
+	addrs := []string{c.node.Address(from.NodeID)}
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		if n := g.Catalog.Nodes[from.NodeID]; n != nil {
+			addrs = slices.AppendSeq(addrs, maps.Values(n.Listeners))
+			if n.Raft != "" && n.Raft != addrs[0] {
+				addrs = append(addrs, n.Raft)
+			}
+		}
+	})
+	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
+	a.Dialed = watch.Gather(addrs, func(addr string) string { return c.dialOnce(ctx, addr) })
+	a.Sent = c.suspension.now().UnixNano()
+	return a, nil
+}
+
+// dialOnce connects and closes the connection without sending anything.
+func (c *Monitor) dialOnce(ctx context.Context, addr string) (why string) {
+	ctx, cancel := context.WithTimeout(ctx, reachDial)
+	defer cancel()
+	conn, err := c.node.Dial(ctx, addr)
+	if err != nil {
+		return err.Error()
+	}
+	_ = conn.Close() // nothing was sent
+	return ""
+}

@@ -1,0 +1,114 @@
+package monitor
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/internal/raft/raftnode"
+)
+
+// Two nodes that cannot reach each other may both reach a third. An announcement names the nodes
+// that its sender misses, and the receiver responds with their announcements. Only what clients
+// are told, and the choice of a better connected leader, rest on relayed announcements.
+//
+// An older build asks for none and responds with none.
+
+// missedAfter is how long a node may be silent before the others are asked about it. They have
+// responded by the time Raft gives a leader up.
+const missedAfter = announceEvery * 3 / 2
+
+// relayedAnnouncement is a part of the response to transport.MethodAnnounce.
+type relayedAnnouncement struct {
+	Age          time.Duration `json:"age_ns"` // since it arrived at the node that responds
+	Announcement *Announcement `json:"announcement"`
+}
+
+// missedPeers returns the peers whose announcements are overdue.
+func (c *Monitor) missedPeers(announced map[int32]*Announcement) []int32 {
+	return slices.DeleteFunc(c.node.Peers(), func(id int32) bool {
+		return id == c.cfg.Self || announced[id] != nil && time.Since(announced[id].receivedAt) < missedAfter
+	})
+}
+
+// relay returns the response to an announcement. It has only what this node heard itself, so
+// nothing goes round in circles. That includes its own: the sender may take no connections.
+func (c *Monitor) relay(to *Announcement) ([]byte, error) {
+	var out []relayedAnnouncement
+	for id, a := range c.Announcements() {
+		if slices.Contains(to.Misses, id) {
+			out = append(out, relayedAnnouncement{time.Since(a.receivedAt), a})
+		}
+	}
+	if out == nil {
+		return nil, nil
+	}
+	return json.Marshal(out)
+}
+
+// takeRelayed stores the announcements in a peer's response. Their age counts from the time of
+// asking, so that none outlives the original.
+func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
+	strangers := c.node.Strangers()
+	if len(response) == 0 || strangers[from] != "" {
+		return nil
+	}
+	var all []relayedAnnouncement
+	if err := json.Unmarshal(response, &all); err != nil {
+		return fmt.Errorf("read relayed announcements: %w", err)
+	}
+	others := raftnode.Without(c.node.Peers(), c.cfg.Self)
+	for _, r := range all {
+		a := r.Announcement
+		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || strangers[a.Node] != "" {
+			continue
+		}
+		if err := a.check(a.Node, len(c.node.Groups())); err != nil {
+			return err
+		}
+		a.receivedAt, a.noted.relayed = asked.Add(-r.Age), true
+		c.store.addRelayed(a)
+	}
+	c.refreshView()
+	return nil
+}
+
+// newerThan compares two announcements of one node; old may be nil.
+func (a *Announcement) newerThan(old *Announcement) bool {
+	if old != nil && old.Process == a.Process {
+		return a.Number > old.Number
+	}
+	return old == nil || a.receivedAt.After(old.receivedAt)
+}
+
+func (r *store) addRelayed(a *Announcement) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if a.newerThan(r.relayed[a.Node]) {
+		r.relayed[a.Node] = a
+	}
+}
+
+// lastKnown returns the newest announcement of every node, relayed and expired ones included.
+func (r *store) lastKnown() map[int32]*Announcement {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := maps.Clone(r.announcements)
+	for id, a := range r.relayed {
+		if a.newerThan(out[id]) {
+			out[id] = a
+		}
+	}
+	return out
+}
+
+// LastKnown returns a node's newest announcement, however old, or nil. Any goroutine.
+func (c *Monitor) LastKnown(id int32) *Announcement { return c.store.lastKnown()[id] }
+
+// Known is Announcements with those that other nodes have relayed. Any goroutine.
+func (c *Monitor) Known() map[int32]*Announcement {
+	known, _ := unexpired(c.store.lastKnown())
+	return known
+}

@@ -1,0 +1,90 @@
+package monitor
+
+import (
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+)
+
+// LastReplica is a partition of which no node that is up has a complete replica, with the offsets that
+// this node's broker lacks.
+type LastReplica struct {
+	Topic string `json:"topic"`
+	fsm.Loss
+	Accepted bool `json:"accepted"` // an operator has given these offsets up
+	// Unacknowledged: no producer was told that one of them was written.
+	Unacknowledged bool `json:"unacknowledged"`
+	// NeedsBroker: the rest is served only when another broker has copied it.
+	NeedsBroker bool `json:"needs_broker"`
+}
+
+// LastReplicas returns those of this node, in the order of their Raft groups. Any goroutine.
+func (c *Monitor) LastReplicas() (all []LastReplica) {
+	for _, g := range c.node.Groups() {
+		if !c.Away(g) {
+			all = append(all, c.lastReplicas(g, c.applier.Status(g.ID).Troubled)...)
+		}
+	}
+	return all
+}
+
+func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStatus) (all []LastReplica) {
+	for _, p := range troubled {
+		left, tp := p.Salvage, fsm.TP{Topic: p.TopicID, Partition: p.Partition}
+		if left == nil {
+			continue
+		}
+		r := LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: c.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
+		if r.NeedsBroker {
+			r.To = r.From
+			g.Read(func(s *fsm.Group) {
+				if part := s.Partitions[tp]; part != nil {
+					r.To = max(r.From, part.NextOffset)
+				}
+			})
+		}
+		l, accepted := c.node.AcceptedLoss(tp)
+		r.Accepted = accepted && l.Node == r.Node && l.From <= r.From && l.To >= r.To
+		// A leader acknowledges only what its broker has, and its predecessors only what it inherited.
+		term := g.Leading.Get()
+		r.Unacknowledged = r.NeedsBroker && term != nil && term.Required[tp] <= r.From && !left.Short
+		all = append(all, r)
+	}
+	return all
+}
+
+// countSettled counts the incomplete partitions that need nothing from another node or from the Raft log.
+func (c *Monitor) countSettled(g *raftnode.Group, troubled []apply.PartitionStatus) (n int) {
+	for _, r := range c.lastReplicas(g, troubled) {
+		if r.Accepted || r.Unacknowledged {
+			n++
+		}
+	}
+	return n
+}
+
+// OnlySettled says whether a node has incomplete partitions, and all of them are settled. a may be nil.
+func (a *Announcement) OnlySettled() bool {
+	if !HasBroker(a) {
+		return false
+	}
+	settled := 0
+	for i := range a.Groups {
+		if a.Groups[i].Incomplete > a.Groups[i].Settled {
+			return false
+		}
+		settled += a.Groups[i].Settled
+	}
+	return settled > 0
+}
+
+// Lacks says whether a node announces that it has no complete replica of a partition of a group.
+func (a *Announcement) Lacks(group uint32, tp fsm.TP) bool {
+	rep := &a.Groups[group]
+	for _, p := range rep.Troubled {
+		if p.TopicID == tp.Topic && p.Partition == tp.Partition {
+			return incomplete(apply.State(p.State))
+		}
+	}
+	return a.IsWitness() || rep.Role == RoleAway || rep.Incomplete > maxTroubled
+}

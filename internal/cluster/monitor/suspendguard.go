@@ -1,0 +1,151 @@
+package monitor
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/internal/sys/mutant"
+	"lockstep/proxy"
+)
+
+// checksPerLimit is how often the clock is checked during the limit.
+const checksPerLimit = 4
+
+// suspendGuard detects that this process was suspended (SIGSTOP, a paused machine). Afterwards
+// the process would go on with its old state: Raft checks its leader lease some milliseconds
+// too late for a client that reads at once.
+//
+// A goroutine checks the clock many times during a lease. A gap of more than half a lease
+// between two checks is a suspension. Then no leadership counts as confirmed until a majority
+// has confirmed it, or it is lost, and a new view is published. If a caller asks before that
+// goroutine runs again, the last clock check is too old, and leadership counts as unconfirmed.
+//
+// begin, check and run belong to that goroutine, confirmedCount and notePublished to the one
+// that builds views. Any goroutine may call leadershipConfirmed.
+type suspendGuard struct {
+	limit time.Duration // a longer gap is a suspension
+	now   func() time.Time
+
+	lastCheck   atomic.Pointer[time.Time] // nil before begin
+	suspensions atomic.Uint64             // number of suspensions; raised before lastCheck changes
+	confirmed   atomic.Uint64             // number of the last suspension after which every leadership was confirmed or lost
+	published   atomic.Uint64             // number of the last suspension that the published view takes into account
+}
+
+// gap is the time between two clock checks. The monotonic clock may stop with the machine, so
+// the wall clock counts, too. If that is set forward, leaderships are confirmed once too often.
+func gap(from, to time.Time) time.Duration {
+	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
+}
+
+func (a *suspendGuard) begin() {
+	now := a.now()
+	a.lastCheck.Store(&now)
+}
+
+// check returns how long this process was suspended since the last check, 0 if it was not.
+func (a *suspendGuard) check() time.Duration {
+	now := a.now()
+	slept := gap(*a.lastCheck.Load(), now)
+	if slept > a.limit {
+		a.suspensions.Add(1) // before lastCheck, so that no reader sees the new time with the old number
+	} else {
+		slept = 0
+	}
+	a.lastCheck.Store(&now)
+	return slept
+}
+
+// leadershipConfirmed says whether the published view is right about this node's leaderships.
+func (a *suspendGuard) leadershipConfirmed() bool {
+	now := a.now()
+	looked := a.lastCheck.Load()
+	if looked == nil || mutant.On(mutant.ServeWhenDeposed) {
+		return true // this node leads nothing before begin
+	}
+	return gap(*looked, now) <= a.limit && a.suspensions.Load() == a.published.Load()
+}
+
+// confirmedCount is read before a view is built, and passed to notePublished afterwards.
+func (a *suspendGuard) confirmedCount() uint64 { return a.confirmed.Load() }
+
+func (a *suspendGuard) notePublished(confirmed uint64) { a.published.Store(confirmed) }
+
+// run checks the clock until the context ends. confirm returns when every leadership from
+// before the call is confirmed or lost; shown asks for a new view.
+func (a *suspendGuard) run(ctx context.Context, confirm func(context.Context) error, slept func(time.Duration), shown func()) {
+	t := time.NewTicker(max(a.limit/checksPerLimit, time.Millisecond))
+	defer t.Stop()
+	stop := func() {}
+	defer func() { stop() }()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+		suspended := a.check()
+		if suspended == 0 {
+			continue
+		}
+		slept(suspended)
+		stop() // an earlier confirmation may rest on answers from before this suspension
+		stop = a.confirmAfter(ctx, a.suspensions.Load(), confirm, shown)
+	}
+}
+
+// confirmAfter confirms the leaderships after a suspension, in a goroutine that stop ends.
+func (a *suspendGuard) confirmAfter(ctx context.Context, which uint64, confirm func(context.Context) error, shown func()) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if confirm(ctx) == nil && ctx.Err() == nil {
+			a.confirmed.Store(which)
+			shown()
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// confirmLeaderships returns when a majority has confirmed every group that this node leads, or
+// the leadership is lost.
+func (c *Monitor) confirmLeaderships(ctx context.Context) error {
+	var all errgroup.Group
+	for _, g := range c.node.Groups() {
+		all.Go(func() error { return g.Confirm(ctx) })
+	}
+	return all.Wait()
+}
+
+func (c *Monitor) watchSuspensions(ctx context.Context) {
+	c.suspension.run(ctx, c.confirmLeaderships, func(slept time.Duration) {
+		c.log.Warn("this process was paused (stopped, or without CPU); it serves no reads until a majority confirms what it leads",
+			"for", slept.Round(time.Millisecond).String(), "limit", c.suspension.limit.String())
+	}, c.refreshView)
+}
+
+// withoutOwnLeaders returns a copy of a view without this node's leaderships. It is used while they
+// are unconfirmed.
+func withoutOwnLeaders(full *proxy.View) *proxy.View {
+	v := *full
+	v.Topics = make(map[string]*proxy.Topic, len(full.Topics))
+	for name, t := range full.Topics {
+		copied := *t
+		copied.Partitions = slices.Clone(t.Partitions)
+		for n, p := range t.Partitions {
+			if p.Leader == v.Self {
+				copied.Partitions[n].Leader = -1
+			}
+		}
+		v.Topics[name] = &copied
+	}
+	return &v
+}

@@ -1,0 +1,382 @@
+package monitor
+
+import (
+	"errors"
+	"maps"
+	"net"
+	"reflect"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/mutant"
+	"lockstep/proxy"
+)
+
+// Published is one view for clients, with what the node needs to route requests.
+type Published struct {
+	View    *proxy.View
+	topics  *publishedTopics
+	Leaders []int32   // by group: the leader that clients can trust, -1 if none
+	expires time.Time // when the first announcement that it was built from expires
+	heard   int       // valid announcements; those who wait for a view also read them
+
+	unconfirmed func() *proxy.View // withoutOwnLeaders of View, built at the first call
+}
+
+// same reports whether the new view changes nothing for its readers.
+func (s *Published) same(old *Published) bool {
+	if old == nil || s.heard != old.heard || s.topics != old.topics || !slices.Equal(s.Leaders, old.Leaders) {
+		return false
+	}
+	a, b := *s.View, *old.View
+	a.Topics, b.Topics = nil, nil // compared above, and too many to compare here
+	return reflect.DeepEqual(a, b)
+}
+
+// publishedTopics are the topics of a view. They are immutable. With ten thousand partitions
+// they are expensive to build, so they are only built again when their inputs have changed.
+type publishedTopics struct {
+	inputs topicInputs
+	topics map[string]*proxy.Topic
+	routes map[uint64][]uint32 // group by partition, by topic id
+
+	growing  []string
+	adopting []string // adopted, and not open yet
+}
+
+// topicInputs is everything that publishedTopics are built from.
+type topicInputs struct {
+	version       uint64              // of the catalog
+	seed          fsm.TopicSeed       // at that version
+	catalog       []*fsm.CatalogTopic // at that version
+	leaders       []int32             // by group
+	replicas      []int32
+	isr           []int32
+	groupISR      [][]int32 // by group: its in-sync replicas, in place of isr
+	groupReplicas [][]int32 // by group: its replicas, the preferred leader first
+	notReady      []fsm.TP  // sorted
+	witness       bool      // the cluster has one
+	witnessed     []bool    // by group: the witness counts as an in-sync replica
+	members       []int32   // the nodes with a broker that stay
+	replacing     bool      // a node's successor is no member yet
+	lacks         []lack
+	full          []bool // by group: see disksFull
+}
+
+func (f *topicInputs) same(old *topicInputs) bool {
+	return f.version == old.version && slices.Equal(f.leaders, old.leaders) && slices.Equal(f.replicas, old.replicas) &&
+		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
+		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady) &&
+		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed) && slices.Equal(f.members, old.members) &&
+		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks) && slices.Equal(f.full, old.full)
+}
+
+// View implements proxy.Cluster. After this process was suspended the view shows no partition
+// as led by this node until a majority has confirmed its leaderships.
+func (c *Monitor) View() *proxy.View {
+	s := c.views.published.Get()
+	if !c.suspension.leadershipConfirmed() {
+		return s.unconfirmed()
+	}
+	return s.View
+}
+
+// Changed implements proxy.Cluster.
+func (c *Monitor) Changed() (*proxy.View, <-chan struct{}) {
+	s, changed := c.views.published.Changed()
+	return s.View, changed
+}
+
+// buildView builds a view from the catalog and the announcements. Only New calls it, and then
+// the goroutine of publishLoop.
+func (c *Monitor) buildView() *Published {
+	last := c.store.lastKnown()
+	announced, expires := unexpired(last)
+	s := &Published{expires: expires, heard: len(c.Announcements())}
+	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1, MetadataVersion: metadataVersion(last)}
+	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
+	from := topicInputs{}
+	var nodes []*fsm.CatalogNode
+	var places map[uint32]*fsm.Placement
+	var coordinates bool
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		from.version, from.seed = g.Catalog.Version, g.Catalog.TopicSeed
+		if c.views.lastTopics != nil && c.views.lastTopics.inputs.version == from.version {
+			from.catalog = c.views.lastTopics.inputs.catalog
+		} else {
+			from.catalog = slices.Collect(maps.Values(g.Catalog.Topics))
+		}
+		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
+		places, v.Adoption = g.Catalog.Placements, c.adoption(g.Catalog)
+		coordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
+		v.FeatureLevel = g.Catalog.FeatureLevel
+		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
+		if g.Catalog.FeatureLevel < fsm.TransactionLevel {
+			v.NoTransactions = outdatedForTransactions(announced)
+		}
+	})
+	v.Nodes, from.isr = c.visibleNodes(nodes, places, announced)
+	for i := range v.Nodes {
+		from.replicas = append(from.replicas, v.Nodes[i].ID)
+	}
+	c.views.visibility.hideNodes(v.Nodes, announced)
+	c.addGroups(s, &from, places, last, announced)
+	c.addWitness(s, &from, nodes)
+	from.noteMembers(nodes)
+	from.noteLacks(last)
+	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
+	if coordinates {
+		v.Coordinator = s.Leaders[fsm.CatalogGroup]
+	}
+	slices.SortFunc(from.notReady, fsm.TP.Compare)
+	if c.views.lastTopics == nil || !from.same(&c.views.lastTopics.inputs) {
+		c.views.lastTopics = from.build(c.previousSettings)
+	}
+	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, c.views.lastTopics)
+	s.topics, v.Topics, v.Growing = c.views.lastTopics, c.views.lastTopics.topics, c.views.lastTopics.growing
+	return s
+}
+
+// visibleNodes returns the nodes that clients may see, by ascending id, and the ids of those whose broker
+// is up.
+func (c *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) (out []proxy.Node, up []int32) {
+	slices.SortFunc(nodes, func(a, b *fsm.CatalogNode) int { return int(a.ID) - int(b.ID) })
+	for _, n := range nodes {
+		if n.Witness {
+			continue
+		}
+		if n.State != fsm.NodeMember && n.State != fsm.NodeLeaving && !(n.State == fsm.NodeJoining && c.leadsAny(n.ID, places, announced)) {
+			continue // clients cannot use them yet, or no longer
+		}
+		a := announced[n.ID]
+		if a != nil && n.ID != c.cfg.Self && (c.Gone(n.ID) || replaced(a, announced)) {
+			a = nil
+		}
+		alive := a != nil && !a.Stopping || n.ID == c.cfg.Self
+		out = append(out, proxy.Node{ID: n.ID, Rack: n.Rack, Alive: alive, Listeners: endpoints(n.Listeners)})
+		if a != nil && a.Broker.Up {
+			up = append(up, n.ID)
+		}
+	}
+	return out, up
+}
+
+// controllerNode returns the catalog's leader. If clients do not see that node it returns
+// another one: every node answers administrative requests.
+func controllerNode(nodes []proxy.Node, leader int32) int32 {
+	first := int32(-1)
+	for _, n := range nodes {
+		if n.Alive && (first < 0 || n.ID == leader) {
+			first = n.ID
+		}
+	}
+	return first
+}
+
+// leadsAny says whether a node leads a group. A joining node leads one if it was leaving, and
+// its removal was taken back.
+func (c *Monitor) leadsAny(id int32, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) bool {
+	return slices.ContainsFunc(c.node.Groups(), func(g *raftnode.Group) bool {
+		leader, _ := c.groupLeader(g, places[g.ID], announced)
+		return leader == id
+	})
+}
+
+// previousSettings returns a function that looks up the settings which a partition still has
+// while newer ones are on their way to its group. It returns nil if all groups have the newest
+// settings.
+func (c *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]string, bool) {
+	if t.Configured >= t.Revision {
+		return nil
+	}
+	return func(partition int32) (config map[string]string, before bool) {
+		c.node.Group(t.Groups[partition]).Read(func(g *fsm.Group) {
+			if o := g.Topics[t.ID]; o != nil && o.Revision < t.Revision {
+				config, before = o.Config, true
+			}
+		})
+		return config, before
+	}
+}
+
+// build builds the topics that clients see.
+func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
+	out := &publishedTopics{inputs: *f, topics: make(map[string]*proxy.Topic, len(f.catalog)), routes: make(map[uint64][]uint32, len(f.catalog))}
+	out.growing = growingTopics(f.catalog)
+	for _, t := range f.catalog {
+		if t.Adopted != nil && t.Opened == 0 && t.State != fsm.TopicDeleting {
+			out.adopting = append(out.adopting, t.Name)
+		}
+		if t.State == fsm.TopicDeleting || t.Opened == 0 {
+			continue
+		}
+		out.routes[t.ID] = t.Groups
+		out.topics[t.Name] = f.buildTopic(t)
+		out.topics[t.Name].Before = before(t)
+	}
+	return out
+}
+
+// notReadyIn lists the partitions of a group that its leader cannot serve: as the leader
+// announced them or, if this node leads the group, as they are now.
+func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, said *GroupReport) []fsm.TP {
+	switch {
+	case said == nil:
+		return nil
+	case leader == c.cfg.Self:
+		if l := g.Leading.Get(); l != nil {
+			return c.ownNotReady(g, l)
+		}
+	}
+	return said.NotReady
+}
+
+// catalogMark is the index that this node must have applied in the catalog before it may call a
+// topic unknown: the leader's applied index in its first announcement. Until then this node's
+// catalog may be outdated.
+type catalogMark struct {
+	leader  int32
+	term    uint64
+	applied uint64
+}
+
+func (m *catalogMark) reached(leader int32, said *GroupReport, applied uint64) bool {
+	if leader < 0 || said == nil {
+		*m = catalogMark{}
+		return false
+	}
+	if m.leader != leader || m.term != said.Term {
+		*m = catalogMark{leader, said.Term, said.AppliedIndex}
+	}
+	return applied >= m.applied
+}
+
+func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
+	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(f.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
+	if t.KnownAs != nil {
+		out.Epochs = t.KnownAs.Epochs
+	}
+	for n := range out.Partitions {
+		p := proxy.Partition{Leader: -1, Replicas: f.replicas, ISR: f.isr}
+		g := t.Groups[n]
+		if int(g) < len(f.leaders) {
+			p.Leader = f.leaders[g]
+		}
+		if int(g) < len(f.groupReplicas) && f.groupReplicas[g] != nil {
+			p.Replicas = f.groupReplicas[g]
+		}
+		if int(g) < len(f.groupISR) {
+			p.ISR = f.groupISR[g]
+		}
+		if len(p.Replicas) < len(f.replicas) {
+			p.ISR = intersect(p.ISR, p.Replicas)
+		}
+		tp := fsm.TP{Topic: t.ID, Partition: int32(n)}
+		if _, bad := slices.BinarySearchFunc(f.notReady, tp, fsm.TP.Compare); bad {
+			p.Leader = -1
+		}
+		p.ISR = f.keeping(p.ISR, g, tp, p.Leader)
+		if few := limitReplicas(p.Replicas, int(t.Replicas), p.Leader); len(few) < len(p.Replicas) {
+			p.Replicas, p.ISR = few, intersect(p.ISR, few)
+		}
+		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
+		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.keeping(f.members, g, tp, p.Leader)) >= 2
+		p.Replacing, p.Full = f.replacing && t.Replicas != 1, int(g) < len(f.full) && f.full[g]
+		out.Partitions[n] = p
+	}
+	return out
+}
+
+// intersect returns those of ids that are in replicas.
+func intersect(ids, replicas []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !slices.Contains(replicas, id) })
+}
+
+// groupLeader returns the leader of a group as clients are told it, with its report. It also
+// tells the node's group which leader the announcements name, because a node that does not hold
+// the group learns it nowhere else.
+func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
+	if p != nil && c.awayFrom(g, announced) {
+		leader, said := AnnouncedLeader(g.ID, announced)
+		g.NoteAnnouncedLeader(max(leader, 0)) // proposals are forwarded there
+		return leader, said
+	}
+	g.NoteAnnouncedLeader(0)
+	return c.localGroupLeader(g, announced)
+}
+
+// localGroupLeader returns the leader of a group that this node holds, with its report. Of all
+// nodes that announce themselves as the leader, the one with the highest term counts, and this
+// node's own Raft must agree. If that knows no leader, it is enough that another node hears one.
+func (c *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+	leader, said := AnnouncedLeader(g.ID, announced)
+	if g.StandsStill() { // this node's Raft learns of no other leader
+		if leader == c.cfg.Self {
+			return -1, nil
+		}
+		return leader, said
+	}
+	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
+		own := g.Leading.Get() != nil
+		elsewhere := said != nil && announced[leader].noted.relayed && g.Leader.Get() == 0 && !outdatedTerm(g, said)
+		if (leader == c.cfg.Self) != own || g.Leader.Get() != leader && !elsewhere {
+			return -1, nil
+		}
+	}
+	return leader, said
+}
+
+func endpoints(listeners map[string]string) map[string]proxy.Endpoint {
+	out := make(map[string]proxy.Endpoint, len(listeners))
+	for name, address := range listeners {
+		host, port, err := net.SplitHostPort(address)
+		if err != nil {
+			continue
+		}
+		n, err := strconv.ParseInt(port, 10, 32)
+		if err != nil {
+			continue
+		}
+		out[name] = proxy.Endpoint{Host: host, Port: int32(n)}
+	}
+	return out
+}
+
+// GroupOf returns the group of a partition, nil if the published view does not have the
+// partition.
+func (c *Monitor) GroupOf(topic uint64, partition int32) *raftnode.Group {
+	groups := c.views.published.Get().topics.routes[topic]
+	if partition < 0 || int(partition) >= len(groups) {
+		return nil
+	}
+	return c.node.Group(groups[partition])
+}
+
+// CatalogVersion is the version of the catalog that the view was built from.
+func (s *Published) CatalogVersion() uint64 { return s.topics.inputs.version }
+
+// Topic returns the topic with that id, nil if the view has none.
+func (s *Published) Topic(id uint64, name string) *proxy.Topic {
+	if t := s.View.Topics[name]; t != nil && t.ID == id {
+		return t
+	}
+	return nil
+}
+
+// MayHaveRecords returns why clients may have written to a new topic. It returns nil if all
+// leaders of its groups are known, and none serves a partition. If only some brokers refuse the
+// topic, leadership goes to the others (see stuck).
+func (s *Published) MayHaveRecords(id uint64, name string) error {
+	t := s.Topic(id, name)
+	switch {
+	case t != nil && slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader >= 0 }):
+		return errors.New("other brokers have it")
+	case t == nil, slices.ContainsFunc(s.topics.routes[id], func(g uint32) bool { return s.Leaders[g] < 0 }):
+		return errors.New("its leaders are not known")
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package monitor
+
+import (
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/proxy"
+)
+
+// visibility decides which nodes clients see, as far as that depends on the nodes' brokers. A
+// node whose broker is down cannot serve clients, so they do not see it, as with a dead broker
+// in Kafka. A short failure or a short recovery changes nothing.
+type visibility struct {
+	hideAfter time.Duration // a broker may be down for this long
+	nodes     map[int32]*brokerVisibility
+}
+
+type brokerVisibility struct {
+	up     bool
+	since  time.Time // of the last change of up
+	wasUp  bool      // in any announcement
+	hidden bool
+}
+
+// update takes the state of a node's broker. It returns whether clients see the node.
+func (p *visibility) update(id int32, up bool, now time.Time) bool {
+	n := p.nodes[id]
+	if n == nil {
+		n = &brokerVisibility{up: up, since: now}
+		p.nodes[id] = n
+	}
+	if n.up != up {
+		n.up, n.since = up, now
+	}
+	switch {
+	case !n.wasUp: // a broker that was never up gets no grace period
+		n.hidden = !up
+	case up && now.Sub(n.since) >= fitness.HealthyFor:
+		n.hidden = false
+	case !up && now.Sub(n.since) >= p.hideAfter:
+		n.hidden = true
+	}
+	n.wasUp = n.wasUp || up
+	return !n.hidden
+}
+
+// hideNodes marks the nodes that clients are not to see as not alive. If no broker is up, all
+// live nodes stay visible: a client without any address could not come back.
+func (p *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announcement) {
+	now := time.Now()
+	hidden := make(map[int32]bool)
+	alive := 0
+	for _, n := range nodes {
+		a := announced[n.ID]
+		if a == nil {
+			delete(p.nodes, n.ID)
+		} else {
+			hidden[n.ID] = !p.update(n.ID, a.Broker.Up, now)
+		}
+		if n.Alive && !hidden[n.ID] {
+			alive++
+		}
+	}
+	for i := range nodes {
+		if alive > 0 && hidden[nodes[i].ID] {
+			nodes[i].Alive = false
+		}
+	}
+}
+
+// replaced reports whether a node has fallen silent and another one leads in its place.
+//
+// As in Kafka, the Metadata that names the new leader must not list the dead node. librdkafka
+// does not ask again, and a request that it has queued for a listed node waits for a minute.
+// If that request is FindCoordinator, the member loses its session.
+func replaced(a *Announcement, announced map[int32]*Announcement) bool {
+	if time.Since(a.receivedAt) < announceEvery*3/2 {
+		return false // after a handover its next announcement is under way
+	}
+	for group := range a.Groups {
+		if leader, _ := AnnouncedLeader(uint32(group), announced); a.Groups[group].Leading && leader != a.Node {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,179 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/progress"
+)
+
+// OfBackup begins the warnings about the backup.
+const OfBackup = "the backup "
+
+// lateAfter is how much older than backup.interval the last complete point may be.
+const lateAfter = 5 * time.Minute
+
+// unprovenAfter is the day between two readings, and a day for the reading.
+const unprovenAfter = 48 * time.Hour
+
+// Backup is the continuous backup.
+type Backup struct {
+	Uploader int32 `json:"uploader"` // 0 if there is none
+	// Age is the time since the store last had everything, in seconds; -1 if that is not known.
+	Age     float64   `json:"age_seconds"`
+	Oldest  time.Time `json:"oldest,omitzero"`   // of the complete points
+	Copying bool      `json:"copying,omitempty"` // a full copy is under way
+	Problem string    `json:"problem,omitempty"`
+	// Proven is the time since all that the newest point needed was read back, in seconds. It is absent if that
+	// never happened, as it is in an older node's answer.
+	Proven *float64 `json:"proven_seconds,omitempty"`
+	// Damaged says that the store has lost some of the last complete point.
+	Damaged bool `json:"damaged,omitempty"`
+	// ReadOnly says that no node that is up has an interval.
+	ReadOnly bool `json:"read_only,omitempty"`
+}
+
+func (b *Backup) String() string {
+	text := "no complete point yet"
+	switch {
+	case b.ReadOnly:
+		return "only read (backup.interval is 0)"
+	case b.Damaged:
+		text = "its last point is damaged or gone"
+	case b.Age >= 0:
+		text = "complete " + about(b.Age) + " ago"
+	}
+	if b.Proven != nil {
+		text += ", proven " + about(*b.Proven) + " ago"
+	} else if !b.Oldest.IsZero() && !b.Damaged {
+		text += ", not proven yet"
+	}
+	if !b.Oldest.IsZero() {
+		text += ", back to " + b.Oldest.UTC().Format("2 Jan 15:04 MST")
+	}
+	if b.Copying {
+		text += ", making a full copy"
+	}
+	if b.Uploader == 0 {
+		return text + " (no node can upload)"
+	}
+	return fmt.Sprintf("%s (node %d)", text, b.Uploader)
+}
+
+// about writes seconds in the unit that suits them.
+func about(seconds float64) string {
+	switch {
+	case seconds < 120:
+		return fmt.Sprintf("%.0f s", seconds)
+	case seconds < 2*3600:
+		return fmt.Sprintf("%.0f min", seconds/60)
+	}
+	return fmt.Sprintf("%.0f h", seconds/3600)
+}
+
+// addBackup only warns: a store that is away is no reason to hold up a rolling restart.
+func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader int32, now time.Time) {
+	var newest monitor.BackupReport
+	reports := make(map[int32]monitor.BackupReport)
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		s.addRestore(id, announced[id].Restore)
+		r := announced[id].Backup
+		if r == nil {
+			continue
+		}
+		if reports[id] = *r; s.Backup == nil || id == uploader || newest.IntervalMs == 0 {
+			s.Backup, newest = &Backup{Uploader: uploader}, *r
+		}
+	}
+	b := s.Backup
+	if b == nil {
+		return
+	}
+	age := func(ms int64) float64 {
+		if ms == 0 || newest.Unsound {
+			return -1
+		}
+		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
+	}
+	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Unsound
+	if proven := age(newest.ProvenMs); proven >= 0 {
+		b.Proven = &proven
+	}
+	if b.Age = age(newest.CompleteMs); newest.OldestMs != 0 {
+		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
+	}
+	for _, warning := range slices.Concat(b.warnings(newest), ofNodes(reports, b.Problem == "")) {
+		s.Warnings = append(s.Warnings, OfBackup+warning)
+	}
+}
+
+// warnings returns those of the uploader.
+func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
+	switch late := b.Age > (lateAfter + time.Duration(r.IntervalMs)*time.Millisecond).Seconds(); {
+	case late && !b.ReadOnly:
+		all = append(all, "has had no complete point for "+about(b.Age)+": "+cmp.Or(b.Problem, "the store is too slow, or does not respond"))
+	case b.Problem != "":
+		all = append(all, "has no new complete point: "+b.Problem)
+	}
+	for _, damage := range r.Damage {
+		all = append(all, "is damaged in "+damage+"; a newer full copy replaces it, and lockstep backup verify says which earlier points are sound")
+	}
+	switch {
+	case r.Unproven != "":
+		all = append(all, "cannot be read back: "+r.Unproven)
+	case b.Proven != nil && *b.Proven > unprovenAfter.Seconds():
+		all = append(all, "has not been read back for two days: raise backup.bytes_per_second, or run lockstep backup verify")
+	}
+	if r.Undeleted != "" {
+		all = append(all, "cannot delete its old generations: "+r.Undeleted)
+	}
+	for _, folder := range r.Others {
+		all = append(all, "has a generation from another history, of a drill or from before a lockstep recover, and never deletes it: remove "+folder+" from the store when nobody needs it")
+	}
+	if r.Forked != "" {
+		all = append(all, r.Forked)
+	}
+	return append(all, r.OfStore...)
+}
+
+// ofNodes returns the warnings about single nodes. That one cannot reach the store is news only if another can.
+func ofNodes(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
+	var keys []string
+	distinct := make(map[string]bool)
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[id]
+		if r.Key != "" {
+			keys, distinct[r.Key] = append(keys, fmt.Sprintf("node %d has %s", id, r.Key)), true
+		}
+		if r.Unstored > 0 {
+			all = append(all, fmt.Sprintf("lacks %d offsets that were deleted before node %d could store them", r.Unstored, id))
+		}
+		if r.Unreached != "" && reached {
+			all = append(all, fmt.Sprintf("is out of the reach of node %d, which could not take it over: %s", id, r.Unreached))
+		}
+	}
+	if len(distinct) > 1 {
+		all = append(all, "is encrypted with different keys ("+strings.Join(keys, ", ")+"): give every node the same backup.key_file, with all of these keys in it and the same one first")
+	}
+	return all
+}
+
+func (s *Cluster) addRestore(id int32, r *monitor.RestoreReport) {
+	if r == nil {
+		return
+	}
+	what := fmt.Sprintf("%d topics", r.Topics)
+	if r.Topic != "" {
+		what = "topic " + r.Topic
+	}
+	text := fmt.Sprintf(OfBackup+"is being restored by node %d: %s, %s of %s", id, what, progress.Bytes(r.Bytes), progress.Bytes(r.Total))
+	if r.Problem != "" {
+		text += "; it stands still, and lockstep restore --cancel removes it: " + r.Problem
+	}
+	s.Warnings = append(s.Warnings, text)
+}

@@ -1,0 +1,45 @@
+package status
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/internal/cluster/monitor"
+)
+
+func TestBackup(t *testing.T) {
+	now := time.Date(2027, 1, 15, 8, 0, 0, 0, time.UTC)
+	ago := func(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
+	for _, c := range []struct {
+		change        func(uploader, other *monitor.BackupReport)
+		line, warning string
+	}{
+		{func(_, _ *monitor.BackupReport) {}, "complete 4 s ago, proven 3 h ago, back to 14 Jan 08:00 UTC (node 1)", ""},
+		{func(u, _ *monitor.BackupReport) { u.ProvenMs = 0 }, "complete 4 s ago, not proven yet", ""},
+		{func(u, _ *monitor.BackupReport) { u.ProvenMs = ago(49 * time.Hour) }, "complete", "has not been read back for two days"},
+		{func(u, _ *monitor.BackupReport) { u.Unproven = "denied" }, "complete", "cannot be read back: denied"},
+		{func(u, _ *monitor.BackupReport) { u.Unsound, u.Damage = true, []string{"generation 1: x"} }, "its last point is damaged or gone, back", "is damaged in generation 1: x"},
+		{func(u, _ *monitor.BackupReport) { u.OfStore = []string{"is in a bucket"} }, "complete", "the backup is in a bucket"},
+		{func(_, o *monitor.BackupReport) { o.Key = "b" }, "complete", "different keys (node 1 has a, node 2 has b)"},
+		{func(_, o *monitor.BackupReport) { o.Key = "" }, "complete", ""}, // an older build
+		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "out of the reach of node 2, which could not take it over: denied"},
+		{func(u, o *monitor.BackupReport) { u.Problem, o.Unreached = "away", "away" }, "complete", "has no new complete point: away"},
+	} {
+		uploader := monitor.BackupReport{IntervalMs: 10_000, Key: "a", CompleteMs: ago(4 * time.Second), ProvenMs: ago(3 * time.Hour), OldestMs: ago(24 * time.Hour)}
+		other, s := uploader, new(Cluster)
+		c.change(&uploader, &other)
+		s.addBackup(map[int32]*monitor.Announcement{1: {Backup: &uploader}, 2: {Backup: &other}}, 1, now)
+		if !strings.HasPrefix(s.Backup.String(), c.line) || len(s.Warnings) != min(1, len(c.warning)) || !strings.Contains(strings.Join(s.Warnings, ""), c.warning) {
+			t.Errorf("%q with %q, want %q with %q", s.Backup, s.Warnings, c.line, c.warning)
+		}
+	}
+}
+
+func TestBackupOfAnOlderNodeIsNotProven(t *testing.T) {
+	var b Backup
+	if err := json.Unmarshal([]byte(`{"uploader":1,"age_seconds":4,"oldest":"2027-01-14T08:00:00Z"}`), &b); err != nil || !strings.Contains(b.String(), "not proven") {
+		t.Errorf("%s, %v", &b, err)
+	}
+}

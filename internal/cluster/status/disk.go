@@ -1,0 +1,66 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/progress"
+)
+
+const freeSpace = "; delete a topic, lower a retention or add space"
+
+// addDisks says which disks are low on space, or will be within a day.
+func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
+	var low []string
+	var first *diskspace.Report // that is low, or will be
+	disks, soon := 0, 0
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		d := announced[id].Disk
+		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // a restore says so itself
+			s.Problems = append(s.Problems, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
+		}
+		switch {
+		case d == nil:
+			continue
+		case d.Low:
+			low = append(low, fmt.Sprintf("node %d has %s", id, progress.Bytes(d.Room)))
+		case d.Soon():
+			soon++
+		}
+		if disks++; (d.Low || d.Soon()) && (first == nil || d.FullIn < first.FullIn) {
+			first = d
+		}
+	}
+	next := freeSpace
+	if first != nil && first.InDataDir {
+		next = "; add space"
+	}
+	lowText := fmt.Sprintf("%d of %d disks have reached disk.reserve (%s)", len(low), disks, strings.Join(low, ", "))
+	switch {
+	case first == nil:
+	case monitor.DisksFull(announced):
+		s.Problems = append(s.Problems, "producers are refused: "+lowText+largest(first)+next)
+	case len(low) > 0:
+		s.Warnings = append(s.Warnings, lowText+largest(first)+next)
+	default:
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%d of %d disks fill in about %s%s", soon, disks, about(first.FullIn), largest(first)))
+	}
+}
+
+func largest(d *diskspace.Report) string {
+	if d.InDataDir {
+		return "; it is the disk of data_dir, which has no topics"
+	}
+	var all []string
+	for _, t := range d.Largest {
+		all = append(all, t.Topic+" "+progress.Bytes(t.Bytes))
+	}
+	if all == nil {
+		return ""
+	}
+	return "; largest topics: " + strings.Join(all, ", ")
+}

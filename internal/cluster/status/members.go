@@ -1,0 +1,99 @@
+package status
+
+import (
+	"cmp"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+)
+
+// Member is a node's report on one member (lockstep members list).
+type Member struct {
+	ID          int32  `json:"id"`
+	State       string `json:"state"` // member, awaited, joining, leaving or gone
+	Raft        string `json:"raft"`
+	Incarnation string `json:"incarnation,omitempty"`
+	Alive       bool   `json:"alive"`
+	Witness     bool   `json:"witness,omitempty"`
+	Excused     bool   `json:"excused,omitempty"`
+	Drained     bool   `json:"drained,omitempty"`
+	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
+	// learner.
+	Leads  []uint32 `json:"leads,omitempty"`
+	Votes  []uint32 `json:"votes,omitempty"`
+	Learns []uint32 `json:"learns,omitempty"`
+	// Lag is how many entries its broker is behind, in all groups together. Incomplete counts the
+	// partitions of which it has no complete copy.
+	Lag        uint64 `json:"lag"`
+	Incomplete int    `json:"unsound"`
+	Problem    string `json:"problem,omitempty"`
+}
+
+// Members reports on every node in the catalog or the configuration. Any goroutine.
+func (c *Reporter) Members() []Member {
+	_, nodes := c.node.CatalogNodes()
+	announced := c.monitor.Announcements()
+	for id, n := range nodes {
+		if a := announced[id]; a != nil && a.Incarnation != n.Incarnation {
+			delete(announced, id) // a former incarnation
+		}
+	}
+	strangers := c.strangers(announced)
+	var out []Member
+	for _, id := range c.node.KnownNodes(nodes) {
+		m := Member{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: strangers[id]}
+		if n := nodes[id]; n != nil {
+			m.Raft, m.Incarnation, m.Witness, m.Excused, m.Drained = n.Raft, n.Incarnation, n.Witness, n.Excused, n.Drained
+			if n.State != fsm.NodeMember {
+				m.State = string(n.State)
+			}
+		}
+		if a := announced[id]; a != nil {
+			m.Alive = true
+			m.Problem = cmp.Or(m.Problem, a.Problem)
+		}
+		if m.State == string(fsm.NodeGone) {
+			m.Problem = ""
+		}
+		out = append(out, m)
+	}
+	for _, g := range c.node.Groups() {
+		addGroup(out, g.ID, announced)
+	}
+	return out
+}
+
+// addGroup adds what the leader of a group reports on its members.
+func addGroup(out []Member, group uint32, announced map[int32]*monitor.Announcement) {
+	var lead *monitor.GroupReport
+	for _, a := range announced {
+		if rep := &a.Groups[group]; rep.Leading && (lead == nil || rep.Term > lead.Term) {
+			lead = rep
+		}
+	}
+	if lead == nil {
+		return
+	}
+	for i := range out {
+		m := &out[i]
+		voter, in := lead.Servers[m.ID]
+		switch {
+		case voter:
+			m.Votes = append(m.Votes, group)
+		case in:
+			m.Learns = append(m.Learns, group)
+		}
+		a := announced[m.ID]
+		if !in || a == nil {
+			continue
+		}
+		rep := &a.Groups[group]
+		if rep.Leading {
+			m.Leads = append(m.Leads, group)
+		}
+		if rep.BrokerIndex < lead.AppliedIndex {
+			m.Lag += lead.AppliedIndex - rep.BrokerIndex
+		}
+		m.Incomplete += rep.Incomplete
+	}
+}

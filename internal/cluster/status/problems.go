@@ -1,0 +1,189 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply/topics"
+)
+
+func (s *Cluster) addProblems(n *Node) {
+	switch {
+	case n.Membership == string(fsm.NodeAwaited):
+		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" has not joined yet: start it with an empty data_dir")
+	case n.Problem != "":
+		s.Problems = append(s.Problems, "node "+itoa(n.ID)+": "+n.Problem)
+	case !n.Alive:
+		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is unreachable")
+	case n.Broker.State != "up" && !n.Witness:
+		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
+	}
+	if n.Drained {
+		s.Warnings = append(s.Warnings, "node "+itoa(n.ID)+" is drained, and leads only if no other node can: lockstep undrain "+itoa(n.ID)+" ends that")
+	}
+}
+
+// addFindings adds what a node has found by itself. a is nil if the node is silent.
+func (s *Cluster) addFindings(a *monitor.Announcement) {
+	if a == nil {
+		return
+	}
+	if len(a.FormerTopics) > 0 {
+		s.Problems = append(s.Problems, formerTopicsProblem(a.Node, a.FormerTopics))
+	}
+	for _, p := range a.Findings.Problems {
+		s.Problems = append(s.Problems, "node "+itoa(a.Node)+": "+p)
+	}
+	for _, w := range a.Findings.Warnings {
+		s.Warnings = append(s.Warnings, "node "+itoa(a.Node)+": "+w)
+	}
+}
+
+// formerTopicsProblem describes the topics of a node's broker that an earlier cluster wrote.
+// A node with a lost or wrong data_dir begins a new cluster beside them.
+func formerTopicsProblem(node int32, names []string) string {
+	return fmt.Sprintf("the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and correct data_dir; otherwise adopt the topics with lockstep adopt",
+		node, len(names), names[0])
+}
+
+func (s *Cluster) addGroupProblems(g *Group) {
+	if g.Leader == 0 {
+		s.Problems = append(s.Problems, "group "+itoa(int32(g.Group))+" has no leader"+g.witnessLeads())
+	}
+	for _, m := range g.Members {
+		for _, q := range m.Quarantined {
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
+		}
+		if m.stuck != "" {
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" cannot open or attach "+m.stuck)
+		}
+		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow Raft group "+itoa(int32(g.Group))+": its role is "+m.Role)
+		}
+		if p := m.lagProblem(g.Group); p != "" {
+			s.Problems = append(s.Problems, p)
+		}
+	}
+}
+
+// lagProblem describes a member whose broker is slow or far behind; empty if it is neither.
+func (m *Replica) lagProblem(group uint32) string {
+	switch {
+	case m.Witness && m.Lag > fitness.FarBehind:
+		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", m.Node, group)
+	case m.Slow:
+		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
+	case m.Lag > fitness.FarBehind:
+		return fmt.Sprintf("the broker of node %d lags in Raft group %d", m.Node, group)
+	}
+	return ""
+}
+
+// fullLogProblem describes a node with a full Raft log, and says whether producers wait for it.
+// It is empty if all its logs have room. a is nil if the node is silent.
+func fullLogProblem(a *monitor.Announcement, announced map[int32]*monitor.Announcement) string {
+	if a == nil {
+		return ""
+	}
+	var full, leads, needed bool
+	for i := range a.Groups {
+		rep := &a.Groups[i]
+		if r := a.Room(rep.Group); r == nil || r.Bytes >= 0 {
+			continue
+		}
+		_, leader := monitor.AnnouncedLeader(rep.Group, announced)
+		full, leads = true, leads || rep.Leading
+		needed = needed || leader != nil && slices.Contains(leader.Log.FullFollowers, a.Node)
+	}
+	const cause = "its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker"
+	switch {
+	case needed:
+		return fmt.Sprintf("node %d slows producers: %s; there is no majority without it: bring back its broker, or the nodes that are away", a.Node, cause)
+	case leads:
+		return fmt.Sprintf("node %d slows producers: %s", a.Node, cause)
+	case full:
+		return fmt.Sprintf("node %d: %s; producers are not slowed, so the log grows until a majority of the other brokers has the data: check its broker and theirs", a.Node, cause)
+	}
+	return ""
+}
+
+// addRecovery adds the problems that an operator should know of.
+func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
+	if r == nil {
+		return
+	}
+	if r.Unflushed {
+		s.Problems = append(s.Problems, "node "+itoa(id)+" cannot flush its broker's log directories, and trusts what is old enough: see its log")
+	}
+}
+
+// addLevelProblem says why consumer groups have no coordinator yet.
+func (s *Cluster) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) {
+	if s.FeatureLevel >= fsm.CoordinatorLevel {
+		return
+	}
+	problem := "this build serves no consumer groups until the cluster has feature level " + itoa(fsm.CoordinatorLevel)
+	if level, why := monitor.CommonFeatureLevel(n, nodes, announced); level < fsm.CoordinatorLevel {
+		problem += ": " + why + "; the level rises by itself once a majority is up, and every node that is up runs this build"
+	}
+	s.Problems = append(s.Problems, problem)
+}
+
+// brokenLinks describes the other nodes that do not hear each other.
+func brokenLinks(announced map[int32]*monitor.Announcement, self int32) (problems []string) {
+	ids := slices.Sorted(maps.Keys(announced))
+	for _, id := range ids {
+		for _, other := range ids {
+			if id != self && announced[id].FailsToHear(announced[other]) {
+				problems = append(problems, fmt.Sprintf("node %d does not hear node %d, which is up: check the network between them", id, other))
+			}
+		}
+	}
+	return problems
+}
+
+// sharedBrokers describes nodes that use the same broker. Two brokers never give the same id to
+// a topic; names and cluster ids may be copied.
+func sharedBrokers(announced map[int32]*monitor.Announcement) (problems []string) {
+	ids := slices.Sorted(maps.Keys(announced))
+	for i, a := range ids {
+		for _, b := range ids[i+1:] {
+			if t := commonTopic(announced[a].Broker.Topics, announced[b].Broker.Topics); t != "" {
+				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one replica fewer than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
+			}
+		}
+	}
+	return problems
+}
+
+// commonTopic names a topic with the same id on both sides, unless another has different ones:
+// brokers that were copied from one disk share the ids of their older topics.
+func commonTopic(a, b []topics.Bound) (name string) {
+	for _, t := range a {
+		switch i := slices.IndexFunc(b, func(o topics.Bound) bool { return o.ID == t.ID }); {
+		case i < 0:
+		case b[i] != t:
+			return ""
+		default:
+			name = t.Name
+		}
+	}
+	return name
+}
+
+// stageWords are for people. The stages themselves are read by programs, and stay.
+var stageWords = map[string]string{
+	monitor.StageOrder:     "waiting for lockstep rebuild",
+	monitor.StageLock:      "waiting for the rebuild lock",
+	monitor.StageVerifying: "waiting for the other replicas to be verified",
+	monitor.StageRemaking:  "recreating the topic",
+}
+
+// StageWords returns the stage of a rebuild as it is shown.
+func StageWords(r monitor.RebuildStatus) string { return cmp.Or(stageWords[r.Stage], r.Stage) }

@@ -1,0 +1,42 @@
+package status
+
+import (
+	"strings"
+	"testing"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply/topics"
+)
+
+// Two nodes with one broker are distinguished from two brokers with the same topics.
+func TestNodesWithOneBroker(t *testing.T) {
+	with := func(topics ...topics.Bound) *monitor.Announcement {
+		return &monitor.Announcement{Broker: monitor.BrokerReport{Topics: topics}}
+	}
+	a, b := topics.Bound{ID: 1, Name: "orders", UUID: "aa"}, topics.Bound{ID: 1, Name: "orders", UUID: "bb"}
+	other := topics.Bound{ID: 2, Name: "other", UUID: "cc"}
+	if got := sharedBrokers(map[int32]*monitor.Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {
+		t.Errorf("three brokers: %q", got)
+	}
+	if got := sharedBrokers(map[int32]*monitor.Announcement{1: with(other, a), 2: with(other, b)}); len(got) != 0 {
+		t.Errorf("two brokers that were copied from one disk: %q", got)
+	}
+	got := sharedBrokers(map[int32]*monitor.Announcement{1: with(a), 2: with(b, other), 3: with(other)})
+	if len(got) != 1 || !strings.Contains(got[0], "nodes 2 and 3 have the same broker (topic other") {
+		t.Errorf("two of three share one: %q", got)
+	}
+}
+
+// A failed flush is a problem until the next one succeeds, not as long as the process runs.
+func TestFailedFlushIsAProblemForAsLongAsItLasts(t *testing.T) {
+	t.Parallel()
+	var s Cluster
+	s.addRecovery(1, &monitor.RecoveryReport{FlushErrors: 3})
+	if len(s.Problems) != 0 {
+		t.Errorf("flushes go well again, and the problems are %q", s.Problems)
+	}
+	s.addRecovery(1, &monitor.RecoveryReport{FlushErrors: 3, Unflushed: true})
+	if len(s.Problems) != 1 {
+		t.Errorf("the newest flush failed, and the problems are %q", s.Problems)
+	}
+}

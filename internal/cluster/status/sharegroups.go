@@ -1,0 +1,41 @@
+package status
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+)
+
+// ShareGroups are the first share groups by name.
+type ShareGroups struct {
+	Total  int          `json:"total"`
+	Groups []ShareGroup `json:"groups"`
+}
+
+// ShareGroup sums what the partitions' leaders have announced a few seconds ago.
+type ShareGroup struct {
+	monitor.ShareGroupReport
+	Members int `json:"members"`
+}
+
+func (c *Reporter) shareGroups() ShareGroups {
+	members := make(map[string]int)
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		for name := range g.Catalog.Consumers.ShareGroups() {
+			members[monitor.ShownGroup(name)] += g.Catalog.Consumers.Groups[name].Members.Size()
+		}
+	})
+	s, announced := ShareGroups{Total: len(members)}, c.monitor.Announcements()
+	for _, name := range slices.Sorted(maps.Keys(members))[:min(len(members), monitor.MaxShareGroups)] {
+		g := ShareGroup{monitor.ShareGroupReport{Name: name}, members[name]}
+		for _, a := range announced {
+			if i := slices.IndexFunc(a.ShareGroups, func(r monitor.ShareGroupReport) bool { return r.Name == name }); i >= 0 {
+				g.Lag, g.Locks = g.Lag+a.ShareGroups[i].Lag, g.Locks+a.ShareGroups[i].Locks
+			}
+		}
+		s.Groups = append(s.Groups, g)
+	}
+	return s
+}

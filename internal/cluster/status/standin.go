@@ -1,0 +1,91 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+)
+
+// A rolling restart stops the next node when the last one is back. Back must mean that this node can
+// stand in for the next: otherwise the cluster is left with one voter, or with one complete broker.
+
+// NotReadyReasons are what keeps a node from standing in for another. Each is nil, or the first reason.
+type NotReadyReasons struct {
+	Votes    error // it is no voter of a group that it should hold
+	Peers    error // a node that is up does not reach it
+	Replicas error // its broker lacks a partition, or it is not known yet that it does not
+	Lag      error // its log or its broker is behind
+}
+
+// NotReadyReasons judges this node alone: that another one is down is no reason. Any goroutine.
+func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
+	announced := c.monitor.Announcements()
+	own := announced[c.self]
+	if own == nil {
+		err := fmt.Errorf("node %d has not announced itself yet", c.self)
+		return NotReadyReasons{err, err, err, err}
+	}
+	note := func(first *error, err error) {
+		if *first == nil {
+			*first = err
+		}
+	}
+	s.Votes, s.Peers = c.membershipReason(own), c.peersReason(announced)
+	if own.Recovery != nil && own.Recovery.Copy != nil {
+		s.Replicas = fmt.Errorf("%d partitions are being copied", own.Recovery.Copy.Partitions)
+	}
+	places := c.node.Placements()
+	for _, g := range c.node.Groups() {
+		if p := places[g.ID]; p != nil && !p.Includes(c.self) {
+			continue
+		}
+		rep := &own.Groups[g.ID]
+		leader, lead := monitor.AnnouncedLeader(g.ID, announced)
+		switch {
+		case lead == nil || g.Leader.Get() != leader:
+			note(&s.Votes, fmt.Errorf("it follows no leader in Raft group %d", g.ID))
+		case !lead.Servers[c.self]:
+			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
+		default:
+			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
+		}
+		if len(rep.Troubled) > 0 {
+			p := &rep.Troubled[0]
+			note(&s.Replicas, fmt.Errorf("partition %s/%d is %s", p.Topic, p.Partition, p.State))
+		}
+	}
+	return s
+}
+
+func (c *Reporter) membershipReason(own *monitor.Announcement) error {
+	_, nodes := c.node.CatalogNodes()
+	switch n := nodes[c.self]; {
+	case own.Stopping:
+		return fmt.Errorf("node %d is stopping", c.self)
+	case own.Problem != "":
+		return fmt.Errorf("node %d: %s", c.self, own.Problem)
+	case n == nil || n.Incarnation != own.Incarnation:
+		return fmt.Errorf("node %d is not in the catalog yet", c.self)
+	case n.State != fsm.NodeMember:
+		return fmt.Errorf("node %d is %s", c.self, n.State)
+	case n.Excused:
+		return fmt.Errorf("node %d is excused: the Raft logs do not wait for its broker", c.self)
+	}
+	return nil
+}
+
+// peersReason names a node that the others hear and this one does not. After a restart at a new
+// address, a peer may dial the old one for as long as DNS remembers it.
+func (c *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		for _, heard := range announced[id].Hears {
+			if announced[heard] == nil {
+				return fmt.Errorf("node %d is up, and does not reach this node", heard)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,252 @@
+// Package status tells operators how the cluster is: lockstep status, members list and the strict
+// readiness check. It puts announcements and the catalog into words. Nothing in a node acts on them.
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
+)
+
+func itoa(n int32) string { return strconv.Itoa(int(n)) }
+
+// Reporter reports on the cluster as one node sees it. It has no state.
+type Reporter struct {
+	self      int32
+	clusterID string
+	node      *raftnode.Node
+	monitor   *monitor.Monitor
+	rebuilds  func() []monitor.RebuildStatus
+}
+
+// NewReporter returns the Reporter of node self. rebuilds lists all of that node's; its announcements have only some.
+func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Monitor, rebuilds func() []monitor.RebuildStatus) *Reporter {
+	return &Reporter{self, clusterID, n, m, rebuilds}
+}
+
+// Cluster is a node's report on the whole cluster (lockstep status).
+type Cluster struct {
+	ClusterID string   `json:"cluster_id"`
+	NodeID    int32    `json:"node_id"` // the node that was asked
+	Healthy   bool     `json:"healthy"`
+	Problems  []string `json:"problems,omitempty"`
+	Warnings  []string `json:"warnings,omitempty"` // the cluster is healthy in spite of them
+	Nodes     []Node   `json:"nodes"`
+	Groups    []Group  `json:"groups"`
+	Topics    int      `json:"topics"`
+	// FeatureLevel is the feature level that every member knows.
+	FeatureLevel int `json:"feature_level"`
+	// Transactions is missing in the status of a build without them.
+	Transactions Transactions `json:"transactions,omitzero"`
+	ShareGroups  ShareGroups  `json:"share_groups,omitzero"`
+	// OneCopy says why acknowledged records of a cluster with a witness may be on one disk only.
+	OneCopy []string `json:"one_copy,omitempty"`
+	// LogWait is set while the Raft logs of such a cluster grow for a broker that is behind.
+	LogWait *LogWait `json:"log_wait,omitempty"`
+	// Backup is set if a node that is up has backup.to.
+	Backup *Backup `json:"backup,omitempty"`
+	// NotReady counts the partitions that no client can use now.
+	NotReady int `json:"partitions_not_ready"`
+	// Rebuilds are the topics that the asked node rebuilds, or has to.
+	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
+	// LeaderChanges are the last ones that the asked node saw since it started, the newest
+	// first.
+	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
+}
+
+// Node is one member.
+type Node struct {
+	ID          int32                   `json:"id"`
+	Alive       bool                    `json:"alive"`
+	Version     string                  `json:"version,omitempty"`
+	Kafka       map[string]string       `json:"kafka,omitempty"` // advertised address by listener name
+	Raft        string                  `json:"raft"`
+	Admin       string                  `json:"admin,omitempty"`
+	Incarnation string                  `json:"incarnation,omitempty"`
+	Membership  string                  `json:"membership,omitempty"` // awaited, joining or leaving; empty: a member
+	Witness     bool                    `json:"witness,omitempty"`
+	Excused     bool                    `json:"excused,omitempty"` // the Raft logs do not wait for its broker
+	Drained     bool                    `json:"drained,omitempty"` // it leads only if no other node can
+	Problem     string                  `json:"problem,omitempty"`
+	Broker      Broker                  `json:"broker"`
+	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`
+	Disk        *diskspace.Report       `json:"disk,omitempty"`
+	Restore     *monitor.RestoreReport  `json:"restore,omitempty"`
+	Rack        string                  `json:"rack,omitempty"`
+	State       NodeState               `json:"state"`
+	// Silent is the time since the node's last announcement, -1 if there was none.
+	Silent time.Duration `json:"silent_ns"`
+	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not tell.
+	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
+	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
+	Coordinators int `json:"coordinator_slots"`
+	// Rebuilds are topics that the node rebuilds, or has to. If there are many, some are
+	// missing.
+	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
+}
+
+// Broker is a member's broker.
+type Broker struct {
+	State string `json:"state"` // up, down, unknown or BrokerWitness
+	Kind  string `json:"kind,omitempty"`
+	Error string `json:"error,omitempty"`
+	// Profile is nil until the broker has been up once, and if the node's build does not
+	// examine its broker.
+	Profile *broker.Profile `json:"profile,omitempty"`
+}
+
+// Group is one Raft group.
+type Group struct {
+	Group   uint32    `json:"group"`
+	Leader  int32     `json:"leader"` // 0 if none
+	Term    uint64    `json:"term"`
+	Members []Replica `json:"members"`
+	// Placed are the group's voters, if not every node holds the group.
+	Placed []int32 `json:"placed,omitempty"`
+}
+
+// Replica is one node's instance of a group. Lag counts the entries between the highest
+// applied index of any node and what this node's broker has.
+type Replica struct {
+	Node              int32    `json:"node"`
+	Role              string   `json:"role"`
+	Witness           bool     `json:"witness,omitempty"` // its applied index stands for a broker's
+	Term              uint64   `json:"term"`
+	Commit            uint64   `json:"commit_index"`
+	Applied           uint64   `json:"applied_index"`
+	Broker            uint64   `json:"broker_applied_index"`
+	Trusted           uint64   `json:"trusted_index"` // the broker holds every entry up to this one on disk
+	Lag               uint64   `json:"lag"`
+	monitor.LagReport          // as the node itself reports it
+	Slow              bool     `json:"slow,omitempty"` // the broker has been late for some seconds
+	Quarantined       []string `json:"quarantined,omitempty"`
+	// QuarantinedCount includes those that Quarantined has no room for. A node knows only its own.
+	QuarantinedCount int `json:"-"`
+	// Troubled are partitions that the node's broker cannot serve, the worst first. If there
+	// are many, some are missing.
+	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+
+	stuck     string        // as in monitor.GroupReport
+	recentLag time.Duration // the same
+}
+
+// Status reports on the cluster as this node sees it. Any goroutine.
+func (c *Reporter) Status() Cluster {
+	s, _ := c.monitor.Published()
+	out := Cluster{ClusterID: c.clusterID, NodeID: c.self, Topics: len(s.View.Topics), FeatureLevel: c.node.FeatureLevel()}
+	announced := c.monitor.Announcements()
+	_, registered := c.node.CatalogNodes()
+	strangers := c.strangers(announced)
+	listed, places := c.node.ListedNodes(registered), c.node.Placements()
+	for _, id := range listed {
+		n := c.nodeStatus(id, announced[id], registered[id])
+		n.Problem = cmp.Or(n.Problem, strangers[id])
+		c.addRole(&n, registered[id])
+		c.addState(&n, announced[id], s.View.Coordinator)
+		out.Nodes = append(out.Nodes, n)
+		out.addProblems(&n)
+		out.addFindings(announced[id])
+		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // see addLogWait
+			out.Problems = append(out.Problems, p)
+		}
+		out.addRecovery(id, n.Recovery)
+	}
+	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
+	out.Warnings = append(out.Warnings, differentSettings(announced)...)
+	c.addWitnessStatus(&out, announced)
+	if s.View.CatalogReady { // else the level may be out of date
+		out.addLevelProblem(c.node, registered, announced)
+	}
+	for _, g := range c.node.Groups() {
+		gs := groupStatus(g.ID, s.Leaders[g.ID], announced)
+		if p := places[g.ID]; p != nil {
+			_, said := monitor.AnnouncedLeader(g.ID, announced)
+			gs.Placed = monitor.PlacedReplicas(p, said, listed)
+		}
+		out.addGroupProblems(&gs)
+		out.Groups = append(out.Groups, gs)
+	}
+	if out.NotReady = s.Unserved(); out.NotReady > 0 {
+		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
+	}
+	out.ShareGroups = c.shareGroups()
+	c.addTransactions(&out)
+	out.addDisks(announced)
+	now, _ := c.monitor.ClusterTime()
+	out.addBackup(announced, monitor.Uploader(c.monitor.BackupReports()), now)
+	out.LeaderChanges = c.node.LeaderChanges()
+	out.Rebuilds = c.rebuilds()
+	for _, r := range out.Rebuilds {
+		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.self)+": rebuild: "+StageWords(r)+" "+r.Reason)
+	}
+	out.Healthy = len(out.Problems) == 0
+	return out
+}
+
+// strangers returns the nodes that any live node keeps out, with the reason.
+func (c *Reporter) strangers(announced map[int32]*monitor.Announcement) map[int32]string {
+	out := make(map[int32]string)
+	for _, a := range announced {
+		maps.Copy(out, a.Strangers)
+	}
+	maps.Copy(out, c.node.Strangers())
+	return out
+}
+
+func (c *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.CatalogNode) Node {
+	n := Node{ID: id, Raft: c.node.Address(id), Broker: Broker{State: "unknown"}}
+	if reg != nil {
+		n.Kafka, n.Admin, n.Incarnation, n.Rack, n.Membership = reg.Listeners, reg.Admin, reg.Incarnation, reg.Rack, string(reg.State)
+		n.Drained = reg.Drained
+	}
+	if a == nil {
+		return n
+	}
+	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
+	if n.Disk, n.Restore = a.Disk, a.Restore; a.Clock.WallMs != 0 {
+		n.ClockOffset = new(a.Clock.OffsetSeconds)
+	}
+	if reg == nil && n.Problem == "" {
+		n.Problem = "not in the catalog yet: clients are not told of it"
+	}
+	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
+		n.Problem = "joining: not a voter in every Raft group yet"
+	}
+	n.Broker = Broker{State: "down", Kind: a.Broker.Kind, Error: a.Broker.Error, Profile: a.Broker.Profile}
+	if a.Broker.Up {
+		n.Broker.State = "up"
+	}
+	return n
+}
+
+func groupStatus(id uint32, leader int32, announced map[int32]*monitor.Announcement) Group {
+	out := Group{Group: id, Leader: max(leader, 0)}
+	var newest uint64
+	for _, node := range slices.Sorted(maps.Keys(announced)) {
+		rep := announced[node].Groups[id]
+		if rep.Role == monitor.RoleAway {
+			continue
+		}
+		newest = max(newest, rep.AppliedIndex)
+		out.Term = max(out.Term, rep.Term)
+		out.Members = append(out.Members, Replica{Node: node, Role: rep.Role, Witness: announced[node].IsWitness(), Term: rep.Term, Commit: rep.CommitIndex,
+			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
+			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Troubled: rep.Troubled, stuck: rep.Stuck})
+	}
+	for i := range out.Members {
+		m := &out.Members[i]
+		if m.Broker < newest {
+			m.Lag = newest - m.Broker
+		}
+	}
+	return out
+}

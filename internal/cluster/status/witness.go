@@ -1,0 +1,175 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+)
+
+// BrokerWitness is the state of the broker that a witness does not have.
+const BrokerWitness = "witness"
+
+// OneCopy begins the problems and the warning that Cluster.OneCopy causes.
+const OneCopy = "one copy: "
+
+// LogWait is the Raft group whose log will first be full of entries that a broker lacks.
+type LogWait struct {
+	Node    int32   `json:"node"` // of that broker
+	Group   uint32  `json:"group"`
+	Percent float64 `json:"percent"` // of the group's part of raft.log_limit_bytes
+	// Seconds is the time until producers wait, at the present rate: 0 if they do, -1 if nothing
+	// is written.
+	Seconds float64 `json:"seconds_left"`
+}
+
+// addRole says whether a node is the witness or is excused. That is known while it is away or
+// awaited, too. reg may be nil.
+func (c *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
+	n.Excused = reg != nil && reg.Excused
+	if n.Witness = c.node.IsWitness(n.ID) || reg != nil && reg.Witness; n.Witness {
+		n.Broker = Broker{State: BrokerWitness}
+	}
+}
+
+// witnessLeads explains why clients are told no leader, if the witness is the reason.
+func (g *Group) witnessLeads() string {
+	if slices.ContainsFunc(g.Members, func(m Replica) bool { return m.Witness && m.Role == "leader" }) {
+		return " that serves clients: the witness leads it until a node with a broker has the whole log"
+	}
+	return ""
+}
+
+// addWitnessStatus adds what only a cluster with a witness has. s has its nodes.
+func (c *Reporter) addWitnessStatus(s *Cluster, announced map[int32]*monitor.Announcement) {
+	if c.node.Witness() != 0 {
+		s.addOneCopy(c.monitor.LastAnnouncements())
+		s.addLogWait(announced)
+	}
+}
+
+// addOneCopy says why fewer than two brokers have everything, or get it from the Raft logs. A node
+// that is only away is not counted out.
+func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
+	var reasons []string
+	brokers := 0
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; !n.Witness {
+			brokers++
+			if why := incompleteBroker(n, last[n.ID]); why != "" {
+				reasons = append(reasons, why)
+			}
+		}
+	}
+	switch {
+	case brokers-len(reasons) >= 2:
+	case len(reasons) == 0: // nothing is broken, and nothing will mend it
+		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
+		s.Warnings = append(s.Warnings, OneCopy+s.OneCopy[0])
+	default:
+		s.OneCopy = reasons
+		for _, why := range reasons {
+			s.Problems = append(s.Problems, OneCopy+why)
+		}
+	}
+}
+
+// incompleteBroker returns why a node's broker lacks records that no Raft log keeps for it, empty if
+// it does not. Its last announcement may be nil.
+func incompleteBroker(n *Node, last *monitor.Announcement) string {
+	incomplete := 0
+	if last != nil {
+		for i := range last.Groups {
+			incomplete += last.Groups[i].Incomplete
+		}
+	}
+	switch {
+	case n.Excused:
+		return fmt.Sprintf("node %d is excused, so the Raft logs do not wait for it; that ends when its broker has everything again", n.ID)
+	case n.Membership != "":
+		return fmt.Sprintf("node %d is %s", n.ID, n.Membership)
+	case !n.Alive && n.Problem != "" && n.Incarnation != "": // as after the loss of its disk
+		return fmt.Sprintf("node %d is kept out of the cluster", n.ID)
+	case incomplete > 0:
+		return fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, incomplete)
+	}
+	return ""
+}
+
+// addLogWait takes the place of fullLogProblem: with a witness all logs are full for the same broker.
+func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
+	w := tightestWait(announced)
+	if w == nil {
+		return
+	}
+	s.LogWait = w
+	next := "bring that broker up to date"
+	if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID != w.Node && !n.Witness && !n.Excused && n.Membership == "" }) {
+		next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", w.Node)
+	}
+	if w.Seconds == 0 {
+		s.Problems = append(s.Problems, fmt.Sprintf("node %d slows producers: the log of Raft group %d has reached raft.log_limit_bytes, and keeps what is not yet durable on that node's broker; %s",
+			w.Node, w.Group, next))
+		return
+	}
+	left := "nothing is written now"
+	if w.Seconds > 0 {
+		left = "producers will wait in about " + roughly(w.Seconds).String()
+	}
+	s.Problems = append(s.Problems, fmt.Sprintf("the Raft logs keep what the broker of node %d lacks: Raft group %d is at %.0f%% of its limit, and %s; %s",
+		w.Node, w.Group, w.Percent, left, next))
+}
+
+// tightestWait returns nil if no log is full, and every broker that a log waits for keeps up.
+func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
+	var all []LogWait
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		for g := range announced[id].Groups {
+			rep := &announced[id].Groups[g]
+			f := rep.Log.Floor
+			if f == nil || f.WaitsFor == 0 {
+				continue
+			}
+			w := LogWait{Node: f.WaitsFor, Group: rep.Group, Percent: 100 * float64(f.HeldBytes) / float64(max(f.LimitBytes, 1)), Seconds: -1}
+			switch a := announced[f.WaitsFor]; {
+			case f.Full:
+				w.Seconds = 0
+			// Not by entries: two announcements are made at different times.
+			case monitor.HasBroker(a) && a.Groups[g].LagSeconds < monitor.SlowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
+				continue
+			case f.SecondsLeft >= 0:
+				w.Seconds = max(f.SecondsLeft, 1)
+			}
+			all = append(all, w)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	left := func(w LogWait) float64 {
+		if w.Seconds < 0 {
+			return math.Inf(1)
+		}
+		return w.Seconds
+	}
+	return new(slices.MinFunc(all, func(a, b LogWait) int {
+		return cmp.Or(cmp.Compare(left(a), left(b)), cmp.Compare(b.Percent, a.Percent))
+	}))
+}
+
+// roughly rounds a time that was estimated from a rate.
+func roughly(seconds float64) time.Duration {
+	d := time.Duration(min(seconds, 1e9) * float64(time.Second))
+	switch {
+	case d >= 10*time.Hour:
+		return d.Round(time.Hour)
+	case d >= 10*time.Minute:
+		return d.Round(time.Minute)
+	}
+	return d.Round(time.Second)
+}

@@ -1,0 +1,82 @@
+package status
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"lockstep/internal/cluster/monitor"
+)
+
+func TestOneCopy(t *testing.T) {
+	incomplete := &monitor.Announcement{Groups: []monitor.GroupReport{{Incomplete: 1}, {Incomplete: 2}}}
+	for name, c := range map[string]struct {
+		others []Node // beside node 1 and the witness
+		last   *monitor.Announcement
+		want   string
+	}{
+		"away":             {[]Node{{ID: 2}}, nil, ""},
+		"excused":          {[]Node{{ID: 2, Excused: true}}, nil, "node 2 is excused"},
+		"being refilled":   {[]Node{{ID: 2, Alive: true}}, incomplete, "no complete replica of 3 partitions"},
+		"away, incomplete": {[]Node{{ID: 2}}, incomplete, "no complete replica of 3 partitions"},
+		"lost its disk":    {[]Node{{ID: 2, Incarnation: "a", Problem: "it has another incarnation"}}, nil, "kept out"},
+		"replaced":         {[]Node{{ID: 2, Membership: "awaited"}}, nil, "node 2 is awaited"},
+		"a third joins":    {[]Node{{ID: 2}, {ID: 4, Membership: "joining"}}, nil, ""},
+		"one broker":       {nil, nil, "only one broker"},
+	} {
+		s := Cluster{Nodes: append([]Node{{ID: 1}, {ID: 3, Witness: true}}, c.others...)}
+		s.addOneCopy(map[int32]*monitor.Announcement{2: c.last})
+		said := strings.Join(slices.Concat(s.Problems, s.Warnings), "\n")
+		if (c.want == "") != (s.OneCopy == nil) || !strings.Contains(said, c.want) || (s.Warnings != nil) != (c.others == nil) {
+			t.Errorf("%s: %q, problems %q, warnings %q", name, s.OneCopy, s.Problems, s.Warnings)
+		}
+	}
+}
+
+func TestLogWait(t *testing.T) {
+	filling := func(percent int64, seconds float64) *monitor.FloorReport {
+		return &monitor.FloorReport{WaitsFor: 2, HeldBytes: percent, LimitBytes: 100, SecondsLeft: seconds}
+	}
+	at := func(index uint64, lag float64) *monitor.Announcement {
+		rep := monitor.GroupReport{AppliedIndex: index, LagReport: monitor.LagReport{LagSeconds: lag}}
+		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{rep, rep}}
+	}
+	full := &monitor.FloorReport{WaitsFor: 2, HeldBytes: 101, LimitBytes: 100, Full: true, SecondsLeft: -1}
+	for name, c := range map[string]struct {
+		floors [2]*monitor.FloorReport
+		two    *monitor.Announcement
+		want   *LogWait
+		words  string
+	}{
+		"it keeps up":       {[2]*monitor.FloorReport{filling(1, 9), filling(50, 5)}, at(700, 0.3), nil, ""},
+		"no floor yet":      {[2]*monitor.FloorReport{}, nil, nil, ""},
+		"away":              {[2]*monitor.FloorReport{filling(50, 9000), filling(12, 1271)}, nil, &LogWait{2, 1, 12, 1271}, "group 1 is at 12% of its limit, and producers will wait in about 21m0s"},
+		"far behind":        {[2]*monitor.FloorReport{filling(90, -1), filling(2, 0.2)}, at(5, 0), &LogWait{2, 1, 2, 1}, "in about 1s"},
+		"a slow broker":     {[2]*monitor.FloorReport{filling(3, 70), nil}, at(1000, 8), &LogWait{2, 0, 3, 70}, "in about 1m10s"},
+		"nobody writes":     {[2]*monitor.FloorReport{filling(1, -1), filling(2, -1)}, nil, &LogWait{2, 1, 2, -1}, "nothing is written now"},
+		"full, and in step": {[2]*monitor.FloorReport{filling(1, 9), full}, at(1000, 0), &LogWait{2, 1, 101, 0}, "node 2 slows producers"},
+	} {
+		own := new(monitor.Announcement)
+		for g, f := range c.floors {
+			own.Groups = append(own.Groups, monitor.GroupReport{Group: uint32(g), AppliedIndex: 1000, Pace: monitor.PaceReport{AppliedBefore: 500}, Log: monitor.GroupLogReport{Floor: f}})
+		}
+		announced := map[int32]*monitor.Announcement{1: own}
+		if c.two != nil {
+			announced[2] = c.two
+		}
+		s := Cluster{Nodes: []Node{{ID: 1}, {ID: 2}, {ID: 3, Witness: true}}}
+		s.addLogWait(announced)
+		said := strings.Join(s.Problems, "\n")
+		if c.want == nil && (s.LogWait != nil || said != "") {
+			t.Errorf("%s: %+v, %q", name, s.LogWait, said)
+		}
+		if c.want != nil && (s.LogWait == nil || *s.LogWait != *c.want || !strings.Contains(said, c.words) || !strings.Contains(said, "members excuse 2")) {
+			t.Errorf("%s: %+v, %q", name, s.LogWait, said)
+		}
+		// The last broker that the logs wait for cannot be excused.
+		s = Cluster{Nodes: []Node{{ID: 1, Excused: true}, {ID: 2}, {ID: 3, Witness: true}}}
+		if s.addLogWait(announced); strings.Contains(strings.Join(s.Problems, ""), "excuse") {
+			t.Errorf("%s, with node 1 excused: %q", name, s.Problems)
+		}
+	}
+}

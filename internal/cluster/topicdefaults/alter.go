@@ -1,0 +1,184 @@
+package topicdefaults
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig/synonyms"
+)
+
+// Alter changes the settings of all nodes' brokers. First it asks every broker to check the
+// change. If one cannot be asked or refuses, no broker is changed. Then the change is committed,
+// and then the brokers get it. A refusal is a broker.CodeError. Any goroutine.
+func (d *Defaults) Alter(ctx context.Context, c broker.SettingsChange) error {
+	check := c
+	check.ValidateOnly = true
+	if errs := d.alterAll(ctx, check); len(errs) > 0 {
+		return fmt.Errorf("nothing was changed: %w", lowestNodeError(errs))
+	}
+	if c.ValidateOnly {
+		return nil
+	}
+	replicated, err := d.commit(ctx, c)
+	if err != nil {
+		return fmt.Errorf("the change may not have been made; repeat it: %w", err)
+	}
+	if errs := d.alterAll(ctx, c); len(errs) > 0 {
+		var nodes []string
+		for _, id := range slices.Sorted(maps.Keys(errs)) {
+			nodes = append(nodes, fmt.Sprint(id))
+		}
+		return fmt.Errorf("the brokers of nodes %s may not have the change, the others do; repeat the change: %w", strings.Join(nodes, ", "), lowestNodeError(errs))
+	}
+	if !replicated { // if the level rose meanwhile, the brokers' earlier settings may have been taken over
+		if _, replicated, err = d.readCurrent(ctx); replicated {
+			return d.Alter(ctx, c)
+		}
+	}
+	return err
+}
+
+// ErrStale says that the catalog's defaults have changed since they were read.
+var ErrStale = errors.New("the cluster's defaults were changed meanwhile")
+
+// commit makes a change in the catalog, if the feature level allows it.
+func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) (replicated bool, err error) {
+	for {
+		_, _, changed := d.readCatalog()
+		kept, replicated, err := d.readCurrent(ctx)
+		if err != nil || !replicated {
+			return false, err
+		}
+		if kept.TakenOver { // that comes soon, because all brokers have just answered
+			if err := d.cfg.Catalog.Replace(ctx, edited(kept, c)); !errors.Is(err, ErrStale) {
+				return true, err
+			}
+			continue
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return true, fmt.Errorf("the cluster has not read every broker's dynamic defaults yet: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// edited returns the defaults after a change. What is set is in force at once. What is deleted stays
+// in force until the brokers have told what their files say.
+func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
+	set, inForce := make(map[string]string), make(map[string]string)
+	if !c.Replace {
+		maps.Copy(set, d.Set)
+	}
+	maps.Copy(inForce, d.InForce)
+	for _, e := range c.Settings {
+		if e.Op == kmsg.IncrementalAlterConfigOpDelete || e.Value == nil || !replicable(e.Name) {
+			delete(set, e.Name)
+			continue
+		}
+		set[e.Name] = editedValue(set, e)
+		if name, _ := synonyms.TopicSettingOf(e.Name); slices.Contains(guarded, name) {
+			inForce[name] = strings.TrimSpace(set[e.Name])
+		}
+	}
+	d.Set, d.InForce = set, inForce
+	return d
+}
+
+// editedValue returns a setting after an operation. As in Kafka, a list that is not set starts from
+// the built-in default, not from the broker's file.
+func editedValue(set map[string]string, e broker.SettingEdit) string {
+	if e.Op == kmsg.IncrementalAlterConfigOpSet {
+		return *e.Value
+	}
+	old, ok := set[e.Name]
+	if !ok && e.Name == "log.cleanup.policy" {
+		old = "delete"
+	}
+	list := splitList(old)
+	for _, item := range splitList(*e.Value) {
+		if e.Op == kmsg.IncrementalAlterConfigOpSubtract {
+			list = slices.DeleteFunc(list, func(s string) bool { return s == item })
+		} else if !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return strings.Join(list, ",")
+}
+
+// lacking returns the edits that give a broker the settings in want.
+func lacking(want, has map[string]string) (edits []broker.SettingEdit) {
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		if value, ok := has[name]; !ok || value != want[name] {
+			edits = append(edits, broker.SettingEdit{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: new(want[name])})
+		}
+	}
+	return edits
+}
+
+func lowestNodeError(errs map[int32]error) error {
+	return errs[slices.Min(slices.Collect(maps.Keys(errs)))]
+}
+
+// alterAll makes the change at every node, and returns the errors by node.
+func (d *Defaults) alterAll(ctx context.Context, c broker.SettingsChange) map[int32]error {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	errs := make(map[int32]error)
+	for _, id := range d.brokers() {
+		wg.Go(func() {
+			err := d.alterAt(ctx, id, c)
+			if err == nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			errs[id] = fmt.Errorf("node %d: %w", id, err)
+		})
+	}
+	wg.Wait()
+	return errs
+}
+
+func (d *Defaults) alterAt(ctx context.Context, node int32, c broker.SettingsChange) error {
+	if node == d.cfg.Self {
+		return d.alterHere(ctx, c)
+	}
+	raw, err := json.Marshal(message{Alter: &c})
+	if err != nil {
+		return fmt.Errorf("encode a change of brokers' settings: %w", err)
+	}
+	answer, err := d.cfg.Call(ctx, node, raw)
+	if err != nil {
+		return err
+	}
+	m, err := d.read(node, answer)
+	if err == nil && m.Refused != nil {
+		return m.Refused
+	}
+	return err
+}
+
+// alterHere changes the local broker. By then this node goes by the committed change.
+func (d *Defaults) alterHere(ctx context.Context, c broker.SettingsChange) error {
+	if c.ValidateOnly {
+		return d.cfg.Alter(ctx, c)
+	}
+	d.altering.Lock()
+	defer d.altering.Unlock()
+	if _, _, err := d.readCurrent(ctx); err != nil {
+		return err
+	}
+	defer d.Refresh()
+	return d.cfg.Alter(ctx, c)
+}

@@ -1,0 +1,165 @@
+package topicdefaults
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// recordEvery is how often a node looks whether it has become the catalog's leader.
+	recordEvery = time.Second
+	// catalogTimeout bounds one question to the catalog's leader, and one proposal.
+	catalogTimeout = 5 * time.Second
+)
+
+// Catalog holds the cluster's defaults. Any goroutine may call its methods.
+type Catalog interface {
+	// Read returns this node's copy, whether the feature level allows one, and a channel that is
+	// closed when either may have changed.
+	Read() (d fsm.Defaults, replicated bool, changed <-chan struct{})
+	// Current returns when Read has everything that was committed before.
+	Current(ctx context.Context) error
+	Leads() bool
+	// Replace commits new defaults, or fails with ErrStale.
+	Replace(ctx context.Context, d fsm.Defaults) error
+}
+
+// KeepIn is Config.Catalog for a catalog that exists only after New. Call it before Open.
+func (d *Defaults) KeepIn(c Catalog) { d.cfg.Catalog = c }
+
+// readCatalog takes this node's copy of the catalog's defaults into the state.
+func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-chan struct{}) {
+	if d.cfg.Catalog == nil || mutant.On(mutant.ForgetDefaults) {
+		return kept, false, nil
+	}
+	kept, replicated, changed = d.cfg.Catalog.Read()
+	d.mu.Lock()
+	news := replicated && (d.kept == nil || kept.Revision > d.kept.Revision)
+	if news {
+		d.kept = new(kept)
+	}
+	d.mu.Unlock()
+	if news {
+		d.publish()
+		watch.Signal(d.again)
+	}
+	return kept, replicated, changed
+}
+
+// readCurrent is readCatalog with everything that was committed before.
+func (d *Defaults) readCurrent(ctx context.Context) (kept fsm.Defaults, replicated bool, err error) {
+	if d.cfg.Catalog == nil {
+		return kept, false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	if err := d.cfg.Catalog.Current(ctx); err != nil {
+		return kept, false, fmt.Errorf("read the cluster's defaults: %w", err)
+	}
+	kept, replicated, _ = d.readCatalog()
+	return kept, replicated, nil
+}
+
+// catalogLoop follows the catalog. On its leader it also records what the brokers say.
+func (d *Defaults) catalogLoop(ctx context.Context) {
+	for { // what a node reads from its disk may be old, and delete more
+		if _, _, err := d.readCurrent(ctx); err == nil {
+			break
+		}
+		if !watch.Pause(ctx, askFirst) {
+			return
+		}
+	}
+	d.mu.Lock()
+	d.caughtUp = true
+	d.mu.Unlock()
+	d.publish()
+	for {
+		_, replicated, changed := d.readCatalog()
+		if replicated && d.cfg.Catalog.Leads() && d.State().Complete {
+			d.record(ctx)
+		}
+		select {
+		case <-changed:
+		case <-d.reported:
+		case <-time.After(recordEvery):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// record proposes the defaults that follow from what the brokers say, if they are news.
+func (d *Defaults) record(ctx context.Context) {
+	members, brokers := d.cfg.Nodes(), d.brokers()
+	d.mu.Lock()
+	k := d.knowledge(members, brokers)
+	d.mu.Unlock()
+	next := k.next()
+	if next.TakenOver == k.kept.TakenOver && maps.Equal(next.InForce, k.kept.InForce) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	if err := d.cfg.Catalog.Replace(ctx, next); err != nil {
+		d.cfg.Logger.Debug("cannot record the cluster's defaults yet", "error", err)
+		return
+	}
+	for name, was := range k.kept.InForce {
+		if now := next.InForce[name]; now != was {
+			d.cfg.Logger.Info("a default of topics follows the brokers", "setting", synonyms.BrokerSettingOf(name), "from", was, "to", now)
+		}
+	}
+	if next.TakenOver != k.kept.TakenOver && len(next.Set) > 0 {
+		d.cfg.Logger.Info("took over the brokers' dynamic defaults", "settings", len(next.Set))
+	}
+}
+
+// restore gives the local broker the cluster's settings that it lacks, and says whether it tried.
+// has are its dynamic defaults. It takes none away: that could shorten the retention.
+func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bool) {
+	if kept, _, _ := d.readCatalog(); len(lacking(kept.Set, has)) == 0 {
+		d.refused.Set("")
+		return false
+	}
+	d.altering.Lock()
+	defer d.altering.Unlock()
+	kept, _, err := d.readCurrent(ctx) // an older copy could undo a change that the broker has
+	if err != nil {
+		return true
+	}
+	var refused []string
+	for _, edit := range lacking(kept.Set, has) { // one by one, so that a refusal stops no other
+		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
+		case err == nil:
+			d.cfg.Logger.Info("gave the broker a default of the cluster", "setting", edit.Name)
+		case answered(err):
+			refused = append(refused, fmt.Sprintf("%s (%v)", edit.Name, err))
+		default:
+			return true
+		}
+	}
+	d.refused.Set(strings.Join(refused, ", "))
+	return true
+}
+
+// Warnings returns what status shall say. Any goroutine.
+func (d *Defaults) Warnings() (warnings []string) {
+	if refused := d.refused.Get(); refused != "" {
+		warnings = append(warnings, "its broker refuses defaults of the cluster: "+refused+": change or delete them with kafka-configs.sh --entity-type brokers --entity-default")
+	}
+	if s := d.State(); s.Complete && len(s.Deferred) > 0 {
+		warnings = append(warnings, "topics keep their earlier "+strings.Join(s.Deferred, ", ")+", because no majority of the brokers has told another value: "+
+			"start the other brokers, or set it with kafka-configs.sh --entity-type brokers --entity-default")
+	}
+	return warnings
+}

@@ -1,0 +1,44 @@
+package topicdefaults
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/internal/kafkaconfig/synonyms"
+)
+
+// Difference is a setting that differs between the nodes' brokers.
+type Difference struct {
+	Setting string           `json:"setting"` // the topics' setting
+	Broker  string           `json:"broker"`  // the brokers' setting that it comes from
+	Nodes   map[int32]string `json:"nodes"`
+	Counts  string           `json:"counts"` // the value that topics have
+}
+
+// Differences compares brokers of which no catalog is known. nodes has the settings of each.
+func Differences(nodes map[int32]map[string]string) []Difference {
+	k := knowledge{nodes: maps.Clone(nodes)}
+	k.inherit()
+	return (&State{Nodes: k.nodes, Merged: merge(k.nodes)}).Differences()
+}
+
+// Differences returns the differing settings, sorted by name.
+func (s *State) Differences() []Difference {
+	out := []Difference{}
+	for _, name := range slices.Sorted(maps.Keys(s.Merged)) {
+		d := Difference{Setting: name, Broker: synonyms.BrokerSettingOf(name), Nodes: make(map[int32]string), Counts: s.Merged[name]}
+		same := true
+		for id, settings := range s.Nodes {
+			value, ok := settings[name]
+			if !ok {
+				continue // a broker of another version may lack it
+			}
+			d.Nodes[id] = value
+			same = same && value == d.Counts
+		}
+		if !same {
+			out = append(out, d)
+		}
+	}
+	return out
+}

@@ -1,0 +1,179 @@
+package topicdefaults
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/fsm"
+	"lockstep/internal/kafkaconfig/synonyms"
+)
+
+// guarded are the settings of topics by which a wrong value loses records.
+var guarded = []string{"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms",
+	"min.insync.replicas", "retention.bytes", "retention.ms"}
+
+// report is what a node says of its own broker once the defaults are replicated. It is never passed on.
+type report struct {
+	// Revision is that of the catalog's defaults before the broker was asked.
+	Revision uint64 `json:"revision"`
+	// Dynamic are the broker's dynamic defaults, by its own names.
+	Dynamic map[string]string `json:"dynamic,omitempty"`
+}
+
+// knowledge is all that the defaults are computed from. Its methods change nothing.
+type knowledge struct {
+	kept    fsm.Defaults
+	brokers []int32
+	nodes   map[int32]map[string]string
+	reports map[int32]*report
+}
+
+// knowledge returns what is known of the members. d.mu is held.
+func (d *Defaults) knowledge(members, brokers []int32) knowledge {
+	k := knowledge{brokers: brokers, nodes: make(map[int32]map[string]string), reports: maps.Clone(d.reports)}
+	if d.kept != nil {
+		k.kept = *d.kept
+	}
+	for _, id := range members {
+		if settings, ok := d.nodes[id]; ok {
+			k.nodes[id] = settings
+		}
+	}
+	k.inherit()
+	return k
+}
+
+// settingsOf returns a broker's settings as they are once it has those of the cluster.
+func (k knowledge) settingsOf(node int32) map[string]string {
+	out := make(map[string]string)
+	maps.Copy(out, k.nodes[node])
+	for name, value := range k.kept.Set {
+		r := k.reports[node]
+		if topics, ok := synonyms.TopicSettingOf(name); ok && (r == nil || r.Dynamic[name] != value) {
+			out[topics] = strings.TrimSpace(value)
+		}
+	}
+	return out
+}
+
+// said merges the brokers' settings. No broker's own value deletes more than the cluster's.
+func (k knowledge) said() map[string]string {
+	all := make(map[int32]map[string]string)
+	for id := range k.nodes {
+		if slices.Contains(k.brokers, id) {
+			all[id] = k.settingsOf(id)
+		}
+	}
+	out := merge(all)
+	for _, name := range guarded {
+		if value, set := k.kept.Set[synonyms.BrokerSettingOf(name)]; set {
+			keepAtLeast(out, name, strings.TrimSpace(value))
+		}
+	}
+	return out
+}
+
+// keepAtLeast changes a setting so that it deletes no more than value does.
+func keepAtLeast(settings map[string]string, name, value string) {
+	if other, ok := settings[name]; ok {
+		value = mergeValues(name, []string{other, value})
+	}
+	settings[name] = value
+}
+
+// defaults returns the defaults of topics. held names the brokers' settings in which the catalog
+// overrules the brokers, because too few of them are known.
+func (k knowledge) defaults() (all map[string]string, deferred []string) {
+	all = k.said()
+	for _, name := range guarded {
+		value, ok := k.kept.InForce[name]
+		if !ok {
+			continue
+		}
+		said := all[name]
+		keepAtLeast(all, name, value)
+		if all[name] != said && !k.majority(func(id int32) bool { return k.tells(id, name) }) {
+			deferred = append(deferred, synonyms.BrokerSettingOf(name))
+		}
+	}
+	return all, deferred
+}
+
+func (k knowledge) tells(node int32, name string) bool {
+	_, tells := k.settingsOf(node)[name]
+	return tells
+}
+
+// fresh says whether a broker was asked after the last change of the catalog's defaults.
+func (k knowledge) fresh(node int32) bool {
+	return k.reports[node] != nil && k.reports[node].Revision == k.kept.Revision
+}
+
+func (k knowledge) count(is func(node int32) bool) (n int) {
+	for _, id := range k.brokers {
+		if is(id) {
+			n++
+		}
+	}
+	return n
+}
+
+func (k knowledge) majority(is func(node int32) bool) bool { return 2*k.count(is) > len(k.brokers) }
+
+// next returns what the catalog shall have. One broker is enough to keep more. To delete more takes a
+// majority, and no known broker against it.
+func (k knowledge) next() fsm.Defaults {
+	next, said := k.kept, k.said()
+	next.InForce = k.inherited()
+	for _, name := range guarded {
+		if value, ok := said[name]; ok {
+			next.InForce[name] = value
+		}
+		if was, ok := k.kept.InForce[name]; ok && !k.majority(func(id int32) bool { return k.fresh(id) && k.tells(id, name) }) {
+			keepAtLeast(next.InForce, name, was)
+		}
+	}
+	if !next.TakenOver && k.count(k.fresh) == len(k.brokers) {
+		next.Set, next.TakenOver = k.takeOver(said), true
+	}
+	return next
+}
+
+// takeOver returns those of the brokers' dynamic defaults that all can get without a change for any
+// topic. So a value that only one broker still has is saved if it is the one that counts.
+func (k knowledge) takeOver(said map[string]string) map[string]string {
+	set := make(map[string]string)
+	for _, id := range slices.Sorted(slices.Values(k.brokers)) {
+		for name, value := range k.reports[id].Dynamic {
+			has := func(other int32) bool { v, ok := k.reports[other].Dynamic[name]; return ok && v == value }
+			take := k.majority(has)
+			if topics, ok := synonyms.TopicSettingOf(name); ok {
+				take = k.count(has) == len(k.brokers) || slices.Equal(items(value), items(said[topics]))
+			}
+			if take && replicable(name) {
+				set[name] = value
+			}
+		}
+	}
+	return set
+}
+
+// items returns the sorted items of a list, which may be a single value.
+func items(list string) []string {
+	return slices.Sorted(slices.Values(splitList(list)))
+}
+
+func splitList(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// replicable says whether the catalog keeps a broker's setting. It keeps none that may be a secret, or
+// name a file, a class or a listener of one machine.
+func replicable(name string) bool {
+	if slices.Contains(goneInKafka4, name) {
+		return false
+	}
+	return synonyms.IsSharedSetting(name) || slices.ContainsFunc([]string{"log.", "num.", "max.connection", "background.threads"},
+		func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}

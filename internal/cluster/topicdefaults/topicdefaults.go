@@ -1,0 +1,393 @@
+// Package topicdefaults finds the settings of topics that do not set them. In Kafka these
+// are the broker's own settings: log.retention.ms is the retention.ms of a topic without
+// its own. In Lockstep each node has a broker with its own settings. The nodes exchange
+// them, and all compute the same defaults from them. The catalog has what was set for the
+// whole cluster, and what was in force (inforce.go), so that no broker's loss deletes records.
+package topicdefaults
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+	"lockstep/transport"
+)
+
+const (
+	// askEvery is how often the node reads the broker's settings: an operator may change them
+	// without Lockstep.
+	askEvery = 30 * time.Second
+	// askSoon replaces askEvery while the broker does not answer.
+	askSoon = time.Second
+	// askFirst replaces askEvery until the first answer: until then topics accept no
+	// records.
+	askFirst = 100 * time.Millisecond
+	// asksAfterChange is how many times the node reads the settings every askSoon after a
+	// change: a broker confirms a change before it takes effect.
+	asksAfterChange = 15
+	// tellEvery is how often the node sends the settings to the other nodes. It sends a
+	// change at once.
+	tellEvery = 5 * time.Second
+	// tellSoon replaces tellEvery until all nodes have answered.
+	tellSoon = 200 * time.Millisecond
+	// tellTimeout limits one exchange with a node.
+	tellTimeout = 2 * time.Second
+	// nodeTimeout is how long the majority waits for unknown settings of other nodes. A
+	// minority waits for ever: its brokers might delete records that all others keep.
+	nodeTimeout = 10 * time.Second
+)
+
+// Config is what Defaults needs. Its functions may be called from any goroutine.
+type Config struct {
+	Self int32
+	// Ask reads the settings that the local broker gives topics.
+	Ask func(ctx context.Context) (map[string]string, error)
+	// AskDynamic reads the local broker's dynamic defaults. It is needed with a Catalog.
+	AskDynamic func(ctx context.Context) (map[string]string, error)
+	// Catalog is nil on a witness.
+	Catalog Catalog
+	// RefusedCodecs returns the names of the compression codecs that the local broker refuses.
+	RefusedCodecs func() []string
+	// Alter changes the local broker's settings.
+	Alter func(ctx context.Context, c broker.SettingsChange) error
+	// Up says whether the broker is up, and returns a channel that is closed when that
+	// changes.
+	Up func() (bool, <-chan struct{})
+	// Nodes returns all members, this node included.
+	Nodes func() []int32
+	// Witness returns the member without a broker, 0 if there is none. nil: there never is one.
+	Witness func() int32
+	// Call sends a message to another node's HandleCall.
+	Call func(ctx context.Context, node int32, payload []byte) ([]byte, error)
+
+	Logger hclog.Logger
+}
+
+// State holds the known settings. It is never modified.
+type State struct {
+	Nodes  map[int32]map[string]string // settings by node, as far as they are known
+	Own    map[string]string           // settings of the local broker; nil until it has answered
+	Merged map[string]string           // the defaults of topics, equal on all nodes
+	// Deferred names the settings that keep an earlier value until more brokers are known.
+	Deferred []string
+	// RefusedCodecs are the compression codecs that at least one broker refuses.
+	RefusedCodecs kafkawire.Codecs
+	// Complete says that no other node's settings are awaited. Before that, Merged may
+	// change soon.
+	Complete bool
+}
+
+// Defaults finds the default settings of topics.
+type Defaults struct {
+	cfg      Config
+	began    time.Time
+	refresh  chan struct{} // the local broker's settings may have changed; capacity 1
+	again    chan struct{} // the catalog's defaults have changed; capacity 1
+	reported chan struct{} // a node has told news; capacity 1
+	state    watch.Value[*State]
+	refused  watch.Value[string] // the cluster's settings that the local broker does not take
+
+	altering sync.Mutex // orders the changes of the local broker
+	restores int        // how often in a row it lacked settings; belongs to askLoop
+
+	mu       sync.Mutex // guards began and what follows, and orders the changes of state
+	nodes    map[int32]map[string]string
+	reports  map[int32]*report
+	kept     *fsm.Defaults // the catalog's; nil below fsm.MajorityLevel
+	caughtUp bool          // the catalog has been current
+
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// New returns a Defaults that knows nothing until Open.
+func New(cfg Config) *Defaults {
+	d := &Defaults{cfg: cfg, refresh: make(chan struct{}, 1), again: make(chan struct{}, 1), reported: make(chan struct{}, 1),
+		nodes: make(map[int32]map[string]string), reports: make(map[int32]*report)}
+	d.state.Set(&State{})
+	return d
+}
+
+// Open starts to read the broker's settings and to exchange them.
+func (d *Defaults) Open() {
+	ctx, cancel := context.WithCancel(context.Background())
+	d.cancel, d.began = cancel, time.Now()
+	d.wg.Go(func() { d.askLoop(ctx) })
+	d.wg.Go(func() { d.tellLoop(ctx) })
+	if d.cfg.Catalog != nil {
+		d.wg.Go(func() { d.catalogLoop(ctx) })
+	}
+}
+
+// Close stops the goroutines and waits for them.
+func (d *Defaults) Close() {
+	if d.cancel != nil {
+		d.cancel()
+	}
+	d.wg.Wait()
+}
+
+// State returns the known settings. Any goroutine.
+func (d *Defaults) State() *State { return d.state.Get() }
+
+// Changed returns the known settings, and a channel that is closed when they change.
+func (d *Defaults) Changed() (*State, <-chan struct{}) { return d.state.Changed() }
+
+// Refresh reads the local broker's settings again soon, because they were changed.
+func (d *Defaults) Refresh() { watch.Signal(d.refresh) }
+
+// askLoop reads the broker's settings when it comes up, after changes, and regularly.
+func (d *Defaults) askLoop(ctx context.Context) {
+	soon := 0
+	for {
+		up, changed := d.cfg.Up()
+		again := askEvery
+		if up {
+			again = d.ask(ctx)
+		}
+		if soon > 0 {
+			again = min(again, askSoon)
+			soon--
+		}
+		select {
+		case <-changed:
+		case <-d.again:
+		case <-d.refresh:
+			soon = asksAfterChange
+		case <-time.After(again):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// ask reads the broker's settings once, and returns when to do it again. The last answer
+// counts until the next one.
+func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
+	r, reportErr := d.askDynamic(ctx) // first, so that the settings are no older
+	got, err := d.cfg.Ask(ctx)
+	if err != nil {
+		d.cfg.Logger.Debug("the broker does not return its settings", "error", err)
+		switch known := d.State().Own != nil; {
+		case !broker.IsPermanent(err) && !known:
+			return askFirst
+		case !broker.IsPermanent(err):
+			return askSoon
+		case known:
+			return askEvery
+		}
+		got = map[string]string{synonyms.RetentionUnknown: "true"} // else topics keep Kafka's defaults
+	}
+	if refused := d.cfg.RefusedCodecs(); len(refused) > 0 {
+		got = maps.Clone(got)
+		got[refusedCodecs] = strings.Join(refused, ",")
+	}
+	if d.noteReport(d.cfg.Self, got, r) {
+		d.tell(ctx)
+	}
+	switch {
+	case reportErr != nil:
+		return askSoon
+	case r != nil && d.restore(ctx, r.Dynamic):
+		d.restores++
+		return min(time.Duration(d.restores)*askSoon, askEvery)
+	}
+	d.restores = 0
+	return askEvery
+}
+
+// askDynamic returns the local broker's report, nil while the defaults are not replicated.
+func (d *Defaults) askDynamic(ctx context.Context) (*report, error) {
+	kept, replicated, _ := d.readCatalog()
+	if !replicated {
+		return nil, nil
+	}
+	all, err := d.cfg.AskDynamic(ctx)
+	if err != nil && !answered(err) {
+		return nil, err
+	}
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(name, _ string) bool { return !replicable(name) })
+	return &report{Revision: kept.Revision, Dynamic: all}, nil
+}
+
+// answered says whether an error is the broker's refusal, and not its silence.
+func answered(err error) bool {
+	var code *broker.CodeError
+	return errors.As(err, &code) || broker.IsPermanent(err)
+}
+
+// refusedCodecs is an entry among a broker's settings in the nodes' messages. Topics have no
+// such setting.
+const refusedCodecs = "lockstep.refused.codecs"
+
+func (d *Defaults) tellLoop(ctx context.Context) {
+	for {
+		d.tell(ctx)
+		d.publish() // the wait may be over, and members may have left
+		pause := tellEvery
+		if !d.State().Complete && d.awaitsNodes() {
+			pause = tellSoon
+		}
+		if !watch.Pause(ctx, pause) {
+			return
+		}
+	}
+}
+
+// awaitsNodes says whether the node still waits for unknown settings of other nodes.
+func (d *Defaults) awaitsNodes() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Since(d.began) < nodeTimeout
+}
+
+// message is a request between nodes, and its answer.
+type message struct {
+	Settings map[string]string `json:"settings"` // null: the broker has not answered yet; empty: it never will
+	// Others are the other brokers' settings, for a node that was started after one of them
+	// went down.
+	Others map[int32]map[string]string `json:"others,omitempty"`
+	Report *report                     `json:"report,omitempty"`
+
+	Alter *broker.SettingsChange `json:"alter,omitempty"` // a change to make
+	// Refused is the broker's error, with Kafka's code.
+	Refused *broker.CodeError `json:"refused,omitempty"`
+}
+
+// tell exchanges the settings with every other node.
+func (d *Defaults) tell(ctx context.Context) {
+	raw, err := json.Marshal(d.ownMessage())
+	if err != nil {
+		d.cfg.Logger.Error("cannot encode the default settings of topics", "error", err)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, id := range d.cfg.Nodes() {
+		if id == d.cfg.Self {
+			continue
+		}
+		wg.Go(func() {
+			answer, err := d.cfg.Call(ctx, id, raw)
+			if err == nil {
+				_, err = d.read(id, answer)
+			} else if errors.Is(err, transport.ErrUnknownMethod) {
+				d.noteSecondHand(id, map[string]string{}) // an older build, which never sends its settings
+			}
+			if err != nil {
+				d.cfg.Logger.Trace("a node does not return its broker's settings", "node", id, "error", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// HandleCall answers another node's message. Any goroutine.
+func (d *Defaults) HandleCall(ctx context.Context, from int32, payload []byte) ([]byte, error) {
+	m, err := d.read(from, payload)
+	if err != nil {
+		return nil, err
+	}
+	answer := d.ownMessage()
+	if m.Alter != nil {
+		err := d.alterHere(ctx, *m.Alter)
+		if err != nil && !errors.As(err, &answer.Refused) {
+			return nil, err
+		}
+	}
+	raw, err := json.Marshal(answer)
+	if err != nil {
+		return nil, fmt.Errorf("encode the default settings of topics: %w", err)
+	}
+	return raw, nil
+}
+
+func (d *Defaults) read(from int32, payload []byte) (message, error) {
+	var m message
+	if err := json.Unmarshal(payload, &m); err != nil {
+		return m, fmt.Errorf("read node %d's default settings of topics: %w", from, err)
+	}
+	if m.Settings != nil {
+		d.noteReport(from, m.Settings, m.Report)
+	}
+	for _, id := range d.cfg.Nodes() {
+		if settings := m.Others[id]; settings != nil && id != d.cfg.Self {
+			d.noteSecondHand(id, settings)
+		}
+	}
+	return m, nil
+}
+
+// ownMessage returns the message with everything that this node knows.
+func (d *Defaults) ownMessage() message {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m := message{Settings: d.nodes[d.cfg.Self], Others: maps.Clone(d.nodes), Report: d.reports[d.cfg.Self]}
+	delete(m.Others, d.cfg.Self)
+	return m
+}
+
+// noteSecondHand stores a node's settings as another node reports them, if none are known.
+func (d *Defaults) noteSecondHand(node int32, settings map[string]string) {
+	d.mu.Lock()
+	_, known := d.nodes[node]
+	if !known {
+		d.nodes[node] = settings
+	}
+	d.mu.Unlock()
+	if !known {
+		d.publish()
+	}
+}
+
+// noteReport stores what a node says of its broker, and says whether it is new. r may be nil.
+func (d *Defaults) noteReport(node int32, settings map[string]string, r *report) bool {
+	d.mu.Lock()
+	old, known := d.nodes[node]
+	changed := !known || !maps.Equal(old, settings) || !reflect.DeepEqual(d.reports[node], r)
+	d.nodes[node], d.reports[node] = settings, r
+	d.mu.Unlock()
+	if changed {
+		d.publish()
+		watch.Signal(d.reported)
+	}
+	return changed
+}
+
+// publish sets a new state if something has changed.
+func (d *Defaults) publish() {
+	members, brokers := d.cfg.Nodes(), d.brokers()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	k := d.knowledge(members, brokers)
+	s := &State{Nodes: k.nodes}
+	for _, settings := range s.Nodes {
+		s.RefusedCodecs |= kafkawire.ParseCodecs(settings[refusedCodecs])
+	}
+	if own, ok := d.nodes[d.cfg.Self]; ok {
+		s.Own = maps.Clone(own)
+		maps.DeleteFunc(s.Own, func(name, _ string) bool { return !isSetting(name) })
+	}
+	s.Merged, s.Deferred = k.defaults()
+	all := !slices.ContainsFunc(brokers, func(id int32) bool { _, known := s.Nodes[id]; return !known })
+	s.Complete = s.Own != nil && (d.caughtUp || d.cfg.Catalog == nil) && (all || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
+	if !reflect.DeepEqual(d.state.Get(), s) {
+		d.state.Set(s)
+	}
+}

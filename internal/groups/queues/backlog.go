@@ -1,0 +1,96 @@
+package queues
+
+import (
+	"hash/fnv"
+	"io"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
+	"lockstep/internal/cluster/monitor"
+)
+
+// Some clients ask one node after the other. While one waits here, its records wait elsewhere. So each node
+// announces the queues that have records to deliver, and the others do not keep their members waiting.
+
+const (
+	// lookEvery is how often a request that waits looks at the announcements.
+	lookEvery = 125 * time.Millisecond
+	// freeRounds is how often a member is sent on at once although its queues have not moved. This node
+	// learns of an acknowledgement later than the member does.
+	freeRounds = 4
+)
+
+func groupHash(name string) uint32 {
+	h := fnv.New32a()
+	_, _ = io.WriteString(h, name) // never fails
+	return h.Sum32()
+}
+
+// backlogs returns the queues in which a request would get a record. If there are too many, each call has others.
+func (m *Queues) backlogs() (all []monitor.Backlog) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.eachServed(func(q *served) {
+		if len(all) < monitor.MaxBacklogs && len(q.waiting) == 0 && q.hasBacklog() {
+			all = append(all, monitor.Backlog{Group: groupHash(q.Group), Topic: q.TP.Topic, Partition: q.TP.Partition})
+		}
+	})
+	return all
+}
+
+func (q *served) hasBacklog() bool {
+	readable, room := q.of.committedLog(q.rules.committed).readable, q.undone.inFlight() < q.rules.maxLocks
+	return slices.ContainsFunc(q.undone, func(s stretch) bool { return s.available() && s.First < readable && (s.count > 0 || room) })
+}
+
+// elsewhere returns those of the member's partitions in which another node has a backlog.
+func (s *session) elsewhere() (all []fsm.TP) {
+	hash := groupHash(s.group)
+	for id, a := range s.m.view.Announcements() {
+		for _, b := range a.Backlogs {
+			if b.Group == hash && id != s.m.cfg.Self {
+				all = append(all, fsm.TP{Topic: b.Topic, Partition: b.Partition})
+			}
+		}
+	}
+	if all == nil {
+		return nil
+	}
+	var members *consumers.EpochMembers
+	s.m.node.Catalog().Read(func(g *fsm.Group) {
+		if group := g.Catalog.Consumers.Groups[s.group]; group != nil {
+			members = group.Members
+		}
+	})
+	member, _ := members.Member(s.member)
+	return slices.DeleteFunc(all, func(tp fsm.TP) bool {
+		_, has := member.Holds(tp)
+		return !has
+	})
+}
+
+// patience returns how long a request should wait here, and false if its member has no backlog elsewhere. That
+// doubles while those queues do not move: the member may be unable to take from them, and must not spin.
+func (s *session) patience() (time.Duration, bool) {
+	partitions, progress := s.elsewhere(), int64(0)
+	for _, tp := range partitions {
+		if g := s.m.view.GroupOf(tp.Topic, tp.Partition); g != nil {
+			g.Read(func(state *fsm.Group) {
+				if q := state.Queues.Get(queue.Key{Group: s.group, TP: tp}); q != nil {
+					log, _ := state.LogOf(tp)
+					progress += q.Start + q.DoneBelow(log.End)
+				}
+			})
+		}
+	}
+	if s.rounds++; progress != s.progress || len(partitions) == 0 {
+		s.progress, s.rounds = progress, 0
+	}
+	if s.rounds < freeRounds {
+		return 0, len(partitions) > 0
+	}
+	return time.Millisecond << min(s.rounds-freeRounds, 16), true
+}

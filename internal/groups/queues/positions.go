@@ -1,0 +1,147 @@
+package queues
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// ordered is a queue as the catalog has it.
+type ordered struct {
+	topic string
+	group uint32
+	start consumers.Start
+}
+
+// catalogQueues returns the queues of a share group, or of all if the name is nil, and the catalog's stamp.
+func (m *Queues) catalogQueues(name *string) (all map[queue.Key]ordered, at queue.Stamp) {
+	all = make(map[queue.Key]ordered)
+	m.node.Catalog().Read(func(s *fsm.Group) {
+		at = s.Stamp()
+		add := func(name string, topics consumers.SharedTopics) {
+			for id, shared := range topics {
+				t := s.Catalog.Topics[id]
+				for n := range t.Opened {
+					all[queue.Key{Group: name, TP: fsm.TP{Topic: id, Partition: n}}] = ordered{t.Name, t.Groups[n], shared.StartOf(n)}
+				}
+			}
+		}
+		if name != nil {
+			add(*name, s.Catalog.Consumers.Shared(*name))
+			return
+		}
+		for name, topics := range s.Catalog.Consumers.ShareGroups() {
+			add(name, topics)
+		}
+	})
+	return all, at
+}
+
+// positionsIn returns the positions of those queues that lie in a Raft group.
+func positionsIn(g *raftnode.Group, queues map[queue.Key]ordered) map[queue.Key]proxy.QueuePosition {
+	all := make(map[queue.Key]proxy.QueuePosition)
+	g.Read(func(s *fsm.Group) {
+		for k, o := range queues {
+			log, open := s.LogOf(k.TP)
+			if !open {
+				continue
+			}
+			p := proxy.QueuePosition{Topic: o.topic, Partition: k.TP.Partition, Start: o.start.Offset, Lag: -1}
+			if q := s.Queues.Get(k); q != nil && !q.Stamp.Before(o.start.Stamp) {
+				p.Start, p.Done = q.Start, q.DoneBelow(log.End)
+			}
+			if p.Start != consumers.Undecided {
+				p.Start = max(p.Start, log.Start)
+				p.Lag = max(log.End-p.Start-p.Done, 0)
+			}
+			all[k] = p
+		}
+	})
+	return all
+}
+
+// LedPositions returns the positions in a Raft group that this node leads: those of one share group, or of all
+// if the name is nil. They have all that was acknowledged before the call.
+func (m *Queues) LedPositions(ctx context.Context, group uint32, name *string) (map[queue.Key]proxy.QueuePosition, error) {
+	if err := m.requests.ConfirmLeader(ctx, group); err != nil {
+		return nil, err
+	}
+	if err := m.requests.CatalogCurrent(ctx); err != nil {
+		return nil, err
+	}
+	queues, _ := m.catalogQueues(name)
+	return positionsIn(m.node.Group(group), queues), nil
+}
+
+// positionsQuestion is that of transport.MethodQueuePositions.
+type positionsQuestion struct {
+	RaftGroup  uint32 `json:"raft_group"`
+	ShareGroup []byte `json:"share_group"`
+}
+
+// position is a part of its answer.
+type position struct {
+	Topic     string `json:"t"`
+	Partition int32  `json:"p"`
+	Start     int64  `json:"s"`
+	Lag       int64  `json:"l"`
+	Done      int64  `json:"d"`
+}
+
+func (m *Queues) answerPositions(ctx context.Context, q positionsQuestion) (answer []position, err error) {
+	all, err := m.LedPositions(ctx, q.RaftGroup, new(string(q.ShareGroup)))
+	for _, p := range all {
+		answer = append(answer, position(p))
+	}
+	return answer, err
+}
+
+// QueuePositions implements proxy.ShareGroups. It asks each Raft group's leader once.
+func (m *Queues) QueuePositions(ctx context.Context, name string) (all []proxy.QueuePosition, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	queues, _ := m.catalogQueues(&name)
+	groups := make(map[int32]bool)
+	for _, o := range queues {
+		groups[int32(o.group)] = true
+	}
+	type answer struct {
+		positions []position
+		err       error
+	}
+	published, _ := m.view.Published()
+	for group, a := range watch.Gather(slices.Collect(maps.Keys(groups)), func(group int32) (a answer) {
+		switch leader, q := published.Leaders[group], (positionsQuestion{uint32(group), []byte(name)}); {
+		case leader <= 0:
+			a.err = errors.New("it has no leader")
+		case leader == m.cfg.Self:
+			a.positions, a.err = m.answerPositions(ctx, q)
+		default:
+			a.positions, a.err = peercall.Ask[[]position](ctx, m.node, leader, transport.MethodQueuePositions, q)
+		}
+		return a
+	}) {
+		if a.err != nil {
+			return nil, fmt.Errorf("ask Raft group %d for its queues: %w", group, a.err)
+		}
+		for _, p := range a.positions {
+			all = append(all, proxy.QueuePosition(p))
+		}
+	}
+	slices.SortFunc(all, func(a, b proxy.QueuePosition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all, nil
+}

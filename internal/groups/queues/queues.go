@@ -1,0 +1,164 @@
+// Package queues delivers the records of share groups, on the leader of their partition.
+//
+// What is done, and how often the rest was released, is in the partition's Raft group (fsm/queue). Locks,
+// sessions and what was read ahead are in memory, and end with the leadership. So a delivery commits
+// nothing, an acknowledgement is one command, and a new leader delivers at once whatever is not done.
+package queues
+
+import (
+	"container/list"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/fsm/queue"
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/kafkaconfig/groupconfig"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/timesearch"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// Config are the settings of Queues. A witness serves no queue, and has neither Broker nor Applier.
+type Config struct {
+	Self    int32
+	Broker  Broker
+	Applier Applier
+	// ReadAheadBytes bounds the batches in memory, of all partitions together.
+	ReadAheadBytes int
+	// Linearizable has a majority confirm the leader before each delivery, in place of its lease.
+	Linearizable bool
+	Logger       hclog.Logger
+}
+
+// Broker reads the local broker's logs, as broker.Reader does.
+type Broker interface {
+	timesearch.Broker
+	RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.Fates, error)
+}
+
+// Applier says what the local broker has of the committed logs, as apply.Applier does.
+type Applier interface {
+	WhenVisible(tp fsm.TP, end int64, fn func(error))
+	Served(tp fsm.TP) (end int64, serves bool)
+	Changes() *watch.Index
+	Compacted(topic uint64) bool
+	Transactions(tp fsm.TP) (had bool, flatEnd int64)
+}
+
+// View is what this node knows about the others (monitor.Monitor).
+type View interface {
+	Published() (*monitor.Published, <-chan struct{})
+	GroupOf(topic uint64, partition int32) *raftnode.Group
+	Announcements() map[int32]*monitor.Announcement
+	LeadershipConfirmed() bool
+	NowMs() int64
+}
+
+// Requests confirms that what this node reads is current (requests.Requests).
+type Requests interface {
+	CatalogCurrent(ctx context.Context) error
+	ConfirmLeader(ctx context.Context, group uint32) error
+	GroupConfig(group string) groupconfig.Config
+}
+
+// Queues serves the queues of the partitions that this node leads. Any goroutine may call its methods.
+type Queues struct {
+	cfg      Config
+	log      hclog.Logger
+	node     *raftnode.Node
+	view     View
+	requests Requests
+	metrics  metrics
+	report   watch.Value[report]
+	arrivals sync.Map // *arrival by logEnd
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	// mu guards what follows, and all sessions, queues and partitions. Nothing waits under it. It is taken
+	// before a state machine's lock.
+	mu         sync.Mutex
+	partitions map[fsm.TP]*partition
+	sessions   int
+	chunks     list.List // of *chunk; the one that was used last is at the back
+	chunkBytes int
+	losses     map[queue.Key]*losses
+}
+
+// askTimeout bounds a question to other nodes. It outlasts an election, and ends before clients' timeouts.
+const askTimeout = 4 * time.Second
+
+// New returns Queues that serve nothing until Open. It registers its peer call, so the node must not be
+// open yet.
+func New(cfg Config, n *raftnode.Node, v View, r Requests) *Queues {
+	m := &Queues{cfg: cfg, log: cfg.Logger.Named("queues"), node: n, view: v, requests: r, metrics: newMetrics(),
+		partitions: make(map[fsm.TP]*partition), losses: make(map[queue.Key]*losses)}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	n.Handle(transport.MethodQueuePositions, peercall.Handler("a question about queues", m.answerPositions))
+	return m
+}
+
+// Open starts to follow the leaderships.
+func (m *Queues) Open() {
+	for _, g := range m.node.Groups() {
+		m.wg.Go(func() { m.followLeadership(g) })
+	}
+	m.wg.Go(m.upkeep)
+}
+
+// Close ends what waits, and returns when all goroutines have ended.
+func (m *Queues) Close() {
+	m.mu.Lock()
+	m.cancel()
+	m.eachServed((*served).end)
+	m.mu.Unlock()
+	m.wg.Wait()
+}
+
+// followLeadership ends the queues of a term that is over.
+func (m *Queues) followLeadership(g *raftnode.Group) {
+	for {
+		_, changed := g.Leading.Changed()
+		m.mu.Lock()
+		m.eachServed(func(q *served) {
+			if q.of.group == g && !q.inTerm() {
+				q.end()
+			}
+		})
+		m.mu.Unlock()
+		select {
+		case <-changed:
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+func (m *Queues) eachServed(f func(*served)) {
+	for _, p := range m.partitions {
+		for _, q := range p.queues {
+			f(q)
+		}
+	}
+}
+
+// termOf returns the term in which this node leads a group, 0 if it does not.
+func termOf(g *raftnode.Group) uint64 {
+	if l := g.Leading.Get(); l != nil {
+		return l.Term
+	}
+	return 0
+}
+
+// stillLeads reports whether no other node can have led a group before the call.
+func (m *Queues) stillLeads(ctx context.Context, g *raftnode.Group) bool {
+	return !m.cfg.Linearizable && g.HoldsLease() && m.view.LeadershipConfirmed() || m.requests.ConfirmLeader(ctx, g.ID) == nil
+}

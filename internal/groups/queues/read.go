@@ -1,0 +1,148 @@
+package queues
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/mutant"
+	"lockstep/kafkawire"
+)
+
+// Nothing is passed over on the broker's word alone. A hole counts only below a batch that the broker
+// returned, in a topic that may be compacted, and if the applier has vouched for the broker's copy all the
+// while. An empty answer, and a log that starts too late, are asked about again.
+
+var (
+	errNotServed = errors.New("the broker's copy is not ready")
+	errUndecided = errors.New("the broker shows a transaction as open that has ended")
+)
+
+type committedLog struct {
+	topic         string
+	end, readable int64
+}
+
+func (p *partition) committedLog(committed bool) (log committedLog) {
+	p.group.Read(func(s *fsm.Group) {
+		if part := s.Partitions[p.tp]; part != nil {
+			if log = (committedLog{part.Name, part.NextOffset, part.NextOffset}); committed {
+				log.readable = part.StableOffset()
+			}
+		}
+	})
+	return log
+}
+
+// arrival is a wait for the broker. The applier takes none back, so all reads of an idle partition share one.
+type arrival struct {
+	done chan struct{}
+	err  error
+}
+
+type logEnd struct {
+	tp  fsm.TP
+	end int64
+}
+
+func (p *partition) awaitVisible(ctx context.Context, end int64) error {
+	arrivals, k := &p.m.arrivals, logEnd{p.tp, end}
+	found, waits := arrivals.LoadOrStore(k, &arrival{done: make(chan struct{})})
+	a := found.(*arrival)
+	if !waits {
+		p.m.cfg.Applier.WhenVisible(p.tp, end, func(err error) {
+			arrivals.Delete(k)
+			a.err = err
+			close(a.done)
+		})
+	}
+	select {
+	case <-a.done:
+		return a.err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// awaitReadable returns when the broker has the wanted offset, and with read_committed the markers that decide it.
+func (p *partition) awaitReadable(w wanted) (committedLog, error) {
+	for {
+		log := p.committedLog(w.committed)
+		if w.from < log.readable && w.committed {
+			return log, p.awaitVisible(p.ctx, log.end)
+		} else if w.from < log.readable {
+			return log, p.awaitVisible(p.ctx, w.from+1)
+		}
+		if err := p.awaitVisible(p.ctx, log.end+1); err != nil {
+			return log, err
+		} else if log.topic == "" {
+			return log, errNotServed
+		}
+	}
+}
+
+// read waits for an offset, and reads from there. It also returns how far it could have read. No lock is held.
+func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error) {
+	log, err := p.awaitReadable(w)
+	if err != nil {
+		return nil, 0, err
+	}
+	applier := p.m.cfg.Applier
+	changes := applier.Changes().Get()
+	end, before := applier.Served(p.tp)
+	if end = min(end, log.readable); !before || end <= w.from {
+		return nil, 0, errNotServed
+	}
+	var raw []byte
+	var start int64
+	fates := broker.Fates{Decided: true}
+	if had, _ := applier.Transactions(p.tp); had { // a broker without transactions may name no stable offset
+		raw, start, fates, err = p.m.cfg.Broker.RangeWithFates(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
+	} else {
+		raw, start, err = p.m.cfg.Broker.Range(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
+	}
+	switch _, after := applier.Served(p.tp); {
+	case err != nil:
+		return nil, 0, err
+	case !after:
+		return nil, 0, errNotServed
+	case w.committed && !fates.Decided:
+		return nil, 0, errUndecided
+	}
+	holes := applier.Compacted(p.tp.Topic) && start <= w.from && applier.Changes().Get() == changes
+	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &fates, holes); err == nil && mutant.On(mutant.ShortReadIsHole) {
+		c.End = end
+	}
+	return c, end, err
+}
+
+// pieceBytes is about the memory of a piece beside its batch.
+const pieceBytes = 64
+
+// chunkOf reads batches up to the first that cannot be trusted.
+func chunkOf(raw []byte, asked offsets, fates *broker.Fates, holes bool) (*chunk, error) {
+	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: fates.Decided, bytes: cap(raw)}
+	for {
+		b, rest, err := kafkawire.ParseBatch(raw)
+		if err != nil || !b.ChecksumOK() || b.Count() < 0 {
+			break
+		}
+		o := b.Offsets()
+		if o.End <= c.End || o.End > asked.End || o.First > c.End && !holes || o.First < c.End && c.End > c.First {
+			break
+		}
+		if !b.IsControl() && !b.IsFiller() {
+			batch := &stored{b, fates.Of(b) == broker.Aborted}
+			for _, records := range b.Occupied() {
+				c.pieces, c.bytes = append(c.pieces, piece{records, batch}), c.bytes+pieceBytes
+			}
+		}
+		c.End, raw = o.End, rest
+	}
+	if c.End == c.First {
+		return nil, fmt.Errorf("the broker returns no intact batch at offset %d", asked.First)
+	}
+	return c, nil
+}

@@ -1,0 +1,192 @@
+package queues
+
+import (
+	"container/list"
+	"context"
+	"slices"
+	"sort"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// partition has what was read for the queues of one partition. They share it.
+type partition struct {
+	m      *Queues
+	tp     fsm.TP
+	group  *raftnode.Group
+	ctx    context.Context // ends with its last queue
+	cancel context.CancelFunc
+
+	queues  map[string]*served
+	chunks  []*chunk // the oldest first
+	reading map[wanted]bool
+	visible int64 // the broker has the log up to here, at least
+	stuck   stuck
+}
+
+// stuck says why the last reads have failed, and since when.
+type stuck struct {
+	err         error
+	since, last time.Time
+}
+
+// wanted is a read.
+type wanted struct {
+	from      int64
+	committed bool
+}
+
+// chunk is the result of a read. Its offsets that no piece has are known to have no record.
+type chunk struct {
+	offsets
+	pieces  []piece
+	decided bool // it lies below the stable offset
+	bytes   int
+	of      *partition
+	place   *list.Element
+}
+
+// piece is records that follow each other in one batch.
+type piece struct {
+	offsets
+	batch *stored
+}
+
+type stored struct {
+	kafkawire.Batch
+	aborted bool
+}
+
+const (
+	leastRead, mostRead = 16 << 10, 1 << 20
+	chunksPerQueue      = 8
+	// retryPause follows a read that failed.
+	retryPause = 100 * time.Millisecond
+)
+
+func (m *Queues) partition(tp fsm.TP, g *raftnode.Group) *partition {
+	if m.partitions[tp] == nil {
+		p := &partition{m: m, tp: tp, group: g, queues: make(map[string]*served), reading: make(map[wanted]bool)}
+		p.ctx, p.cancel = context.WithCancel(m.ctx)
+		m.partitions[tp] = p
+	}
+	return m.partitions[tp]
+}
+
+func (p *partition) closeIfUnused() {
+	if len(p.queues) > 0 {
+		return
+	}
+	p.cancel()
+	for len(p.chunks) > 0 {
+		p.chunks[0].drop()
+	}
+	delete(p.m.partitions, p.tp)
+}
+
+func (p *partition) find(w wanted) *chunk {
+	for _, c := range slices.Backward(p.chunks) {
+		if c.First <= w.from && w.from < c.End && (c.decided || !w.committed) {
+			return c
+		}
+	}
+	return nil
+}
+
+// at returns the batch with the record at an offset, nil if there is no record for this isolation level, and
+// up to where that holds. If that is not known, it has the offset read.
+func (p *partition) at(offset int64, committed bool) (b *stored, end int64, known bool) {
+	c := p.find(wanted{offset, committed})
+	if c == nil {
+		p.request(wanted{offset, committed})
+		return nil, 0, false
+	}
+	p.m.chunks.MoveToBack(c.place)
+	if next := (wanted{c.End, committed}); c.End < p.visible && offset-c.First >= size(c.offsets)/2 && p.find(next) == nil {
+		p.request(next)
+	}
+	switch i := sort.Search(len(c.pieces), func(i int) bool { return c.pieces[i].End > offset }); {
+	case i == len(c.pieces):
+		return nil, c.End, true
+	case c.pieces[i].First > offset:
+		return nil, c.pieces[i].First, true
+	case committed && c.pieces[i].batch.aborted:
+		return nil, c.pieces[i].End, true
+	default:
+		return c.pieces[i].batch, c.pieces[i].End, true
+	}
+}
+
+// awaitsRead reports whether committed records are being read for the queue.
+func (q *served) awaitsRead() bool {
+	log := q.of.committedLog(q.rules.committed)
+	for w := range q.of.reading {
+		if w.committed == q.rules.committed && w.from < log.readable {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *partition) request(w wanted) {
+	if p.reading[w] || p.ctx.Err() != nil {
+		return
+	}
+	p.reading[w] = true
+	m := p.m
+	bytes := min(max(m.cfg.ReadAheadBytes/(4*len(m.partitions)), leastRead), mostRead)
+	m.wg.Go(func() {
+		c, visible, err := p.read(w, int32(bytes))
+		if err != nil {
+			watch.Pause(p.ctx, retryPause)
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(p.reading, w)
+		p.noteRead(c, visible, err)
+	})
+}
+
+// noteRead gives the waiting requests their records before any chunk is dropped, so every read is of use.
+// If they still lack some, that causes the next read.
+func (p *partition) noteRead(c *chunk, visible int64, err error) {
+	m := p.m
+	if p.stuck.last = time.Now(); p.stuck.err == nil {
+		p.stuck.since = p.stuck.last
+	}
+	if p.stuck.err = err; c != nil && p.ctx.Err() == nil {
+		c.of, c.place = p, m.chunks.PushBack(c)
+		p.chunks, p.visible, m.chunkBytes = append(p.chunks, c), visible, m.chunkBytes+c.bytes
+	}
+	for _, q := range p.queues {
+		q.dispatch()
+	}
+	for _, c := range slices.Clone(p.chunks) {
+		if len(p.chunks) > chunksPerQueue*len(p.queues) || !p.needs(c) {
+			c.drop()
+		}
+	}
+	for m.chunkBytes > m.cfg.ReadAheadBytes && m.chunks.Len() > 1 {
+		m.chunks.Front().Value.(*chunk).drop()
+	}
+}
+
+func (p *partition) needs(c *chunk) bool {
+	for _, q := range p.queues {
+		if rest := q.undone.from(c.First); len(rest) > 0 && rest[0].First < c.End {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *chunk) drop() {
+	p := c.of
+	p.chunks = slices.DeleteFunc(p.chunks, func(o *chunk) bool { return o == c })
+	p.m.chunks.Remove(c.place)
+	p.m.chunkBytes -= c.bytes
+}

@@ -1,0 +1,208 @@
+package queues
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
+	"lockstep/internal/kafkaconfig/groupconfig"
+	"lockstep/internal/replica/timesearch"
+	"lockstep/internal/sys/mutant"
+)
+
+// notLeader is the answer to all that is unknown. Java's client throws at codes that it does not expect.
+var notLeader = kerr.NotLeaderForPartition.Code
+
+// rules are the configs that a queue obeys.
+type rules struct {
+	lock      time.Duration
+	limit     int16 // of deliveries
+	maxLocks  int64
+	committed bool // read_committed
+	renewable bool
+	reset     string
+}
+
+func rulesOf(c groupconfig.Config) rules {
+	return rules{lock: c.Duration(groupconfig.LockDuration), limit: int16(min(max(c.Number(groupconfig.DeliveryLimit), 1), queue.Done-1)),
+		maxLocks: int64(max(c.Number(groupconfig.MaxLocks), 1)), committed: c.Value(groupconfig.IsolationLevel) == "read_committed",
+		renewable: c.Value(groupconfig.Renewal) == "true", reset: c.Value(groupconfig.OffsetReset)}
+}
+
+// served is a queue in the leader's memory, for one term and stamp.
+type served struct {
+	queue.Head
+	m      *Queues
+	of     *partition
+	rules  rules
+	loaded chan struct{} // closed when undone is set, or cannot be
+	undone undone        // nil before that, and after the end
+	start  int64         // as last read from the state machine
+
+	waiting  []*fetch // the oldest first
+	missed   missed
+	users    int // sessions
+	commands int // that are under way
+	expiry   *time.Timer
+	expires  time.Time // when it fires; zero: it does not
+	ended    bool
+}
+
+// serve returns a queue, and begins to load it if necessary. It returns nil if this node cannot serve it now.
+func (m *Queues) serve(k queue.Key, start consumers.Start, r rules) *served {
+	if p := m.partitions[k.TP]; p != nil && p.queues[k.Group] != nil {
+		q := p.queues[k.Group]
+		if !q.ended && q.inTerm() && !q.Stamp.Before(start.Stamp) {
+			q.rules = r
+			return q
+		}
+		if q.end(); q.commands > 0 { // a successor must see their outcomes
+			return nil
+		}
+	}
+	g := m.view.GroupOf(k.TP.Topic, k.TP.Partition)
+	if g == nil || termOf(g) == 0 || m.ctx.Err() != nil || m.cfg.Broker == nil {
+		return nil
+	}
+	q := &served{Head: queue.Head{Key: k, Stamp: start.Stamp, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
+	q.of.queues[k.Group] = q
+	open := &queue.Open{Head: q.Head, Start: start.Offset}
+	m.wg.Go(func() { q.load(open, r.reset) })
+	return q
+}
+
+// load commits open also if the queue exists: every earlier command is then decided.
+func (q *served) load(open *queue.Open, reset string) {
+	defer close(q.loaded)
+	ctx, cancel := context.WithTimeout(q.m.ctx, askTimeout)
+	defer cancel()
+	var r fsm.Result
+	var err error
+	if open.Start == consumers.Undecided {
+		open.Start, err = q.firstOffset(ctx, open.Stamp, reset)
+	}
+	if err == nil {
+		r, err = q.of.group.ProposeAndWait(ctx, fsm.Binary(open))
+	}
+	q.m.mu.Lock()
+	defer q.m.mu.Unlock()
+	q.of.group.Read(func(s *fsm.Group) {
+		if stored := s.Queues.Get(q.Key); stored != nil && err == nil && r.Verdict == fsm.Done && !q.ended {
+			q.Stamp, q.start, q.undone = stored.Stamp, stored.Start, undoneOf(stored)
+			q.m.lossesOf(q.Key, stored)
+		}
+	})
+	if q.undone == nil {
+		q.m.log.Debug("cannot open a queue now", "partition", q.TP, "error", err, "reason", r.Message)
+		q.end()
+	}
+}
+
+// firstOffset obeys share.auto.offset.reset.
+func (q *served) firstOffset(ctx context.Context, stamp queue.Stamp, reset string) (int64, error) {
+	back, byTime := groupconfig.Lookback(reset)
+	if reset == "earliest" {
+		return 0, nil
+	} else if !byTime {
+		return math.MaxInt64, nil
+	}
+	var log timesearch.Log
+	q.of.group.Read(func(s *fsm.Group) {
+		if p, stored := s.Partitions[q.TP], s.Queues.Get(q.Key); p != nil && (stored == nil || stored.Stamp.Before(stamp)) {
+			log = timesearch.LogOf(p.Name, p, false)
+		}
+	})
+	if log.Start == log.End {
+		return log.End, nil
+	}
+	if err := q.of.awaitVisible(ctx, log.End); err != nil {
+		return 0, err
+	}
+	ms := max(q.m.view.NowMs()-back, 0)
+	found, err := log.First(ctx, q.m.cfg.Broker, ms)
+	if err == nil && found.Partial { // what was not read must not be passed over
+		found.Offset, err = q.searchAll(ctx, log, ms)
+	}
+	if found.Offset < 0 {
+		return log.End, err
+	}
+	return found.Offset, err
+}
+
+// searchTimeout bounds searchAll. It leaves time for the command that opens the queue.
+const searchTimeout = askTimeout / 2
+
+// searchAll reads every part of a log that may have a record from a time on. If that takes too long, it returns
+// where those parts begin.
+func (q *served) searchAll(ctx context.Context, log timesearch.Log, ms int64) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	log.Thorough = true
+	found, err := log.First(ctx, q.m.cfg.Broker, ms)
+	if err == nil || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return found.Offset, err
+	}
+	for _, span := range log.Spans {
+		if span.Unread || span.NewestMs >= ms {
+			break
+		}
+		log.Start = span.End
+	}
+	return log.Start, nil
+}
+
+func (q *served) inTerm() bool {
+	if mutant.On(mutant.SettleWithoutTerm) {
+		q.Term = termOf(q.of.group)
+	}
+	return q.Term == termOf(q.of.group)
+}
+
+// current applies what other commands have done to the queue, and reports whether it is still served.
+func (q *served) current() bool {
+	if q.undone == nil {
+		return false
+	}
+	same := q.inTerm()
+	q.of.group.Read(func(s *fsm.Group) {
+		stored := s.Queues.Get(q.Key)
+		if same = same && stored != nil && stored.Stamp == q.Stamp && stored.Start >= q.start; same { // a truncation lowers it
+			q.start = stored.Start
+			q.undone.dropBelow(q.start)
+		}
+	})
+	if !same {
+		q.end()
+	}
+	return same
+}
+
+// end forgets the locks, and answers the requests that wait. It may be called again.
+func (q *served) end() {
+	q.ended, q.undone = true, nil
+	if q.expiry != nil {
+		q.expiry.Stop()
+	}
+	for len(q.waiting) > 0 {
+		f := q.waiting[0]
+		f.fail(q.TP, notLeader)
+		f.finish()
+	}
+	if q.commands == 0 && q.of.queues[q.Group] == q {
+		delete(q.of.queues, q.Group)
+		q.of.closeIfUnused()
+	}
+}
+
+// endIfUnused frees a queue that nobody needs.
+func (q *served) endIfUnused() {
+	if q.commands == 0 && (q.ended || q.users == 0) {
+		q.end()
+	}
+}

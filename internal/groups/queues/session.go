@@ -1,0 +1,299 @@
+package queues
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
+	"lockstep/internal/kafkaconfig/groupconfig"
+	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
+)
+
+// session implements proxy.ShareSession.
+type session struct {
+	m       *Queues
+	group   string
+	member  string
+	queues  map[fsm.TP]*served // in which it may hold locks; nil once it is closed
+	entered map[fsm.TP]bool    // the catalog was current when the partition came
+	waiting *fetch
+
+	// Of the member's backlogs on other nodes; see patience. Its one request owns them.
+	progress int64
+	rounds   int // since progress has changed
+}
+
+// OpenShareSession implements proxy.ShareGroups.
+func (m *Queues) OpenShareSession(group, member string) proxy.ShareSession {
+	most := m.requests.GroupConfig(group).MaxSessions()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.sessions >= most {
+		return nil
+	}
+	m.sessions++
+	return &session{m: m, group: group, member: member, queues: make(map[fsm.TP]*served), entered: make(map[fsm.TP]bool)}
+}
+
+func (s *session) LockDuration() time.Duration {
+	return s.m.requests.GroupConfig(s.group).Duration(groupconfig.LockDuration)
+}
+
+func (s *session) Forget(partition proxy.TopicPartition) {
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	delete(s.entered, fsm.TP(partition))
+}
+
+func (s *session) Close() {
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	if s.queues == nil {
+		return
+	}
+	if s.waiting != nil {
+		s.waiting.finish()
+	}
+	for _, q := range s.queues {
+		q.releaseIf(func(part *stretch) bool { return part.holder == s })
+		q.users--
+		q.endIfUnused()
+	}
+	s.queues = nil
+	s.m.sessions--
+}
+
+func (s *session) Acknowledge(partition proxy.TopicPartition, acks []proxy.Acknowledgement) <-chan int16 {
+	answer, r := make(chan int16, 1), rulesOf(s.m.requests.GroupConfig(s.group))
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	switch q := s.queues[fsm.TP(partition)]; {
+	case q == nil:
+		answer <- kerr.InvalidRecordState.Code
+	case !q.current():
+		answer <- notLeader
+	default:
+		q.rules = r
+		q.acknowledge(s, acks, func(code int16) { answer <- code })
+	}
+	return answer
+}
+
+// fetch is one ShareFetch.
+type fetch struct {
+	session *session
+	records int64 // that it may still get, like bytes
+	bytes   int
+	queues  []*served
+	oneNode bool // see proxy.ShareFetch
+	done    chan struct{}
+	timer   *time.Timer
+	due     time.Time // when it fires; zero: it is not set
+
+	deliveries []proxy.Delivery
+	from       []*served // of each delivery
+	failures   []proxy.Delivery
+}
+
+func (f *fetch) fail(tp fsm.TP, code int16) {
+	f.failures = append(f.failures, proxy.Delivery{Partition: proxy.TopicPartition(tp), Code: code})
+}
+
+// endIn makes sure that the wait ends by then. The lock of Queues is held.
+func (f *fetch) endIn(d time.Duration) {
+	if at := time.Now().Add(d); f.due.IsZero() || at.Before(f.due) {
+		f.due = at
+		f.timer.Reset(d)
+	}
+}
+
+// finish ends the wait, if there is one.
+func (f *fetch) finish() {
+	if f.session.waiting != f {
+		return
+	}
+	for _, q := range f.queues {
+		q.waiting = slices.DeleteFunc(q.waiting, func(o *fetch) bool { return o == f })
+	}
+	f.session.waiting = nil
+	close(f.done)
+}
+
+// readWait is how long a request without a wait of its own waits for records that the broker has. Kafka would
+// read them before it answers.
+const readWait = 250 * time.Millisecond
+
+func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Delivery {
+	f := &fetch{session: s, records: req.MaxRecords, bytes: req.MaxBytes, oneNode: req.OneNode, done: make(chan struct{}), timer: time.NewTimer(math.MaxInt64)}
+	defer f.timer.Stop()
+	s.enter(ctx, f, req.Partitions)
+	for _, q := range f.queues { // a queue's start is committed before its first answer
+		select {
+		case <-q.loaded:
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	if s.takeOrWait(f, req.MaxWait) {
+		s.await(ctx, f, req.Hurry)
+		s.m.mu.Lock()
+		f.finish()
+		s.m.mu.Unlock()
+	}
+	s.confirm(ctx, f)
+	return append(f.deliveries, f.failures...)
+}
+
+// enter finds the queues of a request. Before a partition enters the session the catalog is made current,
+// so that a reset or a config is in force once it was answered.
+func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicPartition) {
+	m := s.m
+	m.mu.Lock()
+	current := slices.ContainsFunc(partitions, func(tp proxy.TopicPartition) bool { return !s.has(fsm.TP(tp)) })
+	m.mu.Unlock()
+	if current {
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		current = m.requests.CatalogCurrent(ctx) == nil
+	}
+	r := rulesOf(m.requests.GroupConfig(s.group))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	entered := make(map[fsm.TP]bool, len(partitions))
+	for _, partition := range partitions {
+		tp, code := fsm.TP(partition), notLeader
+		if s.queues != nil && (current || s.has(tp)) {
+			code = s.attach(queue.Key{Group: s.group, TP: tp}, r)
+		}
+		if entered[tp] = code == 0; code != 0 {
+			f.fail(tp, code)
+			continue
+		}
+		f.queues = append(f.queues, s.queues[tp])
+	}
+	s.entered = entered
+	s.leaveUnused()
+}
+
+// leaveUnused lets go of the queues that the session no longer reads and has no locks in. Its memory is counted
+// by the partitions that it reads.
+func (s *session) leaveUnused() {
+	for tp, q := range s.queues {
+		if _, reads := s.entered[tp]; !reads && !slices.ContainsFunc(q.undone, func(part stretch) bool { return part.holder == s }) {
+			delete(s.queues, tp)
+			q.users--
+			q.endIfUnused()
+		}
+	}
+}
+
+func (s *session) has(tp fsm.TP) bool { return s.entered[tp] && s.queues != nil && !s.queues[tp].ended }
+
+func (s *session) attach(k queue.Key, r rules) (code int16) {
+	var start consumers.Start
+	var known bool
+	if s.m.node.Catalog().Read(func(g *fsm.Group) { start, known = g.Catalog.Consumers.StartOf(k) }); !known {
+		return kerr.UnknownTopicOrPartition.Code
+	}
+	q := s.m.serve(k, start, r)
+	if q == nil {
+		return notLeader
+	}
+	if s.queues[k.TP] != q { // the one before has ended
+		s.queues[k.TP] = q
+		q.users++
+	}
+	return 0
+}
+
+// takeOrWait acquires what is available. If nothing is, it has the request wait, and reports true.
+func (s *session) takeOrWait(f *fetch, wait time.Duration) bool {
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	f.queues = slices.DeleteFunc(f.queues, func(q *served) bool {
+		lost := s.queues == nil || !q.current()
+		if lost {
+			f.fail(q.TP, notLeader)
+		} else if f.records > 0 {
+			q.acquire(f, f.records)
+		}
+		return lost
+	})
+	if len(f.deliveries) > 0 || f.records <= 0 {
+		return false
+	}
+	if wait < readWait && slices.ContainsFunc(f.queues, (*served).awaitsRead) {
+		wait = readWait
+	}
+	if len(f.failures) > 0 {
+		wait = min(wait, proxy.ErrorPause)
+	}
+	if wait > 0 {
+		s.waiting = f
+		f.endIn(wait)
+		for _, q := range f.queues {
+			q.waiting = append(q.waiting, f)
+		}
+	}
+	return wait > 0
+}
+
+// await returns when the wait of a request is over.
+func (s *session) await(ctx context.Context, f *fetch, hurry <-chan struct{}) {
+	for {
+		var look <-chan time.Time
+		if f.oneNode {
+			look = time.After(lookEvery)
+			s.sendOn(f)
+		}
+		select {
+		case <-look:
+			continue
+		case <-f.done:
+		case <-f.timer.C:
+		case <-hurry:
+		case <-ctx.Done():
+		}
+		return
+	}
+}
+
+// sendOn shortens the wait of a request whose member has records elsewhere, and none on their way here.
+func (s *session) sendOn(f *fetch) {
+	if wait, elsewhere := s.patience(); elsewhere {
+		s.m.mu.Lock()
+		defer s.m.mu.Unlock()
+		if !slices.ContainsFunc(f.queues, (*served).awaitsRead) {
+			f.endIn(wait)
+		}
+	}
+}
+
+// confirm takes deliveries back unless this node is known to lead. Another leader may have confirmed their
+// acknowledgements.
+func (s *session) confirm(ctx context.Context, f *fetch) {
+	leads := make(map[uint32]bool)
+	for i, q := range f.from {
+		g := q.of.group
+		if _, asked := leads[g.ID]; !asked {
+			leads[g.ID] = s.m.stillLeads(ctx, g)
+		}
+		s.m.mu.Lock()
+		if !leads[g.ID] || !q.inTerm() {
+			f.deliveries[i] = proxy.Delivery{Partition: f.deliveries[i].Partition, Code: notLeader}
+			if !watch.Closed(ctx.Done()) { // else only the client is gone, and Close follows
+				q.end()
+			}
+		}
+		s.m.mu.Unlock()
+	}
+}

@@ -1,0 +1,151 @@
+package queues
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/fsm/queue"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	upkeepEvery = 2 * time.Second
+	// stuckAfter is how long reads may fail before status says so.
+	stuckAfter = 30 * time.Second
+)
+
+// report is what upkeep has last seen of the queues that this node leads.
+type report struct {
+	groups   []monitor.ShareGroupReport // sorted
+	problems []string
+}
+
+// losses are a queue's records that no member has acknowledged, and that are never delivered again.
+type losses struct {
+	stamp   queue.Stamp
+	deleted int64 // queue.Queue.Deleted, as far as it is counted
+	dropped int64 // at the delivery limit, and not logged yet
+}
+
+func (m *Queues) lossesOf(k queue.Key, q *queue.Queue) *losses {
+	if l := m.losses[k]; l == nil || l.stamp != q.Stamp {
+		m.losses[k] = &losses{stamp: q.Stamp, deleted: q.Deleted}
+	}
+	return m.losses[k]
+}
+
+func (m *Queues) noteDropped(k queue.Key, n int64) {
+	m.metrics.atLimit.Add(float64(n))
+	if l := m.losses[k]; l != nil {
+		l.dropped += n
+	}
+}
+
+// upkeep drops the queues that the catalog no longer has, and reports on the others.
+func (m *Queues) upkeep() {
+	for watch.Pause(m.ctx, upkeepEvery); m.ctx.Err() == nil; watch.Pause(m.ctx, upkeepEvery) {
+		queues, at := m.catalogQueues(nil)
+		lag := make(map[string]int64)
+		for _, g := range m.node.Groups() {
+			m.logLosses(g, queues)
+			if termOf(g) == 0 {
+				continue
+			}
+			m.dropOutdated(g, at)
+			for k, p := range positionsIn(g, queues) {
+				lag[monitor.ShownGroup(k.Group)] += max(p.Lag, 0)
+			}
+		}
+		m.mu.Lock()
+		maps.DeleteFunc(m.losses, func(k queue.Key, l *losses) bool { return queues[k].topic == "" && !at.Before(l.stamp) })
+		m.report.Set(m.newReport(lag))
+		m.mu.Unlock()
+	}
+}
+
+// dropOutdated drops a queue only if this node's catalog had reached its stamp at some time before the call.
+// A catalog that lags knows nothing of a new share group.
+func (m *Queues) dropOutdated(g *raftnode.Group, reached queue.Stamp) {
+	var heads []queue.Head
+	term := termOf(g)
+	g.Read(func(s *fsm.Group) {
+		for k, q := range s.Queues.All() {
+			heads = append(heads, queue.Head{Key: k, Stamp: q.Stamp, Term: term})
+		}
+	})
+	m.node.Catalog().Read(func(s *fsm.Group) {
+		heads = slices.DeleteFunc(heads, func(h queue.Head) bool {
+			start, known := s.Catalog.Consumers.StartOf(h.Key)
+			return reached.Before(h.Stamp) || known && !h.Stamp.Before(start.Stamp)
+		})
+	})
+	for _, h := range heads {
+		g.Propose(fsm.Binary(&queue.Drop{Head: h}), func(fsm.Result, error) {}) // the next round sees what is left
+	}
+}
+
+// logLosses follows the deletions on every node, so that a new leader does not report old ones.
+func (m *Queues) logLosses(g *raftnode.Group, queues map[queue.Key]ordered) {
+	news, leads := make(map[queue.Key]losses), termOf(g) != 0
+	m.mu.Lock()
+	g.Read(func(s *fsm.Group) {
+		for k, q := range s.Queues.All() {
+			if l := m.lossesOf(k, q); l.dropped > 0 || q.Deleted > l.deleted {
+				news[k] = losses{deleted: q.Deleted - l.deleted, dropped: l.dropped}
+				l.deleted, l.dropped = q.Deleted, 0
+			}
+		}
+	})
+	m.mu.Unlock()
+	for k, l := range news {
+		log := m.log.With("share-group", hclog.Quote(monitor.ShownGroup(k.Group)), "topic", queues[k].topic, "partition", k.TP.Partition)
+		if l.dropped > 0 {
+			log.Warn("records reached share.delivery.count.limit, and are not delivered again", "records", l.dropped,
+				"next", "find out why consumers release them or lose their locks; they are still in the topic")
+		}
+		if l.deleted > 0 && leads {
+			m.metrics.deleted.Add(float64(l.deleted))
+			log.Warn("records were deleted before a share group had acknowledged them", "offsets", l.deleted,
+				"next", "add consumers or raise the topic's retention; delete the share group if it is not used")
+		}
+	}
+}
+
+func (m *Queues) newReport(lag map[string]int64) (r report) {
+	locks := make(map[string]int64)
+	m.eachServed(func(q *served) {
+		name := monitor.ShownGroup(q.Group)
+		for i := range q.undone {
+			if q.undone[i].holder != nil {
+				locks[name] += size(q.undone[i].offsets)
+			}
+		}
+	})
+	for _, name := range slices.Sorted(maps.Keys(lag)) {
+		r.groups = append(r.groups, monitor.ShareGroupReport{Name: name, Lag: lag[name], Locks: locks[name]})
+	}
+	for _, tp := range slices.SortedFunc(maps.Keys(m.partitions), fsm.TP.Compare) {
+		if p := m.partitions[tp]; p.stuck.err != nil && p.stuck.last.Sub(p.stuck.since) > stuckAfter && time.Since(p.stuck.last) < stuckAfter {
+			r.problems = []string{fmt.Sprintf("share groups get no records of %s/%d: %v; run lockstep verify", p.committedLog(false).topic, tp.Partition, p.stuck.err)}
+			break
+		}
+	}
+	return r
+}
+
+// Announce adds the first share groups and the backlogs to this node's announcement.
+func (m *Queues) Announce(a *monitor.Announcement) {
+	groups := m.report.Get().groups
+	a.ShareGroups = groups[:min(len(groups), monitor.MaxShareGroups)]
+	a.Backlogs = m.backlogs()
+}
+
+// Findings returns what status shall say.
+func (m *Queues) Findings() (problems, warnings []string) { return m.report.Get().problems, nil }

@@ -1,0 +1,30 @@
+package proposer
+
+import (
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/mutant"
+)
+
+// advanceClock returns how far the next entry advances the replicated clock, at most fsm.MaxElapsedMs.
+// It counts only time of this leadership: other leaders may have counted what came before.
+func (pr *Proposer) advanceClock(now time.Time) time.Duration {
+	const longest = fsm.MaxElapsedMs * time.Millisecond
+	since, leads := pr.cfg.LeadingSince()
+	if leads && since.After(pr.clockAt) && (pr.clockAt.IsZero() || !mutant.On(mutant.CountTimeTwice)) {
+		pr.clockAt = since
+	}
+	passed := now.Sub(pr.clockAt)
+	switch {
+	case !leads:
+		pr.clockAt = now
+		return 0
+	case passed > longest:
+		pr.clockAt = now
+		return longest
+	}
+	elapsed := passed.Truncate(time.Millisecond)
+	pr.clockAt = pr.clockAt.Add(elapsed) // the next entry includes the remainder
+	return elapsed
+}

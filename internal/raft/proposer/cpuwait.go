@@ -1,0 +1,82 @@
+package proposer
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// quickYield is less than another thread's turn takes. After quickYields of them in a row,
+	// nobody waits for this CPU.
+	quickYield  = 40 * time.Microsecond
+	quickYields = 3
+
+	// On a full machine one CPU is often free for a moment, while work waits for another. So a group
+	// looks again after a pause, up to maxPauses times. It earns a pause by waiting pausePrice for others,
+	// so a machine with time to spare takes none.
+	cpuPause   = time.Millisecond
+	pausePrice = cpuPause / 2
+	maxPauses  = 3
+)
+
+// cpuWait lets a group's next entry wait while the machine has other work. Its zero value is ready. Any
+// goroutine may call its methods.
+type cpuWait struct {
+	yield func() // nil: yieldCPU
+
+	mu     sync.Mutex
+	earned time.Duration // by waiting for others, and not spent on pauses
+}
+
+// await lets others run until nobody wants to, or the time is over.
+func (c *cpuWait) await(ctx context.Context, most time.Duration) {
+	end := time.Now().Add(most)
+	for pauses := 0; ; pauses++ {
+		c.earn(c.yieldUntil(end))
+		if pauses == maxPauses || time.Until(end) < cpuPause || !c.spend() || !watch.Pause(ctx, cpuPause) {
+			return
+		}
+	}
+}
+
+// yieldUntil returns the time that others took.
+func (c *cpuWait) yieldUntil(end time.Time) (others time.Duration) {
+	yield := c.yield
+	if yield == nil {
+		yield = yieldCPU
+	}
+	last := time.Now()
+	for quick := 0; quick < quickYields && last.Before(end); {
+		runtime.Gosched()
+		yield()
+		now := time.Now()
+		if quick++; now.Sub(last) >= quickYield {
+			quick, others = 0, others+now.Sub(last)
+		}
+		last = now
+	}
+	return others
+}
+
+func (c *cpuWait) earn(others time.Duration) {
+	if others == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.earned = min(c.earned+others, 2*maxPauses*pausePrice)
+}
+
+func (c *cpuWait) spend() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.earned < pausePrice {
+		return false
+	}
+	c.earned -= pausePrice
+	return true
+}

@@ -1,0 +1,39 @@
+package proposer
+
+import (
+	"context"
+	"errors"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+)
+
+// Future is the answer to one proposal, for any number of goroutines that wait for it.
+type Future struct {
+	done   chan struct{}
+	result fsm.Result
+	err    error
+}
+
+// NewFuture returns a future without an answer.
+func NewFuture() *Future { return &Future{done: make(chan struct{})} }
+
+// Answer is the proposal's done function. It is called once.
+func (f *Future) Answer(r fsm.Result, err error) {
+	f.result, f.err = r, err
+	close(f.done)
+}
+
+// Wait returns the answer. If the context ends first, the error is ErrUnknownOutcome: the command
+// stays proposed.
+func (f *Future) Wait(ctx context.Context) (fsm.Result, error) {
+	select {
+	case <-f.done:
+		return f.result, f.err
+	case <-ctx.Done():
+		return fsm.Result{}, errors.Join(ErrUnknownOutcome, context.Cause(ctx))
+	}
+}
+
+// Failed reports whether the answer has come, and is an error. It does not wait.
+func (f *Future) Failed() bool { return watch.Closed(f.done) && f.err != nil }

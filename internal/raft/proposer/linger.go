@@ -1,0 +1,191 @@
+package proposer
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+)
+
+// While the leader's broker lacks a command of a partition, the next small batches linger, and
+// become one. Unlike a Kafka producer's linger, this one has no timer: an idle partition sends at once.
+
+const (
+	// maxPartitionInFlight is how many commands of a partition may be in flight before full
+	// merged batches linger too.
+	maxPartitionInFlight = 5
+
+	// aloneFor is how long a partition merges nothing after a truncation. If brokers refused a
+	// merged batch, all its producers send their parts again, and the guilty one must come alone.
+	aloneFor = time.Minute
+)
+
+// batchLinger is the state of the batches that linger. The proposer's mu guards it.
+type batchLinger struct {
+	partitions map[fsm.TP]*partition
+	alone      map[fsm.TP]time.Time // until when a partition merges nothing
+	transfers  int                  // of leadership, that have begun and not ended
+	sent       chan struct{}        // see noteSent; nil if nobody waits
+	delay      time.Duration        // see BrokerDelay
+}
+
+// partition is one that has batches lingering or in flight. The proposer's mu guards it.
+type partition struct {
+	tp        fsm.TP
+	inFlight  int         // commands that are queued, or proposed and not in the broker yet
+	lingering []*proposal // before the queue; all but the last are full
+	open      *proposal   // the newest merged batch, while batches may join it
+}
+
+// releaseDue queues the merged batches whose turn it is, and forgets a partition that is idle.
+func (pr *Proposer) releaseDue(pt *partition) {
+	for len(pt.lingering) > 0 && (pt.inFlight == 0 || pt.lingering[0] != pt.open && pt.inFlight < maxPartitionInFlight) {
+		pr.release(pt)
+	}
+	if pt.inFlight == 0 && pr.linger.partitions[pt.tp] == pt {
+		delete(pr.linger.partitions, pt.tp)
+	}
+}
+
+// flush queues all that waits, for what follows must neither wait nor overtake it.
+func (pr *Proposer) flush(pt *partition) {
+	for pt.open = nil; len(pt.lingering) > 0; {
+		pr.release(pt)
+	}
+}
+
+func (pr *Proposer) release(pt *partition) {
+	p := pt.lingering[0]
+	pt.lingering[0], pt.lingering = nil, pt.lingering[1:]
+	pt.inFlight++
+	p.merged.released = true
+	pr.queue.add(p)
+	watch.Signal(pr.wake)
+}
+
+// endLinger lets nothing wait for earlier commands any longer. Their outcome may take long once
+// leadership has changed.
+func (pr *Proposer) endLinger() {
+	for _, pt := range pr.linger.partitions {
+		pr.flush(pt)
+	}
+	clear(pr.linger.partitions)
+}
+
+// noteStored ends the time in which a merged batch is in flight.
+func (pr *Proposer) noteStored(m *mergedBatch) {
+	now, took := time.Now(), time.Duration(0)
+	if !m.committed.IsZero() {
+		took = now.Sub(m.committed)
+	}
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.linger.delay = max(pr.linger.delay, m.delayed+took)
+	pt := m.partition
+	if len(pt.lingering) > 0 {
+		next := pt.lingering[0].merged
+		next.delayed = min(took, now.Sub(next.began))
+	}
+	pt.inFlight--
+	pr.releaseDue(pt)
+	m.linger.noteStored()
+}
+
+// Withdraw drops a batch if it is still queued, and reports whether it did. So a leader that
+// accepts no records keeps none of clients that gave up.
+func (pr *Proposer) Withdraw(batch *Batch) bool {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	p := batch.in
+	if p == nil {
+		return false
+	}
+	m, pt := p.merged, p.merged.partition
+	if pr.resize(p, func() { m.remove(batch) }); m.left > 0 {
+		return true
+	}
+	if pt.open == p {
+		pt.open = nil
+	}
+	if m.released {
+		pr.queue.withdraw(p)
+		pt.inFlight--
+	} else {
+		pt.lingering = slices.DeleteFunc(pt.lingering, func(o *proposal) bool { return o == p })
+	}
+	pr.releaseDue(pt)
+	return true
+}
+
+// StartOver is called when batches of a partition were not written, and their producers are about
+// to send them again. Those that are still queued must not overtake them, so they fail too. For a
+// while all go alone.
+func (pr *Proposer) StartOver(tp fsm.TP) {
+	now := time.Now()
+	pr.mu.Lock()
+	maps.DeleteFunc(pr.linger.alone, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
+	pr.linger.alone[tp] = now.Add(aloneFor)
+	if pt := pr.linger.partitions[tp]; pt != nil {
+		pr.flush(pt)
+	}
+	dropped := pr.takeMerged(pr.queue.takeBatchesOf(tp))
+	pr.mu.Unlock()
+	for _, p := range dropped {
+		p.answer(nil, ErrNotLeader)
+	}
+}
+
+// flushTimeout bounds how long a leadership transfer waits for the batches that waited for the broker.
+const flushTimeout = 250 * time.Millisecond
+
+// BeginTransfer gives Raft the batches that wait for the broker, and lets none wait until resume is
+// called. The next leader would not get them, and with acks 0 nobody sends them again.
+func (pr *Proposer) BeginTransfer(ctx context.Context) (resume func()) {
+	pr.mu.Lock()
+	pr.linger.transfers++
+	waited := false
+	for _, pt := range pr.linger.partitions {
+		waited = waited || len(pt.lingering) > 0
+		pr.flush(pt)
+	}
+	if waited && pr.linger.sent == nil {
+		pr.linger.sent = make(chan struct{})
+	}
+	sent := pr.linger.sent
+	pr.mu.Unlock()
+	if waited {
+		select {
+		case <-sent:
+		case <-time.After(flushTimeout):
+		case <-ctx.Done():
+		}
+	}
+	return func() {
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		pr.linger.transfers--
+	}
+}
+
+// noteSent ends the wait of BeginTransfer if Raft has all that was queued. Only Run calls it.
+func (pr *Proposer) noteSent() {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if pr.linger.sent != nil && pr.queue.bytes() == 0 {
+		close(pr.linger.sent)
+		pr.linger.sent = nil
+	}
+}
+
+// BrokerDelay returns the longest time, since the last call, for which the local broker delayed a
+// batch: before its proposal and after its commit. The age of committed entries shows only the second.
+func (pr *Proposer) BrokerDelay() time.Duration {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	delay := pr.linger.delay
+	pr.linger.delay = 0
+	return delay
+}

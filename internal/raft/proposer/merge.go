@@ -1,0 +1,189 @@
+package proposer
+
+import (
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// mergedBatch is neighbours among a partition's batches that become one command. It may have only one.
+type mergedBatch struct {
+	sink    Sink
+	batches []*Batch // nil where one was withdrawn
+	left    int      // that were not
+	bytes   int      // of those
+	plan    kafkawire.Plan
+
+	partition *partition
+	released  bool         // it counts as in flight
+	stored    func()       // set when the proposer takes it
+	linger    *entryLinger // nil unless the next entry waits for it
+
+	began, committed time.Time
+	delayed          time.Duration // by the broker, before it was released
+}
+
+// ProposeBatch queues a batch without blocking. Batches of one partition keep their order. A batch
+// joins the newest merged batch of its partition if it suits and fits; otherwise that one is cut here.
+func (pr *Proposer) ProposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if pr.closed {
+		go sink.Failed(batch, ErrStopped)
+		return
+	}
+	pt := pr.linger.partitions[tp]
+	if pt == nil {
+		pt = &partition{tp: tp}
+		pr.linger.partitions[tp] = pt
+	}
+	merges := batch.Merges() && batch.Transaction == nil && (len(pr.linger.alone) == 0 || !batch.Proposed.Before(pr.linger.alone[tp]))
+	if p := pt.open; p != nil {
+		suits := merges && p.merged.plan.Suits(&batch.Part)
+		if suits && p.merged.plan.Fits(&batch.Part, pr.cfg.EntryBytes) {
+			pr.resize(p, func() { p.merged.add(p, batch) })
+			return
+		}
+		if !suits { // waiting gains nothing
+			pr.flush(pt)
+		}
+	}
+	p := &proposal{tp: tp, cmd: fsm.Command{Kind: fsm.KindAppend}, merged: &mergedBatch{sink: sink, partition: pt, began: batch.Proposed}}
+	p.merged.add(p, batch)
+	pt.lingering, pt.open = append(pt.lingering, p), p
+	if merges && pr.linger.transfers == 0 {
+		pr.releaseDue(pt)
+	} else {
+		pr.flush(pt)
+	}
+}
+
+// resize runs what changes the size of a merged batch.
+func (pr *Proposer) resize(p *proposal, change func()) {
+	before := p.size()
+	change()
+	if p.queued {
+		pr.queue.queueOf(p).bytes += p.size() - before
+		if pr.queue.bytes() >= pr.cfg.EntryBytes {
+			watch.Signal(pr.wake)
+		}
+	}
+}
+
+// takeMerged closes the merged batches that go into an entry. Called with mu held.
+func (pr *Proposer) takeMerged(proposals []*proposal) []*proposal {
+	for _, p := range proposals {
+		m := p.merged
+		if m == nil {
+			continue
+		}
+		if m.take(); m.partition.open == p {
+			m.partition.open = nil
+		}
+		m.stored = func() { pr.noteStored(m) }
+	}
+	return proposals
+}
+
+// commandOverhead is more than a command adds to its parts.
+const commandOverhead = 160
+
+func (m *mergedBatch) add(p *proposal, b *Batch) {
+	b.in, b.place = p, len(m.batches)
+	m.batches = append(m.batches, b)
+	m.left++
+	m.bytes += b.Size()
+	m.plan.Add(&b.Part)
+}
+
+func (m *mergedBatch) remove(b *Batch) {
+	m.batches[b.place], b.in = nil, nil
+	m.left--
+	m.bytes -= b.Size()
+}
+
+// take ends the time in which batches join and leave. Called with the proposer's mu held.
+func (m *mergedBatch) take() {
+	kept := m.batches[:0]
+	for _, b := range m.batches {
+		if b != nil {
+			b.in = nil
+			kept = append(kept, b)
+		}
+	}
+	m.batches = kept
+}
+
+// merger builds the commands of one entry. Its memory is used again once the entry is encoded.
+type merger struct {
+	mem   []byte
+	parts []*kafkawire.Part
+}
+
+var mergers = sync.Pool{New: func() any { return new(merger) }}
+
+func (w *merger) release() {
+	w.mem = w.mem[:0]
+	mergers.Put(w)
+}
+
+// command returns a merged batch's command. A lone batch stays as it came.
+func (w *merger) command(tp fsm.TP, m *mergedBatch) (cmd fsm.Command, err error) {
+	if b := m.batches[0]; b.Transaction != nil {
+		return fsm.AppendInTransactionCommand(tp, *b.Transaction, b.Batch), nil
+	}
+	if len(m.batches) == 1 {
+		return fsm.AppendCommand(tp, m.batches[0].Batch), nil
+	}
+	w.parts = w.parts[:0]
+	for _, b := range m.batches {
+		w.parts = append(w.parts, &b.Part)
+	}
+	defer clear(w.parts)
+	cmd, w.mem, err = fsm.MergedCommand(w.mem, tp, w.parts)
+	failpoint.Hit(failpoint.MergeAfter)
+	return cmd, err
+}
+
+// answer answers the batches that have no answer yet.
+func (m *mergedBatch) answer(r *fsm.Result, err error) {
+	open, before := m.batches[:0], int64(0)
+	for i, b := range m.batches {
+		if err == nil {
+			b.Result = r.Part(i, before)
+			before += int64(b.Batch.Count())
+		}
+		if !b.answered {
+			open = append(open, b)
+		}
+	}
+	if m.batches = nil; err == nil {
+		m.committed = time.Now()
+		m.sink.Committed(open, r, m.stored)
+		return
+	}
+	m.stored()
+	for _, b := range open {
+		m.sink.Failed(b, err)
+	}
+}
+
+// expire answers the batches that have waited long enough for their outcome. It returns the time
+// until the next one has, 0 if none is left.
+func (m *mergedBatch) expire(waited time.Duration) (next time.Duration) {
+	for _, b := range m.batches {
+		switch left := b.OutcomeTimeout - waited; {
+		case b.answered:
+		case left <= 0:
+			b.answered = true
+			m.sink.Failed(b, ErrUnknownOutcome)
+		case next == 0 || left < next:
+			next = left
+		}
+	}
+	return next
+}

@@ -1,0 +1,149 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
+	"lockstep/transport"
+)
+
+var errNotRegistered = errors.New("not registered yet")
+
+// Admit implements transport.Gate.
+func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
+	member := n.Member()
+	if member && peer.Recovery > n.identity.Load().Recovery {
+		if why := n.removalReason(peer.NodeID, peer.Incarnation); why != "" {
+			return errors.New(why) // the removed node was recovered into a cluster of its own
+		}
+		return n.strangers.recovered.Refuse(peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
+	}
+	if !raftStream {
+		return n.strangers.message(peer.NodeID) // only handleJoin and those of HandleStrangers answer strangers
+	}
+	if !member {
+		return errors.New("this node is not a member yet")
+	}
+	err := n.strangers.keepOutReason(peer.NodeID)
+	if err == nil {
+		err = n.checkRecovery(peer)
+	}
+	if err == nil {
+		err = n.checkIdentity(peer.NodeID, peer.Incarnation)
+	}
+	n.strangers.note(peer.NodeID, err)
+	return err
+}
+
+// checkRecovery refuses a node that missed a recovery of the cluster. It may hold
+// records that the recovery gave up.
+func (n *Node) checkRecovery(peer transport.Hello) error {
+	if own := n.identity.Load().Recovery; peer.Recovery < own {
+		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): %s", peer.NodeID, own, peer.Recovery,
+			advice.Rejoin(fmt.Sprintf("add %d --address HOST:PORT", peer.NodeID)))
+	}
+	return nil
+}
+
+// checkIdentity returns an error unless the cluster knows this incarnation of the node.
+func (n *Node) checkIdentity(id int32, incarnation string) error {
+	why := n.removalReason(id, incarnation)
+	want, ok := n.knownIncarnation(id)
+	switch {
+	case why == "" && ok && want == incarnation:
+		return nil
+	case !n.identity.Load().wasRemoved(id, incarnation) && n.inConfiguration(id, incarnation):
+		return nil
+	case why != "":
+		return errors.New(why)
+	case !ok:
+		return fmt.Errorf("node %d is %w", id, errNotRegistered)
+	}
+	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if no other machine runs as node %[1]d, run `lockstep members replace %[1]d`", id, incarnation, want)
+}
+
+// inConfiguration reports whether an incarnation is in the newest configuration of the
+// catalog's group. This node may not have applied its registration yet, and may need
+// that very node to do so.
+func (n *Node) inConfiguration(id int32, incarnation string) bool {
+	s, ok := serverOf(n.Catalog().Servers(), id)
+	return ok && incarnation != "" && s.ID == (&fsm.CatalogNode{ID: id, Incarnation: incarnation, JoinedLater: true}).RaftServer()
+}
+
+// removalReason returns why an incarnation no longer belongs to the cluster, empty if it
+// may belong to it.
+func (n *Node) removalReason(id int32, incarnation string) string {
+	if c := n.catalogNode(id); c != nil {
+		if why := c.Refusal(incarnation); why != "" {
+			return why
+		}
+	}
+	if n.identity.Load().wasRemoved(id, incarnation) {
+		return (&fsm.CatalogNode{ID: id, PreviousIncarnation: incarnation}).Refusal(incarnation)
+	}
+	return ""
+}
+
+// catalogNodes returns the nodes in this node's copy of the catalog, and its version. The
+// caller must not change them.
+func (n *Node) catalogNodes() (version uint64, nodes map[int32]*fsm.CatalogNode) {
+	n.Catalog().Read(func(s *fsm.Group) { version, nodes = s.Catalog.Version, s.Catalog.Nodes })
+	return version, nodes
+}
+
+// catalogNode returns a node of the catalog, nil if it is not there or if the identity is
+// from a newer catalog.
+func (n *Node) catalogNode(id int32) *fsm.CatalogNode {
+	version, nodes := n.catalogNodes()
+	if version < n.identity.Load().Catalog {
+		return nil
+	}
+	return nodes[id]
+}
+
+// catalogVersion is the newest version of the catalog that this node knows the nodes of.
+func (n *Node) catalogVersion() uint64 {
+	version, _ := n.catalogNodes()
+	return max(version, n.identity.Load().Catalog)
+}
+
+// knownIncarnation returns the incarnation that the cluster knows of a node: from the
+// catalog, else from the identity.
+func (n *Node) knownIncarnation(id int32) (string, bool) {
+	if c := n.catalogNode(id); c != nil {
+		return c.Incarnation, c.Incarnation != ""
+	}
+	own := n.identity.Load()
+	if id == n.cfg.NodeID {
+		return own.Incarnation, true
+	}
+	incarnation, ok := own.Known[id]
+	if !ok && own.Catalog == 0 {
+		return n.founding.introduction(id)
+	}
+	return incarnation, ok
+}
+
+// HasMet reports whether a node took part in the founding, or has registered since.
+func (n *Node) HasMet(id int32) bool {
+	_, ok := n.knownIncarnation(id)
+	return ok
+}
+
+// knownIncarnations returns the known incarnations of all nodes, and the version of the
+// catalog that they are from.
+func (n *Node) knownIncarnations() (version uint64, known map[int32]string) {
+	for {
+		version, known = n.catalogVersion(), make(map[int32]string)
+		for _, id := range n.Peers() {
+			if incarnation, ok := n.knownIncarnation(id); ok {
+				known[id] = incarnation
+			}
+		}
+		if n.catalogVersion() == version {
+			return version, known
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+)
+
+// checkpoint is the state from which the applier reads the log after a restart.
+type checkpoint struct {
+	mu    sync.Mutex // guards what follows
+	index uint64
+	state []byte // encoded; nil is the state of an empty log. Never changed.
+
+	moved watch.Index // equals index
+}
+
+func (c *checkpoint) get() (index uint64, state []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.index, c.state
+}
+
+func (c *checkpoint) set(index uint64, state []byte) {
+	c.mu.Lock()
+	c.index, c.state = index, state
+	c.mu.Unlock()
+	c.moved.Set(index)
+}
+
+// advance reports whether index is above the checkpoint, which then moves there.
+func (c *checkpoint) advance(index uint64, state []byte) bool {
+	c.mu.Lock()
+	if index <= c.index {
+		c.mu.Unlock()
+		return false
+	}
+	c.index, c.state = index, state
+	c.mu.Unlock()
+	c.moved.Set(index)
+	return true
+}
+
+// held returns how much of the log cannot be trimmed, and how much may be before records wait. It
+// lies after the checkpoint or the floor.
+func (m *machine) held() (held, limit int64) {
+	disk := m.disk.Load()
+	if disk == nil {
+		return 0, m.limit
+	}
+	after := disk.floor.Index()
+	if !m.witness {
+		after = min(after, m.checkpoint.moved.Get())
+	}
+	return disk.sizes.BytesAfter(after), disk.floor.Limit(m.limit)
+}
+
+// The rest of this file implements apply.Log. Any goroutine may call these methods.
+
+// Entry implements apply.Log.
+func (m *machine) Entry(index uint64) ([]byte, error) {
+	var l raft.Log
+	if err := m.logs.GetLog(index, &l); err != nil {
+		return nil, fmt.Errorf("read the raft log: %w", err)
+	}
+	if l.Type != raft.LogCommand {
+		return nil, nil
+	}
+	return l.Data, nil
+}
+
+// Applied implements apply.Log.
+func (m *machine) Applied() *watch.Index { return &m.applied }
+
+// SnapshotsInstalled implements apply.Log.
+func (m *machine) SnapshotsInstalled() *watch.Index { return &m.installs }
+
+// Checkpoint implements apply.Log. Its Index may lie above the last entry with commands.
+func (m *machine) Checkpoint() (*fsm.Group, error) {
+	index, raw := m.checkpoint.get()
+	if raw == nil {
+		return fsm.NewGroup(m.group), nil
+	}
+	g, err := fsm.DecodeGroup(raw)
+	if err != nil {
+		return nil, fmt.Errorf("read the checkpoint: %w", err)
+	}
+	g.Index = max(g.Index, index)
+	return g, nil
+}
+
+// SetCheckpoint implements apply.Log. The next snapshot makes the checkpoint durable. The
+// caller must not change state afterwards. If a leader's snapshot moved the checkpoint
+// further, nothing happens.
+func (m *machine) SetCheckpoint(index uint64, state []byte) {
+	if m.checkpoint.advance(index, state) {
+		m.onProgress(0)
+	}
+}
+
+// Gone implements apply.Log.
+func (m *machine) Gone(err error) bool { return errors.Is(err, raft.ErrLogNotFound) }
+
+// Bytes implements apply.Log. With a floor the applier must act before the limit: the other nodes
+// wait for its checkpoint, and their producers with them.
+func (m *machine) Bytes() (held, limit int64) {
+	disk := m.disk.Load()
+	if disk == nil {
+		return 0, m.limit
+	}
+	if limit = disk.floor.Limit(m.limit); disk.floor.Get() != nil {
+		limit -= limit / 4
+	}
+	return disk.sizes.BytesAfter(m.checkpoint.moved.Get()), limit
+}
+
+// Never implements apply.Log.
+func (m *machine) Never(index uint64) bool {
+	disk := m.disk.Load()
+	return disk != nil && slices.ContainsFunc(disk.marks.knownGaps(), func(g gap) bool { return g.after < index && index <= g.upTo })
+}
+
+// Missing implements apply.Log.
+func (m *machine) Missing() uint64 {
+	disk := m.disk.Load()
+	if disk == nil {
+		return 0
+	}
+	missing := disk.replacedUpTo.Load() // Raft may delete the log, and so record the gap, later
+	if gaps := disk.marks.knownGaps(); len(gaps) > 0 {
+		missing = max(missing, gaps[len(gaps)-1].upTo)
+	}
+	return missing
+}

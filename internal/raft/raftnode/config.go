@@ -1,0 +1,107 @@
+package raftnode
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/types"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/walstore"
+	"lockstep/transport"
+)
+
+// Config of a node. All fields are required unless a default is named.
+type Config struct {
+	ClusterID string
+	NodeID    int32
+	DataDir   string
+	Version   string
+
+	Listen string             // internode port
+	Peers  map[int32]string   // host:port by node id, this node included
+	TLS    func() *tls.Config // nil: plaintext
+	Join   bool               // enter an existing cluster, never found one
+
+	// Founders are those of Peers that begin the cluster; empty: all. The others only join.
+	Founders []int32
+
+	Groups   uint32
+	LogStore string // StoreWAL or StoreBoltDB
+
+	MaxAppendEntries   int // in one AppendEntries
+	EntryBytes         int // largest size of an entry, unless one command is larger
+	MaxInFlightEntries int
+	SegmentBytes       int // of raft-wal
+
+	Timing    Timing
+	Retention Retention
+
+	// Self is this node in the catalog. Init fills in its id and incarnation. Self.Witness
+	// is its role.
+	Self fsm.CatalogNode
+
+	// Broker detects an old or lost data_dir; nil turns that off. See setback.go.
+	Broker LocalBroker
+
+	Logger hclog.Logger
+}
+
+// LocalBroker still has the records that this node applied.
+type LocalBroker interface {
+	// WaitUp returns when the broker is reachable.
+	WaitUp(ctx context.Context) error
+	// Ahead names committed records that the broker has and the groups' state machines lack,
+	// empty if there are none.
+	// copied says that data_dir was copied or moved since the last start.
+	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
+	// Objection returns why no cluster must be founded with this node, empty if one may. An error
+	// says that the broker cannot show it yet. silentPeers says that some peers do not respond.
+	Objection(ctx context.Context, silentPeers bool) (string, error)
+}
+
+// Timing of a node. All are required unless a default is named.
+type Timing struct {
+	HeartbeatTimeout, ElectionTimeout, LeaseTimeout, CommitTimeout time.Duration
+
+	StoreTimeout time.Duration // if a write to disk takes longer, the node stops
+
+	// JoinGrace is how long a majority without state waits for the other peers before it founds
+	// the cluster (default 2 s).
+	JoinGrace time.Duration
+	// BrokerWait is how long a member waits at its start for the broker to confirm its log (default 0).
+	BrokerWait time.Duration
+}
+
+// Retention limits the groups' logs. Zero values mean the defaults.
+type Retention struct {
+	// SnapshotBytes is how much log a group applies between two snapshots (default 64 MiB).
+	SnapshotBytes int64
+	// LogRetainBytes is how much log all groups together keep for followers that lag (default
+	// 512 MiB).
+	LogRetainBytes int64
+	// LogLimitBytes is how much log all groups together may hold above the durable index
+	// (default 4 GiB). Above that, leaders accept no new records.
+	LogLimitBytes int64
+}
+
+func (r *Retention) defaults() {
+	r.SnapshotBytes = cmp.Or(r.SnapshotBytes, 64<<20)
+	r.LogRetainBytes = cmp.Or(r.LogRetainBytes, 512<<20)
+	r.LogLimitBytes = cmp.Or(r.LogLimitBytes, 4<<30)
+}
+
+// testHooks let tests replace the disk and disturb the messages of Raft. They are nil otherwise.
+type testHooks struct {
+	log    func(group uint32, s raft.LogStore) raft.LogStore
+	stable func(group uint32, s raft.StableStore) raft.StableStore
+	snaps  func(group uint32, s raft.SnapshotStore) raft.SnapshotStore
+	trans  func(group uint32, t raftTransport) raftTransport
+	hello  func(*transport.Hello)
+	files  walstore.Files
+	meta   func(types.MetaStore) types.MetaStore
+}

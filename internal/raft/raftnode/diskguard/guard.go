@@ -1,0 +1,130 @@
+// Package diskguard stops a node whose disk fails or hangs, and tells the operator what to do.
+package diskguard
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/failpoint"
+)
+
+// Guard watches every write to a group's stores. After a failed write nothing more is written,
+// because the data on disk may be damaged. A write that takes longer than limit would stop the
+// group without an election, because Raft still sends heartbeats. In both cases Guard calls
+// fatal, once.
+type Guard struct {
+	limit time.Duration
+	fatal func(error)
+	err   atomic.Pointer[error]
+}
+
+// New returns a guard that allows each write the time of limit.
+func New(limit time.Duration, fatal func(error)) *Guard { return &Guard{limit: limit, fatal: fatal} }
+
+// Write runs f, unless an earlier write has failed. what names the write in errors.
+func (g *Guard) Write(what string, f func() error) error {
+	if err := g.err.Load(); err != nil {
+		return *err
+	}
+	done := g.watch(what)
+	err := f()
+	done()
+	if err != nil {
+		err = fmt.Errorf("%s: %w; %s", what, err, adviceFor(err))
+		g.Fail(err)
+	}
+	return err
+}
+
+// limitSteps is the number of steps in which watch measures a write.
+const limitSteps = 10
+
+// watch calls Fail if done is not called within limit. It measures the time in steps that
+// start one after the other. If the process is suspended, for example by SIGSTOP, that costs
+// one step, and the disk is not blamed for the rest.
+func (g *Guard) watch(what string) (done func()) {
+	w := &struct {
+		sync.Mutex
+		timer *time.Timer
+		steps int
+		over  bool
+	}{}
+	w.Lock()
+	defer w.Unlock()
+	w.timer = time.AfterFunc(g.limit/limitSteps, func() {
+		w.Lock()
+		w.steps++
+		hangs := !w.over && w.steps == limitSteps
+		if !w.over && !hangs {
+			w.timer.Reset(g.limit / limitSteps)
+		}
+		w.Unlock()
+		if hangs {
+			g.Fail(fmt.Errorf("%s takes longer than %s: the disk hangs; %s", what, g.limit, AdviceDisk))
+		}
+	})
+	return func() {
+		w.Lock()
+		defer w.Unlock()
+		w.over = true
+		w.timer.Stop()
+	}
+}
+
+// Fail ends all writing. Only the first error counts.
+func (g *Guard) Fail(err error) {
+	if g.err.CompareAndSwap(nil, &err) {
+		g.fatal(err)
+	}
+}
+
+// Failed reports whether writing has ended.
+func (g *Guard) Failed() bool { return g.err.Load() != nil }
+
+// What an operator does next.
+const (
+	AdviceDisk = "check the disk, then start the node again; if what was written is lost, " + advice.Replace
+	AdviceFull = "free disk space, then start the node again"
+	AdviceLost = "voting with this data_dir could lose acknowledged records: restore data_dir as it was. Otherwise " + advice.Replace
+)
+
+func adviceFor(err error) string {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return AdviceFull
+	}
+	return AdviceDisk
+}
+
+// Stable puts a store of term and vote behind the guard. If a term cannot be written, the writing
+// goroutine ends.
+func (g *Guard) Stable(s raft.StableStore) raft.StableStore { return &guardedStable{s, g} }
+
+type guardedStable struct {
+	raft.StableStore
+	guard *Guard
+}
+
+func (s *guardedStable) Set(k, v []byte) error {
+	return s.guard.Write("write term or vote", func() error { return s.StableStore.Set(k, v) })
+}
+
+// SetUint64 ends the calling goroutine if the write fails. If it returned the error, Raft would
+// panic in setCurrentTerm, and the process would end before the node reports the cause and
+// closes its connections.
+func (s *guardedStable) SetUint64(k []byte, v uint64) error {
+	failpoint.Hit(failpoint.VoteBefore)
+	err := s.guard.Write("write term or vote", func() error { return s.StableStore.SetUint64(k, v) })
+	failpoint.Hit(failpoint.VoteAfter)
+	if err != nil {
+		runtime.Goexit()
+	}
+	return nil
+}

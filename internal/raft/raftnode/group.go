@@ -1,0 +1,229 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode/repeatlog"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/pipeline"
+)
+
+// Group is one Raft group on this node.
+type Group struct {
+	ID       uint32
+	n        *Node
+	log      hclog.Logger
+	raftLog  *repeatlog.Logger // log, as Raft gets it
+	machine  *machine
+	limiter  *raftLogLimiter
+	disk     diskUse
+	proposer *proposer.Proposer
+
+	// Leading is nil unless this node leads the group and has applied every earlier
+	// entry.
+	Leading watch.Value[*Leadership]
+	// Leader is the node that leads the group as far as this node knows, 0 if none.
+	Leader  watch.Value[int32]
+	sources leaderSources
+	lease   atomic.Pointer[knownLease]
+
+	changes    atomic.Int64 // of the leader, since this node started
+	leaderless atomic.Int64 // nanoseconds without a leader before these changes
+
+	running atomic.Pointer[instance] // nil before start
+	wg      sync.WaitGroup
+	down    chan struct{} // closed by stop when Raft is down
+
+	mu         sync.Mutex // guards what follows, and changes of Leading
+	mayNotLead bool       // this node failed
+	transfers  transfers
+}
+
+// instance is what runs between start and stop. It does not change.
+type instance struct {
+	raft   *raft.Raft
+	trans  *transport.GroupTransport
+	stores *stores
+}
+
+func newGroup(n *Node, id uint32) *Group {
+	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
+		machine: newMachine(id, n.fail, n.life.ctx.Done())}
+	g.raftLog = repeatlog.New(g.log)
+	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
+	g.machine.log, g.machine.limit, g.machine.witness = g.log, g.share(n.cfg.Retention.LogLimitBytes), n.cfg.Self.Witness
+	g.proposer = g.newProposer()
+	g.machine.onRefused = g.proposer.StartOver
+	return g
+}
+
+// share is this group's part of a limit for all groups.
+func (g *Group) share(total int64) int64 { return max(total/int64(g.n.cfg.Groups), 1) }
+
+// Raft returns the running instance, nil before the node is a member.
+func (g *Group) Raft() *raft.Raft {
+	if i := g.running.Load(); i != nil {
+		return i.raft
+	}
+	return nil
+}
+
+// Log returns the group's log for the applier. It may be read once Applied has grown.
+func (g *Group) Log() *machine { return g.machine }
+
+// Read calls f with the group's state machine, which f must neither keep nor change. Any
+// goroutine.
+func (g *Group) Read(f func(*fsm.Group)) { g.machine.read(f) }
+
+// ChangedAt returns when this node last changed the state. The replicated clock has stood still since.
+func (g *Group) ChangedAt() time.Time { return time.UnixMilli(g.machine.changes.atMs.Load()) }
+
+// CatalogChanged grows when the catalog changes (group 0).
+func (g *Group) CatalogChanged() *watch.Index { return &g.machine.changes.catalog }
+
+// PartitionsChanged grows when partitions are opened or closed.
+func (g *Group) PartitionsChanged() *watch.Index { return &g.machine.changes.partitions }
+
+func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
+	c := raft.DefaultConfig()
+	cfg := g.n.cfg
+	c.LocalID = g.n.serverID()
+	c.HeartbeatTimeout, c.ElectionTimeout = cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout
+	c.LeaderLeaseTimeout, c.CommitTimeout = cfg.Timing.LeaseTimeout, cfg.Timing.CommitTimeout
+	c.MaxAppendEntries = cfg.MaxAppendEntries
+	c.ShutdownOnRemove = false
+	c.NotifyCh = notify
+	c.Logger = g.raftLog
+	c.NoLegacyTelemetry = true
+	// raftLogLimiter decides when to take a snapshot, and guardedLog what to delete.
+	c.SnapshotThreshold = math.MaxUint64
+	c.SnapshotInterval = 24 * time.Hour
+	c.TrailingLogs = 1
+	return c
+}
+
+// start starts Raft on the opened stores. It closes them if it fails, also if a failed write
+// of the term ends this goroutine (see diskguard.Guard.Stable): the node ends then.
+func (g *Group) start(ctx context.Context, s *stores) (err error) {
+	started := false
+	defer func() {
+		if !started {
+			err = errors.Join(err, s.close())
+		}
+	}()
+	trans, err := g.n.transport.RaftTransport(g.ID, g.log)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if !started {
+			err = errors.Join(err, trans.Close())
+		}
+	}()
+	g.limiter.attach(g.machine, s)
+	trans.ReportStored(g.noteStored)
+	notify := make(chan bool, 16)
+	trans.UsePipelines(pipeline.Config{MaxEntries: g.n.cfg.MaxAppendEntries, Term: g.term})
+	var hooked raftTransport = trans
+	if hook := g.n.hooks.trans; hook != nil {
+		hooked = hook(g.ID, trans)
+	}
+	trans.PaceHeartbeats(func(term uint64) bool { return g.raftLeads() && g.term() == term })
+	ready := make(chan struct{})
+	var r *raft.Raft
+	trans.SkipKnownSnapshots(func(index, term uint64) bool {
+		<-ready // a peer may call before NewRaft returns
+		return r == nil || hasEntry(r, s.logs, index, term)
+	})
+	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard, &s.disk.floor, g.sendAhead(hooked)}, s.stable, s.snaps, hooked)
+	close(ready)
+	if err != nil {
+		return fmt.Errorf("start raft group %d: %w", g.ID, err)
+	}
+	started = true
+	trans.AnswerHeartbeats(func(leader raft.ServerID, term uint64) bool { return follows(r, leader, term) })
+	g.running.Store(&instance{r, trans, s})
+	changes := make(chan raft.Observation, 64)
+	r.RegisterObserver(raft.NewObserver(changes, false, func(o *raft.Observation) bool {
+		_, ok := o.Data.(raft.LeaderObservation)
+		return ok
+	}))
+	g.wg.Go(func() { g.proposer.Run(ctx) })
+	g.wg.Go(func() { g.watchLeading(ctx, notify) })
+	g.wg.Go(func() { g.watchLeader(ctx, r, changes) })
+	g.wg.Go(func() { g.watchMainLoop(ctx, r, trans) })
+	g.wg.Go(func() { g.limiter.run(ctx, r) })
+	g.wg.Go(func() { s.disk.floor.Run(ctx) })
+	return nil
+}
+
+// raftTransport is what Raft and its log need of a transport.GroupTransport.
+type raftTransport interface {
+	raft.Transport
+	SendAhead(entries []*raft.Log, commit uint64)
+}
+
+// sendAhead returns what sends a leader's entries before it writes them. Only Raft's main loop may call
+// that: elsewhere the commit index could be a later leader's.
+func (g *Group) sendAhead(trans raftTransport) func([]*raft.Log) {
+	return func(entries []*raft.Log) {
+		if g.raftLeads() && len(entries) > 0 {
+			trans.SendAhead(entries, g.Raft().CommitIndex())
+		}
+	}
+}
+
+// term is 0 before Raft runs.
+func (g *Group) term() uint64 {
+	if r := g.Raft(); r != nil {
+		return r.CurrentTerm()
+	}
+	return 0
+}
+
+// raftLeads is true before Leading is set, too.
+func (g *Group) raftLeads() bool {
+	r := g.Raft()
+	return r != nil && r.State() == raft.Leader
+}
+
+// follows reports whether Raft follows a leader in a term. It reads the term last: the
+// term only grows, and it grows before Raft votes for another leader.
+func follows(r *raft.Raft, leader raft.ServerID, term uint64) bool {
+	_, id := r.LeaderWithID()
+	return r.State() == raft.Follower && id == leader && r.CurrentTerm() == term
+}
+
+// hasEntry reports whether the log or the state machine has everything up to an entry.
+func hasEntry(r *raft.Raft, logs raft.LogStore, index, term uint64) bool {
+	var l raft.Log
+	return r.AppliedIndex() >= index || logs.GetLog(index, &l) == nil && l.Term == term
+}
+
+// stop stops Raft and closes the stores. The node's context has ended, and no group
+// starts any more. Called once.
+func (g *Group) stop() error {
+	i := g.running.Load()
+	if i == nil {
+		return nil
+	}
+	down := i.raft.Shutdown()
+	err := i.trans.Close() // before the wait: it ends the calls that Raft waits for
+	err = errors.Join(err, down.Error())
+	close(g.down)
+	g.wg.Wait()
+	g.raftLog.Flush()
+	return errors.Join(err, i.stores.close())
+}

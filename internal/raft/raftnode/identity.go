@@ -1,0 +1,229 @@
+package raftnode
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/mutant"
+)
+
+// identity makes a node the same node after a restart. It is in data_dir/identity.json, and it
+// is written before the node contacts anyone. A node that lost the file is a stranger.
+type identity struct {
+	ClusterID   string `json:"cluster_id"`
+	NodeID      int32  `json:"node_id"`
+	Incarnation string `json:"incarnation"`
+	Groups      uint32 `json:"groups"`
+
+	// Witness is the node's role. It is fixed, or else a voter could have an empty broker.
+	Witness bool `json:"witness,omitempty"`
+	// KnownWitness is the witness in the catalog, 0 if it has none.
+	KnownWitness int32 `json:"known_witness,omitempty"`
+
+	// Member is set when the groups' stores exist. Before that the node never voted and may
+	// start over.
+	Member bool `json:"member"`
+
+	// Recovery is the node's recovery number. A peer with a lower number is a stranger, because
+	// it may hold records that a recovery gave up.
+	Recovery int16 `json:"recovery,omitempty"`
+
+	// Known holds the incarnations of the other members, from the founding or from the catalog.
+	// It is read before the catalog is.
+	Known map[int32]string `json:"known"`
+
+	// Catalog is the version of the catalog that Known and Peers are from. After a restart the
+	// catalog may be older. Until the log is replayed that far, the identity decides who
+	// belongs to the cluster.
+	Catalog uint64 `json:"catalog,omitempty"`
+
+	// Former holds the removed incarnations, by node, the newest last and at most maxFormer of
+	// each. The catalog remembers only the last.
+	Former map[int32][]string `json:"former,omitempty"`
+
+	// Server is this node's id in the groups' configurations, empty for a founder. See
+	// fsm.CatalogNode.RaftServer.
+	Server string `json:"server,omitempty"`
+
+	// Peers holds the newest Raft addresses from the catalog. After a restart the node needs
+	// them before it can read the catalog.
+	Peers map[int32]string `json:"peers,omitempty"`
+
+	// Outdated holds the addresses in raft.peers that the catalog replaced. While raft.peers
+	// has such an address, the node dials the catalog's.
+	Outdated map[int32]string `json:"outdated,omitempty"`
+
+	// Place identifies the directory in which this node last ran; see dataDirMoved.
+	Place string `json:"place,omitempty"`
+
+	unchecked bool // it was read from an older build's file, which has no checksum
+}
+
+const identityFile = "identity.json"
+
+// checksumField begins the file. It covers all bytes after it. An older build ignores the field, and
+// drops it when it writes the file.
+const checksumField = "{\n  \"checksum\": \""
+
+func withChecksum(rest []byte) []byte {
+	return fmt.Appendf(nil, `%s%08x",%s`, checksumField, crc32.Checksum(rest, castagnoli), rest)
+}
+
+// maxFormer is how many removed incarnations of one node are remembered.
+const maxFormer = 16
+
+// wasRemoved reports whether an incarnation was removed from the cluster.
+func (id *identity) wasRemoved(node int32, incarnation string) bool {
+	return slices.Contains(id.Former[node], incarnation)
+}
+
+// addRemoved remembers an incarnation that was removed, if it is not empty.
+func (id *identity) addRemoved(node int32, incarnation string) {
+	if incarnation == "" || id.wasRemoved(node, incarnation) {
+		return
+	}
+	list := append(slices.Clone(id.Former[node]), incarnation)
+	id.Former = maps.Clone(id.Former) // readers may have the old map
+	if id.Former == nil {
+		id.Former = make(map[int32][]string)
+	}
+	id.Former[node] = list[max(0, len(list)-maxFormer):]
+}
+
+// forget removes a node that left the cluster.
+func (id *identity) forget(node int32) {
+	delete(id.Known, node)
+	delete(id.Peers, node)
+	delete(id.Outdated, node)
+}
+
+// clone returns a copy that can be changed, except for Former.
+func (id *identity) clone() *identity {
+	next := *id
+	next.Known, next.Peers, next.Outdated = maps.Clone(id.Known), maps.Clone(id.Peers), maps.Clone(id.Outdated)
+	if next.Peers == nil {
+		next.Peers = make(map[int32]string)
+	}
+	return &next
+}
+
+// sameNodes reports whether two identities know the same of all nodes.
+func (id *identity) sameNodes(other *identity) bool {
+	return maps.Equal(id.Known, other.Known) && maps.Equal(id.Peers, other.Peers) && maps.Equal(id.Outdated, other.Outdated) &&
+		maps.EqualFunc(id.Former, other.Former, slices.Equal) && id.KnownWitness == other.KnownWitness
+}
+
+// adviceIdentity ends the errors about an identity that cannot be read.
+const adviceIdentity = "restore the file. Otherwise " + advice.Replace
+
+// identityFor reads the identity, or makes a new one for an empty data_dir.
+func identityFor(cfg Config) (*identity, error) {
+	id, err := loadIdentity(cfg.DataDir, cfg.ClusterID, cfg.NodeID, cfg.Groups)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return newIdentity(cfg)
+	case err == nil && id.Witness != cfg.Self.Witness:
+		return nil, fmt.Errorf("data_dir %s belongs to a node with node.witness: %t, and the role is fixed: correct node.witness. To change the role, run `lockstep members replace %d` if this node is a member, and then move data_dir aside", cfg.DataDir, id.Witness, id.NodeID)
+	case err == nil && id.unchecked:
+		return id, id.save(cfg.DataDir)
+	}
+	return id, err
+}
+
+func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {
+	raw, err := os.ReadFile(filepath.Join(dir, identityFile))
+	if err != nil {
+		return nil, fmt.Errorf("read the node's identity: %w", err)
+	}
+	id := &identity{unchecked: !bytes.HasPrefix(raw, []byte(checksumField))}
+	_, rest, _ := bytes.Cut(raw, []byte(","))
+	if err = json.Unmarshal(raw, id); err == nil && !id.unchecked && !bytes.Equal(raw, withChecksum(rest)) && !mutant.On(mutant.SkipChecksum) {
+		err = errors.New("its checksum is wrong")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the identity in %s is damaged: %w; %s", filepath.Join(dir, identityFile), err, adviceIdentity)
+	}
+	switch {
+	case id.NodeID != nodeID:
+		return nil, fmt.Errorf("data_dir %s belongs to node %d, but node.id is %d: correct data_dir or node.id", dir, id.NodeID, nodeID)
+	case id.ClusterID != clusterID:
+		return nil, fmt.Errorf("data_dir %s belongs to cluster %q, but cluster.id is %q: correct data_dir or cluster.id", dir, id.ClusterID, clusterID)
+	case id.Groups != groups:
+		return nil, fmt.Errorf("data_dir %s has %d raft groups, but raft.groups is %d: the number of groups cannot be changed", dir, id.Groups, groups)
+	case id.Incarnation == "":
+		return nil, fmt.Errorf("the identity in %s is damaged: it has no incarnation; %s", filepath.Join(dir, identityFile), adviceIdentity)
+	}
+	if id.Known == nil {
+		id.Known = make(map[int32]string)
+	}
+	if id.Outdated == nil {
+		id.Outdated = make(map[int32]string)
+	}
+	return id, nil
+}
+
+func newIdentity(cfg Config) (*identity, error) {
+	dir := cfg.DataDir
+	if _, err := os.Stat(filepath.Join(dir, raftDir)); err == nil {
+		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; %s", dir, identityFile, adviceIdentity)
+	}
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // never fails
+	id := &identity{ClusterID: cfg.ClusterID, NodeID: cfg.NodeID, Groups: cfg.Groups, Witness: cfg.Self.Witness,
+		Incarnation: hex.EncodeToString(b[:]), Known: make(map[int32]string), Outdated: make(map[int32]string)}
+	return id, id.save(dir)
+}
+
+// save writes the identity. After a crash the file has either the old or the new one.
+func (id *identity) save(dir string) error {
+	raw, err := json.MarshalIndent(id, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode the node's identity: %w", err)
+	}
+	path := filepath.Join(dir, identityFile)
+	if err := writeSynced(path+".tmp", withChecksum(raw[1:])); err != nil {
+		return fmt.Errorf("write the node's identity: %w", err)
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return fmt.Errorf("write the node's identity: %w", err)
+	}
+	return syncDir(dir)
+}
+
+// saveIdentity saves and uses a new identity.
+func (n *Node) saveIdentity(next *identity) error {
+	if err := next.save(n.cfg.DataDir); err != nil {
+		return err
+	}
+	n.identity.Store(next)
+	return nil
+}
+
+func writeSynced(path string, raw []byte) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(raw); err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+func syncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}

@@ -1,0 +1,356 @@
+package raftnode
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// A node without state asks every peer. If a majority of the founders answers, no peer
+// has state, none refuses to talk and no broker objects, they found a cluster of the founders. If a peer
+// answers that it is a member, this node waits until the cluster knows its incarnation:
+// from the founding, or from a committed registration.
+//
+// A node that comes back with a new incarnation lost its disk. hashicorp/raft would let
+// it vote with an empty log, against records that it acknowledged. So it gets no Raft
+// stream and starts no group.
+
+const (
+	joinPause   = 300 * time.Millisecond
+	askTimeout  = 2 * time.Second // of one round of questions
+	askingPeers = "not a member yet: asking the peers"
+)
+
+type joinRequest struct {
+	// Enter asks to be registered if the cluster does not know this node. The first
+	// question never does: a member that knows another incarnation of the node must
+	// be able to object.
+	Enter bool            `json:"enter,omitempty"`
+	Node  fsm.CatalogNode `json:"node"`
+	// EnterAsWitness is a witness's Enter. An older build would register it as a node with a broker.
+	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
+	// Served: this data_dir has been a member's already.
+	Served bool `json:"served,omitempty"`
+}
+
+type joinAnswer struct {
+	Incarnation string  `json:"incarnation"` // of the node that answers
+	Peers       []int32 `json:"peers"`       // the founders, by its settings
+	Member      bool    `json:"member"`
+	Admitted    bool    `json:"admitted"`
+	Witness     bool    `json:"witness,omitempty"` // the node that answers is one
+	// Changed: before the cluster was founded, the caller was seen with another
+	// incarnation.
+	Changed bool `json:"changed,omitempty"`
+	// Refused: the cluster knows another incarnation of the caller.
+	Refused bool             `json:"refused,omitempty"`
+	Problem string           `json:"problem,omitempty"`
+	Known   map[int32]string `json:"known,omitempty"`
+	// Catalog is the version of the catalog that the answer is from. If two answers
+	// disagree, the newer one wins.
+	Catalog uint64 `json:"catalog,omitempty"`
+	// Former are the removed incarnations that the member remembers, by node.
+	Former map[int32][]string `json:"former,omitempty"`
+	// Recovery is the member's recovery number.
+	Recovery int16 `json:"recovery,omitempty"`
+	// Server is the caller's id in the groups' configurations.
+	Server string `json:"server,omitempty"`
+	// HasMajority: the member has been in contact with a majority lately.
+	HasMajority bool `json:"has_majority,omitempty"`
+	// Objection is why the broker of a node without state forbids a new cluster. Unsure: it has not
+	// shown yet whether it does.
+	Objection string `json:"objection,omitempty"`
+	Unsure    bool   `json:"unsure,omitempty"`
+}
+
+// founding is what a node without state knows of the others without state.
+type founding struct {
+	mu        sync.Mutex // guards what follows
+	done      bool       // this node enters a cluster, and no longer answers that it has no state
+	sightings map[int32]sighting
+	obstacles map[int32]obstacle // by peer
+
+	introduced map[int32]string // incarnations; see introduced.go
+
+	objection atomic.Pointer[string] // of this node's broker, nil until it has responded
+}
+
+// sighting is what was seen of a node before the cluster was founded.
+type sighting struct {
+	incarnation string // the newest
+	changed     bool   // it had another one earlier
+}
+
+// see notes the incarnation of a node without state. It fails once this node enters a
+// cluster: the caller could count on being one of the founders.
+func (f *founding) see(id int32, incarnation string) (sighting, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.done {
+		return sighting{}, errors.New("this node is entering the cluster: ask again")
+	}
+	old := f.sightings[id]
+	s := sighting{incarnation, old.changed || old.incarnation != "" && old.incarnation != incarnation}
+	f.sightings[id] = s
+	return s, nil
+}
+
+// join asks the peers until this node is a member or the context ends.
+func (n *Node) join(ctx context.Context) {
+	var majoritySince time.Time
+	for {
+		done, err := n.joinRound(ctx, &majoritySince)
+		if err != nil {
+			n.fail(fmt.Errorf("enter the cluster: %w", err))
+			return
+		}
+		if done {
+			return
+		}
+		if !watch.Pause(ctx, joinPause) {
+			return
+		}
+	}
+}
+
+func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bool, err error) {
+	answers := n.askAll(ctx, false)
+	for _, a := range answers {
+		if a.Member {
+			return n.enterExisting(ctx, answers)
+		}
+	}
+	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(answers)
+	objection, unsure := n.brokerObjection(ctx, silent)
+	if why := cmp.Or(objection, n.founding.firstObstacle()); why != "" {
+		*majoritySince = time.Time{}
+		n.setJoinProblem(why)
+		return false, nil
+	}
+	if setting := n.onlyJoins(); setting != "" {
+		n.setJoinProblem("waiting for a member of the cluster: " + setting + " this node does not start a new cluster")
+		return false, nil
+	}
+	if unsure != nil {
+		n.setJoinProblem(unsure.Error())
+		return false, nil
+	}
+	maps.DeleteFunc(answers, func(_ int32, a joinAnswer) bool { return a.Unsure })
+	silent = len(n.cfg.Peers) - 1 - len(answers)
+	maps.DeleteFunc(answers, func(id int32, _ joinAnswer) bool { return !slices.Contains(founders, id) })
+	reached := len(answers) + 1
+	if 2*reached <= len(founders) {
+		*majoritySince = time.Time{}
+		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached, with their brokers", reached, len(founders)))
+		return false, nil
+	}
+	if majoritySince.IsZero() {
+		*majoritySince = time.Now()
+	}
+	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
+		return false, nil
+	}
+	return n.foundCluster(ctx, answers)
+}
+
+// enterExisting enters a cluster that was founded, if no member objects.
+func (n *Node) enterExisting(ctx context.Context, answers map[int32]joinAnswer) (done bool, err error) {
+	admission, problem := admissionFrom(answers)
+	if admission == nil && problem == "" {
+		admission, problem = admissionFrom(n.askAll(ctx, true))
+	}
+	if admission == nil {
+		silent := "it has no leader yet that could register it"
+		if n.cfg.Self.Witness {
+			silent += ", or a node's build is too old for a witness"
+		}
+		n.setJoinProblem("the cluster does not let this node in: " + cmp.Or(problem, silent))
+		return false, nil
+	}
+	n.founding.mu.Lock()
+	n.founding.done = true
+	n.founding.mu.Unlock()
+	return n.enter(ctx, *admission, nil)
+}
+
+// admissionFrom returns the answer that admits this node, or the newest objection. A
+// removed or lagging machine may object to a node that the cluster admitted meanwhile.
+// So the newest answer wins; if both are equally new, the objection does. An objection
+// from a member without a catalog always counts: it is about the founders.
+func admissionFrom(answers map[int32]joinAnswer) (admission *joinAnswer, problem string) {
+	var refusal *joinAnswer
+	var refusedBy int32
+	for id, a := range answers {
+		switch {
+		case a.Refused:
+			if refusal == nil || a.newerThan(refusal) {
+				refusal, refusedBy = &a, id
+			}
+		case a.Admitted:
+			if admission == nil || a.newerThan(admission) {
+				admission = &a
+			}
+		}
+	}
+	if refusal == nil || admission != nil && refusal.Catalog != 0 && admission.newerThan(refusal) {
+		return admission, ""
+	}
+	return nil, fmt.Sprintf("node %d says: %s", refusedBy, refusal.Problem)
+}
+
+// newerThan reports whether an answer is from a newer catalog than another one.
+func (a *joinAnswer) newerThan(other *joinAnswer) bool {
+	return cmp.Or(cmp.Compare(a.Recovery, other.Recovery), cmp.Compare(a.Catalog, other.Catalog)) > 0
+}
+
+// askAll asks all peers at once and returns the answers, by node.
+func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	witness := n.cfg.Self.Witness
+	request := joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()}
+	var mu sync.Mutex
+	out := make(map[int32]joinAnswer)
+	var wg sync.WaitGroup
+	for _, id := range n.Peers() {
+		if id == n.cfg.NodeID {
+			continue
+		}
+		wg.Go(func() {
+			a, err := n.ask(ctx, id, request)
+			if err != nil {
+				n.log.Debug("peer does not respond", "node", id, "error", err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			out[id] = a
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinAnswer, error) {
+	a, err := peercall.Ask[joinAnswer](ctx, n.transport, id, transport.MethodJoin, request)
+	n.noteOutcome(id, a, err)
+	if err == nil && !a.Member {
+		_, _ = n.founding.see(id, a.Incarnation) // once this node enters, sightings do not matter
+	}
+	return a, err
+}
+
+// foundCluster makes this node a founder. All founders write the same first
+// configuration, so their number does not matter.
+func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (done bool, err error) {
+	founders := n.founders()
+	for id, a := range answers {
+		if !slices.Equal(a.Peers, founders) {
+			n.setJoinProblem(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d; make them equal on all nodes", founders, a.Peers, id))
+			return false, nil
+		}
+	}
+	if problem := n.foundingRoles(answers); problem != "" {
+		n.setJoinProblem(problem)
+		return false, nil
+	}
+	known, problem := n.fixFounders(answers)
+	if problem != "" {
+		n.setJoinProblem(problem)
+		return false, nil
+	}
+	conf := &raft.Configuration{}
+	for _, id := range founders {
+		conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
+	}
+	n.log.Info("no peer has state: founding the cluster", "reached", len(answers)+1, "peers", len(founders), "groups", n.cfg.Groups)
+	for id, a := range answers {
+		n.NoteRole(id, a.Witness)
+	}
+	return n.enter(ctx, joinAnswer{Known: known}, conf)
+}
+
+// fixFounders returns the incarnations that the cluster is founded with: all that were
+// seen, because each of these nodes may count on it.
+//
+// A node that was seen with two incarnations may have founded the cluster with the
+// first. That is ruled out only if all peers answer and none has state.
+func (n *Node) fixFounders(answers map[int32]joinAnswer) (known map[int32]string, problem string) {
+	f := &n.founding
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	known = make(map[int32]string)
+	founders := n.founders()
+	all := len(answers)+1 == len(founders)
+	for id, a := range answers {
+		if a.Changed && !all {
+			return nil, fmt.Sprintf("node %d has seen this node with another data_dir: waiting for all peers, because the cluster may have been founded with that one", id)
+		}
+	}
+	for id, s := range f.sightings {
+		if id == n.cfg.NodeID || !slices.Contains(founders, id) {
+			continue
+		}
+		if a, ok := answers[id]; ok && a.Incarnation != s.incarnation {
+			return nil, fmt.Sprintf("node %d responds with incarnation %.8s and asks with %.8s: do two nodes have that id?", id, a.Incarnation, s.incarnation)
+		}
+		if s.changed && !all {
+			return nil, fmt.Sprintf("node %d lost its data_dir before the cluster was founded: waiting for all peers", id)
+		}
+		known[id] = s.incarnation
+	}
+	f.done = true
+	return known, ""
+}
+
+// enter writes the stores and then the identity. After a crash in between, the node has
+// no state and starts over.
+func (n *Node) enter(ctx context.Context, admission joinAnswer, founders *raft.Configuration) (done bool, err error) {
+	for _, g := range n.groups {
+		if ctx.Err() != nil {
+			return false, nil
+		}
+		if err := g.wipe(); err != nil {
+			return false, err
+		}
+		if err := g.prepare(founders); err != nil {
+			return false, err
+		}
+	}
+	member := n.identity.Load().clone()
+	member.Member, member.Recovery = true, max(member.Recovery, admission.Recovery)
+	member.Known = make(map[int32]string)
+	maps.Copy(member.Known, admission.Known)
+	delete(member.Known, n.cfg.NodeID)
+	if admission.Server != string(transport.ServerID(n.cfg.NodeID)) {
+		member.Server = admission.Server
+	}
+	member.Catalog, member.Former = admission.Catalog, admission.Former
+	if err := member.save(n.cfg.DataDir); err != nil {
+		return false, err
+	}
+	if member.Recovery > 0 {
+		n.transport.SetRecovery(member.Recovery) // closes connections: do it before Member changes
+	}
+	n.identity.Store(member)
+	n.setMemberProblem("")
+	err = n.startGroups()
+	if errors.Is(err, proposer.ErrStopped) {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,176 @@
+package raftnode
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+)
+
+// registerTimeout bounds one attempt of a node to register itself.
+const registerTimeout = 5 * time.Second
+
+// errNotItsTurn is returned for a node that may enter after another one. It is no
+// stranger.
+var errNotItsTurn = errors.New("this one is let in after that")
+
+// handleJoin answers transport.MethodJoin, the only call that strangers may make.
+func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
+	var req joinRequest
+	if err := json.Unmarshal(payload, &req); err != nil {
+		return nil, fmt.Errorf("read a join request: %w", err)
+	}
+	answer := joinAnswer{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders(), Witness: n.cfg.Self.Witness}
+	req.Enter = req.Enter || req.EnterAsWitness
+	if !n.Member() {
+		s, err := n.founding.see(from.NodeID, from.Incarnation)
+		if err != nil {
+			return nil, err
+		}
+		objection := n.founding.objection.Load()
+		if answer.Changed, answer.Unsure = s.changed, objection == nil && n.cfg.Broker != nil; objection != nil {
+			answer.Objection = *objection
+		}
+		return json.Marshal(answer)
+	}
+	answer.Member, answer.Recovery, answer.Catalog = true, n.identity.Load().Recovery, n.catalogVersion()
+	answer.HasMajority = n.hasMajority()
+	err := n.checkIdentity(from.NodeID, from.Incarnation)
+	if errors.Is(err, errNotRegistered) && req.Enter {
+		err = n.registerPeer(ctx, from, req)
+	} else if err == nil && req.Enter {
+		n.updateAddress(ctx, from, req.Node)
+	}
+	if errors.Is(err, errNotItsTurn) {
+		n.strangers.note(from.NodeID, nil)
+	} else {
+		n.strangers.note(from.NodeID, err)
+	}
+	if err != nil {
+		answer.Problem, answer.Refused = err.Error(), !errors.Is(err, errNotRegistered)
+		return json.Marshal(answer)
+	}
+	if answer.Server = n.serverIDOf(from.NodeID, from.Incarnation); answer.Server == "" {
+		answer.Problem = "registered, but this node has not read it yet: the next response lets the node in"
+		return json.Marshal(answer)
+	}
+	answer.Admitted, answer.Former = true, n.identity.Load().Former
+	answer.Catalog, answer.Known = n.knownIncarnations()
+	return json.Marshal(answer)
+}
+
+// serverIDOf returns the id of an admitted node in the groups' configurations, empty if
+// this node has not applied its registration yet.
+func (n *Node) serverIDOf(id int32, incarnation string) string {
+	if c := n.catalogNode(id); c != nil {
+		if c.Incarnation != incarnation {
+			return ""
+		}
+		return c.RaftServer()
+	}
+	founder := string(transport.ServerID(id))
+	if s, ok := serverOf(n.Catalog().Servers(), id); ok && s.ID == founder {
+		return founder
+	}
+	return ""
+}
+
+// registerPeer registers a node that the cluster does not know. This node need not lead
+// the catalog: the new node may be unable to reach the leader.
+func (n *Node) registerPeer(ctx context.Context, from transport.Hello, req joinRequest) error {
+	node := req.Node
+	if node.ID != from.NodeID || node.Incarnation != from.Incarnation {
+		return errors.New("a node can only register itself")
+	}
+	if err := n.mayRegister(&node, req.Served); err != nil {
+		return err
+	}
+	r, err := n.submitRegistration(ctx, node)
+	switch {
+	case err != nil:
+		return fmt.Errorf("register node %d: %w: %w", node.ID, errNotRegistered, err)
+	case r.Verdict == fsm.Rejected:
+		return errors.New(r.Message)
+	}
+	n.log.Info("node joined the cluster", "node", node.ID, "incarnation", node.Incarnation)
+	return nil
+}
+
+// updateAddress registers the new address of a member that moved. No peer can dial the
+// old one, so the member itself hears of no leader.
+func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm.CatalogNode) {
+	c := n.catalogNode(node.ID)
+	if node.ID != from.NodeID || node.Incarnation != from.Incarnation || c == nil || c.Raft == node.Raft {
+		return
+	}
+	if _, err := n.submitRegistration(ctx, node); err != nil {
+		n.log.Debug("cannot register a node's new address yet", "node", node.ID, "error", err) // it asks again
+		return
+	}
+	n.log.Info("node has a new address", "node", node.ID, "old", c.Raft, "new", node.Raft)
+}
+
+// mayRegister returns why a node that is not in the catalog must not register. Founders
+// may, and nodes that an operator added. A data_dir that has served (served) belongs to
+// a removed incarnation, not to the place that waits for a new one.
+func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
+	id := node.ID
+	version, nodes := n.catalogNodes()
+	if version < n.identity.Load().Catalog {
+		return fmt.Errorf("this node has not read the catalog to its end yet: %w", errNotRegistered)
+	}
+	why := ""
+	n.Catalog().Read(func(g *fsm.Group) { why = g.Catalog.RoleRefusal(node) })
+	if why != "" {
+		return errors.New(why) // the catalog would refuse it, too
+	}
+	c := nodes[id]
+	if c == nil {
+		if _, founder := serverOf(n.Catalog().Servers(), id); founder {
+			return nil
+		}
+		role := ""
+		if node.Witness {
+			role = " --witness"
+		}
+		return fmt.Errorf("no operator added node %d: run lockstep members add %d%s --address HOST:PORT", id, id, role)
+	}
+	if c.State != fsm.NodeAwaited {
+		return nil
+	}
+	if served {
+		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member: move it aside, then start the node again", id)
+	}
+	for _, other := range nodes {
+		if other.ID != id && (other.State == fsm.NodeJoining || other.State == fsm.NodeLeaving) {
+			// The catalog would refuse it, too, but each refusal is an entry in the log.
+			return fmt.Errorf("node %d is %s: %w", other.ID, other.State, errNotItsTurn)
+		}
+	}
+	return nil
+}
+
+// register tells the catalog this node's incarnation and address, until it has them. If
+// the node moved, it hears of no leader, and its peers register it.
+func (n *Node) register(ctx context.Context) {
+	for ctx.Err() == nil {
+		try, cancel := context.WithTimeout(ctx, registerTimeout)
+		r, err := n.submitRegistration(try, n.cfg.Self)
+		cancel()
+		switch {
+		case err == nil && r.Verdict == fsm.Rejected:
+			n.fail(fmt.Errorf("the catalog refuses this node: %s", r.Message))
+			return
+		case err == nil:
+			return
+		}
+		n.log.Debug("cannot register yet", "error", err)
+		n.noteIntroductions(n.askAll(ctx, true))
+		watch.Pause(ctx, joinPause)
+	}
+}

@@ -1,0 +1,188 @@
+package raftnode
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/raft/proposer"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// transferNote is what a leader sends to the others before a transfer, so that each can
+// log why the leader changed.
+type transferNote struct {
+	Group uint32    `json:"group"`
+	From  int32     `json:"from"`
+	To    int32     `json:"to"`
+	Why   string    `json:"why"`
+	at    time.Time // when this node had it
+}
+
+// transfers is what a group remembers of leadership transfers.
+type transfers struct {
+	last    transferNote // of any node
+	ownTerm uint64       // in which this node last began one; see HoldsLease
+}
+
+// noteTimeout is how long a transfer or a peer's death explains a change of leader.
+const noteTimeout = 5 * time.Second
+
+// watchLeader logs every change of the group's leader.
+//
+// An observation only says that something may have changed; Raft says what is true. The
+// first leader may precede the observer, and Raft drops observations if too many wait.
+func (g *Group) watchLeader(ctx context.Context, r *raft.Raft, changes <-chan raft.Observation) {
+	h := leaderHistory{noneYet: true, startedAt: time.Now()}
+	_, now := r.LeaderWithID()
+	for {
+		g.noteLeader(r, &h, transport.NodeOf(now))
+		select {
+		case <-ctx.Done():
+			return
+		case o := <-changes:
+			if gone := o.Data.(raft.LeaderObservation).LeaderID == ""; gone {
+				g.noteLeader(r, &h, 0) // the same leader may be back by now
+			}
+			_, now = r.LeaderWithID()
+		}
+	}
+}
+
+// leaderHistory is what the next change of the leader is compared with.
+type leaderHistory struct {
+	last      int32     // the last leader, 0 if there was none
+	lostAt    time.Time // zero if there is a leader
+	noneYet   bool
+	startedAt time.Time
+}
+
+func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
+	if leader == 0 {
+		if h.lostAt.IsZero() && !h.noneYet {
+			h.lostAt = g.lostSince(r, h.last)
+		}
+		g.setLeader(func(s *leaderSources) { s.raft = 0 })
+		return
+	}
+	gap := time.Duration(0)
+	switch {
+	case !h.lostAt.IsZero():
+		gap = time.Since(h.lostAt)
+	case h.noneYet:
+		gap = time.Since(h.startedAt)
+	}
+	if h.noneYet || leader != h.last || !h.lostAt.IsZero() {
+		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: r.CurrentTerm(),
+			Why: g.changeReason(h.noneYet, h.last, leader), Gap: gap.Round(time.Millisecond)}
+		g.changes.Add(1)
+		g.leaderless.Add(int64(l.Gap))
+		g.n.changes.add(l)
+		g.log.Info("leader changed", "group", g.ID, "old", l.From, "new", l.To, "term", l.Term, "why", l.Why, "gap", l.Gap.String())
+	}
+	h.last, h.lostAt, h.noneYet = leader, time.Time{}, false
+	g.setLeader(func(s *leaderSources) { s.raft = leader })
+}
+
+// leaderSources are what Group.Leader is made of.
+type leaderSources struct {
+	mu        sync.Mutex // guards what follows
+	raft      int32      // from Raft on this node; set by watchLeader
+	announced int32      // from the other nodes' announcements
+}
+
+// NoteAnnouncedLeader sets the leader of a group that this node does not hold, 0 if it is
+// not known or if this node holds the group. It counts only while Raft on this node knows
+// no leader, because an announcement may be older. One goroutine at a time.
+func (g *Group) NoteAnnouncedLeader(leader int32) {
+	g.setLeader(func(s *leaderSources) { s.announced = leader })
+}
+
+func (g *Group) setLeader(change func(*leaderSources)) {
+	s := &g.sources
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(s)
+	if leader := cmp.Or(s.raft, s.announced); g.Leader.Get() != leader {
+		g.Leader.Set(leader)
+	}
+}
+
+// lostSince returns when this node last heard of the old leader. A node that led the group
+// itself heard of no leader in its term.
+func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
+	if t := r.LastContact(); old != g.n.cfg.NodeID && !t.IsZero() && time.Since(t) < time.Minute {
+		return t
+	}
+	return time.Now()
+}
+
+func (g *Group) changeReason(first bool, old, leader int32) string {
+	g.mu.Lock()
+	note := g.transfers.last
+	g.mu.Unlock()
+	switch {
+	case note.From == old && note.To == leader && time.Since(note.at) < noteTimeout:
+		return fmt.Sprintf("node %d handed over: %s", old, note.Why)
+	case first:
+		return "first leader seen since this node started"
+	case old == leader:
+		return fmt.Sprintf("node %d lost its majority and won again", leader)
+	case time.Since(g.n.DiedAt(old)) < noteTimeout:
+		return fmt.Sprintf("the process of node %d is gone: killed or crashed", old)
+	default:
+		return fmt.Sprintf("no heartbeat from node %d within the election timeout", old)
+	}
+}
+
+// Transfer transfers leadership to another voter, which must have the whole log. It returns
+// when this node no longer leads. After an error this node may still lead, or the voters
+// elect.
+func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
+	r := g.Raft()
+	if r == nil || r.State() != raft.Leader {
+		return proposer.ErrNotLeader
+	}
+	server, ok := serverOf(g.Servers(), to)
+	if !ok || !server.Voter {
+		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, errNotVoter)
+	}
+	if g.running.Load().trans.Absent(to) {
+		return fmt.Errorf("transfer Raft group %d to node %d: it accepts no connections; check its process and its internode port", g.ID, to)
+	}
+	leadership := g.Leading.Get()
+	defer g.proposer.BeginTransfer(ctx)()
+	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
+	g.setTransferNote(note)
+	g.n.notifyPeers(transport.MethodTransferNote, note)
+	g.mu.Lock()
+	g.transfers.ownTerm = r.CurrentTerm()
+	g.mu.Unlock()
+	err := awaitRaft(ctx, func() raft.Future {
+		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
+	})
+	if err != nil {
+		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, err)
+	}
+	return g.awaitStepDown(ctx, leadership)
+}
+
+func (g *Group) setTransferNote(n transferNote) {
+	n.at = time.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.transfers.last = n
+}
+
+// handleTransferNote answers transport.MethodTransferNote.
+func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, note transferNote) (peercall.None, error) {
+	if g := n.Group(note.Group); g != nil && note.From == from.NodeID {
+		g.setTransferNote(note)
+	}
+	return peercall.None{}, nil
+}

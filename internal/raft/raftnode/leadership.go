@@ -1,0 +1,257 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+)
+
+// Leadership is what a new leader knows when it has applied every earlier entry.
+type Leadership struct {
+	Term  uint64
+	Since time.Time
+	// Required is the log end offset of each partition when the term began. Clients
+	// hear of this leader once its broker has the log up to there. A partition that is
+	// missing was opened later. It is never changed.
+	Required map[fsm.TP]int64
+}
+
+// stopLeading ends this node's leadership of the group for good. Raft itself may not
+// notice a failed disk, because its main loop may hang in a write.
+func (g *Group) stopLeading() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.mayNotLead = true
+	g.setLeading(nil)
+}
+
+// watchLeading follows Raft's notifications of this node's leadership. Raft blocks until
+// they are received, so another goroutine waits for the barrier.
+func (g *Group) watchLeading(ctx context.Context, notify <-chan bool) {
+	var endTerm context.CancelFunc = func() {}
+	stop := func() {
+		g.mu.Lock() // startLeading checks its context under this lock
+		defer g.mu.Unlock()
+		endTerm()
+		g.setLeading(nil)
+	}
+	for {
+		select {
+		case leads := <-notify:
+			stop()
+			if leads {
+				term, cancel := context.WithCancel(ctx)
+				endTerm = cancel
+				g.wg.Go(func() { g.startLeading(term) })
+			}
+		case <-ctx.Done():
+			stop()
+			for { // Raft notifies until it is down
+				select {
+				case <-notify:
+				case <-g.down:
+					return
+				}
+			}
+		}
+	}
+}
+
+// setLeading is called with g.mu held.
+func (g *Group) setLeading(l *Leadership) {
+	if old := g.Leading.Get(); l == nil && (old == nil || mutant.On(mutant.ServeWhenDeposed)) {
+		return
+	}
+	g.Leading.Set(l)
+}
+
+// startLeading sets Leading when this node has applied every entry of earlier terms. An
+// entry of the new term, the barrier, proves that (Raft section 8).
+func (g *Group) startLeading(ctx context.Context) {
+	r := g.Raft()
+	since, term := time.Now(), r.CurrentTerm()
+	if err := awaitBarrier(ctx, r); err != nil {
+		g.log.Debug("lost leadership before the barrier", "error", err)
+		return
+	}
+	l := &Leadership{Term: term, Since: since, Required: make(map[fsm.TP]int64)}
+	g.machine.read(func(s *fsm.Group) {
+		for tp, p := range s.Partitions {
+			l.Required[tp] = p.NextOffset
+		}
+	})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	// Another term may have begun, and Raft's notification of it may be on its way.
+	if ctx.Err() == nil && !g.mayNotLead && r.State() == raft.Leader && r.CurrentTerm() == term {
+		g.setLeading(l)
+	}
+}
+
+// awaitBarrier returns nil when an entry of Raft's own has been applied. It proposes a new
+// one as long as this node leads: Raft accepts no barrier during a leadership transfer, and
+// the transfer may fail.
+func awaitBarrier(ctx context.Context, r *raft.Raft) error {
+	for {
+		err := awaitRaft(ctx, func() raft.Future { return r.Barrier(0) })
+		if err == nil || r.State() != raft.Leader {
+			return err
+		}
+		if !watch.Pause(ctx, barrierPause) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// awaitRaft makes a request to Raft and returns its error. If the context ends first, it returns
+// the cause.
+func awaitRaft(ctx context.Context, request func() raft.Future) error {
+	answered := make(chan error, 1)
+	go func() { answered <- request().Error() }()
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// barrierPause is the pause before another barrier is proposed.
+const barrierPause = 20 * time.Millisecond
+
+// HoldsLease reports whether this node leads, and no other can yet: a majority has heard it within the
+// read lease. A transfer ends the lease: its target does not wait for the election timeout, and may
+// commit before this node hears of it. That holds for the rest of the term, because the order may arrive
+// after the transfer has failed.
+func (g *Group) HoldsLease() bool {
+	g.mu.Lock()
+	l, transferred := g.Leading.Get(), g.transfers.ownTerm
+	g.mu.Unlock()
+	if l == nil || l.Term <= transferred {
+		return false
+	}
+	now := time.Now()
+	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) || mutant.On(mutant.ServeWhenDeposed) {
+		return true
+	}
+	// Every Fetch asks, so a recent majority is good for a while.
+	const parts = 8
+	until := g.leasedUntil(l.Term, now.Add(g.n.cfg.Timing.readLease()/parts))
+	if !now.Before(until) {
+		return false
+	}
+	g.lease.Store(&knownLease{l.Term, until})
+	return true
+}
+
+// leasedUntil returns until when most voters help to elect no other leader, but no later than limit.
+func (g *Group) leasedUntil(term uint64, limit time.Time) time.Time {
+	i := g.running.Load()
+	var ends []time.Time
+	for _, id := range g.Voters() {
+		until := i.trans.LeasedUntil(id, term)
+		if id == g.n.cfg.NodeID || until.After(limit) {
+			until = limit
+		}
+		ends = append(ends, until)
+	}
+	if len(ends) == 0 || i.raft.CurrentTerm() != term {
+		return time.Time{}
+	}
+	slices.SortFunc(ends, time.Time.Compare)
+	return ends[(len(ends)-1)/2]
+}
+
+// knownLease is a time up to which the read lease of a term lasts, at least.
+type knownLease struct {
+	term  uint64
+	until time.Time
+}
+
+// readLease is how long a leader answers alone after a majority has heard it, and so how long an early
+// election waits. Between two nodes the shorter one counts. Unless transport.MaxReadLease limits it, it
+// outlasts the pause between two heartbeats, which is up to a fifth of their timeout.
+// A leader whose read lease has ended asks a majority. It steps down only after LeaseTimeout.
+func (t Timing) readLease() time.Duration {
+	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, transport.MaxReadLease)
+}
+
+// VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
+// 6.4, without the log entry). Raft also counts answers to requests from before the call, so it
+// is asked again until a majority has answered later ones.
+func (g *Group) VerifyLeader(ctx context.Context) error {
+	r, l, since := g.Raft(), g.Leading.Get(), time.Now()
+	if r == nil || l == nil {
+		return proposer.ErrNotLeader
+	}
+	for {
+		err := awaitRaft(ctx, r.VerifyLeader)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil || g.Leading.Get() != l:
+			return proposer.ErrNotLeader
+		case g.majorityFollowed(l.Term, since):
+			return nil
+		}
+	}
+}
+
+// majorityFollowed reports whether most voters were in this leader's term at since or later.
+func (g *Group) majorityFollowed(term uint64, since time.Time) bool {
+	i, voters, followed := g.running.Load(), g.Voters(), 0
+	for _, id := range voters {
+		if id == g.n.cfg.NodeID || i.trans.Followed(id, term, since) {
+			followed++
+		}
+	}
+	return followed > len(voters)/2 && i.raft.CurrentTerm() == term
+}
+
+// Confirm returns nil when a majority has confirmed this node's leadership after the
+// call, or when Leading is nil. It commits an entry of Raft's own, so unlike
+// VerifyLeader it also serves a leader whose term has only begun.
+func (g *Group) Confirm(ctx context.Context) error {
+	r := g.Raft()
+	if r == nil {
+		return nil
+	}
+	if r.State() == raft.Leader {
+		err := awaitBarrier(ctx, r)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("confirm the leadership of Raft group %d: %w", g.ID, err)
+		}
+	}
+	g.mu.Lock() // startLeading reads Raft's state and sets Leading under this lock
+	l := g.Leading.Get()
+	g.mu.Unlock()
+	return g.awaitStepDown(ctx, l)
+}
+
+// awaitStepDown waits until Leading no longer has a given leadership. Raft reports the
+// loss shortly after a transfer.
+func (g *Group) awaitStepDown(ctx context.Context, old *Leadership) error {
+	for {
+		l, changed := g.Leading.Changed()
+		if l == nil || l != old {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("lose the leadership of Raft group %d: %w", g.ID, context.Cause(ctx))
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode/logsize"
+	"lockstep/internal/raft/raftnode/snapstore"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+)
+
+// machine is a group's state machine, as Raft applies to it. It also holds the checkpoint.
+// It gives nothing to the broker and never waits for it: the applier reads the log itself.
+type machine struct {
+	group   uint32
+	fatal   func(error)
+	stopped <-chan struct{}
+
+	applied    watch.Index   // the last entry with commands that was applied
+	installs   watch.Index   // counts the snapshots that leaders sent
+	incoming   atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
+	outcomes   proposer.Outcomes
+	checkpoint checkpoint
+	merged     mergeCounts
+	changes    changes
+
+	mu    sync.RWMutex // guards state
+	state *fsm.Group
+
+	// Set before Raft starts.
+	log         hclog.Logger
+	incarnation string
+	witness     bool          // there is no applier
+	logs        raft.LogStore // as the applier reads it
+	disk        atomic.Pointer[guardedLog]
+	limit       int64           // bytes that the log may hold after the checkpoint
+	onProgress  func(bytes int) // called with the bytes applied, or 0 when the checkpoint moved; never waits
+	onRefused   func(fsm.TP)    // called when a committed batch did not stay in a partition's log
+}
+
+// changes tell of a state machine's last change.
+type changes struct {
+	partitions watch.Index  // fsm.Group.PartitionsVersion
+	catalog    watch.Index  // fsm.Catalog.Version
+	atMs       atomic.Int64 // this node's time; set with machine.mu held
+}
+
+func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machine {
+	return &machine{group: group, state: fsm.NewGroup(group), fatal: fatal, stopped: stopped, log: hclog.NewNullLogger(),
+		onProgress: func(int) {}, onRefused: func(fsm.TP) {}}
+}
+
+// Apply implements raft.FSM. Only Raft's FSM goroutine calls it. If this build cannot read
+// an entry, the node stops, and Apply waits for that: no later entry may be applied.
+func (m *machine) Apply(l *raft.Log) any {
+	failpoint.Hit(failpoint.ApplyBefore)
+	m.mu.Lock()
+	results, err := m.state.ApplyInTerm(l.Term, l.Index, l.Data)
+	m.changes.atMs.Store(time.Now().UnixMilli())
+	m.mu.Unlock()
+	if err != nil {
+		m.fatal(err)
+		<-m.stopped
+		return nil
+	}
+	m.noteMerges(results)
+	m.outcomes.NoteApplied(l.Index, l.Term, results)
+	m.publish(l.Index)
+	m.onProgress(len(l.Data) + logsize.EntryOverhead)
+	failpoint.Hit(failpoint.ApplyAfter)
+	return results
+}
+
+// mergeCounts counts the merged commands that were applied since the start.
+type mergeCounts struct{ batches, parts, repeats atomic.Int64 }
+
+// noteMerges counts merged commands, and reports where merging must pause. Every node does, because
+// it may lead when the producers try again.
+func (m *machine) noteMerges(results []fsm.Result) {
+	for i := range results {
+		switch r := &results[i]; {
+		case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done,
+			r.Kind == fsm.KindAppendMerged && r.Code == kerr.CorruptMessage.Code:
+			m.onRefused(r.TP)
+		case r.PartCount > 0:
+			failpoint.Hit(failpoint.MergedApplied)
+			m.merged.batches.Add(1)
+			m.merged.parts.Add(int64(r.PartCount))
+			for _, part := range r.Parts {
+				if part.Verdict == fsm.Duplicate {
+					m.merged.repeats.Add(1)
+				}
+			}
+		}
+	}
+}
+
+// publish wakes those who wait for the state at index. It reads the state without the
+// lock: only Raft's FSM goroutine calls it, and only that goroutine changes the state.
+func (m *machine) publish(index uint64) {
+	m.applied.Set(index)
+	m.changes.partitions.Set(m.state.PartitionsVersion)
+	if c := m.state.Catalog; c != nil {
+		m.changes.catalog.Set(c.Version)
+	}
+}
+
+// read calls f with the state, which f must neither keep nor change.
+func (m *machine) read(f func(*fsm.Group)) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	f(m.state)
+}
+
+// Snapshot implements raft.FSM.
+func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
+	m.mu.RLock()
+	index, state := m.state.Index, m.state.Encode()
+	m.mu.RUnlock()
+	if m.witness { // no broker needs an older state
+		m.checkpoint.advance(index, state)
+	}
+	checkpointIndex, checkpoint := m.checkpoint.get()
+	if checkpoint == nil {
+		checkpoint = fsm.NewGroup(m.group).Encode()
+	}
+	return &snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: checkpointIndex, Incarnation: m.incarnation}, State: state, Checkpoint: checkpoint}, nil
+}
+
+// Restore implements raft.FSM. Raft calls it at the start, and when a leader sent a
+// snapshot. The checkpoint in another node's snapshot says nothing about this node's
+// broker. The snapshot's own state becomes the checkpoint then, and the applier copies
+// what the broker lacks from a peer.
+func (m *machine) Restore(r io.ReadCloser) error {
+	snap, err := snapstore.Read(r)
+	if err = errors.Join(err, r.Close()); err != nil {
+		return err
+	}
+	state, err := fsm.DecodeGroup(snap.State)
+	if err != nil {
+		return fmt.Errorf("restore the state machine: %w", err)
+	}
+	if state.ID != m.group {
+		return fmt.Errorf("restore Raft group %d: the snapshot is of Raft group %d: %w", m.group, state.ID, snapstore.ErrDamaged)
+	}
+	installed := m.incoming.Swap(0)
+	if installed != 0 {
+		if err := m.replaceLog(installed); err != nil {
+			return err
+		}
+	}
+	index, checkpoint := snap.CheckpointIndex, snap.Checkpoint
+	switch {
+	case snap.Incarnation != m.incarnation || installed != 0:
+		index, checkpoint = snap.Index, snap.State
+	case !m.logReaches(index, snap.Index):
+		m.log.Warn("the raft log does not reach back to the checkpoint: the broker is compared with its peers", "tail", index, "snapshot", snap.Index)
+		index, checkpoint = snap.Index, snap.State
+	default:
+		if _, err := fsm.DecodeGroup(checkpoint); err != nil {
+			return fmt.Errorf("restore the checkpoint: %w", err)
+		}
+	}
+	m.mu.Lock()
+	m.state = state
+	m.changes.atMs.Store(time.Now().UnixMilli())
+	m.mu.Unlock()
+	m.checkpoint.set(index, checkpoint)
+	if installed != 0 {
+		m.installs.Set(m.installs.Get() + 1)
+	}
+	m.outcomes.NoteRestored(snap.Index)
+	m.publish(snap.Index)
+	m.onProgress(0)
+	return nil
+}
+
+// logReaches reports whether the log has the entries between the checkpoint and the state
+// of a snapshot.
+func (m *machine) logReaches(checkpoint, state uint64) bool {
+	disk := m.disk.Load()
+	if checkpoint == state || disk == nil {
+		return true
+	}
+	first, err := disk.FirstIndex()
+	return err == nil && first != 0 && first <= checkpoint+1
+}
+
+// replaceLog lets Raft delete the whole log after a leader's snapshot was installed. If the
+// log is empty, Raft deletes nothing, and the gap is recorded here.
+func (m *machine) replaceLog(index uint64) error {
+	disk := m.disk.Load()
+	switch last, err := disk.LastIndex(); {
+	case err != nil:
+		return fmt.Errorf("read the last index of the log that a snapshot replaces: %w", err)
+	case last == 0:
+		return disk.recordGap(m.applied.Get(), index)
+	}
+	disk.replacedUpTo.Store(index)
+	return nil
+}

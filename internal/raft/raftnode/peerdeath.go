@@ -1,0 +1,108 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"lockstep/internal/raft/raftnode/recovery"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+)
+
+// Raft notices a dead leader only because heartbeats stop. The death of a process is visible at
+// once: its connections end, and its port refuses new ones. So each node keeps a call open to
+// every peer, and a dead leader is replaced early (earlyelection.go). The heartbeat timeout can
+// therefore be long enough for a busy machine.
+
+const (
+	// watchRetry is the pause before a failed watch is repeated.
+	watchRetry = 250 * time.Millisecond
+	// watchAccepted is how long a watch must stay open to show that the peer does not claim
+	// that this node was removed.
+	watchAccepted = time.Second
+	// refuseTries and refusePause limit how often portClosed asks.
+	refuseTries = 10
+	refusePause = 10 * time.Millisecond
+)
+
+// handleWatch answers transport.MethodWatch when the caller gives up or this node stops. A
+// removed node gets an error at once.
+func (n *Node) handleWatch(ctx context.Context, from transport.Hello, _ []byte) ([]byte, error) {
+	if why := n.removalReason(from.NodeID, from.Incarnation); why != "" {
+		return nil, errors.New(why)
+	}
+	select {
+	case <-ctx.Done():
+	case <-n.life.ctx.Done():
+	}
+	return nil, nil
+}
+
+// watchPeer keeps a call open to a peer, to notice the death of its process.
+func (n *Node) watchPeer(ctx context.Context, peer int32) {
+	defer n.noteRemovalClaim(peer, nil) // a removed peer's claim does not count
+	for ctx.Err() == nil {
+		held := time.AfterFunc(watchAccepted, func() { n.noteRemovalClaim(peer, nil) })
+		_, err := n.transport.Call(ctx, peer, transport.MethodWatch, nil)
+		held.Stop()
+		var refusal *transport.RemoteError
+		if errors.As(err, &refusal) {
+			n.noteRemovalClaim(peer, refusal)
+		}
+		if recovered, ok := errors.AsType[*recovery.Error](err); ok {
+			n.meetRecovered(ctx, recovered)
+		}
+		if errors.Is(err, transport.ErrConnLost) && n.portClosed(ctx, peer) {
+			n.notePeerDeath(ctx, peer)
+		}
+		watch.Pause(ctx, watchRetry)
+	}
+}
+
+// noteRemovalClaim notes a peer's claim that this node was removed; nil takes it back. A
+// lagging member may claim so for a while. A stranger's claim does not count: it could keep a
+// healthy node from leading.
+func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
+	claim := ""
+	if refusal != nil {
+		if err := n.checkIdentity(refusal.From.NodeID, refusal.From.Incarnation); err != nil {
+			n.log.Debug("an unregistered node says that this node was removed", "node", peer, "error", err)
+		} else {
+			claim = fmt.Sprintf("node %d says: %s", peer, refusal.Error())
+		}
+	}
+	n.setRemovalClaim(peer, claim)
+}
+
+// portClosed reports whether a peer's port refuses connections. A dying process loses
+// its connections shortly before its port, so it asks several times.
+func (n *Node) portClosed(ctx context.Context, peer int32) bool {
+	for range refuseTries {
+		try, cancel := context.WithTimeout(ctx, watchRetry)
+		_, err := n.transport.Call(try, peer, transport.MethodWatch, nil)
+		keptOpen := try.Err() != nil
+		cancel()
+		switch {
+		case errors.Is(err, transport.ErrNotSent) && errors.Is(err, syscall.ECONNREFUSED):
+			return true
+		case keptOpen:
+			return false
+		}
+		watch.Pause(ctx, refusePause)
+	}
+	return false
+}
+
+// notePeerDeath begins an early election in every group that the peer led.
+func (n *Node) notePeerDeath(ctx context.Context, peer int32) {
+	n.log.Info("peer's process is gone", "node", peer)
+	n.changes.noteDeath(peer)
+	for _, g := range n.groups {
+		if g.Leader.Get() == peer {
+			n.spawn(func() { g.electEarly(ctx, peer) })
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/watch"
+)
+
+// warnAgain is the shortest time between two warnings that a log is over its limit. Near the
+// limit that may change several times a second.
+const warnAgain = time.Minute
+
+// raftLogLimiter limits a group's log. It takes a snapshot when enough was applied, or when
+// enough of the log could be deleted. It holds new records while the log after the checkpoint
+// is over its limit. Raft itself counts entries, not bytes, and checks only every few minutes.
+type raftLogLimiter struct {
+	log           hclog.Logger
+	snapshotBytes int64 // bytes between two snapshots
+	retain        int64
+	machine       *machine
+	disk          *guardedLog
+	applied       atomic.Int64  // after the last snapshot
+	due           chan struct{} // capacity 1
+	mu            sync.Mutex    // held while full is set; guards warned and warnedAt
+	warned        bool
+	warnedAt      time.Time
+	full          watch.Value[bool]
+	followers     followers
+}
+
+func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain int64) *raftLogLimiter {
+	return &raftLogLimiter{log: log, snapshotBytes: snapshotBytes, retain: retain, due: make(chan struct{}, 1)}
+}
+
+// attach connects the stores with the state machine. Call it before Raft starts.
+func (l *raftLogLimiter) attach(m *machine, s *stores) {
+	l.machine, l.disk = m, s.disk
+	m.logs, m.incarnation = s.logs, s.snaps.Incarnation
+	m.disk.Store(s.disk)
+	m.onProgress = l.noteProgress
+	s.snaps.OnInstalled = m.incoming.Store
+	s.disk.onResize = l.updateFull
+}
+
+// noteProgress is called with the bytes applied, or with 0 when the checkpoint or the floor moved.
+// It never waits.
+func (l *raftLogLimiter) noteProgress(bytes int) {
+	if bytes == 0 {
+		l.updateFull()
+	}
+	if l.applied.Add(int64(bytes)) < l.snapshotBytes && (bytes > 0 || l.deletableBytes() < l.snapshotBytes) {
+		return
+	}
+	watch.Signal(l.due)
+}
+
+// deletableBytes returns how much of the log could be deleted after a new snapshot.
+func (l *raftLogLimiter) deletableBytes() int64 {
+	held, _ := l.machine.held()
+	return l.disk.sizes.TotalBytes() - max(held, l.retain)
+}
+
+// updateFull sets full, which holds new records.
+func (l *raftLogLimiter) updateFull() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	held, limit := l.machine.held()
+	wasFull := l.full.Get()
+	margin := limit / 8 // keeps full from changing at every entry
+	if full := held > limit || wasFull && held > limit-margin; full != wasFull {
+		if now := time.Now(); full && now.Sub(l.warnedAt) >= warnAgain {
+			l.warned, l.warnedAt = true, now
+			l.warnFull(held, limit)
+		} else if !full && l.warned {
+			l.warned = false
+			l.log.Info("the raft log is below its limit again", "held", held, "limit", limit)
+		}
+		l.full.Set(full)
+	}
+}
+
+func (l *raftLogLimiter) warnFull(held, limit int64) {
+	if f := l.disk.floor.Get(); f != nil {
+		l.log.Warn("the raft log is over its limit: new records wait until every broker has what is committed on its disk",
+			"held", held, "limit", limit, "checkpoints", fmt.Sprint(f.Checkpoints), "next", "bring back the node with the lowest checkpoint, or run lockstep members excuse NODE")
+		return
+	}
+	l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has what is committed on its disk",
+		"held", held, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
+}
+
+// run takes snapshots until the context ends.
+func (l *raftLogLimiter) run(ctx context.Context, r *raft.Raft) {
+	failing := false
+	for {
+		select {
+		case <-l.due:
+		case <-ctx.Done():
+			return
+		}
+		l.applied.Store(0)
+		err := r.Snapshot().Error()
+		switch {
+		case err == nil:
+			failing = false
+		case errors.Is(err, raft.ErrNothingNewToSnapshot), errors.Is(err, raft.ErrRaftShutdown), failing:
+		default:
+			failing = true
+			l.log.Warn("cannot take a snapshot; the next one is tried when it is due", "error", err)
+		}
+	}
+}

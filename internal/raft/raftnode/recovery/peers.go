@@ -1,0 +1,92 @@
+// Package recovery keeps a recovery from ending a cluster that still has its majority. It asks the
+// peers before a node is recovered, and decides whether a node gives way to a recovered one.
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/internal/sys/advice"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// askTimeout is how long a peer may take before it counts as lost.
+const askTimeout = 5 * time.Second
+
+// ownAddress stands for this node's own address, because the transport does not dial its own id.
+// If this node is a copy, the original runs there.
+const ownAddress = math.MaxInt32
+
+// answer is the part of the response to transport.MethodJoin that every build sends.
+type answer struct {
+	Member   bool  `json:"member"`
+	Recovery int16 `json:"recovery"`
+}
+
+type admitAll struct{}
+
+func (admitAll) Admit(transport.Hello, bool) error { return nil }
+
+// CheckPeers returns why the node of cfg must not be recovered: a majority of its cluster's voters
+// responds, or another node was recovered already.
+func CheckPeers(cfg transport.Config, voters int) error {
+	answers := askPeers(cfg)
+	var running []int32
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		switch a := answers[id]; {
+		case a.Recovery > cfg.Self.Recovery:
+			return fmt.Errorf("nothing was changed: node %d at %s belongs to a cluster that was recovered without this node; %s",
+				id, cfg.Peers[id], advice.Rejoin("add NODE --address HOST:PORT"))
+		case a.Member && a.Recovery == cfg.Self.Recovery:
+			running = append(running, id)
+		}
+	}
+	if 2*len(running) <= voters {
+		return nil
+	}
+	return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, a majority of its %d voters; see `lockstep status` there. "+
+		"Run a drill in a network that does not reach them. To give up what they have, stop them first", running, voters)
+}
+
+// askPeers returns the responses, by node.
+func askPeers(cfg transport.Config) map[int32]answer {
+	self, peers := cfg.Self, cfg.Peers
+	cfg.Self.Recovery = 0 // an older build stops for a higher number
+	cfg.Peers = maps.Clone(peers)
+	cfg.Peers[ownAddress] = peers[self.NodeID]
+	t := transport.New(cfg, admitAll{})
+	defer func() { _ = t.Close() }() // never fails
+	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	answers := make(map[int32]answer)
+	for id := range peers {
+		wg.Go(func() {
+			if a, ok := ask(ctx, t, self, id); ok {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[id] = a
+			}
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (a answer, ok bool) {
+	if id == self.NodeID { // a node refuses its own id, which shows that it is there
+		_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
+		_, refused := errors.AsType[*transport.RefusedError](err)
+		return answer{Member: true, Recovery: self.Recovery}, refused
+	}
+	a, err := peercall.Ask[answer](ctx, t, id, transport.MethodJoin, struct{}{})
+	return a, err == nil
+}

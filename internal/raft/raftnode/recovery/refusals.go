@@ -1,0 +1,95 @@
+package recovery
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/internal/sys/advice"
+)
+
+// A recovery number is one node's word. It may come from a drill with a backup, or from an operator
+// who could not see the majority. So a node with a higher number is always refused, and a node stops
+// for it only if all this holds:
+//
+//   - It runs at the member's address. A copy elsewhere says nothing about the member.
+//   - This node has had no contact with a majority lately.
+//   - No peer has had one. So a restart of one node does not end the majority.
+//
+// Nodes that come back after a real recovery meet these conditions before they elect a leader.
+
+// shownFor is how long status shows a refusal. A recovered node soon forgets its old peers.
+const shownFor = 10 * time.Minute
+
+// Error is the refusal of a node with a higher recovery number.
+type Error struct {
+	Node        int32
+	Number, Own int16
+}
+
+func (e *Error) Error() string {
+	return fmt.Sprintf("node %d has recovery number %d, and its former cluster has %d: lockstep recover has made it a cluster of its own", e.Node, e.Number, e.Own)
+}
+
+// Stop returns the error with which a node gives way.
+func (e *Error) Stop() error {
+	return fmt.Errorf("the cluster was recovered without this node: node %[1]d has recovery number %[2]d, this node has %[3]d; "+
+		"%[4]s; if that recovery was a mistake, keep the data, stop node %[1]d, and start this node again",
+		e.Node, e.Number, e.Own, advice.Rejoin("add NODE --address HOST:PORT"))
+}
+
+// Refusals is what a node remembers of recovered nodes. The zero value is ready. Any goroutine.
+type Refusals struct {
+	mu       sync.Mutex // guards what follows
+	last     map[int32]refusal
+	outvoted time.Time // see Outvote
+}
+
+type refusal struct {
+	number int16
+	at     time.Time
+}
+
+// Refuse notes a recovered node, and returns the error for its handshake.
+func (r *Refusals) Refuse(node int32, number, own int16) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.last == nil {
+		r.last = make(map[int32]refusal)
+	}
+	r.last[node] = refusal{number, time.Now()}
+	return &Error{Node: node, Number: number, Own: own}
+}
+
+// Outvote is called each time that a recovered node is found at a member's address. led says that
+// this node's cluster has a leader. From then on the cluster counts as running, also while it has no
+// leader, until the recovered node has been away for the time of patience.
+func (r *Refusals) Outvote(led bool, patience time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if led || time.Since(r.outvoted) < patience {
+		r.outvoted = time.Now()
+	}
+}
+
+// Outvoted reports whether the cluster counts as running; see Outvote.
+func (r *Refusals) Outvoted(patience time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.outvoted) < patience
+}
+
+// Findings names the recovered nodes that were refused lately. They do the cluster no harm.
+func (r *Refusals) Findings() (problems, warnings []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(r.last)) {
+		if l := r.last[id]; time.Since(l.at) < shownFor {
+			warnings = append(warnings, fmt.Sprintf("refused a recovered node %[1]d (recovery number %[2]d), which is a cluster of its own: "+
+				"stop it, or keep clients away from it; if it is node %[1]d itself, %[3]s", id, l.number, advice.Rejoin(fmt.Sprint("replace ", id))))
+		}
+	}
+	return nil, warnings
+}

@@ -1,0 +1,168 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+// A data_dir that was replaced by an older copy looks intact. Its node would vote against
+// records that it acknowledged after the copy was made. But the broker beside it still has
+// these records. So the node asks the broker before it votes.
+//
+// A broker that does not answer only delays a node whose data_dir was copied or moved. After a
+// power cut two of three nodes must be able to start, whatever their brokers do. So any other
+// node waits for Timing.BrokerWait at most.
+
+// brokerTimeout bounds the first question to the broker.
+const brokerTimeout = 2 * time.Second
+
+const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
+
+const waitsAtStart = "waiting for the broker to confirm that the raft log is the newest, for at most broker.wait_at_start"
+
+// errSetBack is returned for a data_dir that is older than what the broker holds.
+var errSetBack = errors.New("data_dir is older than what this node's broker holds")
+
+const adviceSetBack = "stop the node, and restore the newest data_dir. Otherwise " + advice.Replace
+
+// checkSetBack returns errSetBack if the broker has committed records that this node's logs
+// lack.
+func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
+	if n.cfg.Self.Witness && n.dataDirMoved() && !mutant.On(mutant.OldLogVotes) {
+		return errMovedWitness
+	}
+	if n.cfg.Broker == nil || mutant.On(mutant.OldLogVotes) {
+		return nil
+	}
+	states := make([]*fsm.Group, len(opened))
+	err := n.eachGroup(func(i int, g *Group) (err error) {
+		states[i], err = opened[i].lastState(g.ID)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	ahead, err := n.askBroker(ctx, states)
+	switch {
+	case ahead != "":
+		return fmt.Errorf("%w: %s; %s", errSetBack, ahead, adviceSetBack)
+	case err != nil:
+		return fmt.Errorf("compare a copied or moved data_dir with the broker: %w", err)
+	}
+	n.setMemberProblem("")
+	return nil
+}
+
+// askBroker asks the broker. If data_dir was copied or moved, it repeats that until the broker
+// answers, else for Timing.BrokerWait.
+func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
+	timeout, copied := brokerTimeout, n.dataDirMoved()
+	try := func() error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		ahead, err = n.cfg.Broker.Ahead(ctx, states, copied)
+		if ctx.Err() != nil {
+			timeout *= 2 // the question takes longer with every topic
+		}
+		return err
+	}
+	wait := n.cfg.Timing.BrokerWait
+	if try() == nil {
+		return ahead, nil
+	}
+	if copied {
+		n.setMemberProblem(waitsForBroker)
+	} else if wait > 0 {
+		n.setMemberProblem(waitsAtStart)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, wait)
+		defer cancel()
+	}
+	for (copied || wait > 0) && n.cfg.Broker.WaitUp(ctx) == nil {
+		if try() == nil {
+			return ahead, nil
+		}
+		n.log.Debug("the broker cannot confirm yet that the raft log is the newest", "error", err)
+		if !watch.Pause(ctx, joinPause) {
+			break
+		}
+	}
+	if copied {
+		return "", context.Cause(ctx)
+	}
+	n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
+	return "", nil
+}
+
+// dataDirMoved reports whether data_dir is another directory than at the last start.
+func (n *Node) dataDirMoved() bool {
+	last, now := n.identity.Load().Place, placeOf(n.cfg.DataDir)
+	return last != "" && now != "" && last != now
+}
+
+// Place identifies data_dir, so that a copy of its files has another. It is "" if that is not known. moved
+// says that it was another at the last start.
+func (n *Node) Place() (place string, moved bool) {
+	if p := n.place.Load(); p != nil {
+		return p.id, p.moved
+	}
+	return "", false
+}
+
+type dataDirPlace struct {
+	id    string
+	moved bool
+}
+
+// savePlace saves which directory data_dir is. Call it after checkSetBack.
+func (n *Node) savePlace() error {
+	next := n.identity.Load().clone()
+	place := placeOf(n.cfg.DataDir)
+	if n.place.Store(&dataDirPlace{place, n.dataDirMoved()}); next.Place == place || place == "" {
+		return nil
+	}
+	next.Place = place
+	return n.saveIdentity(next)
+}
+
+// lastState applies every entry after the newest snapshot, also entries that may not be
+// committed. The broker cannot have more than that.
+func (s *stores) lastState(group uint32) (*fsm.Group, error) {
+	state, from := fsm.NewGroup(group), uint64(0)
+	if last := s.snaps.Last(); last.ID != "" {
+		snap, err := s.snaps.Read(last.ID)
+		if err != nil {
+			return nil, fmt.Errorf("open the newest snapshot: %w", err)
+		}
+		if state, err = fsm.DecodeGroup(snap.State); err != nil {
+			return nil, fmt.Errorf("read the newest snapshot: %w", err)
+		}
+		from = last.Index
+	}
+	end, err := s.disk.LastIndex()
+	if err != nil {
+		return nil, fmt.Errorf("read the last index: %w", err)
+	}
+	for i := from + 1; i <= end; i++ {
+		var l raft.Log
+		if err := s.disk.GetLog(i, &l); err != nil {
+			return nil, fmt.Errorf("read the raft log: %w", err)
+		}
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		if _, err := state.ApplyInTerm(l.Term, i, l.Data); err != nil {
+			return nil, err
+		}
+	}
+	return state, nil
+}

@@ -1,0 +1,72 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+)
+
+// standstillSteps is the number of steps in which a standstill is measured. If the process is suspended,
+// that costs one step.
+const standstillSteps = 10
+
+// standstillLimit is how long Raft's main loop may stand still. It waits for each write, so it gets
+// as long as a write may take.
+func (t Timing) standstillLimit() time.Duration { return max(t.StoreTimeout, t.ElectionTimeout) }
+
+// watchMainLoop stops a leader's heartbeats while Raft's main loop stands still, so that the others
+// elect. It only looks at the loop from outside, and adds nothing to the path of an entry.
+func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport) {
+	limit := g.n.cfg.Timing.standstillLimit()
+	for missed := 0; ctx.Err() == nil; {
+		if !mainLoopMoves(ctx, r, trans, limit/standstillSteps) {
+			if missed++; missed == standstillSteps && ctx.Err() == nil {
+				trans.SetStandsStill(true)
+				g.log.Error("the main loop of Raft stands still: this node sends no heartbeats", "group", g.ID, "for", limit.String(), "next", standstillAdvice)
+			}
+			continue
+		}
+		if missed >= standstillSteps {
+			trans.SetStandsStill(false)
+			g.log.Info("the main loop of Raft moves again", "group", g.ID)
+		}
+		missed = 0
+		watch.Pause(ctx, limit/standstillSteps)
+	}
+}
+
+// mainLoopMoves reports whether the loop does anything within a time. It picks its next task at random, so
+// on a slow disk it may pass a request over many times. Its indexes show that it works meanwhile. A follower
+// reads a snapshot in that loop, for as long as the network needs.
+func mainLoopMoves(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport, within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	last, commit := r.LastIndex(), r.CommitIndex()
+	return trans.ReachMainLoop(ctx) || r.LastIndex() != last || r.CommitIndex() != commit ||
+		trans.ReceivesSnapshot() && r.State() != raft.Leader
+}
+
+// StandsStill reports whether Raft's main loop has done nothing for too long. What Raft says of leader and
+// term is then out of date.
+func (g *Group) StandsStill() bool {
+	i := g.running.Load()
+	return i != nil && i.trans.StandsStill()
+}
+
+const standstillAdvice = "check the disk and the CPU of this node; if it lasts, run lockstep bundle and restart the node"
+
+// standstillProblem is empty if all groups move.
+func (n *Node) standstillProblem() string {
+	for _, g := range n.groups {
+		if g.StandsStill() {
+			return fmt.Sprintf("Raft group %d has stood still on this node for more than %s, so it sends no heartbeats: %s",
+				g.ID, n.cfg.Timing.standstillLimit(), standstillAdvice)
+		}
+	}
+	return ""
+}

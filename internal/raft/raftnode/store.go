@@ -1,0 +1,201 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	boltstore "github.com/hashicorp/raft-boltdb/v2"
+	"go.etcd.io/bbolt"
+
+	"lockstep/internal/raft/raftnode/diskguard"
+	"lockstep/internal/raft/raftnode/logcache"
+	"lockstep/internal/raft/raftnode/logend"
+	"lockstep/internal/raft/raftnode/snapstore"
+	"lockstep/internal/raft/walstore"
+	"lockstep/internal/sys/boltfile"
+	"lockstep/internal/sys/mutant"
+)
+
+// Values of raft.log_store.
+const (
+	StoreWAL    = "wal"
+	StoreBoltDB = "boltdb"
+)
+
+const (
+	raftDir = "raft"
+
+	// cacheBytes is how much of the newest log one group keeps in memory. Followers that keep up
+	// and the applier read from there, not from disk.
+	cacheBytes = 32 << 20
+
+	// Keys in the stable store, besides Raft's term and vote.
+	incarnationKey = "lockstep-incarnation"
+	logBeganKey    = "lockstep-log-began"
+	logEndKey      = "lockstep-log-end"  // last index when the store was closed cleanly, else 0
+	logGapsKey     = "lockstep-log-gaps" // entries that the log never held; see gap
+	logCutKey      = "lockstep-log-cut"  // index of the snapshot that last replaced the whole log
+)
+
+// stores are a group's log, snapshots, term and vote on disk.
+type stores struct {
+	logs    *logcache.Log // disk with a cache
+	disk    *guardedLog
+	stable  raft.StableStore
+	snaps   *snapstore.Store // nil before openSnapshots
+	guard   *diskguard.Guard
+	dir     string
+	end     *logend.Log
+	fileOf  func(index uint64) string // names the file of a log entry
+	closers []func() error
+}
+
+// storeConfig configures the stores of a group.
+type storeConfig struct {
+	dir          string
+	kind         string
+	segmentBytes int
+	timeout      time.Duration
+	logger       hclog.Logger
+	fatal        func(error)
+	retain       int64  // bytes of the log to keep for followers that lag
+	witness      bool   // this node is it
+	inFlight     uint64 // see floor.Keeper.Open
+	group        uint32 // for hooks
+	hooks        testHooks
+	leads        func() bool // for a mutant
+}
+
+func groupDir(dataDir string, group uint32) string {
+	return filepath.Join(dataDir, raftDir, fmt.Sprintf("group-%d", group))
+}
+
+const stableFile = "stable.db" // term and vote of each group; never replaced
+
+// openStores opens or creates the stores, without the snapshots.
+func openStores(c storeConfig) (*stores, error) {
+	if err := os.MkdirAll(c.dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make %s: %w", c.dir, err)
+	}
+	s := &stores{guard: diskguard.New(c.timeout, c.fatal), dir: c.dir}
+	file, err := boltfile.Open(filepath.Join(c.dir, stableFile))
+	if err != nil {
+		return nil, fmt.Errorf("open the stable store: %w", adviseDamaged(err))
+	}
+	stable := stableStore{file}
+	s.closers = append(s.closers, stable.Close)
+	var votes raft.StableStore = stable
+	if c.hooks.stable != nil {
+		votes = c.hooks.stable(c.group, stable)
+	}
+	s.stable = s.guard.Stable(votes)
+	if err := s.openLog(c, file.Migrated); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the raft log in %s: %w", c.dir, adviseDamaged(err)), s.close())
+	}
+	var inner raft.LogStore = s.end
+	if c.hooks.log != nil {
+		inner = c.hooks.log(c.group, inner)
+	}
+	if mutant.On(mutant.DropFsync) {
+		inner = writeLater(inner, func() bool { return true })
+	}
+	if mutant.On(mutant.CountUnwrittenLeader) && c.leads != nil {
+		inner = writeLater(inner, c.leads)
+	}
+	s.disk = newGuardedLog(inner, stable, s.guard, c.logger)
+	s.disk.rules.retain, s.disk.marks.began = c.retain, s.hasMark(logBeganKey)
+	if err := s.disk.marks.loadGaps(); err != nil {
+		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
+	}
+	if err := s.disk.floor.Open(floorStore{stable, s.guard}, c.witness, c.inFlight); err != nil {
+		return nil, errors.Join(fmt.Errorf("read the floor of the raft log in %s: %w; %s", c.dir, err, diskguard.AdviceLost), s.close())
+	}
+	cached := cacheBytes
+	if c.witness {
+		cached = witnessCacheBytes
+	}
+	s.logs = logcache.New(s.disk, cached)
+	return s, nil
+}
+
+// openSnapshots opens the snapshots. Only then may the log be trimmed.
+func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) error {
+	snaps, err := snapstore.Open(s.dir, incarnation, s.guard.Write, log, wrap)
+	if snapstore.IsDiskError(err) {
+		return fmt.Errorf("%w; %s", err, diskguard.AdviceDisk)
+	}
+	if err != nil {
+		return err
+	}
+	s.snaps = snaps
+	s.disk.rules.covered, s.disk.rules.limit = snaps.Covered, snaps.TrimLimit
+	snaps.BeforeInstall = s.disk.floor.NoteInstalled
+	return nil
+}
+
+// adviseDamaged adds the next step to an error about a damaged file.
+func adviseDamaged(err error) error {
+	if errors.Is(err, errDamaged) || errors.Is(err, boltfile.ErrDamaged) {
+		return fmt.Errorf("%w; %s", err, diskguard.AdviceLost)
+	}
+	return err
+}
+
+// openLog opens the log and the note of its end. migrated says that an older build ran last: it may
+// have shortened the log without the note.
+func (s *stores) openLog(c storeConfig, migrated bool) error {
+	log, err := s.openLogStore(c)
+	if err != nil {
+		return err
+	}
+	if s.end, err = logend.Open(c.dir, log); err != nil {
+		return err
+	}
+	s.closers = append(s.closers, s.end.Close)
+	if migrated {
+		return s.end.Lower(0)
+	}
+	return nil
+}
+
+func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
+	if c.kind == StoreBoltDB {
+		path := filepath.Join(c.dir, "log.db")
+		if err := boltfile.CheckPages(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+		b, err := boltstore.New(boltstore.Options{Path: path,
+			BoltOptions: &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}})
+		if err != nil {
+			return nil, err
+		}
+		s.closers, s.fileOf = append(s.closers, b.Close), func(uint64) string { return path }
+		return b, nil
+	}
+	w, err := walstore.Open(walstore.Config{Dir: filepath.Join(c.dir, "wal"), SegmentBytes: c.segmentBytes, Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
+	if err != nil {
+		return nil, err
+	}
+	s.closers, s.fileOf = append(s.closers, w.Close), w.FileOf
+	return w, nil
+}
+
+// close closes the stores, the log first. It saves the last index, so that the next start
+// detects a lost end.
+func (s *stores) close() error {
+	var errs []error
+	if s.disk != nil {
+		errs = append(errs, s.saveEnd())
+		s.disk.closed.Store(true)
+	}
+	for i := len(s.closers) - 1; i >= 0; i-- {
+		errs = append(errs, s.closers[i]())
+	}
+	s.closers = nil
+	return errors.Join(errs...)
+}

@@ -1,0 +1,168 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode/diskguard"
+	"lockstep/internal/raft/raftnode/floor"
+	"lockstep/internal/sys/advice"
+)
+
+// A witness is a voter without a broker (Config.Self.Witness). It has no checkpoint of its own, and
+// keeps its logs down to the floor. The methods of Node here read the catalog, so they must not be
+// called from within its Read. Any goroutine may call them.
+
+// witnessCacheBytes replaces cacheBytes. Only a witness's own state machine reads its newest entries.
+const witnessCacheBytes = 2 << 20
+
+// unansweredAppends is more than the full AppendEntries that a leader has in flight to one follower
+// (pipeline.Config).
+const unansweredAppends = 4
+
+// errMovedWitness is errSetBack for a node that has no broker to ask.
+var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one: " + advice.ReplaceWitness)
+
+// Witness returns the cluster's witness, 0 if none is known. A founder is known from what it says of
+// itself, until it has registered.
+func (n *Node) Witness() int32 {
+	if n.cfg.Self.Witness {
+		return n.cfg.NodeID
+	}
+	own, said := n.identity.Load(), n.saidWitness.Load()
+	switch version, nodes := n.catalogNodes(); {
+	case version < own.Catalog:
+		if own.KnownWitness != 0 {
+			return own.KnownWitness
+		}
+	case nodes[said] != nil, fsm.WitnessOf(nodes) != 0:
+		return fsm.WitnessOf(nodes)
+	}
+	return said
+}
+
+// IsWitness reports whether a node is the witness.
+func (n *Node) IsWitness(id int32) bool { return id != 0 && id == n.Witness() }
+
+// WithBroker returns a copy of ids without the witness.
+func (n *Node) WithBroker(ids []int32) []int32 {
+	witness := n.Witness()
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == witness })
+}
+
+// NoteRole notes what a peer says of itself.
+func (n *Node) NoteRole(id int32, witness bool) {
+	if witness {
+		n.saidWitness.Store(id)
+	} else {
+		n.saidWitness.CompareAndSwap(id, 0)
+	}
+}
+
+// Excused returns the nodes that the logs do not wait for, by ascending id.
+func (n *Node) Excused() []int32 {
+	_, nodes := n.catalogNodes()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id int32) bool { return !nodes[id].Excused })
+}
+
+// submitRegistration registers a node. A witness waits for its feature level, because an older build
+// stops at the field.
+func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fsm.Result, error) {
+	level := 0
+	n.Catalog().Read(func(g *fsm.Group) { level = g.Catalog.FeatureLevel })
+	if node.Witness && level < fsm.WitnessLevel {
+		return fsm.Result{}, fmt.Errorf("a witness needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.WitnessLevel, level)
+	}
+	return n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))
+}
+
+// foundingRoles returns why the roles of this node and of the founders that answered make no cluster,
+// empty if they do.
+func (n *Node) foundingRoles(answers map[int32]joinAnswer) string {
+	witnesses := slices.DeleteFunc(n.founders(), func(id int32) bool {
+		return !answers[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
+	})
+	if len(witnesses) > 1 || len(witnesses) == len(n.founders()) {
+		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most: correct node.witness, and move that node's data_dir aside", witnesses)
+	}
+	return ""
+}
+
+// awaited returns the nodes that the group's log must wait for. The catalog's members count too,
+// because a node that catches up has an old configuration.
+func (g *Group) awaited() []int32 {
+	if g.n.Witness() == 0 {
+		return nil
+	}
+	voters := g.Voters()
+	_, nodes := g.n.catalogNodes()
+	for id, c := range nodes {
+		if c.State == fsm.NodeMember {
+			voters = append(voters, id)
+		}
+	}
+	brokers := g.n.WithBroker(voters)
+	kept := slices.DeleteFunc(slices.Clone(brokers), func(id int32) bool { return nodes[id] != nil && nodes[id].Excused })
+	if len(kept) == 0 { // the others were removed
+		return brokers
+	}
+	return kept
+}
+
+// NoteCheckpoints moves the floor. heard has what is known of the other nodes' checkpoints, and limit
+// is the smallest that a voter has for its log, 0 if none is known. current says that this node has
+// the newest catalog.
+func (g *Group) NoteCheckpoints(heard map[int32]uint64, limit int64, current bool) {
+	i := g.running.Load()
+	if i == nil {
+		return
+	}
+	checkpoints := map[int32]uint64{}
+	maps.Copy(checkpoints, heard)
+	checkpoints[g.n.cfg.NodeID] = max(heard[g.n.cfg.NodeID], g.CheckpointIndex())
+	if i.stores.disk.floor.Note(floor.News{Awaited: g.awaited(), Current: current, Checkpoints: checkpoints, Limit: limit}) {
+		g.limiter.noteProgress(0)
+	}
+}
+
+// Floor returns the group's floor, nil if the cluster has no witness. Any goroutine.
+func (g *Group) Floor() *floor.Floor {
+	if disk := g.machine.disk.Load(); disk != nil {
+		return disk.floor.Get()
+	}
+	return nil
+}
+
+// Awaited reports whether the group's logs wait for this node's broker. Any goroutine.
+func (g *Group) Awaited() bool {
+	f := g.Floor()
+	if f == nil {
+		return false
+	}
+	_, ok := f.Checkpoints[g.n.cfg.NodeID]
+	return ok
+}
+
+// OwnLogLimit is the group's part of this node's raft.log_limit_bytes.
+func (g *Group) OwnLogLimit() int64 { return g.machine.limit }
+
+// floorStore implements floor.Store, behind the guard.
+type floorStore struct {
+	stable raft.StableStore
+	guard  *diskguard.Guard
+}
+
+func (s floorStore) Get(key string) []byte {
+	raw, _ := s.stable.Get([]byte(key)) // it fails if the key was never set
+	return raw
+}
+
+func (s floorStore) Set(key string, value []byte) error {
+	return s.guard.Write("save the floor of the raft log", func() error { return s.stable.Set([]byte(key), value) })
+}

@@ -1,0 +1,108 @@
+// Package walstore is a Raft log in the format of hashicorp/raft-wal, written past the page cache.
+//
+// raft-wal keeps the list of segments, and decides when one begins and ends. This package gives
+// it the segments: appender.go builds frames in an aligned buffer (buffer.go) and writes whole
+// blocks (files.go), segment.go reads them, and frames.go finds what a crash left. Builds that use
+// raft-wal's own segments read and continue these files.
+package walstore
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/types"
+
+	"lockstep/internal/sys/mutant"
+)
+
+// ErrDamaged is wrapped by all errors about a log that is not what was written.
+var ErrDamaged = errors.New("the raft log is damaged")
+
+// Config of a Log.
+type Config struct {
+	Dir          string
+	SegmentBytes int
+	Logger       hclog.Logger
+
+	// Tests put a disk that fails below the log. Both are nil otherwise.
+	Files Files
+	Meta  func(types.MetaStore) types.MetaStore
+}
+
+// Log is a raft.LogStore. Any goroutine may call its methods.
+type Log struct {
+	*wal.WAL
+	filer *filer
+	meta  types.MetaStore
+
+	storing sync.Mutex // held by StoreLogs; guards filer.incoming
+}
+
+// Open opens or creates a log.
+func Open(c Config) (*Log, error) {
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	f := &filer{dir: c.Dir, files: cmp.Or[Files](c.Files, NewDisk(c.Logger))}
+	var err error
+	if f.list, err = openList(f); err != nil {
+		return nil, err
+	}
+	l := &Log{filer: f, meta: f.list}
+	if c.Meta != nil {
+		l.meta = c.Meta(l.meta)
+	}
+	if !mutant.On(mutant.SealedTailStays) {
+		err = finishRotation(l.meta, f, c.SegmentBytes)
+	}
+	if err == nil {
+		l.WAL, err = wal.Open(c.Dir, wal.WithMetaStore(l.meta), wal.WithSegmentFiler(f), wal.WithSegmentSize(c.SegmentBytes), wal.WithLogger(c.Logger))
+	}
+	if err != nil {
+		return nil, errors.Join(err, l.meta.Close())
+	}
+	return l, nil
+}
+
+// Close closes the log. raft-wal 0.4.0 does not close its list of segments.
+func (l *Log) Close() error {
+	defer l.filer.buffer.release()
+	return errors.Join(l.WAL.Close(), l.meta.Close())
+}
+
+// StoreLog implements raft.LogStore.
+func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+
+// StoreLogs implements raft.LogStore. It returns when the entries are on disk.
+//
+// raft-wal would copy each entry into a new buffer, which costs as much as writing it. So it gets
+// only the indexes, and the appender that it calls encodes the entries where they are written from.
+func (l *Log) StoreLogs(es []*raft.Log) error {
+	l.storing.Lock()
+	defer l.storing.Unlock()
+	blanks, pointers := make([]raft.Log, len(es)), make([]*raft.Log, len(es))
+	for i, e := range es {
+		blanks[i].Index, pointers[i] = e.Index, &blanks[i]
+	}
+	l.filer.incoming = es
+	defer func() { l.filer.incoming = nil }()
+	return l.filer.rotation.cause(l.WAL.StoreLogs(pointers))
+}
+
+// GetLog implements raft.LogStore. raft-wal 0.4.0 still returns entries before its first index if
+// they are in the newest segment. Raft would send them to a follower that needs a snapshot.
+func (l *Log) GetLog(index uint64, e *raft.Log) error {
+	first, err := l.FirstIndex()
+	if err != nil {
+		return err
+	}
+	if index < first {
+		return raft.ErrLogNotFound
+	}
+	return l.WAL.GetLog(index, e)
+}

@@ -1,0 +1,342 @@
+// Package apply writes the committed batches of all Raft groups to the local broker, in order,
+// at the offsets that the state machine gave, exactly once.
+//
+// One feeder per group reads the committed log and applies it to a state machine of its own.
+// One lane per partition takes the batches from there to the broker. A lane attaches first: it
+// compares the broker's log end and last batch with the committed log. Then it appends over a
+// pipelined connection, and checks the offset in every answer. If a lane holds too much in
+// memory, it drops its batches and reads them again from the log.
+//
+// feeder.go reads the log. lane.go lists the parts of a lane, worker.go is its goroutine, attach.go
+// compares and pipe.go appends. Package topics creates and deletes the broker's topics. checkpointer.go
+// and flush.go decide which part of the log may be trimmed.
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/brokerdisk"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/watch"
+)
+
+// Config of an Applier. Sizes that are zero get their defaults.
+type Config struct {
+	Self   int32 // this node's id
+	Broker Broker
+	// CopySession returns one of CopySessions connections for copies. nil: they use Broker.Session.
+	CopySession func(ctx context.Context, n int) (Session, error)
+	// Refills paces what a broker has lost and gets from the Raft log. nil: nothing does.
+	Refills *throttle.Gate
+
+	DataDir    string // has bindings.db
+	LaneBytes  int64  // above it, a lane reads the log again later (default 4 MiB)
+	GroupBytes int64  // for all lanes of a group (default 64 MiB)
+
+	// LogDirs are the broker's log directories as this node sees them. Acknowledged batches are
+	// durable after the next flush of their file systems. Without directories they count as
+	// durable after TrustAfter (default 1m).
+	LogDirs    []string
+	TrustAfter time.Duration
+	// CheckpointSpacing is how many bytes of entries lie between two possible checkpoints
+	// (default 4 MiB).
+	CheckpointSpacing int64
+	// TopicDefaults says that SetTopicDefaults will be called. See topics.Config.AwaitDefaults.
+	TopicDefaults bool
+	// OthersDurable reports whether a majority of the other nodes' brokers holds a group's
+	// entries durably up to an index. Only then may this node give up entries that its own
+	// broker lacks; nil forbids it. One goroutine calls it, and it must not block.
+	OthersDurable func(group uint32, index uint64) bool
+	// LagsAsFollower reports whether the broker does not keep up with a group that another node
+	// leads. Nothing slows the producers then, so entries are given up as if it were down. nil:
+	// never. It is called as OthersDurable is.
+	LagsAsFollower func(group uint32) bool
+	// Awaited reports whether the other nodes keep a group's log for this broker, as in a cluster
+	// with a witness. Entries are then given up only for partitions that are copied anyway. nil:
+	// never. It is called as OthersDurable is.
+	Awaited func(group uint32) bool
+	// Transactions says whether the broker can hold transactions. nil: it is never examined.
+	Transactions *watch.Value[broker.TransactionSupport]
+
+	Logger hclog.Logger
+}
+
+const (
+	defaultLaneBytes  = 4 << 20
+	defaultGroupBytes = 64 << 20
+
+	defaultCheckpointSpacing = 4 << 20
+	crowdedLaneBytes         = 256 << 10 // limit of a lane while its group is over GroupBytes
+
+	// excessAfter is how long a broker's log may be longer than the committed log before the
+	// partition is quarantined. It is longer than a message of an earlier leader can be under
+	// way.
+	excessAfter = 2 * time.Second
+)
+
+// Applier writes the committed logs to the local broker.
+type Applier struct {
+	cfg Config
+	log hclog.Logger
+
+	copier   copier           // nil: copying is not set up; set before Open
+	scrubber *repair.Scrubber // nil: scrubbing is not set up; set before Open
+
+	// Set by Open.
+	topics *topics.Keeper
+	notes  notes
+
+	flusher *flusher
+	counts  counts
+	lost    lostRanges
+
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	wg     sync.WaitGroup
+
+	feeders     map[uint32]*feeder // fixed after Open
+	changes     watch.Index        // grows with state changes of lanes
+	excessAfter time.Duration
+	idleAfter   time.Duration
+
+	life sync.Mutex // held by Open and Close
+
+	mu      sync.RWMutex // guards what follows
+	lanes   map[fsm.TP]*lane
+	closing bool
+}
+
+// New returns an applier that does nothing until Open.
+func New(cfg Config) *Applier {
+	cfg.LaneBytes = cmp.Or(cfg.LaneBytes, defaultLaneBytes)
+	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, defaultGroupBytes)
+	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
+	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
+	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
+		excessAfter: excessAfter, idleAfter: idleAfter}
+	a.flusher = newFlusher(a)
+	a.ctx, a.cancel = context.WithCancelCause(context.Background())
+	return a
+}
+
+// Open reads the stored bindings and starts to follow the logs. It is called once. All other
+// methods but Close and Changes are called after it.
+func (a *Applier) Open(logs map[uint32]Log) error {
+	a.life.Lock()
+	defer a.life.Unlock()
+	if a.ctx.Err() != nil {
+		return fmt.Errorf("open the applier: %w", context.Cause(a.ctx))
+	}
+	err := a.notes.open(filepath.Join(a.cfg.DataDir, "bindings.db"))
+	if err != nil {
+		return err
+	}
+	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.notes.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
+	if err != nil {
+		return err
+	}
+	for id, l := range logs {
+		a.feeders[id] = newFeeder(a, id, l)
+	}
+	for _, f := range a.feeders {
+		a.wg.Go(func() { f.run(a.ctx) })
+	}
+	a.wg.Go(func() { a.flusher.run(a.ctx) })
+	if a.scrubber != nil {
+		a.wg.Go(func() { a.scrubber.Run(a.ctx) })
+	}
+	if c, copies := a.copier.(*repair.Copier); copies && a.scrubber != nil {
+		a.wg.Go(func() { a.scrubber.RunKeys(a.ctx, c) })
+		a.wg.Go(func() { a.scrubber.RunHoles(a.ctx, c) })
+	}
+	return nil
+}
+
+// Close stops all goroutines and returns when they are gone. Waiters get
+// ErrClosed. It may be called more than once.
+func (a *Applier) Close() error {
+	a.cancel(ErrClosed)
+	a.mu.Lock()
+	a.closing = true
+	a.mu.Unlock()
+	a.life.Lock()
+	defer a.life.Unlock()
+	a.wg.Wait()
+	if a.topics != nil {
+		a.topics.Wait()
+	}
+	if a.notes.file == nil {
+		return nil
+	}
+	return a.notes.file.Close()
+}
+
+// bump announces a change.
+func (a *Applier) bump() { a.changes.Set(a.counts.changes.Add(1)) }
+
+// Changes grows whenever a partition becomes ready, or has stopped being ready. An answer of
+// Ready holds until Changes grows.
+func (a *Applier) Changes() *watch.Index { return &a.changes }
+
+func (a *Applier) lane(tp fsm.TP) *lane {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.lanes[tp]
+}
+
+// Ready reports whether the local broker serves the partition and holds everything below offset
+// required.
+func (a *Applier) Ready(tp fsm.TP, required int64) bool {
+	l := a.lane(tp)
+	return l != nil && l.ready(required)
+}
+
+// Served returns the offset up to which the local broker is known to have a partition's committed
+// log, and whether it is served.
+func (a *Applier) Served(tp fsm.TP) (end int64, serves bool) {
+	if l := a.lane(tp); l != nil {
+		return repairLane{l}.ServedEnd()
+	}
+	return 0, false
+}
+
+// WhenVisible calls fn once, when the local broker serves the partition and holds everything
+// below offset end, or with the error that prevents it. If this node has not read the
+// partition's opening yet, it waits for that. Any goroutine may call fn, also this one, so fn
+// must not block.
+func (a *Applier) WhenVisible(tp fsm.TP, end int64, fn func(error)) {
+	a.await(tp, waiter{end: end, fn: fn})
+}
+
+// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at
+// position at of the group's log. If the batch is truncated, fn gets a CutError, even if
+// another batch has its offsets by now. If this node skipped the entries that would tell, fn
+// gets ErrSkipped.
+func (a *Applier) WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error)) {
+	a.await(tp, waiter{end, at, fn})
+}
+
+func (a *Applier) await(tp fsm.TP, w waiter) {
+	fn := w.fn
+	if l := a.lane(tp); l != nil {
+		l.whenVisible(w)
+		return
+	}
+	a.mu.RLock()
+	if a.closing {
+		a.mu.RUnlock()
+		fn(ErrClosed)
+		return
+	}
+	a.wg.Add(1) // under mu, because Close sets closing before it waits
+	a.mu.RUnlock()
+	behind := false
+	targets := make(map[*feeder]uint64, len(a.feeders))
+	for _, f := range a.feeders {
+		targets[f] = f.log.Applied().Get()
+		behind = behind || f.dispatchedIndex.Get() < targets[f]
+	}
+	await := func() {
+		defer a.wg.Done()
+		for f, index := range targets {
+			if _, err := f.dispatchedIndex.Wait(a.ctx, index); err != nil {
+				fn(ErrClosed)
+				return
+			}
+		}
+		if l := a.lane(tp); l != nil {
+			l.whenVisible(w)
+		} else {
+			fn(ErrNotOpen)
+		}
+	}
+	if behind {
+		go await()
+	} else {
+		await()
+	}
+}
+
+// NoteLeaderApplied tells the applier a commit index of a leader whose leadership was just
+// confirmed. A broker whose log is longer than the committed log up to there has foreign
+// records.
+func (a *Applier) NoteLeaderApplied(group uint32, commitIndex uint64) {
+	if f := a.feeders[group]; f != nil {
+		f.noteLeaderApplied(commitIndex)
+	}
+}
+
+// Failed is closed when the applier cannot continue, for example because this build cannot read
+// a log entry. Err returns the reason. The node must stop.
+func (a *Applier) Failed() <-chan struct{} { return a.ctx.Done() }
+
+// Err returns why the applier stopped, nil while it runs.
+func (a *Applier) Err() error {
+	if err := context.Cause(a.ctx); err != nil && !errors.Is(err, ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// PartitionStatus is one partition that is not ready.
+type PartitionStatus struct {
+	Topic     string    `json:"topic"`
+	TopicID   uint64    `json:"topic_id"`
+	Partition int32     `json:"partition"`
+	State     string    `json:"state"`
+	Reason    string    `json:"reason,omitempty"`
+	Since     time.Time `json:"since"`
+	Salvage   *Salvage  `json:"salvage,omitempty"`
+}
+
+// GroupStatus is how much of a group's log the local broker has.
+type GroupStatus struct {
+	BrokerApplied   uint64            // the broker has every entry up to it, except quarantined partitions
+	Partitions      int               // lanes of the group
+	Troubled        []PartitionStatus // not ready
+	QueuedBytes     int64             // in memory on the way to the broker
+	QueuedBatches   int64
+	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on
+	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
+}
+
+// Status reports on one group.
+func (a *Applier) Status(group uint32) GroupStatus {
+	f := a.feeders[group]
+	if f == nil {
+		return GroupStatus{}
+	}
+	return f.status()
+}
+
+// startLane starts the lane of an opened partition.
+func (a *Applier) startLane(l *lane, inCheckpoint bool) {
+	p := &pipe{l: l, inCheckpoint: inCheckpoint, oldRefusal: l.refusal.saved != nil}
+	a.mu.Lock()
+	a.lanes[l.tp] = l
+	a.mu.Unlock()
+	a.wg.Go((&worker{l: l, p: p, backoff: minBackoff}).run)
+}
+
+// dropLane stops the lane of a closed partition.
+func (a *Applier) dropLane(tp fsm.TP) {
+	a.mu.Lock()
+	l := a.lanes[tp]
+	delete(a.lanes, tp)
+	a.mu.Unlock()
+	if l != nil {
+		l.cancel(ErrClosed)
+	}
+}

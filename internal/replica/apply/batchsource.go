@@ -1,0 +1,88 @@
+package apply
+
+import (
+	"context"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/kafkawire"
+)
+
+// batchSource says where a lane's batches come from: the feeder, or a catch-up that reads the log
+// again. Before the first catch-up, the lane follows the feeder. The lane's mu guards it.
+type batchSource struct {
+	following bool               // the lane takes the feeder's batches
+	resume    *resume            // where the next catch-up begins; nil: none is due
+	gen       uint64             // number of the newest catch-up; only that one may push
+	cancel    context.CancelFunc // ends the running catch-up; nil if there was none
+}
+
+// stop ends the feeder's batches and the catch-up.
+func (s *batchSource) stop() {
+	s.resume, s.following = nil, false
+	s.gen++
+	if s.cancel != nil {
+		s.cancel()
+	}
+}
+
+// begin returns where the due catch-up begins, its number and its context. The caller calls cancel
+// when the catch-up ends.
+func (s *batchSource) begin(parent context.Context) (ctx context.Context, cancel context.CancelFunc, from *resume, gen uint64) {
+	from, s.resume = s.resume, nil
+	s.gen++
+	ctx, s.cancel = context.WithCancel(parent)
+	return ctx, s.cancel, from, s.gen
+}
+
+// resume is where a catch-up begins. If pos is below the state's log end, it copies the difference
+// first. Then it reads the Raft log from the entry after the state's.
+type resume struct {
+	from      *fsm.Group
+	adopted   *fsm.Partition // the adopted state, if from is older than the partition; nil: it begins empty
+	truncated *fsm.Partition // that state after later truncations; nil: there are none
+	pos       int64
+	last      kafkawire.Batch // the broker's batch that ends at pos, not compared yet; nil: none
+	lostFrom  *int64          // where the log of a broker that has lost batches ends; nil: it only lags
+}
+
+// state returns the partition's state at the entry of from, nil if the partition begins empty. The
+// caller must not change it.
+func (r *resume) state(tp fsm.TP) *fsm.Partition {
+	if r.truncated != nil {
+		return r.truncated
+	}
+	if p := r.from.Partitions[tp]; p != nil {
+		return p
+	}
+	return r.adopted
+}
+
+// applyTruncations removes from the state what later truncations removed from the log.
+func (r *resume) applyTruncations(tp fsm.TP, all queue.Truncations) {
+	r.truncated = nil
+	if p := r.state(tp); p != nil {
+		if left := all.After(p, r.from.Index); left != p {
+			r.truncated = left
+		}
+	}
+}
+
+// end returns the log end offset of the state.
+func (r *resume) end(tp fsm.TP) int64 {
+	if p := r.state(tp); p != nil {
+		return p.NextOffset
+	}
+	return 0
+}
+
+// oldest returns the first entry that the broker may lack. Batches that must be copied may be of
+// any entry up to the checkpoint.
+func (r *resume) oldest() uint64 {
+	for tp := range r.from.Partitions { // at most one; an adopted state belongs to an entry after the checkpoint
+		if r.pos < r.end(tp) {
+			return max(r.from.Index, 1)
+		}
+	}
+	return r.from.Index + 1
+}

@@ -1,0 +1,130 @@
+package apply
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/queue"
+)
+
+// Answers to whether a node's broker has a batch. Nodes ask each other when a broker refuses
+// it.
+const (
+	BatchUnknown = "unknown" // unknown now: ask again
+	BatchPresent = "held"    // the broker has the batch, compared
+	BatchRefused = "refused" // the broker refuses it, and has no later batch
+	BatchMissing = "lacks"   // the broker never got it, and has no later batch
+)
+
+// Batch identifies a committed batch. After a truncation another batch may have the same
+// offset, so Index is the batch's Raft entry; 0 from a node that does not send it.
+type Batch struct {
+	TP     fsm.TP `json:"tp"`
+	Offset int64  `json:"offset"`
+	Index  uint64 `json:"index,omitempty"`
+}
+
+// matches reports whether r is the refusal of this batch.
+func (b Batch) matches(r *Refusal) bool {
+	return r.Offset == b.Offset && (b.Index == 0 || r.Index == b.Index)
+}
+
+// truncatedBy reports whether c truncated the batch.
+func (b Batch) truncatedBy(c queue.Truncation) bool {
+	return b.Index != 0 && b.Index < c.Index && b.Offset >= c.Offset
+}
+
+// BatchStatus reports whether the local broker has a batch. pledge is the node that asks for a
+// pledge, 0 for none.
+//
+// A truncation must not remove a batch that a client was told is written. But a lane tries a
+// refused batch again, because an operator may have changed the broker's settings. If that
+// succeeds after this node answered "refused", a client could get an acknowledgement for a
+// batch that is then truncated. Therefore the node that wants to truncate asks for a pledge. A
+// lane that answers "refused" then stops trying, and a lane that is just trying answers
+// "unknown". Each node has a pledge of its own, which only that node gives back.
+//
+// Pledges are only in memory. A restart also ends all waiting clients. For that batch, this
+// node then answers new clients only as the leader of a later term. Such a leader has either
+// applied the truncation, or the truncation was never committed.
+func (a *Applier) BatchStatus(b Batch, pledge int32) string {
+	l := a.lane(b.TP)
+	if l == nil {
+		return BatchUnknown
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hurry()
+	return informant{l}.batchStatus(b, pledge)
+}
+
+// informant says what a lane's broker has of a refused batch. The lane's mu is held.
+type informant struct{ *lane }
+
+func (l informant) batchStatus(b Batch, pledge int32) string {
+	switch {
+	case l.quarantine.pending != "" || l.shown.state == StateClosed:
+		return BatchUnknown
+	case slices.ContainsFunc(l.history.truncations, b.truncatedBy):
+		return BatchUnknown // the asking node has not read the truncation yet
+	case l.shown.state.quarantined():
+		if l.quarantine.index == 0 || b.Index <= l.quarantine.index || !l.addPledge(b, pledge, true) {
+			return BatchUnknown
+		}
+		return BatchMissing
+	case l.progress.acked > b.Offset:
+		return BatchPresent
+	case l.progress.maxAcked > b.Offset:
+		return BatchUnknown // the broker lost a batch that a client may have seen
+	case l.refusal.current != nil && b.matches(l.refusal.current) && l.addPledge(b, pledge, true):
+		return BatchRefused
+	case l.neverHad(b) && l.addPledge(b, pledge, false):
+		return BatchMissing
+	}
+	return BatchUnknown
+}
+
+// neverHad reports whether the broker never got the batch nor a later one, in this process or
+// before. There are two cases: a leader's snapshot replaced the batch's entry, and no copy has
+// brought it since; or the broker refused the batch and has not taken it since. In both cases
+// no client got an acknowledgement from this node or read the batch here. The lane must have
+// compared the broker's log end, and no copy may have reached the batch.
+func (l informant) neverHad(b Batch) bool {
+	return l.progress.compared && l.copying.target > b.Offset && l.progress.maxQueued <= b.Offset &&
+		(b.Index > l.copying.completeIndex && l.f.log.Never(b.Index) || l.refusal.saved != nil && l.refusal.saved.Batch == b)
+}
+
+// rememberedRefusal returns the batch that the broker refused before a restart and still lacks,
+// nil if there is none. All Raft logs may begin after that batch. Then no broker refuses it
+// again, and only this note leads to its truncation.
+func (l informant) rememberedRefusal() *Refusal {
+	t := l.refusal.saved
+	if t == nil || t.Details == nil || slices.ContainsFunc(l.history.truncations, t.truncatedBy) || !l.neverHad(t.Batch) {
+		return nil
+	}
+	return &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
+		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.shown.since}
+}
+
+// addPledge makes a pledge to a node if to is not 0. It reports false if the lane is just
+// appending.
+func (l informant) addPledge(b Batch, to int32, pauses bool) bool {
+	if to == 0 {
+		return true
+	}
+	if pauses && l.requests.cancelAttempt != nil {
+		return false
+	}
+	l.refusal.pledges.Add(to, b.Offset, b.Index, pauses)
+	return true
+}
+
+// Unpledge ends a node's pledge, because the node will not truncate. Without pledges the lane
+// continues.
+func (a *Applier) Unpledge(tp fsm.TP, to int32) {
+	if l := a.lane(tp); l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.refusal.pledges, to)
+	}
+}

@@ -1,0 +1,71 @@
+package apply
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/topics"
+)
+
+// What the rest of the node asks about the broker's topics. Package topics describes the methods.
+
+// BoundTopics returns the newest topics that the broker has; nil before Open.
+func (a *Applier) BoundTopics(limit int) []topics.Bound {
+	if a.topics == nil {
+		return nil
+	}
+	return a.topics.Newest(limit)
+}
+
+// IsBound reports whether the broker's topic belongs, or belonged, to the catalog.
+func (a *Applier) IsBound(info broker.TopicInfo) bool { return a.topics.IsBound(info) }
+
+// HadTopic reports whether a topic of the catalog has or had that name on this node.
+func (a *Applier) HadTopic(name string) bool { return a.topics.HadName(name) }
+
+// TopicWarnings returns what status shall say of the bindings. The applier is open.
+func (a *Applier) TopicWarnings() []string { return a.topics.Warnings() }
+
+// Compacted reports whether the local broker's copy of a topic may have holes or fillers.
+func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic) }
+
+// SetTopicDefaults sets the defaults of topic settings: the local broker's, and the cluster's.
+func (a *Applier) SetTopicDefaults(own, all map[string]string) { a.topics.SetDefaults(own, all) }
+
+// SetBrokerDeletes says whether the broker shall delete by the topics' retention itself.
+func (a *Applier) SetBrokerDeletes(deletes bool) { a.topics.SetBrokerDeletes(deletes) }
+
+// AwaitConfigured returns when the broker has the newest settings of all its topics.
+func (a *Applier) AwaitConfigured(ctx context.Context) error { return a.topics.AwaitConfigured(ctx) }
+
+// FreeEmptied lets the broker remove the last segments of a topic whose records are all deleted.
+func (a *Applier) FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error {
+	return a.topics.FreeEmptied(ctx, topic, ends, within, func() bool {
+		return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return !l.serves() || l.queue.Load.Batches > 0 || l.progress.acked > l.start.want
+		})
+	})
+}
+
+// HandBackSettings gives the broker's topics their own settings, until the next write. It returns the
+// topics that are being written to.
+func (a *Applier) HandBackSettings(ctx context.Context) (busy []string, err error) {
+	b, able := a.cfg.Broker.(topics.OwnSettings)
+	if !able {
+		return nil, nil
+	}
+	return a.topics.HandBack(ctx, b, func(topic uint64) bool {
+		return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return !l.serves() || l.queue.Load.Batches > 0
+		})
+	})
+}
+
+// WithFillers counts the broker's topics that may have fillers.
+func (a *Applier) WithFillers() int { return a.topics.WithFillers() }

@@ -1,0 +1,269 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// catchUp feeds one lane in place of the feeder, in a goroutine of its own, until the lane can take
+// the feeder's batches again.
+type catchUp struct {
+	l   *lane
+	gen uint64 // its number; only the lane's newest catch-up may push
+}
+
+// startCatchUp starts a catch-up if one is due and there is room. It ends with the lane.
+func startCatchUp(l *lane) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.source.resume == nil || l.queue.Load.Bytes > l.a.cfg.LaneBytes/2 {
+		return
+	}
+	ctx, cancel, from, gen := l.source.begin(l.ctx)
+	l.a.wg.Go(func() {
+		defer cancel()
+		err := catchUp{l, gen}.run(ctx, from)
+		var d *repair.QuarantineError
+		switch {
+		case err == nil || errors.Is(err, errSuperseded) || ctx.Err() != nil:
+		case errors.As(err, &d):
+			l.startQuarantine(d.Reason)
+		default:
+			l.a.cancel(err)
+		}
+	})
+}
+
+// run pushes everything from r on. It copies what the log no longer holds, then reads the log. If
+// the log is trimmed faster than it reads, it copies up to the newest checkpoint.
+func (c catchUp) run(ctx context.Context, r *resume) error {
+	l, f := c.l, c.l.f
+	if r.last == nil && r.pos < r.end(l.tp) {
+		r.last = l.lastOfFlatPart(r.pos)
+	}
+	for {
+		if r.pos < r.end(l.tp) {
+			if err := c.copyUp(ctx, r); err != nil {
+				return err
+			}
+		}
+		err := c.readOn(ctx, r)
+		if !errors.Is(err, errGone) {
+			return err
+		}
+		f.forgetCheckpoint() // the cached checkpoint is older than the trimmed entry
+		newest, cerr := f.checkpoint()
+		if cerr != nil {
+			return cerr
+		}
+		if newest.Index <= r.from.Index {
+			return fmt.Errorf("%w, and the checkpoint is of entry %d", err, newest.Index)
+		}
+		f.skipIfAhead(l, newest.Index)
+		r.truncated = nil
+		pos := r.end(l.tp)
+		l.mu.Lock()
+		if l.history.truncations.Below(pos, r.from.Index) { // batches that were pushed are truncated
+			l.mu.Unlock()
+			l.restartAtCheckpoint(errReattach)
+			return errSuperseded
+		}
+		if pos != r.pos {
+			r.last = nil
+		}
+		r = &resume{from: newest.OnlyPartition(l.tp), adopted: r.adopted, pos: pos, last: r.last, lostFrom: r.lostFrom}
+		r.applyTruncations(l.tp, l.history.truncations)
+		l.copying.startIndex = newest.Index
+		if target := r.end(l.tp); l.source.gen == c.gen && r.pos < target {
+			l.copying.target, l.progress.required = target, max(l.progress.required, target)
+		}
+		l.mu.Unlock()
+		f.markIncomplete()
+		l.a.countRecovery(l, PathCopy, "log-end-offset", r.pos, "copied-up-to", r.end(l.tp))
+	}
+}
+
+// errSuperseded ends a catch-up whose lane has started another one.
+var errSuperseded = errors.New("superseded")
+
+// errGone means that the log no longer has an entry.
+var errGone = errors.New("the entry is not in the log any more")
+
+// readOn reads the log from the state in r until it meets the feeder.
+func (c catchUp) readOn(ctx context.Context, r *resume) error {
+	l, f, from := c.l, c.l.f, r.from
+	for index := from.Index + 1; ; index++ {
+		rejoined, err := c.rejoin(index)
+		if rejoined || err != nil {
+			return err
+		}
+		data, err := f.log.Entry(index)
+		if err != nil {
+			err = fmt.Errorf("read entry %d again: %w", index, err)
+			if f.log.Gone(err) {
+				err = fmt.Errorf("%w: %w", errGone, err)
+			}
+			return err
+		}
+		if data == nil {
+			continue
+		}
+		applied, err := from.Apply(index, data)
+		if err != nil {
+			return err
+		}
+		for _, item := range applied.Items {
+			if item.TP != l.tp || truncatedInEntry(applied.Answers[item.Command.Nth+1:], &item) {
+				continue
+			}
+			it := queue.Committed(&item)
+			it.HoldIn(len(data), false)
+			if err := c.giveWay(ctx, r, &it); err != nil {
+				return err
+			}
+			if err := c.push(ctx, it); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// giveWay makes a refill from the Raft log wait for the throttle, while another node leads the group.
+// Clients wait for a leader's broker, and one that only lags has nothing to heal.
+func (c catchUp) giveWay(ctx context.Context, r *resume, it *queue.Item) error {
+	if r.lostFrom == nil || it.End() <= *r.lostFrom || !c.l.f.linger.allowed.Load() {
+		return nil
+	}
+	c.l.a.flusher.noteHealed(it.Length)
+	return c.l.a.cfg.Refills.Take(ctx, throttle.Cost(it.Length, int64(it.Count)))
+}
+
+// truncatedInEntry reports whether a later command of the same entry truncated the batch.
+func truncatedInEntry(rest []fsm.Result, it *fsm.Item) bool {
+	for i := range rest {
+		if c := &rest[i]; c.Kind == fsm.KindTruncate && c.Verdict == fsm.Done && c.TP == it.TP && c.BaseOffset <= it.Base {
+			return true
+		}
+	}
+	return false
+}
+
+// rejoin gives the lane the feeder's batches again if the feeder reads entry next now.
+func (c catchUp) rejoin(next uint64) (bool, error) {
+	l, f := c.l, c.l.f
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case next <= f.cursor:
+		return false, nil
+	case next > f.cursor+1: // a leader's snapshot was installed, and the feeder will restart this lane
+		return false, errSuperseded
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.source.gen != c.gen {
+		return false, errSuperseded
+	}
+	l.source.following = true
+	if len(l.queue.Waiting) == 0 && l.queue.Load.Bytes == 0 {
+		l.progress.oldest = 0
+		l.unblock()
+	}
+	return true, nil
+}
+
+// copyUp copies from r.pos up to the log end of the state in r. After an error it pauses and
+// tries again.
+func (c catchUp) copyUp(ctx context.Context, r *resume) error {
+	l := c.l
+	backoff := minBackoff
+	want := r.state(l.tp)
+	for r.pos < want.NextOffset {
+		if l.a.copier == nil {
+			l.setCopyError("and there is no peer's broker to copy it from: copying is not set up")
+			<-ctx.Done()
+			return context.Cause(ctx)
+		}
+		before := r.pos
+		failpoint.Hit(failpoint.CopyBefore)
+		err := l.a.copier.Fill(ctx, repairLane{l}, r.pos, r.last, want, func(base int64, b kafkawire.Batch) error {
+			if base != r.pos {
+				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
+			}
+			it := queue.Copied(max(r.from.Index, 1), partlog.Of(b))
+			if it.Base = base; it.End() == want.NextOffset {
+				it.Stable = queue.KnownStable(want.StableOffset())
+			}
+			if err := c.push(ctx, it); err != nil {
+				return err
+			}
+			r.pos, r.last = it.End(), it.Batch
+			l.a.flusher.noteHealed(len(b))
+			failpoint.Hit(failpoint.CopyPushed)
+			return nil
+		})
+		var d *repair.QuarantineError
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case errors.Is(err, errSuperseded) || errors.As(err, &d):
+			return err
+		case err == nil && r.pos < want.NextOffset:
+			err = fmt.Errorf("the copy ended at offset %d", r.pos)
+		case err == nil:
+			failpoint.Hit(failpoint.CopyAfter)
+			l.setCopyError("")
+			return nil
+		}
+		if r.pos > before {
+			backoff = minBackoff
+		}
+		l.setCopyError(err.Error())
+		l.a.log.Debug("a copy from a peer's broker is stalled", "topic", l.name, "partition", l.tp.Partition, "reason", err)
+		if !watch.Pause(ctx, backoff) {
+			return context.Cause(ctx)
+		}
+		backoff = min(2*backoff, maxBackoff)
+	}
+	return nil
+}
+
+// push queues a batch. It waits for room.
+func (c catchUp) push(ctx context.Context, it queue.Item) error {
+	l := c.l
+	for {
+		l.mu.Lock()
+		switch {
+		case l.source.gen != c.gen:
+			l.mu.Unlock()
+			watch.Signal(l.queue.Room) // the newer catch-up may wait for it
+			return errSuperseded
+		case l.history.truncations.Removed(&it):
+			l.mu.Unlock()
+			return nil
+		case l.refusal.pledges.Forbid(&it):
+			l.mu.Unlock()
+			return errPledged
+		case l.queue.HasRoom(l.a.cfg.LaneBytes, l.a.cfg.GroupBytes):
+			l.enqueue(it)
+			l.mu.Unlock()
+			return nil
+		}
+		l.mu.Unlock()
+		select {
+		case <-l.queue.Room:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}

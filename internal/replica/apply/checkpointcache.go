@@ -1,0 +1,191 @@
+package apply
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/failpoint"
+)
+
+// checkpointCache keeps the newest checkpoint, so that many lanes that start over read it once.
+type checkpointCache struct {
+	checkpointIndex atomic.Uint64 // of the newest known checkpoint
+
+	cacheMu       sync.Mutex // guards what follows
+	cached        *fsm.Group // never modified; nil: read it again
+	cachedVersion uint64     // SnapshotsInstalled when it was read
+	loadedVersion uint64     // SnapshotsInstalled when the feeder loaded its newest checkpoint
+}
+
+// checkpoint returns the newest checkpoint, which the caller must not modify. Any goroutine may
+// call it.
+func (f *feeder) checkpoint() (*fsm.Group, error) {
+	f.cache.cacheMu.Lock()
+	defer f.cache.cacheMu.Unlock()
+	n := f.log.SnapshotsInstalled().Get() // first, so that one installed meanwhile is read again
+	if f.cache.cached != nil && f.cache.cachedVersion == n {
+		return f.cache.cached, nil
+	}
+	g, err := f.log.Checkpoint()
+	if err != nil {
+		return nil, fmt.Errorf("read the checkpoint of group %d: %w", f.id, err)
+	}
+	f.cache.cached, f.cache.cachedVersion = g, n
+	f.cache.raiseCheckpointIndex(g.Index)
+	return g, nil
+}
+
+// raiseCheckpointIndex notes a checkpoint at index. A leader's snapshot may be newer than this
+// node's own checkpoint.
+func (b *checkpointCache) raiseCheckpointIndex(index uint64) {
+	for {
+		old := b.checkpointIndex.Load()
+		if old >= index || b.checkpointIndex.CompareAndSwap(old, index) {
+			return
+		}
+	}
+}
+
+// forgetCheckpoint clears the cache.
+func (f *feeder) forgetCheckpoint() {
+	f.cache.cacheMu.Lock()
+	defer f.cache.cacheMu.Unlock()
+	f.cache.cached = nil
+}
+
+// saveCheckpoint makes c the checkpoint. Only the flusher calls it.
+func (f *feeder) saveCheckpoint(c *pendingCheckpoint) {
+	if c.state == nil {
+		return
+	}
+	failpoint.Hit(failpoint.CheckpointBefore)
+	f.log.SetCheckpoint(c.index, c.state)
+	failpoint.Hit(failpoint.CheckpointAfter)
+	f.forgetCheckpoint()
+	f.cache.checkpointIndex.Store(c.index)
+}
+
+// takeInstalled loads the checkpoint at the start, and after each installed snapshot. Only the
+// feeder's goroutine calls it.
+func (f *feeder) takeInstalled() error {
+	if f.machine != nil && f.log.SnapshotsInstalled().Get() == f.cache.loadedVersion {
+		return nil
+	}
+	return f.loadCheckpoint()
+}
+
+// loadCheckpoint makes the newest checkpoint the feeder's state. If the checkpoint lacks a
+// partition, a skipped entry closed it. All other lanes attach again.
+func (f *feeder) loadCheckpoint() error {
+	n := f.log.SnapshotsInstalled().Get()
+	state, err := f.log.Checkpoint()
+	if err != nil {
+		return fmt.Errorf("read the checkpoint of group %d: %w", f.id, err)
+	}
+	index := state.Index
+	f.forgetCheckpoint()
+	f.mu.Lock()
+	f.cache.loadedVersion = n
+	first := f.machine == nil
+	if !first && index <= f.cursor {
+		f.unlock()
+		return nil
+	}
+	if !first {
+		f.a.log.Warn("continuing from a leader's snapshot: this node was too far behind the raft log",
+			"group", f.id, "from", f.cursor, "to", index)
+		f.a.countPath(PathSnapshot)
+	}
+	old := f.machine
+	f.machine, f.cursor = state, index
+	f.cache.raiseCheckpointIndex(index)
+	if old != nil {
+		f.closeMissing(old, state)
+	}
+	for _, o := range state.Topics {
+		f.a.topics.NoteOpened(o)
+	}
+	for tp, part := range state.Partitions {
+		if l, ok := f.lanes[tp]; ok {
+			l.raiseLogStart(part.LogStart)
+			f.skipEntries(l.lane, index)
+			l.installState(part)
+			l.restartAtCheckpoint(errReattach)
+			continue
+		}
+		o := state.Topics[tp.Topic]
+		if o == nil {
+			f.unlock()
+			return fmt.Errorf("the checkpoint of group %d has partition %s, but not its topic", f.id, tp)
+		}
+		l := newLane(f, tp, o, index, part)
+		if !first {
+			f.skipEntries(l, index)
+		}
+		f.addLane(l, true)
+	}
+	if state.Catalog != nil {
+		f.a.topics.RemoveDeleted(state.Catalog.WasDeleted)
+		f.a.topics.CreateCatalogTopics(state.Catalog)
+	}
+	f.checkpoints.restart(index, f.a.cfg.CheckpointSpacing)
+	f.unlock()
+	f.dispatchedIndex.Set(index)
+	f.a.flusher.nudge()
+	return nil
+}
+
+// skipEntries tells a lane that this node skips the entries up to index. Waiters for their
+// batches get ErrSkipped. f.mu is held.
+func (f *feeder) skipEntries(l *lane, index uint64) {
+	skipped := inlet{l}.skip(index)
+	f.callbacks = append(f.callbacks, func() { skipped.answer(ErrSkipped) })
+}
+
+// skipIfAhead calls skipEntries if a lane starts over at a checkpoint that the feeder has not
+// reached. A leader's snapshot brought it, and the feeder is about to load it.
+func (f *feeder) skipIfAhead(l *lane, index uint64) {
+	f.mu.Lock()
+	if index > f.cursor {
+		f.skipEntries(l, index)
+	}
+	f.unlock()
+}
+
+// newestDispatched returns the newest entry of which a lane may have got a batch, directly or
+// with a copy.
+func (f *feeder) newestDispatched() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return max(f.cursor, f.cache.checkpointIndex.Load())
+}
+
+// closeMissing closes the partitions that a newer state lacks. f.mu is held.
+func (f *feeder) closeMissing(old, now *fsm.Group) {
+	over := make(map[uint64]string)
+	for tp, part := range old.Partitions {
+		if now.Partitions[tp] == nil {
+			f.removeLane(tp)
+			over[tp.Topic] = part.Name
+		}
+	}
+	for id, name := range over {
+		f.deleteTopic(&fsm.Close{Topic: id, Name: name}, now.Index)
+	}
+}
+
+// deleteTopic deletes the broker's topic. Until that is done, the checkpoint stays before the
+// entry that closed the topic. f.mu is held.
+func (f *feeder) deleteTopic(c *fsm.Close, index uint64) {
+	begun := f.a.topics.Remove(c, func() {
+		f.mu.Lock()
+		delete(f.checkpoints.deleting, c.Topic)
+		f.mu.Unlock()
+		f.a.flusher.nudge()
+	})
+	if begun {
+		f.checkpoints.deleting[c.Topic] = index
+	}
+}

@@ -1,0 +1,81 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/apply/queue"
+)
+
+// A broker works on one request of a connection at a time. So copies have connections of their own:
+// no client's batch waits behind them, and several partitions are written side by side.
+
+const (
+	// CopySessions is how many such connections there are.
+	CopySessions = 4
+	// Batches below smallCopy share the first one, because a request costs the broker more than they do.
+	// The broker reads every record, so an offset counts as a byte.
+	smallCopy = 8 << 10
+	// keepSession is how long a lane stays with its choice.
+	keepSession = time.Second
+)
+
+// copySession is the connection of an attachment's copied batches.
+type copySession struct {
+	Session
+	small  bool
+	chosen time.Time
+	inUse  bool // the batches in flight went over it
+}
+
+// inUse returns the session of the batches in flight.
+func (at *attachment) inUse() Session {
+	if at.copies != nil && at.copies.inUse {
+		return at.copies.Session
+	}
+	return at.sess
+}
+
+// route chooses the session of the next item. Only one session keeps the order, so it reports false if
+// batches are in flight on another. Transactions stay on the main session, which orders their steps.
+func (at *attachment) route(ctx context.Context, it *queue.Item, now time.Time) (ready bool, err error) {
+	p, c := at.p, at.copies
+	aside := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
+		p.l.shown.state == StateCopying && p.l.a.cfg.CopySession != nil && at.sess.Fences()
+	small := max(it.Length, int(it.Count)) < smallCopy
+	choose := aside && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
+	switch {
+	case !choose && aside == (c != nil && c.inUse):
+		return true, nil
+	case p.sent > 0:
+		return false, nil
+	case choose:
+		return true, at.chooseSession(ctx, it.Base, small)
+	}
+	c.inUse = aside
+	return true, nil
+}
+
+// chooseSession connects, and then reads the log end: the broker may have restarted since the attach,
+// and the main session may not have noticed yet.
+func (at *attachment) chooseSession(ctx context.Context, next int64, small bool) error {
+	l, n := at.p.l, 0
+	if !small {
+		n = int((l.tp.Topic + uint64(l.tp.Partition)) % CopySessions)
+	}
+	s, err := l.a.cfg.CopySession(ctx, n)
+	if err != nil {
+		return fmt.Errorf("connect to the broker for a copy: %w", err)
+	}
+	_, end, err := l.a.cfg.Broker.LogEnd(ctx, l.name, l.tp.Partition)
+	switch {
+	case err != nil:
+		return fmt.Errorf("read the log end offset: %w", err)
+	case end != next || !s.Fences():
+		return fmt.Errorf("the broker has changed: its log ends at offset %d, and the copy is at %d: %w", end, next, errReattach)
+	}
+	at.copies = &copySession{Session: s, small: small, chosen: time.Now(), inUse: true}
+	return nil
+}

@@ -1,0 +1,312 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+)
+
+// feeder reads one group's committed log. Only its goroutine changes machine.
+type feeder struct {
+	a   *Applier
+	id  uint32
+	log Log
+
+	load   queue.GroupLoad // of this group's lanes
+	linger groupLinger
+
+	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
+	// longer than what this node has read.
+	leaderApplied watch.Value[leaderReport]
+	leaderReports atomic.Uint64
+
+	dispatchedIndex watch.Index // the same as cursor, to wait for
+
+	cache       checkpointCache
+	checkpoints checkpointer
+
+	mu               sync.Mutex // guards what follows; held while an entry is dispatched
+	machine          *fsm.Group // nil until the first checkpoint is loaded
+	cursor           uint64     // newest dispatched entry
+	lanes            map[fsm.TP]inlet
+	overfull         map[inlet]struct{} // lanes that may hold too much
+	callbacks        []func()           // to be called after mu is released
+	closedPartitions []fsm.TP           // their notes are deleted after mu is released
+}
+
+// leaderReport is a leader's applied index; n counts the reports.
+type leaderReport struct{ n, index uint64 }
+
+func newFeeder(a *Applier, id uint32, log Log) *feeder {
+	return &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
+		lanes: make(map[fsm.TP]inlet), overfull: make(map[inlet]struct{})}
+}
+
+func (f *feeder) noteLeaderApplied(index uint64) {
+	f.leaderApplied.Set(leaderReport{n: f.leaderReports.Add(1), index: index})
+}
+
+// now returns the current moment, for hasReadUpTo.
+func (f *feeder) now() repair.Moment {
+	return repair.Moment{At: time.Now(), Reports: f.leaderApplied.Get().n}
+}
+
+// hasReadUpTo reports whether this node has surely read every entry that was committed before a
+// moment. A leader must have reported its applied index twice since, and no report of an earlier
+// leader can still be under way. f.mu is held.
+func (f *feeder) hasReadUpTo(m repair.Moment) bool {
+	leader := f.leaderApplied.Get()
+	return leader.n >= m.Reports+2 && time.Since(m.At) >= f.a.excessAfter && f.cursor >= max(leader.index, f.log.Applied().Get())
+}
+
+// run dispatches entries until the context ends. An entry that cannot be read stops the
+// applier, because no later one may be applied.
+func (f *feeder) run(ctx context.Context) {
+	defer f.stopLanes()
+	// Raft restores the checkpoint before it applies the first entry.
+	if _, err := f.log.Applied().Wait(ctx, 1); err != nil {
+		return
+	}
+	idle := time.NewTimer(f.a.idleAfter)
+	defer idle.Stop()
+	armed := true
+	for ctx.Err() == nil {
+		applied, grown := f.log.Applied().Changed()
+		_, moved := f.log.SnapshotsInstalled().Changed()
+		if err := f.follow(ctx, applied); err != nil {
+			f.a.log.Error("cannot follow the raft log: this node stops applying", "group", f.id, "error", err)
+			f.a.cancel(fmt.Errorf("follow Raft group %d: %w", f.id, err))
+			return
+		}
+		if over, limit := f.overLimit(); over && f.checkpoints.needsPending(limit) {
+			f.a.flusher.nudge() // it requests a checkpoint and flushes at once
+		}
+		if f.checkpoints.hasNews() && !armed {
+			idle.Reset(f.a.idleAfter)
+			armed = true
+		}
+		select {
+		case <-grown:
+		case <-moved:
+		case <-idle.C: // few entries came: they shall become durable too
+			armed = false
+			f.addPending()
+		case <-f.checkpoints.requested:
+			f.addPending()
+		case <-ctx.Done():
+		}
+	}
+}
+
+// follow dispatches entries up to applied, from a new checkpoint if a leader's snapshot brought
+// one.
+func (f *feeder) follow(ctx context.Context, applied uint64) error {
+	for ctx.Err() == nil {
+		if err := f.takeInstalled(); err != nil {
+			return err
+		}
+		if f.cursor >= applied {
+			return nil
+		}
+		err := f.dispatchEntry(f.cursor + 1)
+		if err == nil {
+			continue
+		}
+		if !f.log.Gone(err) {
+			return err
+		}
+		// The log was trimmed: a leader's snapshot replaced the checkpoint.
+		before := f.cursor
+		if aerr := f.loadCheckpoint(); aerr != nil {
+			return aerr
+		}
+		if f.cursor == before {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *feeder) stopLanes() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, l := range f.lanes {
+		l.cancel(ErrClosed)
+	}
+}
+
+// dispatchEntry applies the entry at index and hands its items to the lanes. Only this method
+// and loadCheckpoint change cursor.
+func (f *feeder) dispatchEntry(index uint64) error {
+	failpoint.Hit(failpoint.DispatchBefore)
+	data, err := f.log.Entry(index)
+	if err != nil {
+		return fmt.Errorf("read entry %d: %w", index, err)
+	}
+	f.mu.Lock()
+	if data != nil {
+		f.dropOverfull()
+		applied, err := f.machine.Apply(index, data)
+		if err != nil {
+			f.mu.Unlock()
+			return err
+		}
+		f.dispatch(applied, len(data))
+	}
+	f.cursor = index
+	f.unlock()
+	f.dispatchedIndex.Set(index)
+	failpoint.Hit(failpoint.DispatchAfter)
+	if index%lingerEntries == 0 && f.linger.allowed.Load() {
+		f.linger.hurry()
+	}
+	if data != nil && f.checkpoints.addBytes(len(data)) {
+		f.addPending()
+	}
+	return nil
+}
+
+// unlock releases mu, then runs the callbacks, which may take any lock.
+func (f *feeder) unlock() {
+	due, closed := f.callbacks, f.closedPartitions
+	f.callbacks, f.closedPartitions = nil, nil
+	f.mu.Unlock()
+	for _, fn := range due {
+		fn()
+	}
+	if len(closed) == 0 {
+		return
+	}
+	// One write for all, because a topic may have very many partitions. After a crash before
+	// it, notes remain about ids that are never used again.
+	if err := f.a.notes.forgetClosed(closed); err != nil {
+		f.a.log.Error("cannot delete the notes about closed partitions: check the disk of data_dir", "error", err)
+	}
+}
+
+// dropOverfull stops the feeder's batches for lanes that hold too much. They will read the log
+// again, from the state before the next entry. f.mu is held.
+func (f *feeder) dropOverfull() {
+	for l := range f.overfull {
+		delete(f.overfull, l)
+		if l.queuedBytes() > f.a.cfg.LaneBytes { // still true
+			l.fallBehind(f.machine)
+		}
+	}
+	if f.load.Memory() <= f.a.cfg.GroupBytes {
+		return
+	}
+	for _, l := range f.lanes {
+		if l.queuedBytes() > crowdedLaneBytes {
+			l.fallBehind(f.machine)
+		}
+	}
+}
+
+// dispatch hands items to their lanes, in order with the commands that open, truncate and close
+// partitions. f.mu is held.
+func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
+	items := a.Items
+	for i := range a.Answers {
+		r := &a.Answers[i]
+		f.dispatchCommand(r.At.Index, r)
+		for ; len(items) > 0 && items[0].Command == r.At; items = items[1:] {
+			if l := f.lanes[items[0].TP]; l.push(queue.Committed(&items[0]), entryBytes) {
+				f.overfull[l] = struct{}{}
+			}
+		}
+	}
+}
+
+// dispatchCommand does what a command means for topics and lanes. f.mu is held.
+func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
+	switch {
+	case (r.Kind == fsm.KindOpen || r.Kind == fsm.KindOpenAdopted) && r.Verdict == fsm.Done:
+		f.a.topics.NoteOpened(r.Open)
+		for _, tp := range r.Partitions {
+			f.addLane(newLane(f, tp, r.Open, index, nil), false)
+		}
+	case r.Kind == fsm.KindConfig && r.Verdict == fsm.Done && r.Open != nil:
+		f.a.topics.NoteOpened(r.Open)
+	case r.Kind == fsm.KindClose && r.Verdict == fsm.Done:
+		for _, tp := range r.Partitions {
+			f.removeLane(tp)
+		}
+		f.deleteTopic(r.Close, index)
+	case r.Kind == fsm.KindLogStart && r.Verdict == fsm.Done:
+		if l, ok := f.lanes[r.TP]; ok {
+			l.raiseLogStart(r.BaseOffset)
+		}
+	case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done:
+		f.truncate(index, r)
+	case r.Kind == fsm.KindTopicClosed && r.Verdict == fsm.Done:
+		f.a.topics.RemoveDeleted(f.machine.Catalog.WasDeleted)
+	case (r.Kind == fsm.KindTopicOpened || r.Kind == fsm.KindTopicConfigured || r.Kind == fsm.KindPlaceGroup) && r.Verdict == fsm.Done:
+		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
+	}
+}
+
+func (f *feeder) addLane(l *lane, inCheckpoint bool) {
+	f.lanes[l.tp] = inlet{l}
+	f.a.startLane(l, inCheckpoint)
+}
+
+func (f *feeder) removeLane(tp fsm.TP) {
+	delete(f.overfull, f.lanes[tp])
+	delete(f.lanes, tp)
+	f.a.dropLane(tp)
+	f.a.flusher.nudge()
+	f.closedPartitions = append(f.closedPartitions, tp)
+}
+
+// truncate removes the end of a partition's log. f.mu is held.
+func (f *feeder) truncate(index uint64, r *fsm.Result) {
+	l, ok := f.lanes[r.TP]
+	if !ok {
+		return
+	}
+	c := queue.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
+	// Store it first: a restart must know of the truncation before the broker gets later
+	// batches.
+	stored, _ := f.a.notes.truncations.Get(r.TP)
+	if all, news := stored.With(c); news {
+		if err := f.a.notes.truncations.Put(r.TP, all); err != nil {
+			f.a.log.Error("cannot store a truncation: check the disk of data_dir", "error", err)
+		}
+	}
+	gone, why := l.truncate(c)
+	f.a.log.Warn("truncated the partition at a batch that all brokers reject: its producer gets an error, and later batches must be retried",
+		"topic", l.name, "partition", r.TP.Partition, "group", f.id, "offset", r.BaseOffset)
+	f.a.countPath(PathTruncate)
+	f.callbacks = append(f.callbacks, func() { gone.answer(why) })
+}
+
+func (f *feeder) status() GroupStatus {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
+	f.checkpoints.pendingMu.Lock()
+	s.DurableIndex = f.checkpoints.durable
+	f.checkpoints.pendingMu.Unlock()
+	for _, l := range f.lanes {
+		oldest, trouble := l.status()
+		if oldest > 0 && oldest-1 < s.BrokerApplied {
+			s.BrokerApplied = oldest - 1
+		}
+		if trouble != nil {
+			s.Troubled = append(s.Troubled, *trouble)
+			if st := State(trouble.State); st == StateQuarantined || st == StateRebuilding {
+				s.DurableIndex = 0
+			}
+		}
+	}
+	return s
+}

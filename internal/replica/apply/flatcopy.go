@@ -1,0 +1,126 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// A copy of a log with transactions begins with a flat part, which the copier wrote (see
+// internal/replica/repair/flat.go). The broker has seen no transaction there, so its stable offset may be higher
+// than the committed one. notes.flat says where that part ends: the broker was sent no item of the
+// copier above it, and no other item below it.
+
+// noteFlatEnd keeps that true before an item is sent.
+func (p *pipe) noteFlatEnd(it *queue.Item) error {
+	l := p.l
+	end := l.copying.flatEnd // only this goroutine changes it
+	switch copier := it.ByCopier(); {
+	case copier && it.End() > end:
+		l.mu.Lock()
+		end = max(it.End(), l.copying.target) // one write for the whole part
+		l.mu.Unlock()
+	case !copier && it.Base < end:
+		end = it.Base
+	default:
+		return nil
+	}
+	if err := l.a.notes.flat.PutTogether(l.tp, uint64(end)); err != nil {
+		return fmt.Errorf("store where a flat copy ends (check the disk of data_dir): %w", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.copying.flatEnd = end
+	return nil
+}
+
+// lastOfFlatPart returns a batch in place of the broker's last one, if that is deleted and was the
+// copier's. An attach deletes the fillers of an interrupted copy.
+func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
+	if end == 0 || end > (repairLane{l}).FlatEnd() {
+		return nil
+	}
+	it, _ := partlog.Position{Offset: end - 1, Flat: true}.NewFiller(l.tp.Topic, 1) // one offset always fits
+	return it.Batch
+}
+
+func (r repairLane) Unhashed() int64 { return r.l.adopted.unhashed }
+
+func (r repairLane) FlatEnd() int64 {
+	r.l.mu.Lock()
+	defer r.l.mu.Unlock()
+	return r.l.copying.flatEnd
+}
+
+func (r repairLane) HadTransactions() (had bool) {
+	r.read(func(p *fsm.Partition) { had = p.HadTransactions() })
+	return had || r.Unhashed() > 0
+}
+
+func (r repairLane) Stability() (s repair.Stability) {
+	r.read(func(p *fsm.Partition) { s = repair.Stability{Stable: p.StableOffset(), End: p.NextOffset} })
+	return s
+}
+
+// read calls fn with the feeder's state of the partition, if it has one.
+func (r repairLane) read(fn func(*fsm.Partition)) {
+	f := r.l.f
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.machine != nil && f.machine.Partitions[r.l.tp] != nil {
+		fn(f.machine.Partitions[r.l.tp])
+	}
+}
+
+// Transactions reports whether a partition's log has had transactions, and where the flat part of the
+// local broker's copy ends. Any goroutine may call it after Open.
+func (a *Applier) Transactions(tp fsm.TP) (had bool, flatEnd int64) {
+	l := a.lane(tp)
+	if l == nil {
+		return false, 0
+	}
+	return repairLane{l}.HadTransactions(), repairLane{l}.FlatEnd()
+}
+
+// MayHaveFillers reports whether the local broker's copy of a topic may have fillers above its log start.
+func (a *Applier) MayHaveFillers(topic uint64) bool { return a.topics.MayHaveFillers(topic) }
+
+// AwaitMarkers returns when the local broker has every marker that was committed before the call, and
+// no transaction is open in its partitions. away says which groups this node does not hold. Any goroutine
+// may call it after Open.
+func (a *Applier) AwaitMarkers(ctx context.Context, away func(group uint32) bool) error {
+	type awaited struct {
+		repairLane
+		since repair.Moment
+	}
+	var all []awaited
+	for _, p := range (scrubHost{a}).Partitions() {
+		if r := p.(repairLane); !away(r.l.f.id) {
+			all = append(all, awaited{r, r.Now()})
+		}
+	}
+	for {
+		all = slices.DeleteFunc(all, func(w awaited) bool {
+			if !w.ReadUpTo(w.since) {
+				return false
+			}
+			s := w.Stability() // zero if the topic was deleted
+			return s.End == 0 || !w.HadTransactions() || s.Stable == s.End && w.l.ready(s.End)
+		})
+		if len(all) == 0 {
+			return nil
+		}
+		if !watch.Pause(ctx, 50*time.Millisecond) {
+			return fmt.Errorf("the broker may lack markers of %s/%d, and of %d other partitions; lockstep status says why: %w",
+				all[0].Topic(), all[0].TP().Partition, len(all)-1, context.Cause(ctx))
+		}
+	}
+}

@@ -1,0 +1,227 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"lockstep/internal/replica/apply/brokerdisk"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// flushGap is the least time between the starts of two flushes, because they cost the
+	// broker its write-back cache. A log over its limit does not wait.
+	flushGap = time.Second
+	// foundDirsFactor times longer is that gap for directories that are not configured. Their
+	// disk may serve other programs too.
+	foundDirsFactor = 15
+	// healedBytes of a copy are flushed at once while there are clients. Left for the next usual flush,
+	// they would stop a Raft log on the same disk for up to a second.
+	healedBytes = 8 << 20
+	// flushAgain is the pause after a failed flush.
+	flushAgain = 30 * time.Second
+	// limitCheck is how often a log over its limit is checked again. Reports of other nodes may
+	// have changed.
+	limitCheck = time.Second
+)
+
+var (
+	errOtherDirs   = errors.New("the broker that runs now is not known to use them")
+	errForeignDirs = errors.New("broker.log_dirs do not hold the partitions of the broker that runs now")
+)
+
+// flusher decides for all groups when the broker's files are on disk. Only its goroutine uses
+// its fields, except wake and healed.
+type flusher struct {
+	a    *Applier
+	wake chan struct{}             // capacity 1
+	sync func(dirs []string) error // flushes the file systems; replaced by tests
+	done chan error                // the result of the running flush; capacity 1
+	gap  time.Duration
+
+	healed atomic.Int64 // bytes since the newest flush began; see noteHealed
+
+	dirs       []string      // the broker's log directories; none: batches are durable by age
+	searchDone chan []string // directories that a search found; capacity 1
+	searching  bool          // a search is running
+	searchedAt time.Time
+
+	count     uint64    // flushes begun
+	running   bool      // a flush is running
+	startedAt time.Time // start of the newest flush
+	err       error     // of the newest flush
+	broken    bool      // the file system failed to write, so a later success proves nothing
+}
+
+func newFlusher(a *Applier) *flusher {
+	return &flusher{a: a, wake: make(chan struct{}, 1), done: make(chan error, 1), sync: brokerdisk.NewSync(a.cfg.LogDirs), gap: flushGap,
+		dirs: a.cfg.LogDirs, searchDone: make(chan []string, 1)}
+}
+
+// nudge makes the flusher run another round. Any goroutine may call it.
+func (fl *flusher) nudge() { watch.Signal(fl.wake) }
+
+// noteHealed counts a batch that the broker gets because it had lost it, or never had it. Any goroutine
+// may call it.
+func (fl *flusher) noteHealed(bytes int) {
+	if fl.a.cfg.Refills.Rate() > 0 && fl.healed.Add(int64(bytes)) >= healedBytes {
+		fl.nudge()
+	}
+}
+
+func (fl *flusher) run(ctx context.Context) {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		timer.Stop()
+		if wait := fl.round(time.Now()); wait > 0 {
+			timer.Reset(wait)
+		}
+		select {
+		case <-fl.wake:
+		case <-timer.C:
+		case err := <-fl.done:
+			fl.flushed(err)
+		case dirs := <-fl.searchDone:
+			fl.searching, fl.dirs = false, dirs
+			if len(dirs) > 0 {
+				fl.a.log.Info("the broker's log directories are on this machine, and are flushed", "dirs", dirs)
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// round does everything that is due, and returns the time until the next round; 0: wait for a
+// nudge.
+func (fl *flusher) round(now time.Time) time.Duration {
+	var wait time.Duration
+	sooner := func(d time.Duration) {
+		if d = max(d, time.Millisecond); wait == 0 || d < wait {
+			wait = d
+		}
+	}
+	need := fl.healed.Load() >= healedBytes
+	hurry := need
+	for _, f := range fl.a.feeders {
+		some := f.markApplied(now, fl.count)
+		if fl.trustsAge() || mutant.On(mutant.CompactTooEarly) {
+			if c := f.promote(func(c *pendingCheckpoint) bool {
+				return now.Sub(c.applied) >= fl.a.cfg.TrustAfter || mutant.On(mutant.CompactTooEarly)
+			}); c != nil {
+				sooner(fl.a.cfg.TrustAfter - now.Sub(c.applied))
+			}
+		}
+		over, limit := f.overLimit()
+		need, hurry = need || some, hurry || over
+		if over {
+			if f.checkpoints.needsPending(limit) {
+				watch.Signal(f.checkpoints.requested)
+			}
+			f.giveUpEntries()
+			sooner(limitCheck)
+		}
+	}
+	if need && len(fl.dirs) == 0 && !fl.searching {
+		if since := now.Sub(fl.searchedAt); fl.searchedAt.IsZero() || since >= findAgain {
+			fl.search(now)
+		} else {
+			sooner(findAgain - since)
+		}
+	}
+	if need && len(fl.dirs) > 0 && !fl.running && !fl.broken {
+		gap := fl.gap
+		if !fl.searchedAt.IsZero() {
+			gap *= foundDirsFactor
+		}
+		switch {
+		case fl.err != nil:
+			gap = flushAgain
+		case hurry:
+			gap = 0
+		}
+		if since := now.Sub(fl.startedAt); fl.count == 0 || since >= gap {
+			fl.flush(now)
+		} else {
+			sooner(gap - since)
+		}
+	}
+	return wait
+}
+
+// trustsAge reports whether acknowledged batches count as durable after TrustAfter.
+func (fl *flusher) trustsAge() bool { return len(fl.dirs) == 0 || fl.err != nil }
+
+// search starts a search for the broker's log directories.
+func (fl *flusher) search(now time.Time) {
+	fl.searching, fl.searchedAt = true, now
+	fl.a.wg.Go(func() { fl.searchDone <- fl.a.findLogDirs(fl.a.ctx) })
+}
+
+// flush starts a flush in its own goroutine. It may hang as long as the disk does, so Close
+// does not wait for it.
+func (fl *flusher) flush(now time.Time) {
+	fl.count++
+	fl.healed.Store(0)
+	fl.startedAt, fl.running = now, true
+	dirs, found, foreign := fl.dirs, !fl.searchedAt.IsZero(), errors.Is(fl.err, errForeignDirs)
+	go func() {
+		failpoint.Hit(failpoint.FlushBefore)
+		err := fl.sync(dirs)
+		failpoint.Hit(failpoint.FlushAfter)
+		// After an exchange the old broker's directories are still there, perhaps on another disk.
+		switch {
+		case err != nil:
+		case found && !slices.Equal(fl.a.findLogDirs(fl.a.ctx), dirs):
+			err = errOtherDirs
+		case !found && fl.a.foreignLogDirs(fl.a.ctx, dirs, foreign):
+			err = errForeignDirs
+		}
+		fl.done <- err
+	}()
+}
+
+// flushed handles the result of a flush. It covers what was applied before the flush began.
+func (fl *flusher) flushed(err error) {
+	again := fl.err != nil
+	fl.running, fl.err = false, err
+	fl.a.counts.flushes.Add(1)
+	fl.a.counts.unflushed.Store(err != nil)
+	if err == nil {
+		for _, f := range fl.a.feeders {
+			f.promote(func(c *pendingCheckpoint) bool { return c.flushes < fl.count })
+		}
+		return
+	}
+	if !fl.searchedAt.IsZero() && !brokerdisk.IsWriteError(err) { // found by a search, and moved since
+		fl.a.log.Info("the broker's log directories are not where they were", "error", err)
+		fl.dirs, fl.err = nil, nil
+		fl.a.counts.unflushed.Store(false)
+		return
+	}
+	fl.a.counts.flushErrors.Add(1)
+	next := "check broker.log_dirs: they must name the broker's log directories as this node sees them"
+	if brokerdisk.IsWriteError(err) {
+		fl.broken = true
+		next = "check the disk of the broker's log directories; this node does not flush it again until it restarts"
+	}
+	fl.a.log.Error("cannot flush the broker's log directories: acknowledged batches count as durable by age instead", "error", err, "next", next)
+	if again && !fl.broken { // attempts come sooner than TrustAfter, so nothing would ever be old enough
+		return
+	}
+	for _, f := range fl.a.feeders { // their age counts from now, because the failed write may be lost
+		f.checkpoints.invalidations.Add(1)
+	}
+}
+
+// brokerUp reports whether the broker is reachable now.
+func (a *Applier) brokerUp() bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return a.cfg.Broker.WaitUp(ctx) == nil
+}

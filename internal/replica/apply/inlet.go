@@ -1,0 +1,123 @@
+package apply
+
+import (
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+)
+
+// inlet is the feeder's end of a lane: through it the lane learns what the log says about its
+// partition. Only the feeder's methods use inlets, with the feeder's mu held.
+type inlet struct{ *lane }
+
+// push queues a batch from the feeder. It reports whether the lane now holds more than it may.
+func (l inlet) push(it queue.Item, entryBytes int) (over bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if it.Kind == partlog.Transactional {
+		l.history.transactions = true
+	}
+	if !l.source.following || l.shown.state.inactive() {
+		return false
+	}
+	if l.history.truncations.Removed(&it) {
+		return false
+	}
+	it.HoldIn(entryBytes, l.serves() && l.queue.MayShare(entryBytes, l.a.cfg.GroupBytes))
+	l.enqueue(it)
+	return l.queue.Load.Bytes > l.a.cfg.LaneBytes
+}
+
+func (l inlet) queuedBytes() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.queue.Load.Bytes
+}
+
+// fallBehind stops the feeder's batches for this lane. A catch-up will read the Raft log from
+// the state that machine has now. The feeder calls it between two entries.
+func (l inlet) fallBehind(machine *fsm.Group) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.source.following || l.shown.state.inactive() {
+		return
+	}
+	l.source.following = false
+	r := &resume{from: machine.OnlyPartition(l.tp)}
+	r.pos = r.end(l.tp)
+	l.source.resume = r
+	l.hurry()
+	watch.Signal(l.requests.wake)
+}
+
+// truncate applies c, which the feeder read. It returns the waiters whose batch is gone, and
+// the error to answer them with.
+func (l inlet) truncate(c queue.Truncation) (gone waiters, why *CutError) {
+	offset := c.Offset
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	why = &CutError{Offset: offset}
+	l.history.truncations, _ = l.history.truncations.With(c)
+	l.refusal.pledges.Drop(func(p *queue.Pledge) bool { return p.Index < c.Index })
+	l.progress.truncate(offset)
+	if l.shown.state.inactive() {
+		return nil, why
+	}
+	if l.progress.acked > offset && l.quarantine.pending == "" {
+		l.quarantine.pending = repair.CauseDivergent.Reasonf("the broker holds the batch at offset %d, which was truncated from the log because every broker refused it", offset)
+		l.a.bump()
+	}
+	l.queue.Drop(offset)
+	if l.copying.target > offset { // no broker has the rest of that copy
+		l.requests.restart = true
+	}
+	l.requests.truncate(offset)
+	if l.refusal.current != nil && l.refusal.current.Offset >= offset {
+		if l.refusal.current.Offset == offset {
+			why.Code, why.Message = l.refusal.current.Code, l.refusal.current.Message
+		}
+		l.refusal.current, l.requests.restart = nil, true // the lane dropped what followed the refused batch
+	}
+	l.requests.interrupt(errReattach)
+	return l.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
+}
+
+// raiseLogStart notes a committed log start.
+func (l inlet) raiseLogStart(offset int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if offset > l.start.want {
+		inDoubt := l.start.inDoubt()
+		if l.start.want = offset; inDoubt {
+			l.a.bump()
+		}
+		if l.progress.acked < offset {
+			l.hurry()
+		}
+		watch.Signal(l.requests.wake)
+	}
+}
+
+// installState notes the partition's state in a leader's snapshot that replaced entries. If the
+// partition was truncated after the refused batch, that batch is gone.
+func (l inlet) installState(now *fsm.Partition) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history.transactions = l.history.transactions || now.HadTransactions()
+	l.progress.truncate(now.NextOffset) // anything above it was truncated
+	l.refusal.pledges.Drop(func(p *queue.Pledge) bool { return now.TruncatedAfter(p.Index) })
+	if l.refusal.current != nil && now.TruncatedAfter(l.refusal.current.Index) {
+		l.refusal.current = nil
+	}
+}
+
+// skip notes that this node does not read the entries up to index. It returns the waiters whose
+// batch may have been truncated in them: other records may have its offsets.
+func (l inlet) skip(index uint64) waiters {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history.skipped = max(l.history.skipped, index)
+	return l.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
+}

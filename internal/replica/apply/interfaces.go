@@ -1,0 +1,100 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/watch"
+)
+
+// Session is one connection to the local broker for appends. The broker executes the appends of
+// one partition in the order in which they were queued, as long as the session lives.
+type Session interface {
+	// Append queues one stamped batch or one marker without blocking. Another goroutine calls done
+	// exactly once.
+	Append(a broker.Append, done func(broker.Result))
+	// Hurry ends the wait of the batches that were queued with MayWait. It does not block.
+	Hurry()
+	// Fences reports whether the broker refuses gaps in a producer's sequence and recognises
+	// repeats.
+	Fences() bool
+	// Done is closed when the connection is lost.
+	Done() <-chan struct{}
+}
+
+// Broker is the local broker. Any goroutine may call its methods.
+type Broker interface {
+	topics.Broker
+	Session(ctx context.Context) (Session, error)
+	// StableOffset returns the first offset of the oldest open transaction, or else the log end.
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
+	// DeleteRecords raises a partition's log start and returns the new one.
+	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
+	// LogDirs returns the broker's log directories as the broker sees them.
+	LogDirs(ctx context.Context, topic string, partitions int32) ([]broker.LogDir, error)
+}
+
+// Log is one group's committed log. Any goroutine may call its methods. Checkpoint,
+// SetCheckpoint and Bytes are valid after Applied has grown, because the state machine is
+// restored then.
+type Log interface {
+	// Entry returns the commands of an applied entry, nil if it has none (Raft's own entries).
+	Entry(index uint64) ([]byte, error)
+	// Applied is the applied index of the group's state machine.
+	Applied() *watch.Index
+	// Checkpoint returns the newest checkpoint. The log is read on from the entry after its
+	// index. The caller owns it.
+	Checkpoint() (*fsm.Group, error)
+	// SetCheckpoint moves the checkpoint. The local broker holds every entry up to index
+	// durably, or is known to need a copy. state is the encoded state machine at index.
+	SetCheckpoint(index uint64, state []byte)
+	// Gone reports whether an error of Entry means that the log no longer has the entry. The
+	// checkpoint is at or after it then.
+	Gone(err error) bool
+	// Bytes returns how much of the log lies after the checkpoint, so that it cannot be
+	// trimmed, and how much may; limit 0 means no limit.
+	Bytes() (held, limit int64)
+	// Never reports whether this node's log never had an entry, because a leader's snapshot
+	// replaced it. If that is uncertain, it returns false.
+	Never(index uint64) bool
+	// Missing returns the newest such entry, 0 if there is none.
+	Missing() uint64
+	// SnapshotsInstalled grows when a leader's snapshot replaced the checkpoint.
+	SnapshotsInstalled() *watch.Index
+}
+
+// Errors of WhenVisible and WhenBatchVisible.
+var (
+	// ErrNotOpen is returned when this node does not hold the partition.
+	ErrNotOpen = errors.New("partition is not open on this node")
+	// ErrQuarantined is returned when the partition is quarantined on this node.
+	ErrQuarantined = errors.New("partition is quarantined on this node")
+	// ErrClosed is returned when the partition was closed or the node stops.
+	ErrClosed = errors.New("partition is closed")
+	// ErrTruncated is returned when the awaited batch was truncated, because every broker
+	// refused it or an earlier batch.
+	ErrTruncated = errors.New("batch was truncated from the log")
+	// ErrSkipped is returned when a leader's snapshot replaced entries that may have truncated
+	// the batch. This node does not know the outcome.
+	ErrSkipped = errors.New("the batch's outcome is unknown on this node, which continues from a leader's snapshot")
+)
+
+// CutError is the ErrTruncated that waiters get. Every broker refused the batch at Offset. Code
+// is the local broker's Kafka error code for it, 0 if unknown.
+type CutError struct {
+	Offset  int64
+	Code    int16
+	Message string
+}
+
+// Error implements error.
+func (e *CutError) Error() string {
+	return fmt.Sprintf("%v at offset %d", ErrTruncated, e.Offset)
+}
+
+// Unwrap returns ErrTruncated.
+func (e *CutError) Unwrap() error { return ErrTruncated }

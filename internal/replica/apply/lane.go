@@ -1,0 +1,280 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/sys/watch"
+)
+
+// State is a lane's state, as status shows it.
+type State string
+
+// The states of a lane:
+//
+//	opening      the lane has not yet found or created its topic on the broker
+//	attaching    the lane waits for the broker, or compares its log with the committed log
+//	copying      the broker lacks batches that the Raft log no longer holds
+//	ready        the lane appends
+//	refused      the broker permanently rejects a committed batch
+//	quarantined  the broker's copy is wrong
+//	rebuilding   the quarantined topic is deleted and created again
+//	closed       the topic was deleted, or the node stops
+const (
+	StateOpening     State = "opening"
+	StateAttaching   State = "attaching"
+	StateCopying     State = "copying"
+	StateReady       State = "ready"
+	StateRefused     State = "refused"
+	StateQuarantined State = "quarantined"
+	StateRebuilding  State = "rebuilding"
+	StateClosed      State = "closed"
+)
+
+// quarantined reports whether the lane waits in quarantine.
+func (s State) quarantined() bool { return s == StateQuarantined || s == StateRebuilding }
+
+// inactive reports whether the lane takes no batches.
+func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
+
+// lane is what the parts that bring one partition to the broker share, under one lock. Its own
+// methods answer questions about the partition, and keep the rules that concern more than one part.
+//
+//	inlet       the feeder's end: committed batches, truncations, snapshots (inlet.go)
+//	catchUp     feeds the lane from the log or a peer while it is behind the feeder (catchup.go)
+//	worker      the lane's goroutine: attempts, pauses, quarantine (worker.go)
+//	attachment  compares the broker's log with the committed one (attach.go)
+//	pipe        appends, and checks the answers (pipe.go, markers.go)
+//	informant   tells other nodes whether the broker has a refused batch (batchstatus.go)
+type lane struct {
+	a    *Applier
+	f    *feeder
+	tp   fsm.TP
+	name string
+
+	compacted *atomic.Bool // the broker's log may have holes; see topics/compaction.go
+	adopted   adoptedLog
+
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	mu         sync.Mutex // guards what follows
+	shown      laneStatus
+	requests   laneRequests
+	source     batchSource
+	queue      queue.Queue
+	progress   laneProgress
+	history    logHistory
+	copying    laneCopy
+	refusal    laneRefusal
+	quarantine laneQuarantine
+	start      logStart
+	waiters    waiters
+}
+
+// laneStatus is the state of a lane. Only the lane's goroutine changes it, except that a rebuild
+// shows itself.
+type laneStatus struct {
+	state  State
+	reason string
+	since  time.Time
+}
+
+// newLane returns a lane for a partition that the entry at index opened. If part is given, the
+// checkpoint at index has the partition. f.mu is held.
+func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
+	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
+		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition)},
+		shown:    laneStatus{state: StateOpening, since: time.Now()},
+		requests: newLaneRequests(), source: batchSource{following: true}, queue: queue.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
+		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
+	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
+	q, _ := f.a.notes.quarantines.Get(tp)
+	l.quarantine.pending = q.Reason
+	l.history.truncations, _ = f.a.notes.truncations.Get(tp)
+	l.copying.completeIndex, _ = f.a.notes.copied.Get(tp)
+	flatEnd, _ := f.a.notes.flat.Get(tp)
+	l.copying.flatEnd = int64(flatEnd)
+	l.copying.keys.due = f.a.notes.unproved.Has(tp)
+	l.refusal.saved, _ = f.a.notes.refusals.Get(tp)
+	if part == nil && o.Adopted != nil {
+		part = o.AdoptedState(tp, f.machine.Recovery)
+		l.adopted.state = part
+	}
+	if part != nil {
+		part = l.history.truncations.After(part, index)
+		l.progress.prevBatch, l.start.want = lastBatchOf(part), part.LogStart
+		l.history.transactions = part.HadTransactions()
+	}
+	return l
+}
+
+// lastBatchOf returns the last batch of a partition. If it is unknown, the result has only the
+// offset and the stable offset.
+func lastBatchOf(p *fsm.Partition) queue.Item {
+	last := queue.Known(partlog.Header{Base: p.NextOffset})
+	if p.LastBatch.Count > 0 {
+		last = queue.Known(p.LastBatch)
+	}
+	last.Stable = queue.KnownStable(p.StableOffset())
+	return last
+}
+
+// takeServed removes the waiters that the lane now serves. l.mu is held; the caller answers them
+// after it releases l.mu.
+func (l *lane) takeServed() waiters {
+	if !l.serves() {
+		return nil
+	}
+	return l.waiters.reached(l.progress.acked)
+}
+
+// blocks reports whether the broker may lack a batch of an entry up to index. A quarantined
+// copy blocks nothing, because it is not served. l.mu is held.
+func (l *lane) blocks(index uint64) bool {
+	return !l.shown.state.inactive() && l.progress.blocks(index)
+}
+
+// unblock wakes the flusher if it waited for this lane. l.mu is held.
+func (l *lane) unblock() {
+	if l.f.checkpoints.blocker.Load() == l && !l.blocks(l.f.checkpoints.blockedAt.Load()) {
+		l.a.flusher.nudge()
+	}
+}
+
+// whenVisible calls w when the lane serves the awaited batch, or with the error that prevents it.
+func (l *lane) whenVisible(w waiter) {
+	l.mu.Lock()
+	err := l.whyNoWait()
+	if err == nil {
+		err = l.history.lost(&w)
+	}
+	if err == nil && (l.progress.acked < w.end || !l.serves()) {
+		l.waiters = append(l.waiters, w)
+		l.hurry()
+		l.mu.Unlock()
+		return
+	}
+	l.mu.Unlock()
+	w.fn(err)
+}
+
+// whyNoWait returns the error for new waiters of an inactive lane, nil if it is active. l.mu is
+// held.
+func (l *lane) whyNoWait() error {
+	switch {
+	case l.shown.state == StateClosed:
+		return ErrClosed
+	case l.shown.state.quarantined():
+		return ErrQuarantined
+	}
+	return nil
+}
+
+// ready reports whether the broker's copy may be shown to clients: it is not known to be wrong, it
+// reaches offset required, and it has all that it ever had or must copy.
+func (l *lane) ready(required int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.progress.acked < required {
+		l.hurry()
+	}
+	return l.serves() && l.progress.acked >= max(required, l.progress.required) && !l.start.inDoubt()
+}
+
+// serves reports whether the broker's copy is right as far as it goes. A refusal or a pending
+// quarantine counts before the state shows it. l.mu is held.
+func (l *lane) serves() bool {
+	return l.shown.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
+}
+
+// setState changes the state, calls the waiters that are now served and announces the change.
+func (l *lane) setState(s State, reason string) {
+	l.mu.Lock()
+	changed := l.shown.state != s && l.shown.state != StateClosed
+	if changed {
+		l.shown.state, l.shown.since = s, time.Now()
+		l.unblock()
+	}
+	l.shown.reason = reason
+	var served waiters
+	if changed {
+		served = l.takeServed()
+	}
+	l.mu.Unlock()
+	served.answer(nil)
+	if changed {
+		l.a.bump()
+	}
+}
+
+// showTrouble shows why the lane does not serve. It reports whether a refused batch is the reason.
+func (l *lane) showTrouble(reason string) (refused bool) {
+	l.mu.Lock()
+	s := l.shown.state
+	if s == StateReady || s == StateCopying {
+		s = StateAttaching
+	}
+	if refused = l.refusal.current != nil; refused {
+		s, reason = StateRefused, l.refusal.current.String()
+	}
+	l.mu.Unlock()
+	l.setState(s, reason) // only the lane's goroutine changes the state
+	return refused
+}
+
+func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	state, reason, since := l.shown.state, l.shown.reason, l.shown.since
+	if state == StateReady && l.start.inDoubt() {
+		state, since = StateAttaching, l.start.aheadAt.At
+		reason = fmt.Sprintf("the broker's log starts at offset %d, and the committed one at %d", l.start.ahead, l.start.want)
+	}
+	if state == StateReady {
+		// The lane attaches again, and oldest is unknown until then.
+		if l.progress.compared && !l.requests.restart {
+			return l.progress.oldest, nil
+		}
+		state, reason, since = StateAttaching, "compares its broker with a newer checkpoint", time.Now()
+	}
+	return l.progress.oldest, l.addSalvage(&PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
+		State: string(state), Reason: reason, Since: since})
+}
+
+// enqueue gives the pipe a batch. l.mu is held.
+func (l *lane) enqueue(it queue.Item) {
+	l.queue.Push(it)
+	l.progress.queue(&it)
+	watch.Signal(l.requests.wake)
+}
+
+// stopInput drops the queue and stops the feeder's batches and the catch-up. The load of the pipe
+// stays counted. l.mu is held.
+func (l *lane) stopInput() {
+	l.queue.Drop(0)
+	l.source.stop()
+}
+
+// restartAtCheckpoint makes the lane start over at the newest checkpoint.
+func (l *lane) restartAtCheckpoint(why error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopInput()
+	l.requests.restart = true
+	l.requests.interrupt(why)
+}
+
+// setCopyError notes why copying waits, empty if it does not.
+func (l *lane) setCopyError(why string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.copying.err = why
+	watch.Signal(l.requests.wake)
+}

@@ -1,0 +1,66 @@
+package apply
+
+import (
+	"fmt"
+
+	"lockstep/internal/replica/apply/queue"
+)
+
+// laneProgress says how much of the committed log the broker has. The lane's mu guards it.
+type laneProgress struct {
+	acked     int64      // the broker has every batch below it, compared
+	required  int64      // highest acked so far, or the end of a copy; below it the lane is not ready
+	maxAcked  int64      // highest acked so far; a truncation lowers it
+	maxQueued int64      // highest offset ever queued for the broker; a truncation lowers it
+	lingerEnd int64      // end of the newest batch that was allowed to wait
+	prevBatch queue.Item // the batch before the lane's first one
+	oldest    uint64     // entry of the oldest batch that the broker lacks, 0 if none
+	compared  bool       // the broker's log end was compared since the last attach, so oldest is right
+	barred    bool       // the broker cannot hold the partition's transactions, so it gets nothing
+}
+
+// ack notes that the broker has every batch below end.
+func (p *laneProgress) ack(end int64) {
+	p.acked = max(p.acked, end)
+	p.required, p.maxAcked = max(p.required, p.acked), max(p.maxAcked, p.acked)
+}
+
+// queue notes that a batch was queued for the broker.
+func (p *laneProgress) queue(it *queue.Item) {
+	p.maxQueued = max(p.maxQueued, it.End())
+	if p.oldest == 0 {
+		p.oldest = it.Index
+	}
+}
+
+// truncate notes that the log was truncated at an offset.
+func (p *laneProgress) truncate(offset int64) {
+	p.required, p.maxAcked, p.maxQueued = min(p.required, offset), min(p.maxAcked, offset), min(p.maxQueued, offset)
+}
+
+// blocks reports whether the broker may lack a batch of an entry up to index.
+func (p *laneProgress) blocks(index uint64) bool {
+	return !p.compared || p.oldest > 0 && p.oldest <= index
+}
+
+// laneCopy is a lane's copy from a peer's broker. The lane's mu guards it.
+type laneCopy struct {
+	target        int64  // the lane does not serve before everything below it is copied; 0: nothing to copy
+	err           string // why copying waits, empty if it does not
+	startIndex    uint64 // the lane's batches begin after this entry, or with a copy of the state there
+	completeIndex uint64 // a copy may have brought the batches of skipped entries up to it
+	flatEnd       int64  // as in notes.flat
+	keys          keyProof
+}
+
+// reason describes why the lane copies. acked is the broker's log end.
+func (c *laneCopy) reason(acked int64) string {
+	s := fmt.Sprintf("the broker holds offsets up to %d, and the raft log begins at %d", acked, c.target)
+	if acked >= c.target {
+		s = "the copy has holes, so its keys are compared with another broker's"
+	}
+	if c.err != "" {
+		s += "; " + c.err
+	}
+	return s
+}

@@ -1,0 +1,30 @@
+package apply
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/queue"
+)
+
+// logHistory says what a partition's log has had, and which batches are gone from it. The lane's mu
+// guards it.
+type logHistory struct {
+	truncations  queue.Truncations
+	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none
+	transactions bool   // it has had a transaction's item
+}
+
+// lost returns why the awaited batch is gone, nil if it is not.
+func (h *logHistory) lost(w *waiter) error {
+	if w.skippedBy(h.skipped) {
+		return ErrSkipped
+	}
+	if w.at == (fsm.LogPosition{}) {
+		return nil
+	}
+	if i := slices.IndexFunc(h.truncations, w.truncatedBy); i >= 0 {
+		return &CutError{Offset: h.truncations[i].Offset} // another batch may have its offsets
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+// logStart is a partition's log start offset, as committed and on the broker. The lane's mu guards
+// it.
+type logStart struct {
+	want    int64   // as committed
+	have    int64   // the broker was told to start there or above; 0: unknown since the last attach
+	waiters waiters // for have
+	refused bool    // the broker refused the last DeleteRecords
+
+	// ahead is where the broker's log was seen to start, if that is above want. Either this node has
+	// not read the entry that says so yet, or the broker has deleted records by itself.
+	ahead   int64
+	aheadAt repair.Moment
+	// atAttach says that an attach saw it. The lane is not ready then. A lane that is ready stays so:
+	// consumers have seen this log start already.
+	atAttach bool
+}
+
+// due returns the log start that the broker must get, if it lacks one and has the records below it.
+func (s *logStart) due(acked int64) (to int64, due bool) {
+	return s.want, s.want > s.have && acked >= s.want
+}
+
+// reached notes the broker's log start. It removes and returns the waiters for it.
+func (s *logStart) reached(start int64) waiters {
+	s.have = start
+	return s.waiters.reached(start)
+}
+
+// inDoubt reports whether the broker may lack records that consumers can expect.
+func (s *logStart) inDoubt() bool { return s.atAttach && s.ahead > s.want }
+
+// noteBrokerStart notes where the broker's log starts.
+func (l *lane) noteBrokerStart(start int64, attaching bool) {
+	now := l.f.now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := &l.start
+	if start < s.have { // the broker refused, or has forgotten it
+		s.have = start
+		watch.Signal(l.requests.wake)
+	}
+	if start <= s.want || mutant.On(mutant.BrokersDelete) {
+		start = 0
+	}
+	before := s.inDoubt()
+	if s.ahead <= s.want || attaching { // an earlier finding is settled first
+		s.ahead, s.aheadAt, s.atAttach = start, now, attaching
+	}
+	if s.inDoubt() != before {
+		l.a.bump()
+	}
+}
+
+// StartsAhead returns the partitions whose broker has deleted records by itself, with its log
+// start. AcceptStart or QuarantineStart ends that, as does a committed log start. Any goroutine may
+// call it after Open.
+func (a *Applier) StartsAhead() map[fsm.TP]int64 {
+	out := make(map[fsm.TP]int64)
+	for _, f := range a.feeders {
+		f.mu.Lock()
+		for tp, l := range f.lanes {
+			l.mu.Lock()
+			if s := &l.start; s.ahead > s.want && l.serves() && f.hasReadUpTo(s.aheadAt) {
+				out[tp] = s.ahead
+			}
+			l.mu.Unlock()
+		}
+		f.mu.Unlock()
+	}
+	return out
+}
+
+// AcceptStart lets a partition of StartsAhead be served as it is.
+func (a *Applier) AcceptStart(tp fsm.TP) {
+	if l := a.lane(tp); l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.start.inDoubt() {
+			a.bump()
+		}
+		l.start.ahead = 0
+	}
+}
+
+// QuarantineStart quarantines a partition of StartsAhead, unless its log start has changed.
+func (a *Applier) QuarantineStart(tp fsm.TP, start int64, reason string) {
+	l := a.lane(tp)
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	still := l.start.ahead == start && start > l.start.want && l.serves()
+	l.mu.Unlock()
+	if still {
+		l.startQuarantine(reason)
+	}
+}
+
+// PeerLog returns where a partition's log starts on another node's broker, and some of its batches from
+// an offset on. Any goroutine may call it after Open.
+func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
+	if a.copier == nil {
+		return 0, nil, errors.New("copying is not set up on this node")
+	}
+	return a.copier.Peek(ctx, node, tp, from, maxBytes)
+}
+
+// restoreLogStart raises the broker's log start to the committed one, and above the fillers of a
+// copy. start and end are the broker's; the result is the new log start.
+func (at *attachment) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
+	l := at.p.l
+	if l.a.copier == nil {
+		return start, nil
+	}
+	var committed int64
+	if g, err := l.f.checkpoint(); err == nil && g.Partitions[l.tp] != nil {
+		committed = g.Partitions[l.tp].LogStart
+	} else if l.adopted.state != nil {
+		committed = l.adopted.state.LogStart
+	}
+	return l.a.copier.RestoreLogStart(ctx, repairLane{l}, committed, start, end)
+}
+
+// deleteRecords raises the broker's log start to the committed one, when the broker has the
+// records below it. If the broker refuses, the lane goes on, because the proxy hides those records.
+// The scrub has it asked again.
+func (p *pipe) deleteRecords(ctx context.Context) error {
+	l := p.l
+	l.mu.Lock()
+	to, due := l.start.due(l.progress.acked)
+	if acked := l.progress.acked; acked < to && l.copying.err != "" && l.queue.Load.Batches == 0 {
+		to, due = acked, acked > l.start.have // the copy may wait for the space that these records take
+	}
+	l.mu.Unlock()
+	if !due {
+		return nil
+	}
+	b := l.a.cfg.Broker
+	start, _, err := b.LogEnd(ctx, l.name, l.tp.Partition)
+	if err != nil {
+		return fmt.Errorf("read the log start offset: %w", err)
+	}
+	if start < to {
+		if _, err = b.DeleteRecords(ctx, l.name, l.tp.Partition, to); err == nil {
+			l.a.log.Info("deleted records on the broker", "topic", l.name, "partition", l.tp.Partition, "from", start, "to", to)
+		} else if !broker.RefusesDeletion(err) {
+			return err
+		}
+	}
+	l.mu.Lock()
+	started, first := l.start.reached(to), err != nil && !l.start.refused
+	l.start.refused = err != nil
+	l.mu.Unlock()
+	if first {
+		l.a.log.Warn("the broker refuses to delete records: clients do not see them, but they stay on its disk",
+			"topic", l.name, "partition", l.tp.Partition, "error", err, "next", "run lockstep doctor on this node")
+	}
+	started.answer(nil)
+	return nil
+}
+
+// WhenStarted calls fn once, when the local broker's log of a partition starts at offset or
+// above, or with the error that prevents it. The committed log start must have reached offset.
+// Any goroutine may call fn, also this one, so fn must not block.
+func (a *Applier) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
+	l := a.lane(tp)
+	if l == nil {
+		fn(ErrNotOpen)
+		return
+	}
+	l.mu.Lock()
+	err := l.whyNoWait()
+	if err == nil && l.start.have < offset {
+		l.start.waiters = append(l.start.waiters, waiter{end: offset, fn: fn})
+		l.mu.Unlock()
+		return
+	}
+	l.mu.Unlock()
+	fn(err)
+}

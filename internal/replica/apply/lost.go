@@ -1,0 +1,135 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+)
+
+// A node that was given up may return with records whose loss was accepted. The other replicas have a hole
+// there, so this one is quarantined. It may be the only copy of those records: see GivenUp.
+
+// lostRanges are the catalog's.
+type lostRanges struct {
+	setting sync.Mutex // held while they are read from the catalog, so that they never get older
+	all     atomic.Pointer[fsm.LostRanges]
+}
+
+func (r *lostRanges) get() fsm.LostRanges {
+	if all := r.all.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// ReadLost takes the lost ranges that read returns. Any goroutine may call it, also before Open.
+func (a *Applier) ReadLost(read func() fsm.LostRanges) {
+	a.lost.setting.Lock()
+	defer a.lost.setting.Unlock()
+	all := read()
+	if slices.Equal(all, a.lost.get()) {
+		return
+	}
+	a.lost.all.Store(&all)
+	for _, lost := range all {
+		if l := a.lane(lost.TP); l != nil {
+			watch.Signal(l.requests.wake)
+		}
+	}
+}
+
+// Holes says where the local broker's log of a partition may have holes. Any goroutine may call it after Open.
+func (a *Applier) Holes(tp fsm.TP) repair.Holes {
+	h := repair.Holes{Some: a.topics.Compacted(tp.Topic), Lost: a.lost.get().Of(tp)}
+	if h.Anywhere = h.Some && !a.topics.OnlyLost(tp.Topic); h.Anywhere {
+		h.Growing, _ = a.topics.CompactsNow(tp.Topic)
+	}
+	return h
+}
+
+func (r repairLane) Holes() repair.Holes {
+	h := r.l.a.Holes(r.l.tp)
+	h.AdoptedEnd = r.l.adopted.end
+	return h
+}
+
+// lostCheck is how far an attachment has looked for records in lost ranges.
+type lostCheck struct {
+	of     *fsm.LostRanges // all that the applier had
+	ranges fsm.LostRanges  // the partition's
+	below  int64
+}
+
+// checkLost quarantines the partition if the broker has a record in a lost range. The lane's own Raft log may
+// bring such records later, so it goes on with what is acknowledged.
+func (at *attachment) checkLost(ctx context.Context) error {
+	l, c := at.p.l, &at.lost
+	if all := l.a.lost.all.Load(); all != c.of {
+		*c = lostCheck{of: all, ranges: all.Of(l.tp)}
+	}
+	acked := l.progress.acked // only this goroutine changes it
+	for _, lost := range c.ranges {
+		offset, found, err := l.firstRecord(ctx, max(lost.From, c.below), min(lost.To, acked))
+		if err != nil {
+			return err
+		}
+		if found {
+			return repair.CauseGivenUp.Errorf("offset %d: the broker has records there whose loss was accepted (offsets %d-%d), and the other brokers lack them: "+
+				"read them directly from this broker if you need them, then run lockstep rebuild %s at this node, which deletes them", offset, lost.From, lost.To-1, l.name)
+		}
+	}
+	c.below = acked
+	return nil
+}
+
+// firstRecord looks for a record that clients could see, from from to below to.
+func (l *lane) firstRecord(ctx context.Context, from, to int64) (offset int64, found bool, err error) {
+	if from >= to || l.a.copier == nil {
+		return 0, false, nil
+	}
+	l.mu.Lock()
+	from = max(from, l.start.want)
+	l.mu.Unlock()
+	return l.a.copier.FirstRecord(ctx, repairLane{l}, from, to)
+}
+
+// GivenUp reports whether the local broker has records in some lost ranges, whatever their partitions are
+// quarantined for. Any goroutine may call it after Open.
+func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error) {
+	for _, lost := range ranges {
+		l := a.lane(lost.TP)
+		if l == nil {
+			continue
+		}
+		if _, found, err := l.firstRecord(ctx, lost.From, lost.To); found || err != nil && !errors.Is(err, broker.ErrNoTopic) {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+// checkpointsPassLost returns an error while a new replica would get lost records from this node's Raft log.
+func (a *Applier) checkpointsPassLost(topic uint64) error {
+	for _, lost := range a.lost.get().OfTopic(topic) {
+		l := a.lane(lost.TP)
+		if l == nil || !l.isQuarantined() { // only then does the checkpoint not wait for this lane
+			continue
+		}
+		checkpoint, err := l.f.checkpoint()
+		if err != nil {
+			return err
+		}
+		if p := checkpoint.Partitions[lost.TP]; p == nil || p.NextOffset < lost.To {
+			return fmt.Errorf("this node's next checkpoint must first pass the lost offsets of partition %d", lost.TP.Partition)
+		}
+	}
+	return nil
+}

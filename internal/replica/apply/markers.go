@@ -1,0 +1,178 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+// A broker recognises no repeated marker, and may still write one that a dead connection held. But
+// of two attempts the first to land shuts the other out (partlog.Writer.MarkerEpochs). So an attempt
+// without an answer is never used again.
+//
+// A marker is sent alone, when the broker has everything before it. So at most one marker of a
+// partition is in doubt, the one at the broker's log end:
+//
+//   - This process knows which marker it has no answer for, through any number of attaches.
+//   - Its predecessor's can only be the first item that this process appends. It had attempt 0, or
+//     the stored one.
+//   - A broker that lost the end of its log has restarted, and holds no request from before.
+
+const (
+	// maxFencedMarkers is how often in a row, over about four seconds, a broker may turn down a marker
+	// that its log does not show. Then it has other epochs than the committed log gives.
+	maxFencedMarkers = 10
+
+	// endCheckAfter is how long a marker may be a lane's newest item before the broker's log end is
+	// read. A marker's answer has no offset. That of the next batch proves both, and costs no request.
+	endCheckAfter = time.Second
+)
+
+// storedAttempt is the newest attempt above 0 that a partition's broker may have got.
+type storedAttempt struct {
+	partlog.Writer
+	Attempt int `json:"attempt"`
+}
+
+// markerAttempts is what a pipe knows of the newest marker that it was about to send.
+type markerAttempts struct {
+	storedAttempt
+	spent     bool        // the attempt may still land
+	inFlight  bool        // the next answer is the marker's
+	fenced    int         // how often the broker turned it down for its epochs
+	pastStart bool        // the broker took an item from this process, so no earlier one has a marker in doubt
+	endCheck  *time.Timer // wakes the pipe for checkEnd; nil before the first marker
+}
+
+// inDoubt reports whether an item is a marker that may be under way.
+func (m *markerAttempts) inDoubt(it *queue.Item) bool {
+	if it.Kind == partlog.Marker && it.Writer() == m.Writer {
+		return m.spent
+	}
+	return it.Kind == partlog.Marker && !m.pastStart
+}
+
+// note notes the answer to the oldest item in flight. An attempt that cannot land any more is not
+// used up: the next attach shows whether the broker wrote it.
+func (m *markerAttempts) note(r *broker.Result) {
+	if !m.inFlight {
+		return
+	}
+	m.inFlight = false
+	if r.Err != nil {
+		m.spent = !errors.Is(r.Err, broker.ErrNotSent)
+	} else { // with these two the marker is written, and the log end may not show it yet
+		m.spent = r.Code == kerr.RequestTimedOut.Code || r.Code == kerr.NotEnoughReplicasAfterAppend.Code
+	}
+}
+
+// sendMarker sends the first pending item. Nothing is in flight.
+func (p *pipe) sendMarker(at *attachment, it *queue.Item) error {
+	if it.Outcome == partlog.Undecided {
+		return repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
+	}
+	attempt, err := p.nextAttempt(it)
+	if err != nil {
+		return err
+	}
+	m := &broker.Marker{Producer: it.Producer, Commit: it.Outcome == partlog.Commit}
+	m.ProducerEpoch, m.CoordinatorEpoch = it.Writer().MarkerEpochs(attempt)
+	p.markers.spent, p.markers.inFlight = true, true
+	p.hand(at, broker.Append{Marker: m})
+	failpoint.Hit(failpoint.MarkerSent)
+	return nil
+}
+
+// nextAttempt returns an attempt of a marker that is not under way. One above 0 is on disk by then.
+func (p *pipe) nextAttempt(it *queue.Item) (int, error) {
+	l, m := p.l, &p.markers
+	if w := it.Writer(); w != m.Writer {
+		m.storedAttempt, m.spent, m.fenced = storedAttempt{Writer: w}, m.inDoubt(it), 0
+		if stored, _ := l.a.notes.attempts.Get(l.tp); stored.Writer == w {
+			m.storedAttempt, m.spent = stored, true
+		}
+	}
+	if !m.spent || mutant.On(mutant.MarkerTwice) {
+		return m.Attempt, nil
+	}
+	next := storedAttempt{m.Writer, m.Attempt + 1}
+	if next.Attempt >= partlog.MarkerAttempts {
+		return 0, repair.CauseRefused.Errorf("the marker for offset %d had no answer in all %d attempts, and another could be written twice: check the broker's own log",
+			it.Base, partlog.MarkerAttempts)
+	}
+	failpoint.Hit(failpoint.AttemptBefore)
+	if err := l.a.notes.attempts.PutTogether(l.tp, next); err != nil {
+		return 0, fmt.Errorf("store a marker's attempt (check the disk of data_dir): %w", err)
+	}
+	failpoint.Hit(failpoint.AttemptAfter)
+	m.storedAttempt, m.spent = next, false
+	return next.Attempt, nil
+}
+
+// markerAnswered handles the broker's answer to a marker. None is a refusal: the transaction is
+// decided, and no truncation would help.
+func (p *pipe) markerAnswered(r *broker.Result, at *attachment) error {
+	failpoint.Hit(failpoint.MarkerAnswered)
+	m := &p.markers
+	if r.Code != 0 {
+		err := fmt.Errorf("the marker for offset %d: %w", p.pending[0].Base, &broker.CodeError{Code: r.Code, Message: r.Message})
+		if r.Code != kerr.InvalidProducerEpoch.Code && r.Code != kerr.TransactionCoordinatorFenced.Code {
+			return err
+		}
+		if m.fenced++; m.fenced >= maxFencedMarkers {
+			return repair.CauseDivergent.Errorf("%v, %d times in a row, and its log has no such marker", err, m.fenced)
+		}
+		return fmt.Errorf("%w, so another attempt may have landed: %w", err, errReattach)
+	}
+	m.fenced, at.endCheckAt = 0, time.Now().Add(endCheckAfter)
+	if wake := p.l.requests.wake; m.endCheck == nil {
+		m.endCheck = time.AfterFunc(endCheckAfter, func() { watch.Signal(wake) })
+	} else {
+		m.endCheck.Reset(endCheckAfter)
+	}
+	p.appended(at)
+	return nil
+}
+
+// checkEnd compares the broker's log end with the newest marker's, if no batch has followed for a while.
+func (at *attachment) checkEnd(ctx context.Context) error {
+	p, l := at.p, at.p.l
+	if at.endCheckAt.IsZero() || p.sent > 0 || time.Now().Before(at.endCheckAt) {
+		return nil
+	}
+	at.endCheckAt = time.Time{}
+	switch _, end, err := l.a.cfg.Broker.LogEnd(ctx, l.name, l.tp.Partition); {
+	case err != nil:
+		return fmt.Errorf("read the log end offset: %w", err)
+	case end > p.last.End():
+		return repair.CauseBaseOffset.Errorf("the broker's log ends at offset %d after the marker committed at offset %d: something else writes to it", end, p.last.Base)
+	case end < p.last.End():
+		return fmt.Errorf("the broker's log ends at offset %d, before the marker at %d: %w", end, p.last.Base, errReattach)
+	}
+	return nil
+}
+
+// renewAttempts gives a marker that has used up its attempts new ones, when the quarantine ends: the
+// topic is another one, or an operator has looked at it.
+func (p *pipe) renewAttempts() {
+	l := p.l
+	p.markers.fenced, p.wrongStable = 0, nil
+	if stored, _ := l.a.notes.attempts.Get(l.tp); stored.Attempt < partlog.MarkerAttempts-1 {
+		return
+	}
+	p.markers = markerAttempts{}
+	if err := l.a.notes.attempts.Delete(l.tp); err != nil {
+		l.a.log.Error("cannot delete the attempts of a marker: check the disk of data_dir", "error", err)
+	}
+}

@@ -1,0 +1,109 @@
+package apply
+
+import (
+	"errors"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+)
+
+// ErrNotQuarantined is returned when a partition that is not quarantined is released or rebuilt.
+var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
+
+// laneQuarantine is the quarantine of a lane. The lane's mu guards it, but not the channel.
+type laneQuarantine struct {
+	pending string        // reason of a quarantine that the lane's goroutine has not begun yet
+	index   uint64        // the broker got no batch of later entries; 0: unknown
+	over    chan struct{} // ends the quarantine; capacity 1
+	refill  time.Time     // when it last ended because the replica was empty
+
+	stopExamining func() // see examine; nil before the first quarantine
+}
+
+// err returns the error that begins the pending quarantine.
+func (q *laneQuarantine) err() error { return &repair.QuarantineError{Reason: q.pending} }
+
+// startQuarantine takes the partition out of service, because the broker's copy is wrong. Any
+// goroutine may call it; the first reason counts. It returns at once: the lane stops serving,
+// and its goroutine does the rest.
+func (l *lane) startQuarantine(reason string) {
+	l.mu.Lock()
+	if l.quarantine.pending == "" && !l.shown.state.inactive() {
+		l.quarantine.pending = reason
+	}
+	if l.quarantine.pending != "" {
+		l.requests.interrupt(l.quarantine.err())
+	}
+	l.mu.Unlock()
+	l.a.bump()
+}
+
+// endQuarantine ends a quarantine: the lane attaches again, from the newest checkpoint. Any
+// goroutine may call it. If the lane is not quarantined, it does nothing.
+func (l *lane) endQuarantine() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.shown.state.quarantined() {
+		watch.Signal(l.quarantine.over)
+	}
+}
+
+// Quarantines counts the quarantines since the start, by cause.
+func (a *Applier) Quarantines() map[repair.Cause]uint64 {
+	out := make(map[repair.Cause]uint64)
+	for _, c := range repair.Causes() {
+		out[c] = 0
+		if a.notes.quarantines != nil { // metrics are read before Open too
+			out[c] = a.notes.quarantines.Count(c)
+		}
+	}
+	return out
+}
+
+// Release ends the quarantine of a partition without a rebuild, for an operator who knows that
+// the broker's copy is right. The lane compares only the log end and the last batch. Any
+// goroutine may call it after Open.
+func (a *Applier) Release(tp fsm.TP) error {
+	l := a.lane(tp)
+	if l == nil {
+		return ErrNotOpen
+	}
+	if !l.isQuarantined() {
+		return ErrNotQuarantined
+	}
+	switch found, err := a.notes.quarantines.End(tp); {
+	case err != nil:
+		return err
+	case !found:
+		return ErrNotQuarantined
+	}
+	if err := l.waiveKeyProof(); err != nil {
+		return err
+	}
+	a.log.Warn("an operator released a quarantined partition: only the end of its log is compared now, the rest by the next scrub",
+		"topic", l.name, "partition", tp.Partition)
+	l.endQuarantine()
+	return nil
+}
+
+// isQuarantined reports whether the lane waits in quarantine.
+func (l *lane) isQuarantined() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.shown.state.quarantined()
+}
+
+// showRebuilding shows that a quarantined lane's topic is being rebuilt.
+func (l *lane) showRebuilding() {
+	l.mu.Lock()
+	if stop := l.quarantine.stopExamining; stop != nil {
+		stop()
+	}
+	if l.shown.state == StateQuarantined {
+		l.shown.state, l.shown.since = StateRebuilding, time.Now()
+	}
+	l.mu.Unlock()
+	l.a.bump()
+}

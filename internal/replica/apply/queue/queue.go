@@ -1,0 +1,90 @@
+// Package queue keeps committed batches on their way to the broker: what is known of each, the
+// memory that they take, and which of them a truncation has removed or is about to remove.
+package queue
+
+import (
+	"sync/atomic"
+
+	"lockstep/internal/sys/watch"
+)
+
+// Load counts committed batches in memory. Pinned are the other bytes of the entries that they
+// are parts of; an entry counts for each of its batches.
+type Load struct{ Bytes, Batches, Pinned int64 }
+
+// GroupLoad is the load of all lanes of a group. Any goroutine may use it.
+type GroupLoad struct{ Bytes, Batches, Pinned atomic.Int64 }
+
+// Memory returns how much the lanes keep in memory, at most.
+func (g *GroupLoad) Memory() int64 { return g.Bytes.Load() + g.Pinned.Load() }
+
+func (g *GroupLoad) add(n Load) {
+	g.Bytes.Add(n.Bytes)
+	g.Batches.Add(n.Batches)
+	g.Pinned.Add(n.Pinned)
+}
+
+// Queue has a lane's batches that the pipe has not taken yet. It counts them, and those that
+// the pipe has taken, until they are released. The lane's mu guards it.
+type Queue struct {
+	Waiting []Item
+	Load    Load // with the batches in the pipe
+	Group   *GroupLoad
+	Room    chan struct{} // a catch-up may push more; capacity 1
+}
+
+func (q *Queue) Push(it Item) {
+	q.Waiting = append(q.Waiting, it)
+	n := it.Load()
+	q.Load.Bytes += n.Bytes
+	q.Load.Batches += n.Batches
+	q.Load.Pinned += n.Pinned
+	q.Group.add(n)
+}
+
+// Take returns the waiting batches, which stay counted until they are released.
+func (q *Queue) Take() []Item {
+	taken := q.Waiting
+	q.Waiting = nil
+	return taken
+}
+
+// Drop removes the waiting batches from an offset on.
+func (q *Queue) Drop(from int64) {
+	n := len(q.Waiting)
+	for n > 0 && q.Waiting[n-1].Base >= from {
+		n--
+		q.Release(q.Waiting[n].Load())
+	}
+	clear(q.Waiting[n:])
+	q.Waiting = q.Waiting[:n]
+}
+
+// Release uncounts batches that left the lane.
+func (q *Queue) Release(n Load) {
+	q.Load.Bytes -= n.Bytes
+	q.Load.Batches -= n.Batches
+	q.Load.Pinned -= n.Pinned
+	q.Group.add(Load{-n.Bytes, -n.Batches, -n.Pinned})
+	watch.Signal(q.Room)
+}
+
+// HasRoom reports whether a catch-up may push. Batches that are read again must not use up the
+// memory of the whole group.
+func (q *Queue) HasRoom(laneBytes, groupBytes int64) bool {
+	if q.Group.Memory() > groupBytes {
+		return q.Load.Bytes == 0
+	}
+	return q.Load.Bytes <= laneBytes/2
+}
+
+// MayShare reports whether the next batch may stay in its entry, which saves a copy. That is for
+// lanes that keep up, and while the group has half of its memory left: a slow partition must not
+// keep every entry in memory.
+func (q *Queue) MayShare(entryBytes int, groupBytes int64) bool {
+	return q.Load.Batches < 2*MaxInFlight && q.Group.Memory()+int64(entryBytes) <= groupBytes/2
+}
+
+// MaxInFlight is how many batches of one partition may be unanswered. The broker recognises a
+// repeat among a producer's last five batches (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
+const MaxInFlight = 5

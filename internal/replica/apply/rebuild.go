@@ -1,0 +1,157 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/failpoint"
+)
+
+// A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot
+// be truncated. Then its lanes copy everything from a peer. That is safe only while the other
+// copies are complete. The caller ensures that, under the topic's rebuild lock in the catalog.
+//
+// What a restart finds after a crash:
+//
+//	before the mark       the quarantine; this node may still have the rebuild lock
+//	mark written          the quarantine and the mark: the old copy may be deleted; the rebuild runs again
+//	topic deleted         the same, and a binding without a topic. Lanes that were not quarantined create
+//	                      the topic again (path wiped); the rebuild deletes it again
+//	topic created, bound  the same: the empty topic is deleted and created once more
+//	quarantine deleted    the lanes attach to an empty topic and copy; then the rebuild lock ends
+
+// Damage is a topic with quarantined partitions on this node.
+type Damage struct {
+	Topic      uint64
+	Name       string
+	Partitions []PartitionStatus // quarantined
+	Begun      bool              // a rebuild began, and the old copy may be deleted
+}
+
+// Damaged lists the topics with quarantined partitions or an unfinished rebuild. Any goroutine
+// may call it after Open.
+func (a *Applier) Damaged() []Damage {
+	a.mu.RLock()
+	by := make(map[uint64]*Damage)
+	for tp, l := range a.lanes {
+		begun := a.notes.quarantines.Rebuilding(tp.Topic)
+		_, trouble := l.status()
+		quarantined := trouble != nil && State(trouble.State).quarantined()
+		if !quarantined && !begun {
+			continue
+		}
+		d := by[tp.Topic]
+		if d == nil {
+			d = &Damage{Topic: tp.Topic, Name: l.name, Begun: begun}
+			by[tp.Topic] = d
+		}
+		if quarantined {
+			d.Partitions = append(d.Partitions, *trouble)
+		}
+	}
+	a.mu.RUnlock()
+	out := make([]Damage, 0, len(by))
+	for _, d := range by {
+		slices.SortFunc(d.Partitions, func(a, b PartitionStatus) int { return cmp.Compare(a.Partition, b.Partition) })
+		out = append(out, *d)
+	}
+	slices.SortFunc(out, func(a, b Damage) int { return cmp.Compare(a.Topic, b.Topic) })
+	return out
+}
+
+// Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from
+// the other nodes' brokers. It returns when the new topic is bound, before the copies. After an
+// error it may be called again. The caller holds the topic's rebuild lock (fsm.TakeRebuild),
+// and has checked that the other copies are complete. If force is set, it also deletes a topic
+// with records that this node did not create.
+func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer context.AfterFunc(a.ctx, func() { cancel(ErrClosed) })()
+	defer cancel(nil)
+	held, err := a.topics.Hold(ctx, topic)
+	if errors.Is(err, topics.ErrDeleted) {
+		return ErrNotOpen
+	}
+	if err != nil {
+		return err
+	}
+	defer held.Release()
+	want, begun := held.Open, a.notes.quarantines.Rebuilding(topic)
+	if !begun && len(a.notes.quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined) {
+		return ErrNotQuarantined
+	}
+	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
+		return err
+	}
+	if !force && !begun {
+		if err := held.MayDelete(ctx); err != nil {
+			return err
+		}
+	}
+	if err := a.checkpointsPassLost(topic); err != nil {
+		return err
+	}
+	if err := a.awaitQuarantined(ctx, topic); err != nil {
+		return err
+	}
+	if err := a.recreateTopic(ctx, held); err != nil {
+		return fmt.Errorf("rebuild topic %s: %w", want.Name, err)
+	}
+	for _, l := range a.lanesOf(topic) {
+		l.endQuarantine()
+	}
+	a.log.Info("created the topic again on the broker: its partitions are copied from the other nodes' brokers", "topic", want.Name)
+	return nil
+}
+
+// recreateTopic deletes the topic on the broker and creates it again. Its quarantined lanes wait.
+func (a *Applier) recreateTopic(ctx context.Context, held *topics.Locked) error {
+	want := held.Open
+	failpoint.Hit(failpoint.RebuildBefore)
+	if err := a.notes.quarantines.BeginRebuild(want.Topic); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.RebuildMarked)
+	a.log.Warn("rebuilding a quarantined topic: its replica on this broker is deleted", "topic", want.Name,
+		"quarantined", len(a.notes.quarantines.OfTopic(want.Topic)))
+	for _, l := range a.lanesOf(want.Topic) {
+		l.showRebuilding()
+	}
+	if err := held.Recreate(ctx); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.RebuildCreated)
+	err := a.notes.quarantines.EndTopic(want.Topic)
+	failpoint.Hit(failpoint.RebuildAfter)
+	return err
+}
+
+// awaitQuarantined returns when no quarantine of the topic is pending. Otherwise a lane could
+// report a fault of the old copy after the new one was created.
+func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
+	for {
+		_, changed := a.changes.Changed()
+		restless := 0
+		for _, l := range a.lanesOf(topic) {
+			_, noted := a.notes.quarantines.Get(l.tp)
+			l.mu.Lock()
+			at := l.shown.state.inactive()
+			if !at && (noted || l.quarantine.pending != "") {
+				restless++
+			}
+			l.mu.Unlock()
+		}
+		if restless == 0 {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}

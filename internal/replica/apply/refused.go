@@ -1,0 +1,160 @@
+package apply
+
+import (
+	"fmt"
+	"time"
+
+	"errors"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+)
+
+// laneRefusal is what a lane knows about batches that its broker refused. The lane's mu guards it.
+type laneRefusal struct {
+	current *Refusal       // the batch that the broker refuses, nil if none
+	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
+	pledges queue.Pledges
+}
+
+// Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are
+// the partition's before the batch: a truncation at Offset needs them.
+type Refusal struct {
+	Group    uint32
+	TP       fsm.TP
+	Topic    string
+	Index    uint64 // of the Raft entry
+	Offset   int64
+	Sequence int32
+	Hash     uint64
+	Code     int16 // Kafka error code
+	Message  string
+	Since    time.Time
+}
+
+// String describes the refusal for an operator.
+func (r *Refusal) String() string {
+	return fmt.Sprintf("the broker refuses the batch at offset %d with error %d %s", r.Offset, r.Code, r.Message)
+}
+
+// Batch returns the refused batch.
+func (r *Refusal) Batch() Batch { return Batch{TP: r.TP, Offset: r.Offset, Index: r.Index} }
+
+// Unexplained reports whether the broker gave no reason. The fault may be the broker's, so the
+// lane keeps trying.
+func (r *Refusal) Unexplained() bool { return r.Code == codeUnknownServerError }
+
+// holdRefused keeps only the refused batch, to try it again, and stops all input. A truncation
+// may remove what follows.
+func (p *pipe) holdRefused(ref *appendError) {
+	l := p.l
+	it := p.pending[0]
+	l.mu.Lock()
+	if l.history.truncations.Removed(&it) { // truncated before the answer came
+		l.mu.Unlock()
+		return
+	}
+	clear(p.pending[1:])
+	p.pending = p.pending[:1]
+	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
+		Details: &refusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message}}
+	if first {
+		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,
+			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
+		l.refusal.saved, p.oldRefusal = &away, false
+	}
+	l.stopInput()
+	l.queue.Release(queue.Load{Bytes: l.queue.Load.Bytes - it.Size(), Batches: l.queue.Load.Batches - 1, Pinned: l.queue.Load.Pinned - int64(it.Pinned)})
+	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
+	l.mu.Unlock()
+	if first {
+		if err := l.a.notes.refusals.Put(l.tp, &away); err != nil {
+			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
+		}
+		l.a.bump()
+		l.a.log.Error("the broker permanently refuses a committed batch: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
+			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.Base, "code", ref.code, "message", ref.message)
+	}
+}
+
+// Refusals lists every batch that the local broker refuses, or refused before a restart and
+// still lacks.
+func (a *Applier) Refusals() []Refusal {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	var out []Refusal
+	for _, l := range a.lanes {
+		l.mu.Lock()
+		r := l.refusal.current
+		if r == nil {
+			r = informant{l}.rememberedRefusal()
+		}
+		if r != nil {
+			out = append(out, *r)
+		}
+		l.mu.Unlock()
+	}
+	return out
+}
+
+// QuarantineRefused quarantines a partition if its broker still refuses the batch, which other
+// brokers accepted. It reports whether it did.
+func (a *Applier) QuarantineRefused(b Batch, reason string) bool {
+	l := a.lane(b.TP)
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	refused := l.refusal.current != nil && b.matches(l.refusal.current)
+	l.mu.Unlock()
+	if refused {
+		l.startQuarantine(repair.CauseRefused.Reasonf("%s", reason))
+	}
+	return refused
+}
+
+// forgetRefusal deletes the stored refusal if the broker holds the batch below end. It does so
+// before any other goroutine learns that the broker has the batch.
+func (p *pipe) forgetRefusal(end int64) error {
+	l := p.l
+	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
+		return nil
+	}
+	if err := l.a.notes.refusals.Delete(l.tp); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refusal.saved = nil
+	return nil
+}
+
+// mayBeTruncated reports whether the broker refused the batch before a restart, and this node
+// has not yet read as far as a leader has applied. The batch may be truncated there, so the
+// broker must not get it now.
+func (p *pipe) mayBeTruncated(it *queue.Item) bool {
+	l := p.l
+	if !p.oldRefusal || l.refusal.saved == nil || it.Index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
+		return false
+	}
+	m := l.f.leaderApplied.Get()
+	p.oldRefusal = m.n == 0 || l.f.dispatchedIndex.Get() < m.index
+	return p.oldRefusal
+}
+
+// storedRefusal is a refused batch, with what its truncation needs.
+type storedRefusal struct {
+	Batch
+	Details *refusalDetails `json:"as,omitempty"`
+}
+
+type refusalDetails struct {
+	Hash     uint64 `json:"hash"` // and Sequence: the partition's before the batch
+	Sequence int32  `json:"sequence"`
+	Code     int16  `json:"code"`
+	Message  string `json:"message,omitempty"`
+}
+
+// errPledged keeps a lane from appending a batch that is about to be truncated.
+var errPledged = errors.New("the batch is about to be truncated")

@@ -1,0 +1,88 @@
+package apply
+
+import (
+	"context"
+	"errors"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+	"lockstep/kafkawire"
+)
+
+// copier copies missing batches from a peer's broker. repair.Copier describes the methods.
+type copier interface {
+	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
+	StartsAboveZero(tp fsm.TP) bool
+	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
+	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
+	Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) repair.CopySource) (repair.Stretch, error)
+	Progress() repair.CopyProgress
+	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
+	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)
+	FirstRecord(ctx context.Context, p repair.Partition, from, to int64) (offset int64, found bool, err error)
+	Salvage(tp fsm.TP) *repair.Salvage
+	ProveKeys(ctx context.Context, p repair.CopyTarget) error
+	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
+}
+
+// CopyFrom sets up copying. It is called at most once, before Open.
+func (a *Applier) CopyFrom(cfg repair.CopyConfig) {
+	a.copier = repair.NewCopier(a.ctx, cfg, a.log.Named("copy"))
+}
+
+// ScrubWith sets up the scrub. It is called at most once, before Open.
+func (a *Applier) ScrubWith(cfg repair.ScrubConfig) {
+	a.scrubber = repair.NewScrubber(scrubHost{a}, cfg, a.log.Named("scrub"))
+}
+
+// HandleCopy answers another node's request for a part of a partition's log. Any goroutine may
+// call it after Open.
+func (a *Applier) HandleCopy(ctx context.Context, payload []byte) ([]byte, error) {
+	if a.copier == nil {
+		return nil, errors.New("respond to a request for a copy: copying is not set up on this node")
+	}
+	return a.copier.Serve(ctx, payload, a.copySource)
+}
+
+func (a *Applier) copySource(tp fsm.TP) repair.CopySource {
+	if l := a.lane(tp); l != nil {
+		return repairLane{l}
+	}
+	return nil
+}
+
+// Read returns a part of a log that a node serves. Any goroutine may call it after CopyFrom and Open.
+func (a *Applier) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+	return a.copier.Read(ctx, node, tp, from, a.copySource)
+}
+
+// CopyProgress reports on the copies to this node's broker. Any goroutine may call it after Open.
+func (a *Applier) CopyProgress() repair.CopyProgress {
+	if a.copier == nil {
+		return repair.CopyProgress{Percent: 100}
+	}
+	return a.copier.Progress()
+}
+
+// Scrub reports on the scrub. Any goroutine may call it.
+func (a *Applier) Scrub() repair.ScrubStatus {
+	if a.scrubber == nil {
+		return repair.ScrubStatus{}
+	}
+	return a.scrubber.Status()
+}
+
+// Verified reads the local broker's copy of a topic, unless a recent proof exists, and reports how
+// much of each partition is right. It returns when everything is read or the context ends. Another
+// call continues the read. Any goroutine may call it after Open.
+func (a *Applier) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
+	var out []repair.PartitionProof
+	for _, l := range a.lanesOf(topic) {
+		if a.scrubber == nil {
+			out = append(out, repair.PartitionProof{Partition: l.tp.Partition, Reason: "the scrub is not set up"})
+		} else {
+			out = append(out, l.explain(ctx, a.scrubber.Verify(ctx, repairLane{l})))
+		}
+	}
+	return out
+}

@@ -1,0 +1,46 @@
+package apply
+
+import (
+	"context"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+// laneRequests is what other goroutines request of the lane's goroutine. The lane's mu guards it,
+// but not the channels.
+type laneRequests struct {
+	restart       bool                    // start over at the newest checkpoint
+	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none
+	cancelAttempt context.CancelCauseFunc // ends the current attempt; nil between two attempts
+	readUntil     time.Time               // until then consumers read the partition from this follower
+	wake          chan struct{}           // the pipe has something to do; capacity 1
+	retryNow      chan struct{}           // ends a pause between two attempts; capacity 1
+}
+
+func newLaneRequests() laneRequests {
+	return laneRequests{wake: make(chan struct{}, 1), retryNow: make(chan struct{}, 1)}
+}
+
+// due reports whether the pipe must start over or drop batches before it continues.
+func (r *laneRequests) due() bool { return r.restart || r.truncateFrom != nil }
+
+// truncate requests to drop the pipe's batches from an offset on.
+func (r *laneRequests) truncate(offset int64) {
+	if r.truncateFrom == nil || *r.truncateFrom > offset {
+		r.truncateFrom = &offset
+	}
+}
+
+// clear drops the requests, because the pipe has no batches.
+func (r *laneRequests) clear() { r.restart, r.truncateFrom = false, nil }
+
+// interrupt ends the current attempt, or the pause before the next one, so that the lane's
+// goroutine handles the requests.
+func (r *laneRequests) interrupt(cause error) {
+	if r.cancelAttempt != nil {
+		r.cancelAttempt(cause)
+	} else {
+		watch.Signal(r.retryNow)
+	}
+}

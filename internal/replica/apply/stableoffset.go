@@ -1,0 +1,74 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/repair"
+)
+
+// stableFinding is a broker's stable offset that does not fit its log end.
+type stableFinding struct{ end, stable int64 }
+
+// compareStable compares the broker's stable offset with the state machine's, once, before anything
+// is sent. A broker that ended a transaction by itself, or missed its end, has the right batches and
+// shows consumers the wrong records.
+//
+// A late append may land between the reads of the log end and of the stable offset, and a broker
+// moves one after the other. So only the same finding in two attaches counts.
+func (at *attachment) compareStable(ctx context.Context) error {
+	p, l := at.p, at.p.l
+	if at.stableCompared {
+		return nil
+	}
+	at.stableCompared = true
+	l.mu.Lock()
+	transactions, hidden := l.history.transactions, max(at.start, l.start.want, l.copying.flatEnd)
+	l.mu.Unlock()
+	want, before := at.committedStable(), p.wrongStable
+	if !transactions || !want.Known {
+		return nil
+	}
+	got, err := l.a.cfg.Broker.StableOffset(ctx, l.name, l.tp.Partition)
+	if err != nil {
+		return err
+	}
+	if repair.StableFits(got, want.Offset, hidden) {
+		p.wrongStable = nil
+		return nil
+	}
+	p.wrongStable = &stableFinding{at.end, got}
+	why := fmt.Sprintf("the broker's stable offset is %d at log end offset %d, committed is %d", got, at.end, want.Offset)
+	if before == nil || *before != *p.wrongStable {
+		return fmt.Errorf("%s: %w", why, errReattach)
+	}
+	return repair.CauseDivergent.Errorf("%s: its open transactions are not those of the committed log", why)
+}
+
+// committedStable returns the state machine's stable offset at the broker's log end.
+func (at *attachment) committedStable() queue.StableAfter {
+	for _, it := range []*queue.Item{at.p.last, &at.p.l.progress.prevBatch} { // only this goroutine changes them
+		if it != nil && it.End() == at.end && it.Stable.Known {
+			return it.Stable
+		}
+	}
+	return queue.StableAfter{}
+}
+
+// whyBarred says why the broker may not hold the partition, empty if nothing is known against it.
+// A broker that failed the examination could write a marker twice, or show aborted records. examined
+// is closed when the answer may have changed; it is nil for a partition without transactions.
+func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
+	l.mu.Lock()
+	transactions := l.history.transactions
+	l.mu.Unlock()
+	if !transactions || l.a.cfg.Transactions == nil {
+		return "", nil
+	}
+	found, examined := l.a.cfg.Transactions.Changed()
+	if found.Examined && !found.Able {
+		why = "the partition has had transactions, and this node's broker cannot hold them: " + found.Reason
+	}
+	return why, examined
+}

@@ -1,0 +1,201 @@
+// Package stale tells an old copy of data_dir by its broker, which has more than the copy knows of.
+package stale
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/kafkawire"
+)
+
+// EndsBroker is the local broker, as Ahead needs it. Any goroutine may call its methods.
+type EndsBroker interface {
+	foreigntopics.Listed
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+}
+
+// aheadAtOnce is how many topics are checked in parallel.
+const aheadAtOnce = 8
+
+// Ahead returns a partition whose log on the broker is longer than all groups' state machines
+// say, and was written by an applier of this cluster; empty if there is none. An applier writes
+// only what its node's log has. So these state machines come from an old copy of the data
+// directory.
+func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
+	opened := make(map[uint64]*fsm.Open)
+	parts := make(map[fsm.TP]*fsm.Partition)
+	for _, g := range groups {
+		for id, o := range g.Topics {
+			opened[id] = topics.MergeOpens(opened[id], o)
+		}
+		maps.Copy(parts, g.Partitions)
+	}
+	var mu sync.Mutex
+	var found []string
+	var failed error
+	slots := make(chan struct{}, aheadAtOnce)
+	var wg sync.WaitGroup
+	for id, o := range opened {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			ahead, err := topicAhead(ctx, b, o, func(n int32) *fsm.Partition { return parts[fsm.TP{Topic: id, Partition: n}] })
+			mu.Lock()
+			defer mu.Unlock()
+			found, failed = append(found, ahead...), errors.Join(failed, err)
+		})
+	}
+	wg.Wait()
+	if len(found) > 0 {
+		return slices.Min(found), nil
+	}
+	return "", failed
+}
+
+func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(int32) *fsm.Partition) (ahead []string, err error) {
+	_, ends, err := b.LogEnds(ctx, o.Name, o.Total)
+	if errors.Is(err, broker.ErrNoTopic) {
+		return nil, nil // the broker has no log that could be longer
+	}
+	if err != nil {
+		return nil, err
+	}
+	for n, end := range ends {
+		p := partition(n)
+		if p == nil || end <= p.NextOffset {
+			continue
+		}
+		last, err := broker.LastBatchIfAny(ctx, b, o.Name, n, end)
+		if err != nil {
+			return nil, err
+		}
+		later := last != nil && writtenLater(p, last)
+		if last != nil && namesNoTopic(p.TP.Topic, last) {
+			if later, err = goesOn(ctx, b, o, p); err != nil {
+				return nil, err
+			}
+		}
+		if later {
+			ahead = append(ahead, fmt.Sprintf("%s-%d ends at offset %d on the broker, and at %d in the raft log", o.Name, n, end, p.NextOffset))
+		}
+	}
+	return ahead, nil
+}
+
+// writtenLater reports whether a batch has a stamp that the applier gives after a partition's state.
+// A recovery from a lost quorum gives up batches of earlier epochs on purpose.
+func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
+	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).Stamp())
+}
+
+// namesNoTopic reports whether Lockstep wrote a batch under another identity than the applier's.
+func namesNoTopic(topic uint64, b kafkawire.Batch) bool {
+	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).Stamp().Known
+}
+
+// goesOn reports whether a broker's longer log continues a partition's. Its last batch tells neither
+// the topic nor the applier's sequence, so the two batches at the partition's end must: a foreign
+// write or a repeated marker shifts them, and an earlier topic of that name has others.
+func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (bool, error) {
+	next, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset+1)
+	switch {
+	case err != nil:
+		return false, err
+	case next != nil && !namesNoTopic(p.TP.Topic, next):
+		return writtenLater(p, next), nil
+	case next != nil && next.IsControl() && !isOpen(p, partlog.Of(next).Writer()), p.Epoch > 0 && p.EpochStart == p.NextOffset:
+		return false, nil
+	}
+	own, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset)
+	if err != nil {
+		return false, err
+	}
+	if own == nil || partlog.Of(own).ByCopier() || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
+		return !o.Recreated && p.Epoch == 0, nil // there is nothing to compare, and no other explanation
+	}
+	want, got := p.LastBatch.Item(), partlog.Of(own)
+	if want.Kind == partlog.Marker {
+		return got.Kind == partlog.Marker && got.Writer() == want.Writer(), nil
+	}
+	return partlog.Foreign(p.TP.Topic, own) == "" && got.End() == want.End() && want.Continues(got), nil
+}
+
+func isOpen(p *fsm.Partition, w partlog.Writer) bool {
+	return slices.ContainsFunc(p.OpenTransactions(), func(t fsm.OpenTransaction) bool { return t.Writer == w })
+}
+
+// Newer returns a partition that an applier wrote to, and that was created after all that the
+// state machines know; empty if there is none. A topic of an earlier cluster may look the same
+// until it is adopted. So ask only about a data directory that is known to be a copy.
+func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
+	known := topicsKnownTo(groups)
+	all, err := foreigntopics.AllTopics(ctx, b)
+	if err != nil {
+		return "", err
+	}
+	for _, t := range all {
+		for n, p := range t.Partitions {
+			if p.End == p.Start || n < known.adopted[t.Name] {
+				continue
+			}
+			last, err := broker.LastBatchIfAny(ctx, b, t.Name, int32(n), p.End)
+			if err != nil {
+				return "", err
+			}
+			if last != nil && known.lack(t.Name, n, last) {
+				return fmt.Sprintf("lockstep wrote %s-%d on the broker, and the raft log does not know it (if an earlier cluster wrote it, adopt or delete the topic before data_dir is moved)", t.Name, n), nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// knownTopics is what the catalog or any group knows: each may lag behind the others.
+type knownTopics struct {
+	newest     uint64         // id, deleted topics included
+	partitions map[uint64]int // how many, by id
+	adopted    map[string]int // the same by name; their batches may be anyone's
+	named      map[string]int // the same, of all topics
+	catalog    *fsm.Catalog   // nil if no group has it
+}
+
+// lack reports whether Lockstep wrote a batch to a topic or a partition that came later. A
+// transaction's batch does not name its topic, so the topic's name must do.
+func (k *knownTopics) lack(name string, partition int, b kafkawire.Batch) bool {
+	if id, ours := partlog.TopicOf(b); ours {
+		total, ok := k.partitions[id]
+		return id > k.newest || ok && partition >= total
+	}
+	return namesNoTopic(0, b) && partition >= k.named[name] && (k.catalog == nil || !k.catalog.DeletedName(name))
+}
+
+func topicsKnownTo(groups []*fsm.Group) knownTopics {
+	k := knownTopics{partitions: make(map[uint64]int), adopted: make(map[string]int), named: make(map[string]int)}
+	add := func(id uint64, name string, partitions int, adopted bool) {
+		k.newest, k.partitions[id] = max(k.newest, id), max(k.partitions[id], partitions)
+		if k.named[name] = max(k.named[name], partitions); adopted {
+			k.adopted[name] = k.partitions[id]
+		}
+	}
+	for _, g := range groups {
+		for id, o := range g.Topics {
+			add(id, o.Name, int(o.Total), o.Adopted != nil)
+		}
+		if g.Catalog != nil {
+			k.newest, k.catalog = max(k.newest, g.Catalog.NewestTopic()), g.Catalog
+			for id, t := range g.Catalog.Topics {
+				add(id, t.Name, len(t.Groups), t.Adopted != nil)
+			}
+		}
+	}
+	return k
+}

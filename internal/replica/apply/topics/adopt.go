@@ -1,0 +1,129 @@
+package topics
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/repair"
+	"lockstep/kafkawire"
+)
+
+// An adopted topic is on some brokers before it is in the catalog. When its first lane
+// attaches, each broker has one of these:
+//
+//	no such topic, or an empty one         create it and copy it from a holder
+//	a holder's topic with the adopted ends bind it unchanged
+//	a holder's topic with other ends       quarantine: a program wrote to the broker directly
+//	a topic that the operator gave up      delete it, create it and copy it
+//	another topic with records             quarantine, and keep it until an operator forces a rebuild
+//
+// A crash before the binding is stored leaves one of these states again.
+
+// takeAdopted handles an unbound topic on the broker with the name of an adopted one. It
+// reports whether nothing is left to do. The name is locked.
+func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
+	if want.Adopted == nil {
+		return false, nil
+	}
+	here := foreigntopics.CopyID(k.self, info.UUID, ends)
+	discard := slices.Contains(want.Adopted.Discard, here)
+	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
+		last, err := k.someLastBatch(ctx, info, 0)
+		if err != nil {
+			return true, err
+		}
+		discard = last == nil || partlog.Foreign(id, last) != ""
+	}
+	switch {
+	case foreigntopics.IsHolder(want.Adopted, here):
+		return true, k.bindExisting(ctx, id, want, info, ends)
+	case discard:
+		k.log.Warn("deleting the broker's own topic of that name: the operator discarded it in favor of another broker's", "topic", want.Name, "topic-id", id)
+		if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
+			return true, fmt.Errorf("delete the topic that was discarded: %w", err)
+		}
+		return true, k.create(ctx, id, want)
+	case foreigntopics.HasRecords(ends):
+		return true, repair.CauseForeign.Errorf(keptAside, want.Name, want.Name)
+	}
+	return false, nil
+}
+
+// bindExisting binds a topic that the broker held before the adoption, with all its records.
+func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) error {
+	if n := len(want.Adopted.Partitions); int(info.Partitions) < n {
+		return repair.CauseForeign.Errorf("the broker's topic %q has %d partitions, %d were adopted", want.Name, info.Partitions, n)
+	}
+	for n, end := range ends[:len(want.Adopted.Partitions)] {
+		if was := want.AdoptedEnd(int32(n)); end != was {
+			return repair.CauseForeign.Errorf("the broker's topic %q, partition %d, ends at offset %d, but was adopted with %d: something wrote to the broker directly while it was adopted; delete the topic through lockstep, which leaves this copy alone, and adopt it again",
+				want.Name, n, end, was)
+		}
+	}
+	if err := k.extend(ctx, info, want); err != nil {
+		return err
+	}
+	_, defaults, known, err := k.applyConfig(ctx, want)
+	if err != nil {
+		return err
+	}
+	config, _, _ := k.configOf(want)
+	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: known && setsCleanupPolicy(config)}); err != nil {
+		return err
+	}
+	k.noteConfigSeen(want, defaults)
+	k.sendNewerConfig(id, want.Revision, defaults)
+	k.log.Info("adopted the broker's topic as it is", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
+	return nil
+}
+
+// keptAside is the reason of a quarantine because of a broker's own copy of an adopted topic.
+const keptAside = "the broker keeps a copy of its own of topic %q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node deletes it and copies the adopted one"
+
+// matchesBinding reports whether the broker's topic is the one of the binding. Without topic ids the name
+// decides. But a copy that lost an adoption may come back from a backup, and its records would pass
+// for adopted ones. So a node that was no holder also checks that an applier wrote the last batch.
+// It looks at partition first, or at the next one that has a batch.
+func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
+	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)) {
+		return b.UUID == info.UUID, nil
+	}
+	last, err := k.someLastBatch(ctx, info, first)
+	return last == nil || partlog.Foreign(want.Topic, last) == "", err
+}
+
+// isEarlierReplica reports whether the broker's topic was this node's before: a replica of the bound topic, or
+// of a deleted one of that name. Without topic ids it decides as matchesBinding does.
+func (k *Keeper) isEarlierReplica(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo) (bool, error) {
+	switch {
+	case info.UUID != [16]byte{}:
+		return k.IsBound(info), nil
+	case !b.wasBoundTo(info):
+		return false, nil
+	case want.Adopted != nil && foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)):
+		return true, nil
+	}
+	last, err := k.someLastBatch(ctx, info, 0)
+	return err == nil && (last == nil || partlog.Foreign(want.Topic, last) == ""), err
+}
+
+// someLastBatch returns the last batch of a partition, or of the next one that has any; nil if none
+// has.
+func (k *Keeper) someLastBatch(ctx context.Context, info broker.TopicInfo, first int32) (kafkawire.Batch, error) {
+	for i := range info.Partitions {
+		n := (first + i) % info.Partitions
+		_, end, err := k.broker.LogEnd(ctx, info.Name, n)
+		if err != nil {
+			return nil, fmt.Errorf("read the log end offset: %w", err)
+		}
+		if last, err := broker.LastBatchIfAny(ctx, k.broker, info.Name, n, end); last != nil || err != nil {
+			return last, err
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,61 @@
+package topics
+
+import (
+	"errors"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+)
+
+// CreateCatalogTopics creates all topics of the catalog on the broker if groups have places,
+// also topics of which this node holds no partition. Consumers commit offsets at any
+// coordinator, whose broker must know the topic, and describe topics anywhere. Partitions that
+// this node does not hold stay empty. The feeder of the catalog's group calls it.
+func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
+	if len(c.Placements) == 0 {
+		return
+	}
+	var todo []*fsm.Open
+	for _, ct := range c.Topics {
+		if ct.State == fsm.TopicDeleting || ct.Opened == 0 {
+			continue
+		}
+		if b, _ := k.bound.Get(ct.ID); b.Gone { // the catalog's log is behind, and nothing would close it again
+			continue
+		}
+		o := &fsm.Open{Topic: ct.ID, Name: ct.Name, Total: int32(len(ct.Groups)), Config: ct.Config, Revision: ct.Revision, Adopted: ct.Adopted}
+		k.NoteOpened(o)
+		k.mu.Lock()
+		if k.catalogTopics[o.Topic] < o.Total {
+			k.catalogTopics[o.Topic] = o.Total
+			todo = append(todo, o)
+		}
+		k.mu.Unlock()
+	}
+	if len(todo) == 0 {
+		return
+	}
+	k.wg.Go(func() {
+		for _, o := range todo {
+			k.retry(func() error { return k.createCatalogTopic(o) }, "cannot create a topic on the broker yet", "topic", o.Name)
+		}
+	})
+}
+
+// createCatalogTopic returns nil when the broker has the topic, or must not have it.
+func (k *Keeper) createCatalogTopic(o *fsm.Open) error {
+	if err := k.broker.WaitUp(k.ctx); err != nil {
+		return err
+	}
+	permit, err := k.Ensure(k.ctx, fsm.TP{Topic: o.Topic})
+	var foreign *repair.QuarantineError
+	switch {
+	case err == nil:
+		permit.Release()
+	case errors.As(err, &foreign):
+		k.log.Warn("the broker has another topic of that name: consumers that are coordinated here cannot commit offsets of it", "topic", o.Name, "reason", foreign.Error())
+	case !errors.Is(err, ErrDeleted):
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package topics
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/store"
+)
+
+// If a topic's cleanup.policy names compact, each broker removes records by itself. The log
+// then has holes for ever, even if the policy changes later, and its hash is unknown. Each node
+// has its own mark that says so. It is stored before the broker is told to compact, and when a
+// log that may have holes is copied from a peer.
+//
+// An accepted loss leaves holes, too. Its mark says that the catalog's lost ranges are the only ones, until
+// the topic is compacted.
+
+// holeMarks are the stored marks, and their kinds.
+type holeMarks struct {
+	storing  sync.Mutex                 // held while a mark is stored
+	stored   *store.Table[fsm.TP, bool] // under partition 0; false: it is one of onlyLost
+	onlyLost map[uint64]bool            // marked topics that were never compacted; guarded by the Keeper's mu
+}
+
+// CompactedMark returns the mark of a topic. Once the topic's settings name compact, it stays
+// set.
+func (k *Keeper) CompactedMark(o *fsm.Open) *atomic.Bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.compactedMarkLocked(o)
+}
+
+func (k *Keeper) compactedMarkLocked(o *fsm.Open) *atomic.Bool {
+	m := k.compacted[o.Topic]
+	if m == nil {
+		m = new(atomic.Bool)
+		k.compacted[o.Topic] = m
+	}
+	if broker.NamesCompact(o.Config) {
+		m.Store(true)
+		delete(k.holes.onlyLost, o.Topic)
+	}
+	return m
+}
+
+// NoteCompacted notes that the broker's copy of a topic may have holes from now on.
+func (k *Keeper) NoteCompacted(o *fsm.Open) error {
+	k.holes.storing.Lock()
+	defer k.holes.storing.Unlock()
+	k.mu.Lock()
+	k.compactedMarkLocked(o).Store(true)
+	delete(k.holes.onlyLost, o.Topic)
+	k.mu.Unlock()
+	if stored, _ := k.holes.stored.Get(fsm.TP{Topic: o.Topic}); stored {
+		return nil
+	}
+	if err := k.holes.stored.Put(fsm.TP{Topic: o.Topic}, true); err != nil {
+		return fmt.Errorf("store that topic %s is compacted: %w", o.Name, err)
+	}
+	return nil
+}
+
+// NoteLost notes that the broker's copy of a topic may have holes where offsets were lost.
+func (k *Keeper) NoteLost(o *fsm.Open) error {
+	k.holes.storing.Lock()
+	defer k.holes.storing.Unlock()
+	mark := k.CompactedMark(o)
+	if mark.Load() {
+		return nil
+	}
+	if err := k.holes.stored.Put(fsm.TP{Topic: o.Topic}, false); err != nil {
+		return fmt.Errorf("store that topic %s has lost offsets: %w", o.Name, err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !mark.Swap(true) { // its settings may have named compact meanwhile
+		k.holes.onlyLost[o.Topic] = true
+	}
+	return nil
+}
+
+// OnlyLost reports whether a topic counts as compacted only because offsets were lost.
+func (k *Keeper) OnlyLost(topic uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.holes.onlyLost[topic]
+}
+
+// compactedBefore reports whether the broker may have compacted its copy because of its own
+// default, before the topic was adopted or got a cleanup policy.
+func (k *Keeper) compactedBefore(o *fsm.Open) bool {
+	b, _ := k.bound.Get(o.Topic)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return !b.HasCleanupPolicy && !setsCleanupPolicy(o.Config) && broker.NamesCompact(k.defaults.own)
+}
+
+func setsCleanupPolicy(config map[string]string) bool {
+	_, set := config["cleanup.policy"]
+	return set
+}
+
+// noteConfigSent stores which settings the broker's topic got. The name is locked.
+func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
+	old, bound := k.bound.Get(o.Topic)
+	b := old
+	b.HasCleanupPolicy, b.Revision = setsCleanupPolicy(config), o.Revision
+	if !bound || b.HasCleanupPolicy == old.HasCleanupPolicy && b.Revision == old.Revision {
+		return nil
+	}
+	return k.bind(o.Topic, b)
+}
+
+// Compacted reports whether the local broker's copy of a topic may have holes or fillers.
+func (k *Keeper) Compacted(topic uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	m := k.compacted[topic]
+	return m != nil && m.Load()
+}
+
+// MayHaveFillers reports whether that copy may have fillers above its log start: it is compacted, or
+// was adopted with transactions.
+func (k *Keeper) MayHaveFillers(topic uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	m, o := k.compacted[topic], k.want[topic]
+	return m != nil && m.Load() || o != nil && o.Adopted != nil && o.Adopted.Transactions
+}
+
+// CompactsNow reports whether the broker shall compact a topic, and since when it is known to
+// have that setting; zero if it is not.
+func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {
+	want := k.Opened(id)
+	if want == nil {
+		return false, time.Time{}
+	}
+	config, defaults, known := k.configOf(want)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s := k.configs.seen[id]; known && s.has(want.Revision, defaults) {
+		since = s.at
+	}
+	return broker.NamesCompact(config), since
+}

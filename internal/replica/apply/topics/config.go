@@ -1,0 +1,256 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
+)
+
+// configAgain is how long settings that the broker had are not checked again when a lane
+// attaches. The broker may come back from an old backup.
+const configAgain = 10 * time.Second
+
+// seenConfig says when the broker was seen to have a topic's settings, and of which revision.
+type seenConfig struct {
+	revision uint64
+	defaults uint64 // number of the defaults; see configOf
+	at       time.Time
+}
+
+// has reports whether the broker had these settings or newer ones.
+func (s seenConfig) has(revision, defaults uint64) bool {
+	return s.revision >= revision && s.defaults >= defaults
+}
+
+// configProgress says which settings the broker has. The keeper's mu guards it.
+type configProgress struct {
+	seen    map[uint64]seenConfig
+	sending map[uint64]bool     // topics whose new settings are being sent
+	lent    map[uint64]*freeing // topics that have their own settings; see handback.go
+	changed watch.Index
+}
+
+func (c *configProgress) noteChange() { c.changed.Set(c.changed.Get() + 1) }
+
+// configuringAtOnce is how many topics' settings are changed at the same time. A change of the
+// brokers' defaults affects all topics.
+const configuringAtOnce = 8
+
+// MergeOpens merges what several groups' logs say of one topic. Each learns of more partitions
+// and newer settings at its own time.
+func MergeOpens(old, o *fsm.Open) *fsm.Open {
+	if old == nil {
+		return o
+	}
+	merged := *o
+	merged.Total = max(old.Total, o.Total)
+	if old.Revision > o.Revision {
+		merged.Config, merged.Revision = old.Config, old.Revision
+	}
+	return &merged
+}
+
+// configure gives the broker's topic the committed settings. An operator may have changed them
+// directly. The name is locked, and the topic is bound.
+func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
+	k.mu.Lock()
+	s, number, lent := k.configs.seen[want.Topic], k.defaults.number, k.configs.lent[want.Topic]
+	k.mu.Unlock()
+	if s.has(want.Revision, number) && (lent != nil || time.Since(s.at) < configAgain) {
+		return nil
+	}
+	if lent != nil { // the cluster is in use
+		watch.Signal(lent.needed)
+	}
+	if b, _ := k.bound.Get(want.Topic); want.Revision < b.Revision {
+		k.noteConfigSeen(want, number) // the log is read again after a restart, and newer settings follow
+		return nil
+	}
+	changed, defaults, known, err := k.applyConfig(ctx, want)
+	if err != nil || !known {
+		return err
+	}
+	if changed {
+		k.log.Info("changed the topic's settings on the broker", "topic", want.Name, "topic-id", want.Topic, "revision", want.Revision)
+	}
+	k.noteConfigSeen(want, defaults)
+	return nil
+}
+
+// applyConfig sends the topic's settings to the broker. While the cluster's defaults are
+// unknown, the broker's settings stay.
+func (k *Keeper) applyConfig(ctx context.Context, want *fsm.Open) (changed bool, defaults uint64, known bool, err error) {
+	config, defaults, known := k.configOf(want)
+	if broker.NamesCompact(config) || k.CompactedMark(want).Load() && !k.OnlyLost(want.Topic) || k.compactedBefore(want) {
+		if err := k.NoteCompacted(want); err != nil {
+			return false, 0, known, err
+		}
+	}
+	if !known {
+		return false, 0, false, nil
+	}
+	changed, err = k.broker.EnsureTopicConfig(ctx, want.Name, config)
+	if err != nil {
+		return false, 0, true, fmt.Errorf("set the topic's configuration: %w", err)
+	}
+	return changed, defaults, true, k.noteConfigSent(want, config)
+}
+
+// noteConfigSeen notes that the broker has a topic's settings, with these defaults.
+func (k *Keeper) noteConfigSeen(want *fsm.Open, defaults uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.configs.seen[want.Topic] = seenConfig{want.Revision, defaults, time.Now()}
+	k.configs.noteChange()
+}
+
+// reconfigure sends new settings to the broker in the background, until it has them. If the
+// broker lacks the topic, it gets them when the topic is created. k.mu is held.
+func (k *Keeper) reconfigure(id uint64) {
+	if k.configs.sending[id] {
+		return // the running one will send the newest settings
+	}
+	k.configs.sending[id] = true
+	try := func() error {
+		for { // newer settings may come meanwhile
+			err := k.reconfigureOnce(k.ctx, id)
+			if k.configDone(id, err == nil) {
+				return nil
+			}
+			if err != nil || k.ctx.Err() != nil {
+				return err
+			}
+		}
+	}
+	k.wg.Go(func() { k.retry(try, "cannot change a topic's settings on the broker yet", "topic-id", id) })
+}
+
+// sendNewerConfig sends settings that changed while the topic was being created. reconfigure
+// found no topic then.
+func (k *Keeper) sendNewerConfig(id, revision, defaults uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if want := k.want[id]; want != nil && (want.Revision > revision || k.defaults.number > defaults) {
+		k.reconfigure(id)
+	}
+}
+
+// configDone reports whether the broker has a topic's newest settings, or needs none.
+func (k *Keeper) configDone(id uint64, done bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	want := k.want[id]
+	b, bound := k.bound.Get(id)
+	later := k.awaitDefaults && k.defaults.number == 0 // SetDefaults will reconfigure the topic
+	if want == nil || !bound || b.Gone || done && (later || k.configs.seen[id].has(want.Revision, k.defaults.number)) {
+		delete(k.configs.sending, id)
+		k.configs.noteChange()
+		return true
+	}
+	return false
+}
+
+func (k *Keeper) reconfigureOnce(ctx context.Context, id uint64) error {
+	want := k.Opened(id)
+	if want == nil || !k.bound.Has(id) {
+		return nil
+	}
+	if err := k.broker.WaitUp(ctx); err != nil {
+		return err
+	}
+	select {
+	case k.configSlots <- struct{}{}:
+		defer func() { <-k.configSlots }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	k.mu.Lock()
+	number := k.defaults.number
+	k.mu.Unlock()
+	o, err := k.lock(ctx, want.Name, id)
+	if err != nil {
+		return err
+	}
+	defer o.unlock()
+	b, bound := k.bound.Get(id)
+	if want = k.Opened(id); want == nil || !bound || b.Gone {
+		return nil
+	}
+	info, err := k.broker.Topic(ctx, want.Name)
+	switch {
+	case errors.Is(err, broker.ErrNoTopic), err == nil && info.UUID != b.UUID:
+		k.noteConfigSeen(want, number) // it gets these settings when it is created again
+		return nil
+	case err != nil:
+		return fmt.Errorf("look the topic up: %w", err)
+	}
+	return k.configure(ctx, want)
+}
+
+// brokerDefaults are the settings of topics that do not set them.
+type brokerDefaults struct {
+	own    map[string]string // on the local broker
+	all    map[string]string // in the cluster
+	number uint64            // counts the changes; 0: unknown yet
+
+	brokerDeletes bool // see SetBrokerDeletes
+}
+
+// SetDefaults sets the defaults of topic settings: own are the local broker's, all are the
+// cluster's. The broker's topics get the cluster's where they differ. The maps are never modified.
+func (k *Keeper) SetDefaults(own, all map[string]string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.defaults.number > 0 && maps.Equal(k.defaults.own, own) && maps.Equal(k.defaults.all, all) {
+		return
+	}
+	k.defaults.own, k.defaults.all = own, all
+	k.reconfigureAll()
+}
+
+// reconfigureAll notes that the defaults have changed. k.mu is held.
+func (k *Keeper) reconfigureAll() {
+	k.defaults.number++
+	k.configs.noteChange()
+	for id := range k.want {
+		k.reconfigure(id)
+	}
+}
+
+// configOf returns the settings that the broker's topic shall have, and the number of the
+// defaults that they use; known is false if the defaults are not known yet.
+func (k *Keeper) configOf(o *fsm.Open) (config map[string]string, number uint64, known bool) {
+	k.mu.Lock()
+	d := k.defaults
+	k.mu.Unlock()
+	if config = o.Config; k.awaitDefaults {
+		config = d.complete(config)
+	}
+	if !d.brokerDeletes {
+		config = withoutRetention(config)
+	}
+	return config, d.number, d.number > 0 || !k.awaitDefaults
+}
+
+// complete adds the cluster's defaults to a topic's settings. The cleanup policy is always set, so
+// that the broker begins to compact only when this node knows it. Other settings are set if the
+// broker's own default differs.
+func (d *brokerDefaults) complete(own map[string]string) map[string]string {
+	config := make(map[string]string)
+	maps.Copy(config, own)
+	for name, value := range d.all {
+		if _, set := own[name]; !set && broker.PassedOn(name) && (d.own[name] != value || broker.NeedsSetting(name, value)) {
+			config[name] = value
+		}
+	}
+	if _, set := config["cleanup.policy"]; !set && d.number == 0 {
+		config["cleanup.policy"] = "" // until the defaults are known, nothing is deleted
+	}
+	return config
+}

@@ -1,0 +1,116 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/failpoint"
+)
+
+// Remove deletes the broker's copy of a closed topic in the background. It reports whether
+// there is anything to delete, and then calls done from another goroutine. If the node stops
+// earlier, it reads the close in the log again. Feeders call it.
+func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
+	k.mu.Lock()
+	delete(k.want, c.Topic)
+	b, _ := k.bound.Get(c.Topic)
+	if b.Gone { // a log that is read again has opened it again
+		k.forget(c.Topic)
+	}
+	k.mu.Unlock()
+	if b.Gone {
+		return false
+	}
+	k.wg.Go(func() {
+		try := func() error { return k.delete(k.ctx, c.Name, c.Topic) }
+		if k.retry(try, "cannot delete a topic on the broker yet", "topic", c.Name) {
+			done()
+		}
+	})
+	return true
+}
+
+// forget drops what only a topic on the broker needs. The binding and the name stay: a log that
+// is read again must not create the topic, and the survey must not call it foreign. k.mu is held.
+func (k *Keeper) forget(id uint64) {
+	delete(k.configs.seen, id)
+	delete(k.catalogTopics, id)
+	if !k.holes.stored.Has(fsm.TP{Topic: id}) {
+		delete(k.compacted, id)
+	}
+}
+
+// RemoveDeleted deletes bound topics that the catalog has deleted. After a leader's snapshot,
+// this node may have skipped the entries that closed them. The feeder of the catalog's group
+// calls it.
+func (k *Keeper) RemoveDeleted(over func(topic uint64) bool) {
+	var gone []*fsm.Close
+	k.mu.Lock()
+	for id, b := range k.live {
+		if over(id) {
+			gone = append(gone, &fsm.Close{Topic: id, Name: b.Name})
+		}
+	}
+	k.mu.Unlock()
+	for _, c := range gone {
+		k.Remove(c, func() {})
+	}
+}
+
+// deleteOlder deletes earlier topics of the same name. The name is locked.
+func (k *Keeper) deleteOlder(ctx context.Context, name string, id uint64) error {
+	k.mu.Lock()
+	older := slices.DeleteFunc(slices.Clone(k.names[name].live), func(other uint64) bool { return other >= id })
+	k.mu.Unlock()
+	for _, o := range older {
+		if err := k.deleteLocked(ctx, name, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// delete deletes the broker's topic that id is bound to, unless another topic has the name now.
+func (k *Keeper) delete(ctx context.Context, name string, id uint64) error {
+	o, err := k.lock(ctx, name, id)
+	if err != nil {
+		return err
+	}
+	defer o.unlock()
+	return k.deleteLocked(ctx, name, id)
+}
+
+func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error {
+	b, bound := k.bound.Get(id)
+	switch {
+	case bound && b.Gone:
+		return nil
+	case !bound: // never created here, and it must not be when the log is read again
+		return k.bind(id, Binding{Name: name, Gone: true})
+	}
+	if err := k.revoke(ctx, id); err != nil {
+		return err
+	}
+	if err := k.broker.WaitUp(ctx); err != nil {
+		return err
+	}
+	info, err := k.broker.Topic(ctx, name)
+	missing := errors.Is(err, broker.ErrNoTopic) // or not listed yet; deleting a missing topic is no error
+	switch {
+	case err != nil && !missing:
+		return fmt.Errorf("look the topic up: %w", err)
+	case missing || info.UUID == b.UUID || b.wasBoundTo(info):
+		failpoint.Hit(failpoint.TopicDeleteBefore)
+		if err := k.broker.DeleteTopic(ctx, name); err != nil {
+			return fmt.Errorf("delete the topic: %w", err)
+		}
+		failpoint.Hit(failpoint.TopicDeleteAfter)
+		k.log.Info("deleted topic on the broker", "topic", name, "topic-id", id)
+	}
+	b.Gone = true
+	return k.bind(id, b)
+}

@@ -1,0 +1,154 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
+)
+
+// After DeleteRecords Kafka keeps the segment that it appends to, up to a GiB for each partition. Only
+// its own retention removes that one. So a topic without any record gets retention.bytes=0 for a
+// while. Nothing is appended until the broker has the old value again, so it has nothing to lose.
+
+// settleTime is how long a broker may take to act on a setting that it shows.
+const settleTime = 250 * time.Millisecond
+
+// showTimeout bounds one change of that setting.
+const showTimeout = time.Minute
+
+// freeing is a topic to which nothing may be appended.
+type freeing struct {
+	needed chan struct{} // a lane has a batch; capacity 1
+	over   chan struct{} // closed at the end
+}
+
+func newFreeing() *freeing { return &freeing{make(chan struct{}, 1), make(chan struct{})} }
+
+// FreeEmptied lets the broker remove the last segments of a topic whose records are all deleted, unless
+// it has done so. ends is the sum of the topic's log end offsets. The broker has that much time. idle
+// reports whether no batch is on its way to the topic; it must not call the keeper.
+func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within time.Duration, idle func() bool) error {
+	k.mu.Lock()
+	due := k.live[id].Name != "" && k.live[id].Freed != ends && k.freeing[id] == nil && !k.defaults.brokerDeletes
+	k.mu.Unlock()
+	if !due {
+		return nil
+	}
+	h, err := k.Hold(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer h.Release()
+	if empty, err := h.emptyOnTheBroker(ctx); !empty || err != nil {
+		return err
+	}
+	f, b := newFreeing(), h.binding
+	k.mu.Lock()
+	if due = k.freeing[id] == nil && idle(); due {
+		k.freeing[id] = f
+	}
+	k.mu.Unlock()
+	if !due {
+		return nil
+	}
+	b.Freeing = true
+	if err = k.bind(id, b); err == nil {
+		err = k.setRetentionBytes(ctx, b.Name, "0")
+	}
+	if err != nil {
+		within, ends = 0, b.Freed
+	}
+	k.wg.Go(func() {
+		select {
+		case <-time.After(within):
+			k.endFreeing(id, b.Name, ends)
+		case <-f.needed:
+			k.endFreeing(id, b.Name, b.Freed)
+		case <-k.ctx.Done(): // Open goes on
+		}
+	})
+	return err
+}
+
+// emptyOnTheBroker reports whether the broker has the bound topic, without records.
+func (h *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
+	info, err := h.k.broker.Topic(ctx, h.Open.Name)
+	if err != nil || !h.bound || info.UUID != h.binding.UUID {
+		return false, err
+	}
+	for n := range info.Partitions {
+		if start, end, err := h.k.broker.LogEnd(ctx, info.Name, n); err != nil || start < end {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// setRetentionBytes returns when the broker shows the value. It confirms a change before it has it.
+func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) error {
+	ctx, cancel := context.WithTimeout(ctx, showTimeout)
+	defer cancel()
+	err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, map[string]*string{"retention.bytes": &value})
+	for err == nil {
+		var own map[string]string
+		if own, err = k.broker.OwnTopicConfig(ctx, topic); err == nil && own["retention.bytes"] == value {
+			return nil
+		}
+		if !watch.Pause(ctx, minBackoff) {
+			err = context.Cause(ctx)
+		}
+	}
+	return fmt.Errorf("set retention.bytes=%s for topic %s: %w", value, topic, err)
+}
+
+// endFreeing makes the broker keep the topic's records again, and lets the lanes go on.
+func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
+	if !k.retry(func() error { return k.keepAgain(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
+		!watch.Pause(k.ctx, settleTime) {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	close(k.freeing[id].over)
+	delete(k.freeing, id)
+	if k.defaults.brokerDeletes { // it gets the topic's own value
+		delete(k.configs.seen, id)
+		k.reconfigure(id)
+	}
+	k.configs.noteChange()
+}
+
+func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {
+	if err := k.broker.WaitUp(k.ctx); err != nil {
+		return err
+	}
+	o, err := k.lock(k.ctx, name, id)
+	if err != nil {
+		return err
+	}
+	defer o.unlock()
+	b, _ := k.bound.Get(id)
+	if !b.Freeing || b.Gone { // the topic was created again, or deleted
+		return nil
+	}
+	var own map[string]string
+	if _, err = k.broker.Topic(k.ctx, name); err == nil {
+		own, err = k.broker.OwnTopicConfig(k.ctx, name)
+	}
+	if err == nil {
+		err = k.setRetentionBytes(k.ctx, name, "-1")
+	}
+	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
+		return err
+	}
+	if b.Freeing = false; own["retention.bytes"] == "0" { // otherwise new settings have cut the time short
+		b.Freed = freed
+	}
+	return k.bind(id, b)
+}

@@ -1,0 +1,187 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
+)
+
+// A broker that is to go on without Lockstep gets the topics' own settings. By these it may refuse or
+// rewrite a committed batch. So nothing is appended until it has Lockstep's again, as in emptied.go.
+
+// OwnSettings is a broker that can be given a topic's own settings.
+type OwnSettings interface {
+	SetOwnTopicConfig(ctx context.Context, name string, own map[string]string) (refused []string, err error)
+}
+
+// idleWithin is how long all topics together are given to finish the writes that are under way.
+const idleWithin = 2 * time.Second
+
+// HandBack gives the broker's topics their own settings. idle reports whether no batch is on its way to a
+// topic; it must not call the keeper. HandBack returns the topics for which that does not hold.
+func (k *Keeper) HandBack(ctx context.Context, b OwnSettings, idle func(topic uint64) bool) (busy []string, err error) {
+	k.mu.Lock()
+	live := maps.Clone(k.live)
+	k.mu.Unlock()
+	var mu sync.Mutex
+	var all errgroup.Group
+	all.SetLimit(configuringAtOnce)
+	late := time.Now().Add(idleWithin)
+	for id, binding := range live {
+		all.Go(func() error {
+			done, err := k.handBack(ctx, b, id, idle)
+			for !done && err == nil && time.Now().Before(late) && watch.Pause(ctx, minBackoff) {
+				done, err = k.handBack(ctx, b, id, idle)
+			}
+			if errors.Is(err, ErrDeleted) || errors.Is(err, broker.ErrNoTopic) {
+				return nil
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if !done && err == nil {
+				busy = append(busy, binding.Name)
+			}
+			return err
+		})
+	}
+	err = all.Wait()
+	slices.Sort(busy)
+	return busy, err
+}
+
+func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle func(uint64) bool) (done bool, err error) {
+	h, err := k.Hold(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	defer h.Release()
+	binding := h.binding
+	if info, err := k.broker.Topic(ctx, binding.Name); err != nil || info.UUID != binding.UUID {
+		return true, err // another topic has its place
+	}
+	k.mu.Lock()
+	f, own := k.configs.lent[id], k.defaults.ownSettings(h.Open)
+	again := f != nil
+	if !again && k.freeing[id] == nil && idle(id) {
+		f = newFreeing()
+		k.configs.lent[id] = f
+	}
+	k.mu.Unlock()
+	if f == nil || again && !binding.HandedBack { // in the second case it is being taken back
+		return false, nil
+	}
+	if !again {
+		k.wg.Go(func() {
+			select {
+			case <-f.needed:
+				k.takeBack(id)
+			case <-k.ctx.Done(): // Open goes on
+			}
+		})
+		binding.HandedBack = true
+		if err := k.bind(id, binding); err != nil {
+			return false, err
+		}
+	}
+	refused, err := b.SetOwnTopicConfig(ctx, binding.Name, own)
+	if len(refused) > 0 {
+		k.log.Warn("the broker refuses some of a topic's own settings", "topic", binding.Name, "settings", refused)
+	}
+	return true, err
+}
+
+// ownSettings returns a topic's settings, and the cluster's defaults where the broker's differ.
+func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
+	own := make(map[string]string)
+	for name, value := range d.all {
+		if broker.PassedOn(name) && d.own[name] != value {
+			own[name] = value
+		}
+	}
+	maps.Copy(own, o.Config)
+	if own["min.insync.replicas"] != "1" { // a single broker may refuse every write with more
+		delete(own, "min.insync.replicas")
+	}
+	return own
+}
+
+// takeBack gives the broker Lockstep's settings again, and lets the lanes go on.
+func (k *Keeper) takeBack(id uint64) {
+	if !k.retry(func() error { return k.configureAgain(id) }, "cannot give a topic lockstep's settings again yet", "topic-id", id) ||
+		!watch.Pause(k.ctx, settleTime) {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	close(k.configs.lent[id].over)
+	delete(k.configs.lent, id)
+}
+
+func (k *Keeper) configureAgain(id uint64) error {
+	if err := k.broker.WaitUp(k.ctx); err != nil {
+		return err
+	}
+	if b, _ := k.bound.Get(id); b.Gone {
+		return nil
+	}
+	h, err := k.Hold(k.ctx, id) // after a restart it fails until the log has opened the topic
+	if err != nil {
+		return err
+	}
+	defer h.Release()
+	info, err := k.broker.Topic(k.ctx, h.binding.Name)
+	if err == nil && info.UUID == h.binding.UUID {
+		err = k.showsPermissive(h)
+	}
+	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
+		return err
+	}
+	b, _ := k.bound.Get(id)
+	b.HandedBack = false
+	return k.bind(id, b)
+}
+
+// showsPermissive sends Lockstep's settings until the broker shows them: it confirms a change
+// before it has it.
+func (k *Keeper) showsPermissive(h *Locked) error {
+	if h.Open.Revision < h.binding.Revision {
+		return errors.New("the log is being read again, and newer settings follow")
+	}
+	for attempt := range showAttempts {
+		changed, _, known, err := k.applyConfig(k.ctx, h.Open)
+		if err == nil && !known {
+			err = fmt.Errorf("the defaults of topic %s are not known yet", h.Open.Name)
+		}
+		if err != nil || !changed {
+			return err
+		}
+		watch.Pause(k.ctx, minBackoff<<attempt)
+	}
+	return nil // it does not take them all, and never did
+}
+
+// showAttempts make about five seconds.
+const showAttempts = 8
+
+// WithFillers counts the topics that may have fillers above their log start.
+func (k *Keeper) WithFillers() (n int) {
+	k.mu.Lock()
+	ids := slices.Collect(maps.Keys(k.live))
+	k.mu.Unlock()
+	for _, id := range ids {
+		if k.MayHaveFillers(id) {
+			n++
+		}
+	}
+	return n
+}

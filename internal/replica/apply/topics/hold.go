@@ -1,0 +1,129 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/failpoint"
+)
+
+// ErrDeleted is returned for a topic that the log closed.
+var ErrDeleted = errors.New("the topic was deleted")
+
+// ErrNotOurs is returned when a rebuild would delete a topic with records that this node did
+// not create.
+var ErrNotOurs = errors.New("the broker's topic of that name was not made by lockstep")
+
+// nameOwner serialises the work on one name.
+type nameOwner struct {
+	busy   chan struct{} // capacity 1: has a token while a goroutine works
+	newest uint64        // newest topic that ever had the name
+	live   []uint64      // topics of that name in Keeper.live; guarded by Keeper.mu
+}
+
+// owner returns the owner of a name, and notes that topic id has or had it. k.mu is held, or no
+// other goroutine knows k yet.
+func (k *Keeper) owner(name string, id uint64) *nameOwner {
+	o := k.names[name]
+	if o == nil {
+		o = &nameOwner{busy: make(chan struct{}, 1)}
+		k.names[name] = o
+	}
+	o.newest = max(o.newest, id)
+	return o
+}
+
+// lock waits for the exclusive right to work on a name.
+func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, error) {
+	k.mu.Lock()
+	o := k.owner(name, id)
+	k.mu.Unlock()
+	select {
+	case o.busy <- struct{}{}:
+		return o, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (o *nameOwner) unlock() { <-o.busy }
+
+// Locked is a topic on whose name no other goroutine works until Release.
+type Locked struct {
+	Open *fsm.Open // the topic as the log opened it
+
+	k       *Keeper
+	owner   *nameOwner
+	binding Binding
+	bound   bool
+}
+
+// Hold waits for the exclusive right to work on a topic.
+func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
+	want := k.Opened(id)
+	if want == nil {
+		return nil, ErrDeleted
+	}
+	o, err := k.lock(ctx, want.Name, id)
+	if err != nil {
+		return nil, err
+	}
+	h := &Locked{k: k, owner: o}
+	h.binding, h.bound = k.bound.Get(id)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	// A newer topic of that name exists only if this one was closed everywhere.
+	if h.Open = k.want[id]; h.Open == nil || h.binding.Gone || o.newest > id {
+		o.unlock()
+		return nil, ErrDeleted
+	}
+	return h, nil
+}
+
+// Release lets the next goroutine work on the name.
+func (h *Locked) Release() { h.owner.unlock() }
+
+// MayDelete returns an error unless the broker's topic is the bound one or empty.
+func (h *Locked) MayDelete(ctx context.Context) error {
+	k, want := h.k, h.Open
+	info, err := k.broker.Topic(ctx, want.Name)
+	switch {
+	case errors.Is(err, broker.ErrNoTopic):
+		return nil
+	case err != nil:
+		return fmt.Errorf("look the topic up: %w", err)
+	}
+	if earlier, err := k.isEarlierReplica(ctx, h.binding, want, info); earlier || err != nil {
+		return err
+	}
+	if h.bound {
+		if ours, err := k.matchesBinding(ctx, h.binding, want, info, 0); ours || err != nil {
+			return err
+		}
+	}
+	for n := range info.Partitions {
+		start, end, err := k.broker.LogEnd(ctx, want.Name, n)
+		if err != nil {
+			return fmt.Errorf("read the log end offset: %w", err)
+		}
+		if end > start {
+			return fmt.Errorf("topic %q, partition %d: %w, and it holds records: move it away, or have it deleted by force", want.Name, n, ErrNotOurs)
+		}
+	}
+	return nil
+}
+
+// Recreate deletes the topic on the broker, creates it again and binds it.
+func (h *Locked) Recreate(ctx context.Context) error {
+	if err := h.k.revoke(ctx, h.Open.Topic); err != nil {
+		return err
+	}
+	if err := h.k.broker.DeleteTopic(ctx, h.Open.Name); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.RebuildDeleted)
+	return h.k.create(ctx, h.Open.Topic, h.Open)
+}

@@ -1,0 +1,88 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"maps"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+// The log decides what is deleted, so the broker's topics keep everything until they get
+// DeleteRecords. That request needs delete in the cleanup policy. It is always there, and so a
+// deletion never depends on when a setting reaches the broker.
+
+// withoutRetention returns settings by which a broker deletes nothing by time or size.
+func withoutRetention(config map[string]string) map[string]string {
+	if mutant.On(mutant.BrokersDelete) {
+		return config
+	}
+	out := map[string]string{}
+	maps.Copy(out, config)
+	out["retention.ms"], out["retention.bytes"] = "-1", "-1"
+	if broker.NamesCompact(config) {
+		out["cleanup.policy"] = "compact,delete"
+	}
+	return out
+}
+
+// SetBrokerDeletes says whether the broker shall delete by the topics' retention itself.
+func (k *Keeper) SetBrokerDeletes(deletes bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.defaults.brokerDeletes == deletes {
+		return
+	}
+	k.defaults.brokerDeletes = deletes
+	for _, f := range k.freeing {
+		watch.Signal(f.needed)
+	}
+	if k.defaults.number > 0 || !k.awaitDefaults { // otherwise SetDefaults follows
+		k.reconfigureAll()
+	}
+}
+
+// AwaitConfigured returns when the broker has the newest settings of all its topics.
+func (k *Keeper) AwaitConfigured(ctx context.Context) error {
+	for {
+		k.mu.Lock()
+		_, changed := k.configs.changed.Changed()
+		done := len(k.configs.sending)+len(k.freeing) == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
+		k.mu.Unlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// SettingsAwaited returns nil if the broker may get more records of a topic. Otherwise it has settings
+// by which it might delete them, or compact records that the log's settings keep. The channel is closed
+// when that may have changed.
+func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if f := cmp.Or(k.freeing[id], k.configs.lent[id]); f != nil {
+		watch.Signal(f.needed)
+		return f.over
+	}
+	want, mark := k.want[id], k.compacted[id]
+	if want == nil || mark == nil || !mark.Load() || mutant.On(mutant.BrokersDelete) {
+		return nil
+	}
+	if s, seen := k.configs.seen[id]; seen && s.has(want.Revision, k.defaults.number) {
+		return nil
+	}
+	// Until the defaults are known no settings are sent. Unchanged ones that compact need not wait.
+	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
+		return nil
+	}
+	_, changed := k.configs.changed.Changed()
+	return changed
+}

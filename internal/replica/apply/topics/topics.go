@@ -1,0 +1,290 @@
+// Package topics keeps the local broker's topics as the log says. It creates and extends them when
+// partitions are opened, gives them their settings, and deletes them when they are closed.
+//
+// One goroutine at a time works on a name (hold.go), and lanes append only with a permit
+// (permits.go). So a topic that is created again under its old name never meets the old one.
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/store"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
+)
+
+// Broker is the local broker. Any goroutine may call its methods.
+type Broker interface {
+	// WaitUp returns when the broker is reachable.
+	WaitUp(ctx context.Context) error
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
+	ExtendTopic(ctx context.Context, name string, total int32) error
+	DeleteTopic(ctx context.Context, name string) error
+	AlterConfig(ctx context.Context, kind kmsg.ConfigResourceType, name string, config map[string]*string) error
+	OwnTopicConfig(ctx context.Context, name string) (map[string]string, error)
+	// EnsureTopicConfig gives the topic the settings that CreateTopic would give it. It reports
+	// whether the topic had others.
+	EnsureTopicConfig(ctx context.Context, name string, config map[string]string) (changed bool, err error)
+}
+
+// Config of a Keeper.
+type Config struct {
+	Self   int32 // this node's id
+	Broker Broker
+	File   *store.File
+	// AwaitDefaults says that SetDefaults will be called. Until then no settings are changed, and a
+	// new topic without a cleanup policy deletes nothing.
+	AwaitDefaults bool
+	Logger        hclog.Logger
+}
+
+// Keeper keeps the broker's topics as the log says. Any goroutine may call its methods.
+type Keeper struct {
+	ctx    context.Context
+	broker Broker
+	log    hclog.Logger
+	wg     sync.WaitGroup
+
+	self          int32
+	awaitDefaults bool
+	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
+
+	bound *store.Table[uint64, Binding]
+	holes holeMarks
+
+	mu        sync.Mutex           // guards what follows
+	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
+	names     map[string]*nameOwner
+	permits   map[uint64]*topicPermits
+	live      map[uint64]Binding // the bindings that are not Gone; the table keeps the others for ever
+	uuids     map[[16]byte]int   // how many bindings have an id of the broker, Gone or not
+	defaults  brokerDefaults
+	compacted map[uint64]*atomic.Bool // topics whose log may have holes; see compaction.go
+	freeing   map[uint64]*freeing     // see emptied.go
+
+	configs       configProgress
+	catalogTopics map[uint64]int32 // partition counts that CreateCatalogTopics has handled
+}
+
+// Open reads the stored bindings. Work in the background ends with the context.
+func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
+		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
+		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
+		live: make(map[uint64]Binding), holes: holeMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), lent: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
+	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
+		return nil, err
+	}
+	if k.holes.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
+		return nil, err
+	}
+	for id, b := range k.bound.All() {
+		k.index(id, b)
+	}
+	for tp, compacted := range k.holes.stored.All() {
+		if !compacted {
+			k.holes.onlyLost[tp.Topic] = true
+		}
+		k.compacted[tp.Topic] = new(atomic.Bool)
+		k.compacted[tp.Topic].Store(true)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, b := range k.live {
+		if b.Freeing {
+			k.freeing[id] = newFreeing()
+			k.wg.Go(func() { k.endFreeing(id, b.Name, b.Freed) })
+		}
+		if b.HandedBack {
+			k.configs.lent[id] = newFreeing()
+			k.wg.Go(func() { k.takeBack(id) })
+		}
+	}
+	return k, nil
+}
+
+// Wait returns when the work in the background has ended. The context of Open has ended.
+func (k *Keeper) Wait() { k.wg.Wait() }
+
+// Pauses of retry.
+const minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
+
+// retry calls try until it succeeds, and logs each error. It reports false if the keeper stops first.
+func (k *Keeper) retry(try func() error, message string, args ...any) bool {
+	for backoff := minBackoff; k.ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+		err := try()
+		if err == nil {
+			return true
+		}
+		k.log.With(args...).Debug(message, "error", err)
+		watch.Pause(k.ctx, backoff)
+	}
+	return false
+}
+
+// NoteOpened notes that the log opened partitions of a topic or changed its settings. Feeders
+// call it.
+func (k *Keeper) NoteOpened(o *fsm.Open) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	old := k.want[o.Topic]
+	k.want[o.Topic] = MergeOpens(old, o)
+	k.compactedMarkLocked(o)
+	k.owner(o.Name, o.Topic)
+	if old != nil && old.Revision < o.Revision {
+		k.reconfigure(o.Topic)
+	}
+}
+
+// Opened returns a topic with its newest settings, nil if the log has not opened it or closed it.
+func (k *Keeper) Opened(id uint64) *fsm.Open {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.want[id]
+}
+
+// Ensure returns when the broker has the partition, in the bound topic, with a permit to
+// append. A repair.QuarantineError means that the broker has a foreign topic of that name.
+func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
+	h, err := k.Hold(ctx, tp.Topic)
+	if err != nil {
+		return nil, err
+	}
+	defer h.Release()
+	b, bound, want := h.binding, h.bound, h.Open
+	if err := k.deleteOlder(ctx, want.Name, tp.Topic); err != nil {
+		return nil, err
+	}
+	info, err := k.broker.Topic(ctx, want.Name)
+	if err == nil && bound {
+		bound, err = k.matchesBinding(ctx, b, want, info, tp.Partition)
+	}
+	switch {
+	case errors.Is(err, broker.ErrNoTopic):
+		err = k.createAgain(ctx, tp.Topic, bound, want)
+	case err != nil:
+		err = fmt.Errorf("look the topic up: %w", err)
+	case !bound:
+		err = k.takeOver(ctx, tp.Topic, want)
+	default:
+		if err = k.extend(ctx, info, want); err == nil {
+			err = k.configure(ctx, want)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return k.permit(tp.Topic), nil
+}
+
+// createAgain creates a topic that the broker lacks.
+func (k *Keeper) createAgain(ctx context.Context, id uint64, bound bool, want *fsm.Open) error {
+	if bound {
+		k.log.Warn("the broker lost a topic: creating it again", "topic", want.Name)
+	}
+	if err := k.revoke(ctx, id); err != nil {
+		return err
+	}
+	return k.create(ctx, id, want)
+}
+
+func (k *Keeper) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Open) error {
+	if info.Partitions >= want.Total {
+		return nil
+	}
+	if err := k.broker.ExtendTopic(ctx, want.Name, want.Total); err != nil {
+		return fmt.Errorf("extend the topic to %d partitions: %w", want.Total, err)
+	}
+	return nil
+}
+
+// create creates the topic on the broker, then binds it. A crash in between leaves an empty
+// topic, which takeOver replaces.
+func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
+	failpoint.Hit(failpoint.TopicCreateBefore)
+	config, defaults, _ := k.configOf(want)
+	if broker.NamesCompact(config) {
+		if err := k.NoteCompacted(want); err != nil {
+			return err
+		}
+	}
+	info, err := k.broker.CreateTopic(ctx, want.Name, want.Total, config)
+	if err != nil {
+		return fmt.Errorf("create the topic: %w", err)
+	}
+	failpoint.Hit(failpoint.TopicCreateAfter)
+	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config), Revision: want.Revision}); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.TopicBindAfter)
+	k.noteConfigSeen(want, defaults)
+	k.sendNewerConfig(id, want.Revision, defaults)
+	k.log.Info("created topic on the broker", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
+	return nil
+}
+
+// takeOver handles a topic on the broker that is not bound. It replaces an empty one. One with
+// records stays as it is, unless an adoption decided about it.
+func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
+	if err := k.revoke(ctx, id); err != nil {
+		return err
+	}
+	info, err := k.broker.Topic(ctx, want.Name)
+	if err != nil {
+		return fmt.Errorf("look the topic up: %w", err)
+	}
+	ends := make([]int64, info.Partitions)
+	for n := range info.Partitions {
+		if _, ends[n], err = k.broker.LogEnd(ctx, want.Name, n); err != nil {
+			return fmt.Errorf("read the log end offset: %w", err)
+		}
+	}
+	b, _ := k.bound.Get(id)
+	if earlier, err := k.isEarlierReplica(ctx, b, want, info); err != nil {
+		return err
+	} else if earlier && foreigntopics.HasRecords(ends) {
+		// It may be the very replica that was rebuilt because it was wrong.
+		return repair.CauseDivergent.Errorf("the broker has an earlier replica of the topic again, as after the restore of a backup")
+	}
+	if done, err := k.takeAdopted(ctx, id, want, info, ends); done || err != nil {
+		return err
+	}
+	if foreigntopics.HasRecords(ends) {
+		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
+	}
+	k.logReplaced(ctx, info)
+	if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
+		return fmt.Errorf("delete the empty topic: %w", err)
+	}
+	return k.create(ctx, id, want)
+}
+
+// logReplaced names what an empty topic has, so that an operator can set it again. One partition without
+// settings is what a reader leaves behind.
+func (k *Keeper) logReplaced(ctx context.Context, info broker.TopicInfo) {
+	level, args := hclog.Info, []any{"topic", info.Name, "partitions", info.Partitions}
+	own, err := k.broker.OwnTopicConfig(ctx, info.Name)
+	if args = append(args, "settings", own); err != nil {
+		args = append(args, "error", err)
+	}
+	if info.Partitions > 1 || len(own) > 0 || err != nil {
+		level = hclog.Warn
+	}
+	k.log.Log(level, "replacing an empty topic that lockstep did not create", args...)
+}

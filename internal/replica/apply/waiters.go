@@ -1,0 +1,54 @@
+package apply
+
+import (
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/queue"
+)
+
+// waiter waits until the broker has a partition's log up to an offset.
+type waiter struct {
+	end int64
+	at  fsm.LogPosition // of the batch that ends there; zero: any batch will do
+	fn  func(error)
+}
+
+// truncatedBy reports whether c removed the awaited batch. Batches after c in the log may use its
+// offsets again.
+func (w *waiter) truncatedBy(c queue.Truncation) bool {
+	return w.end > c.Offset && w.at.Before(c.Place())
+}
+
+// skippedBy reports whether this node skipped the entry of the awaited batch, and with it a
+// possible truncation.
+func (w *waiter) skippedBy(skipped uint64) bool { return w.at.Index > 0 && w.at.Index <= skipped }
+
+// waiters are guarded by their lane's mu, until they are taken out.
+type waiters []waiter
+
+// take removes and returns the waiters that match.
+func (ws *waiters) take(match func(*waiter) bool) waiters {
+	var taken waiters
+	keep := (*ws)[:0]
+	for _, w := range *ws {
+		if match(&w) {
+			taken = append(taken, w)
+		} else {
+			keep = append(keep, w)
+		}
+	}
+	clear((*ws)[len(keep):])
+	*ws = keep
+	return taken
+}
+
+// reached removes and returns the waiters whose offset is at or below end.
+func (ws *waiters) reached(end int64) waiters {
+	return ws.take(func(w *waiter) bool { return w.end <= end })
+}
+
+// answer calls the waiters. The caller holds no lock.
+func (ws waiters) answer(err error) {
+	for _, w := range ws {
+		w.fn(err)
+	}
+}

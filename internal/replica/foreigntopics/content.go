@@ -1,0 +1,306 @@
+package foreigntopics
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/kafkawire"
+)
+
+// Content is one topic on a broker, read completely.
+type Content struct {
+	CopyID       string                  `json:"uuid"`             // see CopyID
+	Config       map[string]string       `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
+	Partitions   []fsm.AdoptedPartition  `json:"partitions"`
+	Offsets      []fsm.AdoptedOffset     `json:"offsets,omitempty"`       // committed offsets of consumer groups
+	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
+	ShareDoubts  []broker.ShareDoubt     `json:"share_doubts,omitempty"`
+	// Stamped says that some records have the broker's time (LogAppendTime).
+	Stamped bool `json:"stamped,omitempty"`
+	// Transactions says that only flat copies can be made of it; see fsm.Adopted. Fillers need that, too.
+	Transactions bool `json:"transactions,omitempty"`
+	// Open describes a transaction that has not ended, empty if there is none.
+	Open string `json:"open,omitempty"`
+	// IDTaken says that an earlier cluster wrote it under the same topic id, and the broker would take
+	// the new applier for that one.
+	IDTaken bool `json:"id_taken,omitempty"`
+	// Problem is why the topic cannot be adopted, empty if it can.
+	Problem string `json:"problem,omitempty"`
+
+	KnownAs      fsm.KnownAs `json:"known_as,omitzero"`
+	LastProducer int64       `json:"last_producer,omitempty"` // the highest id of a client
+	// Senders are the last batches of each partition's idempotent producers, and Bytes what was read.
+	// Only the node that read the topic has them.
+	Senders [][]fsm.AdoptedBatch `json:"-"`
+	Bytes   int64                `json:"-"`
+	// Batches were read, and Fillers are the offsets below the log ends that no record has. Likewise.
+	Batches int64 `json:"-"`
+	Fillers int64 `json:"-"`
+}
+
+// Scan reads a whole topic, as it would be adopted under a topic id of the catalog. Scans
+// under the same id have comparable hashes.
+func (s *Scanner) Scan(ctx context.Context, name string, topic uint64) (*Content, error) {
+	for try := 1; ; try++ {
+		out, err := s.scanOnce(ctx, name, topic)
+		if err != nil || out.Problem != "" || out.Open != "" {
+			return out, err
+		}
+		// A transaction that ended during the read is neither open nor within the log that was read.
+		_, ends, err := s.b.LogEnds(ctx, name, int32(len(out.Partitions)))
+		if err != nil {
+			return nil, fmt.Errorf("read the log end offsets again: %w", err)
+		}
+		grown := false
+		for n, p := range out.Partitions {
+			grown = grown || ends[int32(n)] != p.End
+		}
+		if grown && try == maxScans {
+			out.Problem = "grows while it is read: something writes to it"
+		}
+		if !grown || try == maxScans {
+			return out, nil
+		}
+	}
+}
+
+// maxScans is how often a topic is read that grows meanwhile.
+const maxScans = 3
+
+func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Content, error) {
+	info, err := s.b.Topic(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("look the topic up: %w", err)
+	}
+	if s.owner.IsBound(info) {
+		return &Content{Problem: "it is one of lockstep's already"}, nil
+	}
+	out, err := s.readTopic(ctx, info, topic)
+	if err != nil || out.Problem != "" {
+		return out, err
+	}
+	ends := make([]int64, info.Partitions)
+	for n := range out.Partitions {
+		if ends[n] = out.Partitions[n].End; out.Transactions {
+			beginHashAtEnd(&out.Partitions[n])
+		}
+	}
+	out.CopyID = CopyID(s.self, info.UUID, ends)
+	if err := s.addOffsets(ctx, out, name, info.Partitions); err != nil {
+		return nil, err
+	}
+	configs, err := s.b.GroupConfigs(ctx)
+	for group, config := range configs {
+		out.GroupConfigs = append(out.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
+	}
+	return out, err
+}
+
+// Inspect reads a whole topic for its settings, its producers and what stands in the way of an adoption.
+// Clients may write to it meanwhile, and it may be adopted already.
+func (s *Scanner) Inspect(ctx context.Context, name string) (*Content, error) {
+	info, err := s.b.Topic(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("look the topic up: %w", err)
+	}
+	return s.readTopic(ctx, info, 0)
+}
+
+// partitionsAtOnce is how many partitions of a topic are read at the same time.
+const partitionsAtOnce = 4
+
+func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic uint64) (out *Content, err error) {
+	out = &Content{KnownAs: fsm.KnownAs{ID: info.UUID, Epochs: info.Epochs}}
+	if out.Config, err = s.b.OwnTopicConfig(ctx, info.Name); err != nil {
+		return nil, err
+	}
+	synonyms.SplitTimestampDifference(out.Config, "")
+	all, err := s.b.TopicConfig(ctx, info.Name)
+	if err != nil {
+		return nil, err
+	}
+	compacted := broker.NamesCompact(all)
+	if compacted {
+		out.Config["cleanup.policy"] = all["cleanup.policy"]
+	}
+	read := make([]*partitionScan, info.Partitions)
+	readers, reading := errgroup.WithContext(ctx)
+	readers.SetLimit(partitionsAtOnce)
+	for n := range info.Partitions {
+		readers.Go(func() (err error) {
+			read[n], err = s.read(reading, info.Name, topic, n, compacted)
+			return err
+		})
+	}
+	if err := readers.Wait(); err != nil {
+		return nil, err
+	}
+	for n, r := range read {
+		out.Partitions, out.Stamped, out.Bytes = append(out.Partitions, r.p), out.Stamped || r.stamped, out.Bytes+r.total
+		out.Batches, out.Fillers = out.Batches+r.batches, out.Fillers+r.p.End-r.records
+		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
+		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
+			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
+			return out, nil
+		}
+	}
+	return out, s.noteProducers(ctx, info.Name, topic, out, read)
+}
+
+// beginHashAtEnd drops what flat copies will not have: the last batch, and the hashes within the log.
+func beginHashAtEnd(p *fsm.AdoptedPartition) {
+	if p.Last, p.HashPoints = (partlog.Header{}), nil; p.End > 0 {
+		p.HashPoints = []partlog.HashPoint{partlog.Position{Offset: p.End, Next: partlog.Adopted(p.End), Hash: p.Hash}.Point()}
+	}
+}
+
+func (s *Scanner) addOffsets(ctx context.Context, out *Content, name string, partitions int32) (err error) {
+	var committed []broker.GroupOffset
+	if all := s.settled.Load(); all != nil {
+		committed = (*all)[name]
+	} else if committed, err = s.b.TopicOffsets(ctx, name, partitions); err != nil {
+		return err
+	}
+	for _, o := range committed {
+		out.Offsets = append(out.Offsets, fsm.AdoptedOffset{Group: []byte(o.Group), Partition: o.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata), Share: o.Share})
+	}
+	out.ShareDoubts = broker.ShareDoubts(committed)
+	return nil
+}
+
+// read reads one partition.
+func (s *Scanner) read(ctx context.Context, name string, topic uint64, n int32, compacted bool) (*partitionScan, error) {
+	start, end, err := s.b.LogEnd(ctx, name, n)
+	if err != nil {
+		return nil, fmt.Errorf("read the log end offset: %w", err)
+	}
+	r := &partitionScan{topic: topic, compacted: compacted, p: fsm.AdoptedPartition{Start: start, End: end}, pos: start}
+	if start < end {
+		err = s.b.Batches(ctx, name, n, start, end, func(raw []byte) error {
+			if r.problem == "" {
+				r.problem = r.take(raw)
+			}
+			return ctx.Err()
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read partition %d: %w", n, err)
+	}
+	if !compacted && r.problem == "" {
+		if r.pos != end {
+			r.problem = fmt.Sprintf("has nothing between offsets %d and %d", r.pos, end)
+		}
+		r.addHashPoint()
+	}
+	return r, nil
+}
+
+// partitionScan is the read of one partition. It belongs to one goroutine.
+type partitionScan struct {
+	topic            uint64
+	compacted        bool
+	p                fsm.AdoptedPartition
+	pos              int64 // after the last batch
+	stamped          bool  // the broker set some timestamps
+	bytes            int64 // since the newest hash point
+	spacing          int64 // bytes between two hash points
+	total            int64 // all bytes
+	batches, records int64
+	senders          senders
+	problem          string
+
+	transactions, idTaken bool // as in Content
+}
+
+// maxAdoptedBatch is the largest batch that can be copied (configs.MaxEntryBytesCeiling).
+const maxAdoptedBatch = 30 << 20
+
+// take takes the next batch. It returns why the batch cannot be adopted, empty if it can.
+func (r *partitionScan) take(raw []byte) string {
+	b, _, err := kafkawire.ParseBatch(raw)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", r.pos, err)
+	case !b.ChecksumOK():
+		return fmt.Sprintf("is damaged at offset %d: the batch does not have its checksum", b.BaseOffset())
+	case b.IsControl() && b.Count() > 0 && partlog.Of(b).Outcome == partlog.Undecided:
+		return fmt.Sprintf("has a control batch at offset %d that is no transaction's marker", b.BaseOffset())
+	case len(b) > maxAdoptedBatch:
+		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
+	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
+		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), r.p.End)
+	case !r.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
+		return fmt.Sprintf("has holes at offset %d, though it is not compacted", r.pos)
+	}
+	if !r.compacted && r.spacing == 0 { // the first batch
+		r.spacing = fsm.HashPointBytes
+		if b.BaseOffset() == r.p.Start && r.p.Start > 0 {
+			r.addHashPoint()
+		}
+	}
+	r.total, r.batches, r.records = r.total+int64(len(b)), r.batches+1, r.records+min(int64(b.Count()), partlog.LastOffset(b)+1-r.p.Start)
+	r.senders.note(b)
+	r.transactions = r.transactions || partlog.NeedsFlatCopy(b) || !r.compacted && (b.IsFiller() || emptiedFiller(b))
+	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
+		r.idTaken = sender.InTheWay(r.topic, r.p.End) // the last one counts
+	}
+	r.stamped = r.stamped || b.TimestampTypeAppend()
+	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
+	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a flat copy makes its own batches of these
+		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
+	}
+	it := partlog.Of(b)
+	after := partlog.Position{Offset: r.pos, Hash: r.p.Hash}.Advance(it)
+	r.pos, r.p.Hash, r.bytes = after.Offset, after.Hash, r.bytes+int64(it.Length)
+	r.p.Last = partlog.Header{}
+	if r.pos == r.p.End && partlog.IsComplete(b) {
+		r.p.Last = it.Header
+	}
+	if !r.compacted && r.bytes >= r.spacing {
+		r.addHashPoint()
+	}
+	return ""
+}
+
+// emptiedFiller reports whether lockstep leave has emptied the batch, in a flat copy or after a loss.
+func emptiedFiller(b kafkawire.Batch) bool {
+	_, ours := partlog.TopicOf(b)
+	return b.Count() == 0 && ours
+}
+
+// addHashPoint adds a hash point at pos, unless there is one. If the list is full but for the
+// last place, which is for the log end, it drops every second one.
+func (r *partitionScan) addHashPoint() {
+	r.bytes = 0
+	c := &r.p.HashPoints
+	if r.pos == 0 || len(*c) > 0 && (*c)[len(*c)-1].Offset == r.pos {
+		return
+	}
+	if len(*c) >= fsm.MaxAdoptedHashPoints-1 && r.pos < r.p.End {
+		kept := (*c)[:0]
+		for i, m := range *c {
+			if i%2 == 1 {
+				kept = append(kept, m)
+			}
+		}
+		*c = kept
+		r.spacing *= 2
+	}
+	*c = append(*c, partlog.Position{Offset: r.pos, Next: partlog.Adopted(r.pos), Hash: r.p.Hash}.Point())
+}
+
+// SameLog reports whether two scans under one topic id found the same records at the same
+// offsets.
+func SameLog(a, b []fsm.AdoptedPartition) bool {
+	return slices.EqualFunc(a, b, func(x, y fsm.AdoptedPartition) bool {
+		return x.Start == y.Start && x.End == y.End && x.Hash == y.Hash
+	})
+}

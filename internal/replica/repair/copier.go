@@ -1,0 +1,311 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// Peers are the other nodes, as copying needs them. Any goroutine may call the methods.
+type Peers interface {
+	// Complete returns the nodes that hold all of a partition, best first.
+	Complete(tp fsm.TP) []int32
+	// Call sends a request to a node's Serve and returns the answer.
+	Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error)
+}
+
+// CopyBroker is the local broker, as copying needs it. Any goroutine may call its methods.
+type CopyBroker interface {
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
+	RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f broker.Fates, err error)
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
+	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error)
+}
+
+// CopyConfig says how copying reaches the other nodes.
+type CopyConfig struct {
+	Peers          Peers
+	Broker         CopyBroker
+	Method         uint8 // Serve is registered under it on every node
+	BytesPerSecond int64 // for all copies to this node; 0: no limit
+	// Reads and Writes give way to the clients. nil: they do not.
+	Reads, Writes *throttle.Gate
+	// Memory is for the batches of all copies, until they are pushed. 0: nothing is read ahead.
+	Memory int64
+	// Room returns when the broker's disk may get that many bytes. It tells show why it waits, and "" afterwards.
+	// nil: there is always room. Any goroutine may call it.
+	Room func(ctx context.Context, bytes int64, show func(why string)) error
+	// HolesKnown reports whether every node understands the answer that a log may have holes.
+	// nil: no. Any goroutine may call it.
+	HolesKnown func() bool
+	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
+	Alone func() bool
+	// Loss returns the accepted loss of a partition. nil: none is ever accepted. Any goroutine may call it.
+	Loss func(fsm.TP) (fsm.Loss, bool)
+	// Forget commits fsm.ForgetLostBatches. It is set with Loss.
+	Forget func(context.Context, fsm.Loss) error
+	// KeepsLost reports whether the catalog keeps lost ranges, and Lose adds one. They are set with Loss.
+	KeepsLost func() bool
+	Lose      func(context.Context, fsm.Loss) error
+	Self      int32
+}
+
+const (
+	// AnswersAtOnce is how many requests of other nodes are answered at the same time.
+	AnswersAtOnce = 4
+
+	// maxBufferedBytes may wait in memory for the hash point that proves them. In a large partition,
+	// hash points are further apart. Then batches are appended before they are proved, and the
+	// partition is quarantined if the copy turns out wrong.
+	maxBufferedBytes = 4 << 20
+
+	copyCallTimeout = 30 * time.Second
+)
+
+// Copier copies missing parts of the local broker's logs from peers.
+type Copier struct {
+	ctx       context.Context // ends when the node stops
+	cfg       CopyConfig
+	log       hclog.Logger
+	limiter   *rateLimiter
+	slots     chan struct{} // one token for each lane that copies
+	large     chan struct{} // one token for each of largeLanes
+	answering chan struct{} // one token for each request that is being answered
+	comparing chan struct{} // a token while keys are compared
+
+	mu        sync.Mutex // guards what follows
+	runs      map[fsm.TP]*copyRun
+	salvaged  map[fsm.TP]*salvaged
+	logStarts map[fsm.TP]int64 // where copied logs began at the peer, since the start
+	total     int64            // bytes received since the start
+	ended     int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
+	byteRate  meter            // of received bytes
+	costRate  meter            // of pushed batches, by throttle.Cost
+	read      sample           // of all answers since no copy ran
+}
+
+// NewCopier returns a Copier that answers other nodes until ctx ends.
+func NewCopier(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Copier {
+	limiter := newRateLimiter(cfg.BytesPerSecond)
+	limiter.gate = cfg.Reads
+	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
+		slots: make(chan struct{}, cfg.lanes()), large: make(chan struct{}, largeLanes),
+		answering: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
+		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
+}
+
+// errRetry means that the copy must begin again.
+var errRetry = errors.New("the copy begins again")
+
+// Fill calls push for every batch of a partition from offset from up to want.NextOffset, in
+// order, as a peer's broker has it, and with its base offset. It proves the batches with the
+// hashes in want. last is the last batch on the local broker, nil if there is none to compare. If
+// a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It returns a
+// QuarantineError if the local broker's log is wrong.
+func (c *Copier) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
+	whole := !p.Compacted()
+	err := c.fillFrom(ctx, p, from, last, want, push)
+	if _, wrong := errors.AsType[*QuarantineError](err); wrong && whole && p.Compacted() {
+		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // holes looked like faults
+	}
+	return err
+}
+
+func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
+	flat := last != nil && partlog.Of(last).ByCopier()
+	if flat || last != nil && partlog.LastOffset(last)+1 != from {
+		last = nil // a batch made here
+	}
+	r := &copyRun{c: c, p: p, want: want, last: last, failed: make(map[int32]bool)}
+	r.push = r.whenRoom(ctx, push)
+	if from == 0 {
+		c.forgetLogStart(p.TP())
+	}
+	r.register(from)
+	defer r.unregister()
+	defer c.forgetSalvage(p.TP())
+	if err := r.anchor(ctx, partlog.Position{Offset: from, Flat: flat}); err != nil {
+		return err
+	}
+	backoff := minCopyPause
+	for r.at.Offset < want.NextOffset {
+		before := r.at.Offset
+		problem, err := r.tryPeers(ctx)
+		if err == nil && r.at.Offset < want.NextOffset {
+			err = r.passLoss(ctx)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil:
+			return err
+		case r.at.Offset >= want.NextOffset:
+			return nil
+		case r.at.Offset > before:
+			backoff = minCopyPause
+		}
+		r.showPeer(-1, problem)
+		p.ShowCopyError(problem)
+		if !watch.Pause(ctx, backoff) {
+			return context.Cause(ctx)
+		}
+		backoff = min(2*backoff, maxCopyPause)
+	}
+	return nil
+}
+
+const (
+	minCopyPause = 100 * time.Millisecond
+	maxCopyPause = 5 * time.Second
+)
+
+// errUndecided means that a peer's log differs from the local broker's, and that it is unknown
+// which of them is right.
+var errUndecided = errors.New("the peer's log is not what the local broker holds")
+
+// badPeerLog says how a peer's log differs from the committed log.
+type badPeerLog struct{ reason string }
+
+func (w *badPeerLog) Error() string { return w.reason }
+
+func badPeerLogf(format string, args ...any) error { return &badPeerLog{fmt.Sprintf(format, args...)} }
+
+const noCompletePeer = "no other node says that it holds all of the partition"
+
+// tryPeers asks each complete peer once, until everything is copied. If no peer had everything,
+// problem says why. An error ends the copy.
+func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
+	problem = noCompletePeer
+	asked, against, gaps := 0, 0, 0
+	for _, node := range r.c.sources(r.p.TP()) {
+		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
+			return "", nil
+		}
+		before := r.at.Offset
+		err := r.copyFrom(ctx, node)
+		var quarantine *QuarantineError
+		var bad *badPeerLog
+		var pushed *pushError
+		switch {
+		case err == nil:
+			return "", nil
+		case errors.As(err, &pushed):
+			return "", pushed.err
+		case errors.As(err, &quarantine):
+			return "", err
+		case ctx.Err() != nil:
+			return "", nil
+		case errors.As(err, &bad):
+			r.c.log.Warn("a peer's broker does not hold what was committed: copying from another one",
+				"topic", r.p.Topic(), "partition", r.p.TP().Partition, "node", node, "reason", bad.reason)
+		case errors.Is(err, errUndecided):
+			against++
+		case errors.Is(err, errGap):
+			gaps++
+		}
+		if !errors.Is(err, errStartsLater) {
+			r.failed[node] = true
+		}
+		asked++
+		problem = fmt.Sprintf("node %d: %v", node, err)
+		if r.at.Offset > before {
+			against, gaps = -1, -1 // the peer's log continued the local one
+		}
+	}
+	if asked > 0 && against == asked {
+		return "", Quarantinef("no other node's broker holds what this one holds below offset %d", r.at.Offset)
+	}
+	if asked > 0 && gaps == asked {
+		return "", r.outdated()
+	}
+	return problem, nil
+}
+
+// pushError marks an error of push, to tell it from a peer's.
+type pushError struct{ err error }
+
+func (e *pushError) Error() string { return e.err.Error() }
+
+// copyFrom copies from one node, after it got a slot.
+func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
+	select {
+	case r.c.slots <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-r.c.slots }()
+	r.c.forgetSalvage(r.p.TP())
+	r.showPeer(node, "")
+	r.p.ShowCopyError("")
+	if err := r.compareLast(ctx, node); err != nil {
+		return err
+	}
+	s := &peerCopy{r: r, node: node, at: r.at, nextAsk: r.at.Offset, open: make(openWriters)}
+	return s.run(ctx)
+}
+
+// ask requests batches from a node, from an offset on. It waits as long as the rate limit
+// requires.
+func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (copyAnswer, error) {
+	answer, err := r.c.ask(ctx, node, copyRequest{tp: r.p.TP(), from: from, max: most})
+	if err != nil {
+		return copyAnswer{}, err
+	}
+	return answer, r.received(ctx, &answer)
+}
+
+// received counts an answer, and notes what it says of holes.
+func (r *copyRun) received(ctx context.Context, answer *copyAnswer) error {
+	size := copyAnswerLen + len(answer.batches)
+	r.showBytes(size)
+	if err := r.c.limiter.take(ctx, int64(size)); err != nil {
+		return err
+	}
+	if answer.status.hasHoles() {
+		return r.p.AllowHoles(answer.status == copyHoles)
+	}
+	return nil
+}
+
+// ask sends one request to a node. It returns an error if the node does not serve the partition.
+func (c *Copier) ask(ctx context.Context, node int32, req copyRequest) (copyAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, copyCallTimeout)
+	defer cancel()
+	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req.encode())
+	if err != nil {
+		return copyAnswer{}, fmt.Errorf("ask for the log from offset %d: %w", req.from, err)
+	}
+	answer, err := decodeCopyAnswer(raw)
+	if err == nil {
+		err = answer.refusal(req)
+	}
+	if err != nil {
+		return copyAnswer{}, err
+	}
+	return answer, nil
+}
+
+// refusal returns an error unless the node serves the partition.
+func (a *copyAnswer) refusal(req copyRequest) error {
+	switch {
+	case a.status == copyBelowStart && a.start <= req.from:
+		return fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, a.start)
+	case a.status == copyNotReady:
+		return errors.New("the partition is not ready there")
+	case a.status == copyUnknown:
+		return errors.New("the partition is unknown there")
+	}
+	return nil
+}

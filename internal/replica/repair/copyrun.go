@@ -1,0 +1,243 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// copyRun is one partition's copy. It belongs to the goroutine of Fill, except what c.mu guards.
+type copyRun struct {
+	c    *Copier
+	p    CopyTarget
+	want *fsm.Partition
+	push func(base int64, b kafkawire.Batch) error
+	last kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
+
+	failed map[int32]bool // nodes from which copying has failed
+
+	at        logPoint          // after the last pushed batch
+	hashPoint partlog.HashPoint // the newest one at or below at.Offset; at.Hash continues it
+	proved    bool              // everything between hashPoint and at.Offset is known to be right
+
+	// c.mu guards what follows.
+	shown           PartitionCopy
+	logStart        int64 // the committed one
+	read, committed sample
+}
+
+// whenRoom makes push wait for the throttle, and at the disk's reserve. A copy holds nothing that a
+// deletion needs.
+func (r *copyRun) whenRoom(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
+	show := func(why string) {
+		r.showPeer(r.shown.Peer, why)
+		r.p.ShowCopyError(why)
+	}
+	return func(base int64, b kafkawire.Batch) error {
+		err := r.c.cfg.Writes.Take(ctx, throttle.Cost(len(b), int64(b.Count())))
+		if err == nil && r.c.cfg.Room != nil {
+			err = r.c.cfg.Room(ctx, int64(len(b)), show)
+		}
+		if err != nil {
+			return err
+		}
+		return push(base, b)
+	}
+}
+
+// logPoint is a position in a copy.
+type logPoint struct {
+	partlog.Position
+	anchored bool // its hash began at a hash point
+}
+
+// anchor computes the hash of the log where the copy begins, from the hash point before it and
+// the local broker's batches after that.
+func (r *copyRun) anchor(ctx context.Context, at partlog.Position) error {
+	from := at.Offset
+	r.at = logPoint{Position: at}
+	if r.last != nil && r.last.Count() > 0 {
+		r.at.Next = partlog.Of(r.last).After().Next
+	}
+	if r.p.Compacted() || at.Flat {
+		return nil // no hash describes such a log
+	}
+	for _, cp := range r.want.HashPoints {
+		if cp.Offset <= from {
+			r.hashPoint = cp
+		}
+	}
+	if r.hashPoint.Offset < r.p.Unhashed() {
+		return nil
+	}
+	h, err := r.localHash(ctx, from)
+	switch {
+	case errors.Is(err, broker.ErrNoBatch): // retention deleted it: proofs begin at the next hash point
+		return nil
+	case err != nil:
+		return err
+	}
+	r.at.Hash, r.at.anchored, r.proved = h, true, r.hashPoint.Offset == from
+	return nil
+}
+
+// localHash computes the hash up to an offset from the local broker's batches after hashPoint.
+func (r *copyRun) localHash(ctx context.Context, to int64) (uint64, error) {
+	ch := r.fromHashPoint()
+	for ch.Offset < to {
+		raw, err := r.localRange(ctx, ch.Offset, to)
+		if err != nil {
+			return 0, err
+		}
+		if err := ch.add(raw, to); err != nil {
+			if b, _, perr := kafkawire.ParseBatch(raw); perr == nil && b.IsFiller() {
+				return 0, fmt.Errorf("%w: a filler", broker.ErrNoBatch)
+			}
+			return 0, Quarantinef("the broker's log: %v", err)
+		}
+	}
+	return ch.Hash, nil
+}
+
+// localRange reads the local broker's log from an offset on. If the log ends before to, that is
+// no fault: copied batches may still be in flight, and a topic that is being rebuilt is empty.
+func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error) {
+	for range emptyReads {
+		raw, _, err := r.c.cfg.Broker.Range(ctx, r.p.Topic(), r.p.TP().Partition, from, to, copyBytes)
+		if err != nil && !errors.Is(err, broker.ErrNoBatch) {
+			return nil, fmt.Errorf("read what the broker holds: %w", err)
+		}
+		if len(raw) > 0 {
+			return r.p.AsCommitted(raw), nil
+		}
+		_, end, eerr := r.c.cfg.Broker.LogEnd(ctx, r.p.Topic(), r.p.TP().Partition)
+		switch {
+		case eerr != nil:
+			return nil, fmt.Errorf("read the log end offset: %w", eerr)
+		case end < to:
+			return nil, fmt.Errorf("the broker's log ends at offset %d, what was copied up to %d is in flight: %w", end, to, errRetry)
+		case err != nil:
+			return nil, fmt.Errorf("read what the broker holds: %w", err)
+		}
+		if !watch.Pause(ctx, minCopyPause) {
+			return nil, context.Cause(ctx)
+		}
+	}
+	return nil, Quarantinef("the broker holds nothing at offset %d, below its log end", from)
+}
+
+// emptyReads is how often the broker may return nothing for offsets below its log end.
+const emptyReads = 5
+
+// chain hashes the batches of a log without holes.
+type chain struct {
+	topic uint64
+	partlog.Position
+}
+
+func (r *copyRun) fromHashPoint() chain {
+	return chain{r.p.TP().Topic, partlog.Position{Offset: r.hashPoint.Offset, Hash: r.hashPoint.Hash}}
+}
+
+// add continues the hash with the batches in raw, up to offset to.
+func (ch *chain) add(raw []byte, to int64) error {
+	for len(raw) > 0 && ch.Offset < to {
+		b, rest, err := kafkawire.ParseBatch(raw)
+		if err != nil {
+			return err
+		}
+		it, err := readItem(ch.topic, b)
+		if err != nil {
+			return err
+		}
+		if !partlog.IsComplete(b) || it.Base != ch.Offset || it.End() > to {
+			return badPeerLogf("the batch at offset %d+%d has missing records or is misplaced, between offsets %d and %d",
+				b.BaseOffset(), b.LastOffsetDelta(), ch.Offset, to)
+		}
+		ch.Position, raw = ch.Advance(it), rest
+	}
+	return nil
+}
+
+// readItem blames the log for a batch that is none of its items.
+func readItem(topic uint64, b kafkawire.Batch) (partlog.Item, error) {
+	it, err := partlog.Read(topic, b)
+	if err != nil {
+		return it, badPeerLogf("%v", err)
+	}
+	return it, nil
+}
+
+// compareLast compares the local broker's last batch with a peer's, if nothing was copied yet.
+func (r *copyRun) compareLast(ctx context.Context, node int32) error {
+	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From || r.last.IsFiller() || r.last.BaseOffset() < r.p.Unhashed() {
+		return nil
+	}
+	answer, err := r.ask(ctx, node, r.last.BaseOffset(), 1)
+	if err != nil || answer.status == copyBelowStart {
+		return err
+	}
+	if r.p.Compacted() { // the answer may have said so
+		return nil
+	}
+	if len(answer.batches) == 0 {
+		return fmt.Errorf("its log ends at offset %d", answer.end)
+	}
+	theirs, _, err := kafkawire.ParseBatch(answer.batches)
+	if err == nil {
+		_, err = readItem(r.p.TP().Topic, theirs)
+	}
+	if err != nil {
+		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
+	}
+	a, b := partlog.Of(theirs), partlog.Of(r.last)
+	if a.Header == b.Header && a.Length == b.Length || a.ByCopier() { // a flat part has nothing to compare
+		return nil
+	}
+	if a.IsRestOf(b.Header) || b.IsRestOf(a.Header) { // one of the logs starts inside the batch
+		return nil
+	}
+	for _, cp := range r.want.HashPoints {
+		if cp.Offset >= r.at.Offset {
+			return r.findFault(ctx, node, cp)
+		}
+	}
+	return r.findFault(ctx, node, r.want.End().Point())
+}
+
+// findFault is called if the local log, continued with a peer's batches, misses the hash at a
+// hash point. It reads the peer's own log up to there to find out which of the two is wrong.
+func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoint) error {
+	if !r.at.anchored {
+		return errUndecided
+	}
+	if r.proved {
+		return badPeerLogf("its log up to offset %d has another hash than what was committed", to.Offset)
+	}
+	ch := r.fromHashPoint()
+	for ch.Offset < to.Offset {
+		answer, err := r.ask(ctx, node, ch.Offset, copyBytes)
+		switch {
+		case err != nil:
+			return err
+		case answer.status == copyBelowStart:
+			return errUndecided
+		case len(answer.batches) == 0:
+			return fmt.Errorf("its log ends at offset %d", ch.Offset)
+		}
+		if err := ch.add(answer.batches, to.Offset); err != nil {
+			return err
+		}
+	}
+	if ch.Hash != to.Hash {
+		return badPeerLogf("its log up to offset %d has another hash than what was committed", to.Offset)
+	}
+	return Quarantinef("the broker's log between offsets %d and %d is not what was committed, and that of node %d is", r.hashPoint.Offset, r.at.Offset, node)
+}

@@ -1,0 +1,118 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// Holes says where a partition's log may have offsets without a record.
+type Holes struct {
+	// Some is Partition.Compacted. A copy of such a log with transactions is flat.
+	Some bool
+	// Anywhere: the topic is or was compacted, or lost offsets that the catalog does not have.
+	Anywhere bool
+	// Growing: the broker compacts it now.
+	Growing bool
+	// Lost are the offsets at which it must have none.
+	Lost fsm.LostRanges
+	// AdoptedEnd is the end of the part that was adopted. An earlier cluster may have left fillers there.
+	AdoptedEnd int64
+}
+
+// FirstRecord returns the first offset from from to below to at which the local broker has a record or a
+// marker. Any goroutine may call it.
+func (c *Copier) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
+	b, topic, partition := c.cfg.Broker, p.Topic(), p.TP().Partition
+	start, end, err := b.LogEnd(ctx, topic, partition)
+	if err != nil {
+		return 0, false, fmt.Errorf("read the log end offset: %w", err)
+	}
+	for from, to = max(from, start), min(to, end); from < to; {
+		raw, start, err := b.Range(ctx, topic, partition, from, to, copyBytes)
+		switch {
+		case errors.Is(err, broker.ErrNoBatch) && start > from: // retention is deleting
+			from = start
+			continue
+		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0:
+			return 0, false, nil
+		case err != nil:
+			return 0, false, fmt.Errorf("read the broker's log at offset %d: %w", from, err)
+		}
+		for len(raw) > 0 {
+			var batch kafkawire.Batch
+			if batch, raw, err = kafkawire.ParseBatch(raw); err != nil {
+				return 0, false, CauseCorrupt.Errorf("offset %d: the bytes there are no batch: %v", from, err)
+			}
+			if base := batch.BaseOffset(); base < to && batch.Count() > 0 && !batch.IsFiller() {
+				return max(base, from), true, nil
+			}
+			from = max(from+1, batch.BaseOffset()+int64(batch.LastOffsetDelta())+1)
+		}
+	}
+	return 0, false, nil
+}
+
+// A loss that was accepted below fsm.LostRangesLevel left a hole that looks like one of compaction. But a
+// peer whose log may not have holes anywhere proves that the topic was never compacted. That peer has the
+// records, so this replica is filled again from it.
+
+// askedPeers is when, and whom, the scrub last asked about a hole.
+type askedPeers struct {
+	at    time.Time
+	nodes []int32
+}
+
+// RunHoles looks for such peers, once per interval and when one returns, until the context ends.
+func (s *Scrubber) RunHoles(ctx context.Context, c *Copier) {
+	asked := make(map[ScrubTarget]askedPeers)
+	for s.cfg.Interval > 0 && watch.Pause(ctx, s.pace()) {
+		before := asked
+		asked = make(map[ScrubTarget]askedPeers)
+		for _, p := range s.host.Partitions() {
+			if holes := p.Holes(); !holes.Anywhere || holes.Growing {
+				continue
+			}
+			peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
+			if last := before[p]; time.Since(last.at) < s.cfg.Interval && slices.Equal(last.nodes, peers) {
+				asked[p] = last
+			} else if s.scrubHole(ctx, c, p, peers) {
+				asked[p] = askedPeers{time.Now(), peers}
+			}
+		}
+	}
+}
+
+// scrubHole quarantines a partition whose first hole such a peer does not have. It reports false if that
+// could not be found out now.
+func (s *Scrubber) scrubHole(ctx context.Context, c *Copier, p ScrubTarget, peers []int32) bool {
+	sl := s.logOf(p)
+	view, _, serves := p.View()
+	got := s.proofOf(sl)
+	if !serves || got.at.Before(view.Since) || got.gap == nil {
+		return false
+	}
+	for _, node := range peers {
+		answer, err := c.ask(ctx, node, copyRequest{tp: p.TP(), from: *got.gap, max: 1})
+		if err != nil {
+			return false
+		}
+		b, _, err := kafkawire.ParseBatch(answer.batches)
+		if answer.status == copyHoles || err != nil || b.IsFiller() {
+			continue
+		}
+		if now, _, still := p.View(); !still || now != view || p.Holes().Growing {
+			return false
+		}
+		s.report(p, newFinding(CauseOutdated, *got.gap, "this broker has no record there, and that of node %d has one and never compacted the topic", node))
+		break
+	}
+	return true
+}

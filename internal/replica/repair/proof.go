@@ -1,0 +1,71 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+// PartitionProof is a node's report on its broker's copy of a partition.
+type PartitionProof struct {
+	Partition int32 `json:"partition"`
+	Ready     bool  `json:"ready"`
+	// Verified is the offset below which the broker's log was read not long ago and is right.
+	Verified int64  `json:"verified"`
+	Reason   string `json:"reason,omitempty"` // why Verified is not higher
+	// Start is where the broker's log starts. It is asked for each report, whatever the proof's age.
+	Start int64 `json:"start,omitempty"`
+	// Filling and Dispensable say more of a copy that is not ready: it is being copied, or it is
+	// quarantined and only outdated or without records.
+	Filling     bool `json:"filling,omitempty"`
+	Dispensable bool `json:"dispensable,omitempty"`
+}
+
+// Verify reads the local broker's log of a partition, unless a recent proof exists, and reports how
+// much of it is right. It returns when everything is read or the context ends. Another call
+// continues the read. Any goroutine may call it.
+func (s *Scrubber) Verify(ctx context.Context, p ScrubTarget) PartitionProof {
+	got, err := s.prove(ctx, p)
+	out := PartitionProof{Partition: p.TP().Partition, Ready: err == nil, Verified: got.to, Start: got.start}
+	if err != nil {
+		out.Reason = err.Error()
+	}
+	return out
+}
+
+// prove reads a log up to the current committed log end.
+func (s *Scrubber) prove(ctx context.Context, p ScrubTarget) (proof, error) {
+	sl := s.logOf(p)
+	select {
+	case sl.busy <- struct{}{}:
+	case <-ctx.Done():
+		return proof{}, context.Cause(ctx)
+	}
+	defer func() { <-sl.busy }()
+	want := p.Committed()
+	if want == nil {
+		return proof{}, errNotServed
+	}
+	if old := s.proofOf(sl); sl.complete && !old.holds(&s.cfg) {
+		sl.read, sl.complete = nil, false
+	}
+	for {
+		if err := ctx.Err(); err != nil {
+			return proof{}, context.Cause(ctx)
+		}
+		if trouble := p.WhyNotServing(); trouble != "" {
+			return proof{}, fmt.Errorf("%w: %s", errNotServed, trouble)
+		}
+		p.AwaitAppends(ctx) // so that the log can be compared up to its end
+		more, err := s.step(ctx, sl, scrubBytes)
+		if got := s.proofOf(sl); err == nil && sl.complete && got.to >= want.NextOffset {
+			got.start = sl.start
+			return got, nil
+		}
+		if (err != nil || !more) && !watch.Pause(ctx, 20*time.Millisecond) {
+			return s.proofOf(sl), context.Cause(ctx)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package repair
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/watch"
+)
+
+// rateLimiter limits bytes per second. If a caller takes more bytes than there are, it waits
+// for the refill. Rate 0 means no limit.
+type rateLimiter struct {
+	rate int64
+	now  func() time.Time
+	gate *throttle.Gate // is passed too; may be nil
+
+	mu   sync.Mutex // guards what follows
+	have float64    // bytes; negative after a large request
+	at   time.Time
+}
+
+func newRateLimiter(rate int64) *rateLimiter {
+	return &rateLimiter{rate: rate, now: time.Now, have: float64(rate)}
+}
+
+// take takes n bytes and waits until the rate allows them.
+func (b *rateLimiter) take(ctx context.Context, n int64) error {
+	if wait := b.reserve(n); wait > 0 && !watch.Pause(ctx, wait) {
+		return context.Cause(ctx)
+	}
+	return b.gate.Take(ctx, n)
+}
+
+// reserve takes n bytes and returns how long the caller must wait for the refill.
+func (b *rateLimiter) reserve(n int64) time.Duration {
+	if b.rate <= 0 {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, rate := b.now(), float64(b.rate)
+	if !b.at.IsZero() {
+		b.have = min(rate, b.have+rate*now.Sub(b.at).Seconds())
+	}
+	b.at = now
+	b.have -= float64(n)
+	if b.have >= 0 {
+		return 0
+	}
+	return time.Duration(-b.have / rate * float64(time.Second))
+}
+
+// meterSeconds is the period that a meter covers.
+const meterSeconds = 10
+
+// meter measures a rate over the last seconds. Its owner serialises the calls.
+type meter struct {
+	counts [meterSeconds + 1]int64 // by second, with the current one
+	last   int64                   // the newest second
+	first  int64                   // the second in which counting began
+}
+
+func (m *meter) add(now time.Time, n int64) {
+	m.roll(now.Unix())
+	m.counts[now.Unix()%int64(len(m.counts))] += n
+}
+
+// roll clears the seconds since the newest one.
+func (m *meter) roll(second int64) {
+	if second-m.last > meterSeconds {
+		m.first = second // after a pause, counting begins again
+	}
+	for s := max(m.last+1, second-meterSeconds); s <= second; s++ {
+		m.counts[s%int64(len(m.counts))] = 0
+	}
+	m.last = max(m.last, second)
+}
+
+// perSecond returns the rate over the last seconds, or since counting began if that is shorter.
+func (m *meter) perSecond(now time.Time) float64 {
+	if now.Unix()-m.last > meterSeconds {
+		return 0
+	}
+	m.roll(now.Unix())
+	var sum int64
+	for _, n := range m.counts {
+		sum += n
+	}
+	since := now.Sub(time.Unix(max(m.first, now.Unix()-meterSeconds), 0)).Seconds()
+	return float64(sum) / max(since, 1)
+}

@@ -1,0 +1,170 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/throttle"
+	"lockstep/kafkawire"
+)
+
+// A copy asks for the next answer while it writes the last. It can have only one request under way,
+// because an answer says where the next begins. So if it still has to wait, as for a peer far away, it
+// asks for more at once.
+const (
+	leastCopyBytes = 256 << 10
+	mostCopyBytes  = 8 << 20 // a peer of an earlier build answers with copyBytes at most
+
+	// After a wait of starved the answers grow. They shrink if one takes slowAnswer, so that a slow
+	// network does not reach copyCallTimeout.
+	starved    = 5 * time.Millisecond
+	slowAnswer = time.Second
+
+	// laneBytes is the memory of a partition that is being copied: the batches that wait for their
+	// proof, the answer that is being written, and the next.
+	laneBytes = maxBufferedBytes + 2*copyBytes
+	// A request to the broker takes one batch of each partition, so small batches need many.
+	leastLanes, mostLanes = 4, 32
+	// An answer has at least one batch, however large. So only largeLanes may wait for an answer that
+	// could pass their memory: the first with batches, and the one after an answer above largeAnswer.
+	largeLanes, largeAnswer = 4, 2 * copyBytes
+)
+
+// lanes returns how many partitions are copied at the same time. Others wait in order.
+func (cfg *CopyConfig) lanes() int { return int(min(max(cfg.Memory/laneBytes, leastLanes), mostLanes)) }
+
+// readAhead asks one peer for the answers of a copy. It belongs to the copy's goroutine.
+type readAhead struct {
+	r     *copyRun
+	node  int32
+	size  int64
+	next  *request // nil: none is under way
+	small bool     // the batches so far fit a lane
+	holds bool     // a token of Copier.large
+}
+
+// request is under way until done is closed.
+type request struct {
+	from   int64
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	answer copyAnswer
+	err    error
+	took   time.Duration
+}
+
+// read returns the peer's batches from an offset on.
+func (a *readAhead) read(ctx context.Context, from int64) (copyAnswer, error) {
+	if !a.small && !a.holds {
+		select {
+		case a.r.c.large <- struct{}{}:
+			a.holds = true
+		case <-ctx.Done():
+			return copyAnswer{}, context.Cause(ctx)
+		}
+	}
+	if a.next == nil || a.next.from != from {
+		a.begin(ctx, from)
+	}
+	q, began := a.next, time.Now()
+	<-q.done
+	waited := time.Since(began)
+	if a.stop(); q.err != nil {
+		return copyAnswer{}, q.err
+	}
+	if n := int64(len(q.answer.batches)); n > 0 {
+		if a.small = n <= max(a.size, largeAnswer); a.small {
+			a.release()
+		}
+	}
+	switch {
+	case q.took > slowAnswer:
+		a.size /= 2
+	case waited > starved && q.took < slowAnswer/4:
+		a.size *= 2
+	}
+	s := sampleOf(q.answer.batches)
+	a.r.showSample(s)
+	if err := a.r.received(ctx, &q.answer); err != nil {
+		return copyAnswer{}, err
+	}
+	if a.small && a.r.c.cfg.Memory > 0 && s.end > from && s.end < a.r.want.NextOffset {
+		a.begin(ctx, s.end)
+	}
+	return q.answer, nil
+}
+
+func (a *readAhead) begin(ctx context.Context, from int64) {
+	a.stop()
+	c := a.r.c
+	a.size = max(min(a.size, c.mostToAsk()), leastCopyBytes)
+	req := copyRequest{tp: a.r.p.TP(), from: from, max: int32(a.size)}
+	ctx, cancel := context.WithCancel(ctx)
+	q := &request{from: from, cancel: cancel, done: make(chan struct{})}
+	a.next = q
+	go func() {
+		defer close(q.done)
+		began := time.Now()
+		q.answer, q.err = c.ask(ctx, a.node, req)
+		q.took = time.Since(began)
+	}()
+}
+
+// close is called at the end of the copy from this peer.
+func (a *readAhead) close() {
+	a.stop()
+	a.release()
+}
+
+func (a *readAhead) release() {
+	if a.holds {
+		a.holds = false
+		<-a.r.c.large
+	}
+}
+
+// stop ends the request that is under way.
+func (a *readAhead) stop() {
+	if a.next != nil {
+		a.next.cancel()
+		<-a.next.done
+		a.next = nil
+	}
+}
+
+// mostToAsk returns the size of an answer that a lane's part of the memory has room for. Under a
+// limit it is less, so that the peer works evenly.
+func (c *Copier) mostToAsk() int64 {
+	most := min(max((c.cfg.Memory/int64(max(len(c.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
+	for _, rate := range []int64{c.cfg.BytesPerSecond, c.cfg.Reads.Rate()} {
+		if rate > 0 {
+			most = min(most, rate/16)
+		}
+	}
+	return most
+}
+
+// sample is what some offsets of a log cost to copy.
+type sample struct{ offsets, cost, bytes, end int64 }
+
+// sampleOf reads the headers of batches that are not checked yet. The gaps between them get fillers.
+func sampleOf(raw []byte) (s sample) {
+	for len(raw) > 0 {
+		b, rest, err := kafkawire.ParseBatch(raw)
+		if err != nil {
+			break
+		}
+		from, end := b.BaseOffset(), partlog.LastOffset(b)+1
+		if s.offsets > 0 {
+			from = s.end
+		}
+		if from < 0 || end <= from {
+			break
+		}
+		s = sample{s.offsets + end - from, s.cost + throttle.Cost(len(b), end-from), s.bytes + int64(len(b)), end}
+		raw = rest
+	}
+	return s
+}

@@ -1,0 +1,263 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// If no node has a complete replica of a partition, each finds out what its own is still good for. An
+// operator may then accept the loss of the rest (fsm.Loss). The lost offsets become a hole, and the
+// catalog keeps them (fsm.LostRanges):
+//
+//	a replica that waits for a copy   fills the hole itself, and goes on with the Raft log
+//	a quarantined one                 gives its sound part to another broker, and is rebuilt from that
+//
+// A log with transactions is not continued over a hole, so it goes the second way unless it is empty.
+
+// salvageEvery is how often a quarantined replica looks whether it is the last one.
+const salvageEvery = 500 * time.Millisecond
+
+// Salvage is what is left of a partition on the local broker.
+type Salvage struct {
+	// Kept: the broker has the committed log below this offset.
+	Kept int64 `json:"kept"`
+	// Resumes is the offset from which the Raft log continues the replica, -1 if it does not.
+	Resumes int64 `json:"resumes"`
+}
+
+// salvaged is a Salvage that holds until ctx ends.
+type salvaged struct {
+	Salvage
+	ctx         context.Context
+	quarantined bool
+}
+
+// noteSalvage notes a Salvage until ctx ends or it is forgotten.
+func (c *Copier) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage, quarantined bool) {
+	if c.cfg.Loss == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.salvaged[tp] = &salvaged{s, ctx, quarantined}
+}
+
+func (c *Copier) salvageOf(tp fsm.TP) *salvaged {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.salvaged[tp]; s != nil && s.ctx.Err() == nil {
+		return s
+	}
+	return nil
+}
+
+func (c *Copier) forgetSalvage(tp fsm.TP) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.salvaged, tp)
+}
+
+// Salvage returns what is left of a partition, nil unless no peer had it and that was found out. Any
+// goroutine may call it.
+func (c *Copier) Salvage(tp fsm.TP) *Salvage {
+	if s := c.salvageOf(tp); s != nil {
+		return new(s.Salvage)
+	}
+	return nil
+}
+
+func (c *Copier) loss(tp fsm.TP) (fsm.Loss, bool) {
+	if c.cfg.Loss == nil {
+		return fsm.Loss{}, false
+	}
+	return c.cfg.Loss(tp)
+}
+
+// sources returns the nodes to copy from. What is left after a loss counts only if none is complete.
+func (c *Copier) sources(tp fsm.TP) []int32 {
+	complete := c.cfg.Peers.Complete(tp)
+	if l, accepted := c.loss(tp); len(complete) == 0 && accepted && l.Node != c.cfg.Self {
+		return []int32{l.Node}
+	}
+	return complete
+}
+
+// Examine keeps a quarantined replica's Salvage known while no peer has the partition, until ctx ends.
+func (c *Copier) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
+	defer c.forgetSalvage(p.TP())
+	kept, began := int64(-1), p.Now()
+	for c.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
+		if len(c.cfg.Peers.Complete(p.TP())) > 0 {
+			c.forgetSalvage(p.TP())
+			continue
+		}
+		if kept < 0 {
+			if !p.ReadUpTo(began) { // a node that replays its log knows less than its broker has
+				continue
+			}
+			end, err := c.soundEnd(ctx, p, cause)
+			if err != nil {
+				c.log.Debug("cannot read a quarantined replica yet", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
+				continue
+			}
+			kept = end
+		}
+		c.noteSalvage(ctx, p.TP(), Salvage{Kept: kept, Resumes: -1}, true)
+	}
+}
+
+// soundEnd reads the local log as the scrub does, and returns where it ceases to be the committed one.
+func (c *Copier) soundEnd(ctx context.Context, p ScrubTarget, cause Cause) (int64, error) {
+	want := p.Committed()
+	if want == nil {
+		return 0, errNotServed
+	}
+	start, end, err := c.cfg.Broker.LogEnd(ctx, p.Topic(), p.TP().Partition)
+	if err != nil || start > want.LogStart { // what is kept must reach back to the log start
+		return 0, err
+	}
+	to := min(end, want.NextOffset)
+	r := newReading(min(want.LogStart, to), p.Unhashed(), want)
+	first := r.Offset
+	if to, err = c.readSound(ctx, p, r, want, to); err != nil {
+		return 0, err
+	}
+	if cause == CauseDivergent { // its batches look right, so only a hash tells
+		to = min(to, r.proved())
+	}
+	return c.decidedEnd(ctx, p, max(to, first))
+}
+
+// readSound returns the offset of the first fault below to, or to.
+func (c *Copier) readSound(ctx context.Context, p Partition, r *reading, want *fsm.Partition, to int64) (int64, error) {
+	for r.Offset < to {
+		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.Offset, to, copyBytes)
+		code, refused := errors.AsType[*broker.CodeError](err)
+		switch {
+		case errors.Is(err, broker.ErrNoBatch), errors.Is(err, broker.ErrMalformed), refused && code.Code == kerr.CorruptMessage.Code:
+			return r.Offset, nil
+		case err != nil:
+			return 0, err
+		case len(raw) == 0 && p.Holes().Anywhere:
+			return to, nil
+		case len(raw) == 0:
+			return r.Offset, nil
+		}
+		if err := c.limiter.take(ctx, int64(len(raw))); err != nil {
+			return 0, err
+		}
+		holes := p.Holes()
+		for raw = p.AsCommitted(raw); len(raw) > 0; {
+			b, rest, malformed := kafkawire.ParseBatch(raw)
+			if malformed != nil {
+				return r.Offset, nil
+			}
+			if f := r.checkBatch(p.TP(), b, want, to, holes); f != nil {
+				return min(f.offset, r.Offset), nil
+			}
+			raw = rest
+		}
+	}
+	return to, nil
+}
+
+// decidedEnd lowers an offset to the broker's stable offset: the marker of an open transaction may be lost.
+func (c *Copier) decidedEnd(ctx context.Context, p KeySource, end int64) (int64, error) {
+	if !p.HadTransactions() || end == 0 {
+		return end, nil
+	}
+	stable, err := c.cfg.Broker.StableOffset(ctx, p.Topic(), p.TP().Partition)
+	return min(end, stable), err
+}
+
+// passLoss is for a copy without a complete peer. It fills the rest of the copy if that loss was accepted.
+func (r *copyRun) passLoss(ctx context.Context) error {
+	c, tp := r.c, r.p.TP()
+	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
+		c.forgetSalvage(tp)
+		return nil
+	}
+	left := Salvage{Kept: r.at.Offset, Resumes: r.want.NextOffset}
+	if r.hasTransactions() && r.at.Offset > 0 && !r.at.Flat {
+		kept, err := c.decidedEnd(ctx, r.p, r.at.Offset)
+		if err != nil {
+			return fmt.Errorf("read the stable offset: %w", err)
+		}
+		left = Salvage{Kept: kept, Resumes: -1}
+	}
+	c.noteSalvage(ctx, tp, left, false)
+	l, accepted := c.loss(tp)
+	if !accepted || l.Node != c.cfg.Self || l.From > left.Kept || l.To < r.want.NextOffset {
+		return nil
+	}
+	if left.Resumes < 0 {
+		return r.outdated()
+	}
+	if err := r.lose(ctx, l, left.Kept); err != nil {
+		return err
+	}
+	c.log.Warn("filling the offsets whose loss was accepted", "topic", r.p.Topic(), "partition", tp.Partition, "from", left.Kept, "below", left.Resumes)
+	s := &peerCopy{r: r, node: c.cfg.Self, at: r.at, open: make(openWriters)}
+	s.beginFlat(new(copyAnswer))
+	err := s.finish(ctx)
+	if pushed, is := errors.AsType[*pushError](err); is {
+		return pushed.err
+	}
+	return err
+}
+
+// lose is called before the rest of the copy, from an offset on, is filled because of an accepted loss. The
+// catalog gets those offsets first. If it keeps none yet, nothing tells this hole from others.
+func (r *copyRun) lose(ctx context.Context, accepted fsm.Loss, from int64) error {
+	l := accepted
+	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
+		return nil
+	}
+	kept := r.c.cfg.KeepsLost()
+	if kept {
+		if err := r.c.cfg.Lose(ctx, l); err != nil {
+			return fmt.Errorf("note the lost offsets in the catalog: %w", err)
+		}
+	}
+	return r.p.AllowHoles(!kept)
+}
+
+// answerSalvaged answers for a quarantined replica: its sound part, and a hole up to the end of the loss.
+func (c *Copier) answerSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyAnswer, error) {
+	s := c.salvageOf(req.tp)
+	l, accepted := c.loss(req.tp)
+	if s == nil || !s.quarantined || !accepted || l.Node != c.cfg.Self || l.From > s.Kept {
+		return copyAnswer{status: copyNotReady}, nil
+	}
+	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
+	a.status, a.end = copyHoles, max(l.To, a.start)
+	if c.cfg.KeepsLost() && !p.Holes().Anywhere {
+		a.status = copyLost
+	}
+	if errors.Is(err, broker.ErrNoBatch) && a.start > req.from {
+		a.status, err = copyBelowStart, nil
+	}
+	_, end, endErr := c.cfg.Broker.LogEnd(ctx, p.Topic(), req.tp.Partition)
+	if err := errors.Join(err, endErr); err != nil {
+		return copyAnswer{}, fmt.Errorf("read the local broker for a copy: %w", err)
+	}
+	if end < l.From || s.ctx.Err() != nil { // a lost replica must not pass for a hole
+		return copyAnswer{status: copyNotReady}, nil
+	}
+	// Only now is the hole certain. A peer that gets these batches from a Raft log never asks for them.
+	if len(a.batches) == 0 && l.From < l.To {
+		if err := c.cfg.Forget(ctx, l); err != nil {
+			return copyAnswer{}, fmt.Errorf("give up the lost batches (see lockstep accept-loss at that node): %w", err)
+		}
+	}
+	return a, nil
+}

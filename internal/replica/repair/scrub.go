@@ -1,0 +1,368 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+)
+
+// The scrub reads the local broker's logs in the background and compares them with the
+// committed logs. It must never report a fault that is none, while appends continue, logs are
+// deleted from the front, topics come and go and the broker restarts. Therefore each step reads
+// in this order:
+//
+//  1. The lane's view: whether it serves, since when, and the number of truncations.
+//  2. The feeder's state machine: the log end N, and the hashes below it.
+//  3. The lane's acked offset A. The broker acknowledged everything below T = min(N, A), and
+//     the lane compared it while it served as in 1.
+//  4. The broker's log start and log end E. A log only grows while a lane is attached to it.
+//     If E < T, the broker lost acknowledged batches. The lane must attach again and append
+//     them again.
+//  5. The state machine again, with its log end N'. A lane gets a batch only after the
+//     feeder's state machine applied its entry, so this process sent nothing above N'. If E >
+//     N' and the last batch has another producer id, another program wrote it. If it has the
+//     applier's id, this node's last process may have appended it, and this process has not
+//     read the entry yet. Then a leader's applied index decides (see ReadUpTo).
+//  6. The batches below T. They do not change: nothing is appended there, and the state of 2
+//     stays right for them unless the log is truncated.
+//  7. The view again. If it changed, the lane lost its connection, the topic was rebuilt, or
+//     the log was truncated. Then all findings are dropped.
+//  8. If the log start is above the next offset to read, retention shortened the log. Reading
+//     begins again at the log start.
+//
+// Every finding is read once more before it counts.
+
+// ScrubBroker is the local broker, as the scrub needs it. Any goroutine may call its methods.
+type ScrubBroker interface {
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
+}
+
+// ScrubTarget is a partition that the scrub compares with the committed log.
+type ScrubTarget interface {
+	KeySource
+	// View returns the partition's view, the offset up to which the broker's log was compared,
+	// and whether this node serves the partition.
+	View() (v View, acked int64, serves bool)
+	// Committed returns the committed state: the log start and end, the last batch and the hash
+	// points. It is a copy, nil if this node does not hold the partition.
+	Committed() *fsm.Partition
+	// Stability returns the committed stable offset and log end.
+	Stability() Stability
+	// FlatEnd returns where the flat part of the broker's copy ends at the latest, 0 if it has none.
+	FlatEnd() int64
+	// NoteLogStart notes where the broker's log starts. The applier compares it with the committed one.
+	NoteLogStart(start int64)
+	// AwaitAppends waits briefly until the broker has every committed batch.
+	AwaitAppends(ctx context.Context)
+	// Now returns the current moment, for ReadUpTo.
+	Now() Moment
+	// ReadUpTo reports whether this node has surely read every entry that was committed before
+	// a moment.
+	ReadUpTo(m Moment) bool
+	// WhyNotServing describes why this node will not serve the partition soon, empty if it may.
+	WhyNotServing() string
+	// AttachAgain makes the applier compare the broker's log end again.
+	AttachAgain(reason string)
+	Quarantine(reason string)
+}
+
+// View must not change while a partition's log is read.
+type View struct {
+	Since       time.Time // start of the current state
+	Truncations int
+}
+
+// Moment is a time, with the number of applied indexes that leaders had reported by then.
+type Moment struct {
+	At      time.Time
+	Reports uint64
+}
+
+// ScrubHost has the partitions of this node.
+type ScrubHost interface {
+	Partitions() []ScrubTarget
+	// CheckTopic checks that the topic of a partition is still the one that this node created on
+	// the broker. If it is not, the topic's partitions attach again and find out what is wrong.
+	CheckTopic(ctx context.Context, tp fsm.TP)
+	// ForgetDeletedTopics deletes the quarantines of deleted topics.
+	ForgetDeletedTopics()
+}
+
+// ScrubConfig says how much the scrub reads.
+type ScrubConfig struct {
+	Broker         ScrubBroker
+	Interval       time.Duration // time to read every log once; 0: only on demand
+	BytesPerSecond int64         // 0: no limit
+	// AwaitLost returns when the partitions know the lost ranges that the catalog had at the call. nil: they do.
+	AwaitLost func(context.Context) error
+}
+
+const (
+	scrubBytes    = 1 << 20 // size of one read
+	checkEndsRest = 50      // pause between two rounds of checkEnds, in times of its duration
+
+	// A proof holds for momentHolds if reading the log again takes no longer than cheapRead.
+	// Otherwise it holds for proofHolds or two intervals: a topic may take hours, and all of
+	// its partitions must be proved at the same time.
+	momentHolds = time.Minute
+	cheapRead   = 30 * time.Second
+	proofHolds  = 6 * time.Hour
+	// unreadable is how many read errors in a row make a finding.
+	unreadable = 5
+)
+
+// Scrubber compares the local broker's logs with the committed logs. Its goroutine does so in
+// the background, and Verify in the caller's.
+type Scrubber struct {
+	host    ScrubHost
+	cfg     ScrubConfig
+	log     hclog.Logger
+	limiter *rateLimiter
+
+	mu    sync.Mutex // guards what follows
+	logs  map[ScrubTarget]*scrubbedLog
+	stats ScrubStatus
+}
+
+// scrubbedLog is one partition's log, with the progress of its scrub. A goroutine owns it after it
+// put a token into busy, except proof.
+type scrubbedLog struct {
+	p    ScrubTarget
+	busy chan struct{} // capacity 1
+
+	view       View
+	read       *reading // nil: begin again
+	saved      reading  // the newest state of read that was proved
+	start      int64    // the broker's log start at the last step
+	complete   bool     // read reached the log end, and continues with new batches
+	suspicion  *finding
+	timesFound int       // how often suspicion was found in a row
+	excess     Moment    // when the log end was first found above the committed log; zero: it is not
+	lateStart  Moment    // when the log was first found to lack its beginning; zero: it does not
+	stability  Stability // what the broker must reach; zero: not noted yet
+	begun      time.Time // start of the newest read
+	pause      time.Time // no next read before it
+
+	proof proof // guarded by the scrubber's mu
+}
+
+// proof is the result of reading the whole log.
+type proof struct {
+	to   int64
+	at   time.Time // when the read reached the log end
+	size int64     // in bytes
+	gap  *int64    // see reading
+
+	start int64 // only prove sets it
+}
+
+// holds reports whether a proof is new enough that another node may delete its copy.
+func (p *proof) holds(cfg *ScrubConfig) bool {
+	if cfg.BytesPerSecond <= 0 || p.size < cfg.BytesPerSecond*int64(cheapRead/time.Second) {
+		return time.Since(p.at) < momentHolds
+	}
+	return time.Since(p.at) < max(proofHolds, 2*cfg.Interval)
+}
+
+// NewScrubber returns a Scrubber of the host's partitions.
+func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
+	if cfg.AwaitLost == nil {
+		cfg.AwaitLost = func(context.Context) error { return nil }
+	}
+	return &Scrubber{host: host, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
+		logs: make(map[ScrubTarget]*scrubbedLog)}
+}
+
+// Run scrubs until the context ends. It reads each log once per interval, the one that waited
+// longest first. In between it checks the ends of all logs, for new batches and foreign ones.
+// With very many logs that takes long, so the pause grows with it. It grows only after two slow
+// rounds, because one may be due to a broker that hung.
+func (s *Scrubber) Run(ctx context.Context) {
+	if s.cfg.Interval <= 0 {
+		return
+	}
+	var tookBefore time.Duration
+	for ctx.Err() == nil {
+		begin := time.Now()
+		all := s.all()
+		s.checkEnds(ctx, all)
+		took := time.Since(begin)
+		next := time.Now().Add(max(s.pace(), checkEndsRest*min(took, tookBefore)))
+		tookBefore = took
+		for queue := s.due(all); len(queue) > 0 && time.Now().Before(next); {
+			sl := queue[0]
+			s.scrubPart(ctx, sl, scrubBytes)
+			if !sl.continueNow(ctx) {
+				queue = queue[1:]
+			}
+		}
+		if !watch.Pause(ctx, time.Until(next)) {
+			return
+		}
+	}
+}
+
+// pace is the shortest pause between two looks at all partitions.
+func (s *Scrubber) pace() time.Duration {
+	return min(max(s.cfg.Interval/20, 10*time.Millisecond), 10*time.Second)
+}
+
+// scrubPart reads a part of a log, unless another goroutine reads it.
+func (s *Scrubber) scrubPart(ctx context.Context, sl *scrubbedLog, budget int64) {
+	select {
+	case sl.busy <- struct{}{}:
+	default:
+		return
+	}
+	defer func() { <-sl.busy }()
+	if budget > 0 && sl.read != nil && sl.complete && time.Since(sl.begun) >= s.cfg.Interval {
+		sl.read = nil
+	}
+	if _, err := s.step(ctx, sl, budget); err != nil {
+		sl.pause = time.Now().Add(time.Second)
+		s.log.Trace("cannot continue with a partition now", "topic", sl.p.Topic(), "partition", sl.p.TP().Partition, "reason", err)
+	}
+}
+
+// all returns the logs of all partitions, in a fixed order.
+func (s *Scrubber) all() []*scrubbedLog {
+	partitions := make(map[ScrubTarget]bool)
+	for _, p := range s.host.Partitions() {
+		partitions[p] = true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p := range s.logs {
+		if !partitions[p] {
+			delete(s.logs, p)
+		}
+	}
+	out := make([]*scrubbedLog, 0, len(partitions))
+	for p := range partitions {
+		out = append(out, s.logLocked(p))
+	}
+	slices.SortFunc(out, func(a, b *scrubbedLog) int {
+		return cmp.Or(cmp.Compare(a.p.TP().Topic, b.p.TP().Topic), cmp.Compare(a.p.TP().Partition, b.p.TP().Partition))
+	})
+	return out
+}
+
+func (s *Scrubber) logLocked(p ScrubTarget) *scrubbedLog {
+	sl := s.logs[p]
+	if sl == nil {
+		sl = &scrubbedLog{p: p, busy: make(chan struct{}, 1)}
+		s.logs[p] = sl
+	}
+	return sl
+}
+
+func (s *Scrubber) logOf(p ScrubTarget) *scrubbedLog {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.logLocked(p)
+}
+
+// due returns the logs to read: unfinished ones first, then those that waited longest.
+func (s *Scrubber) due(all []*scrubbedLog) []*scrubbedLog {
+	var out []*scrubbedLog
+	began := make(map[*scrubbedLog]time.Time, len(all))
+	for _, sl := range all {
+		if _, _, ok := sl.p.View(); !ok {
+			continue
+		}
+		select {
+		case sl.busy <- struct{}{}:
+		default:
+			continue // another goroutine reads it
+		}
+		at, waits, unfinished := sl.begun, time.Now().Before(sl.pause), sl.unfinished()
+		<-sl.busy
+		switch {
+		case waits:
+		case unfinished:
+			began[sl] = time.Time{}
+			out = append(out, sl)
+		case time.Since(at) >= s.cfg.Interval:
+			began[sl] = at.Add(1) // after the unfinished ones
+			out = append(out, sl)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b *scrubbedLog) int { return began[a].Compare(began[b]) })
+	return out
+}
+
+// unfinished reports whether a read has not reached the log end, or a finding must be
+// confirmed. The caller owns sl.
+func (sl *scrubbedLog) unfinished() bool {
+	return sl.read != nil && !sl.complete || sl.suspicion != nil
+}
+
+// continueNow reports whether the background goroutine shall continue with a log at once.
+func (sl *scrubbedLog) continueNow(ctx context.Context) bool {
+	if _, _, ok := sl.p.View(); !ok || ctx.Err() != nil {
+		return false
+	}
+	select {
+	case sl.busy <- struct{}{}:
+	default:
+		return false // another goroutine reads it
+	}
+	defer func() { <-sl.busy }()
+	return !time.Now().Before(sl.pause) && sl.unfinished()
+}
+
+// checkEnds checks the log ends and new batches of all logs, and the ids of the broker's
+// topics.
+func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
+	looked := make(map[uint64]bool)
+	fresh, ready := 0, 0
+	for _, sl := range all {
+		if ctx.Err() != nil {
+			return
+		}
+		if _, _, ok := sl.p.View(); !ok {
+			continue
+		}
+		ready++
+		if !looked[sl.p.TP().Topic] {
+			looked[sl.p.TP().Topic] = true
+			s.host.CheckTopic(ctx, sl.p.TP())
+		}
+		s.scrubPart(ctx, sl, 0)
+		if p := s.proofOf(sl); !p.at.IsZero() && time.Since(p.at) < 2*s.cfg.Interval {
+			fresh++
+		}
+	}
+	s.host.ForgetDeletedTopics()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stats.Partitions, s.stats.Verified = ready, fresh
+}
+
+// ScrubStatus is the progress of the scrub.
+type ScrubStatus struct {
+	Partitions int    `json:"partitions"` // served by this node
+	Verified   int    `json:"verified"`   // of those, read completely not long ago
+	Bytes      uint64 `json:"bytes"`      // read since the start
+	Findings   uint64 `json:"findings"`   // since the start
+	// LastFinding is empty if there was none since the start.
+	LastFinding   string    `json:"last_finding,omitempty"`
+	LastFindingAt time.Time `json:"last_finding_at"`
+}
+
+// Status reports on the scrub. Any goroutine may call it.
+func (s *Scrubber) Status() ScrubStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stats
+}

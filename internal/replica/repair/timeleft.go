@@ -1,0 +1,66 @@
+package repair
+
+import (
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/throttle"
+)
+
+// density is what an offset of a log takes on average.
+type density struct{ cost, bytes float64 }
+
+func (s sample) density() (d density, known bool) {
+	if s.offsets <= 0 {
+		return density{}, false
+	}
+	return density{float64(s.cost) / float64(s.offsets), float64(s.bytes) / float64(s.offsets)}, true
+}
+
+func (s *sample) add(o sample) {
+	s.offsets, s.cost, s.bytes = s.offsets+o.offsets, s.cost+o.cost, s.bytes+o.bytes
+}
+
+// committedSample returns what the state machine knows of a log's size.
+func committedSample(p *fsm.Partition) (s sample) {
+	from := p.LogStart
+	for _, span := range p.Spans {
+		if n := span.End - from; !span.Unread && n > 0 {
+			s.add(sample{offsets: n, cost: throttle.Cost(int(span.Bytes), n), bytes: span.Bytes})
+		}
+		from = span.End
+	}
+	return s
+}
+
+// timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's
+// start there are only fillers. Above it, offsets count like those that were read of the log, or else
+// by its committed size, or else like those of the other logs. The caller holds mu.
+func (c *Copier) timeLeft(now time.Time) time.Duration {
+	var cost, bytes float64
+	for tp, r := range c.runs {
+		start := min(max(r.shown.At, r.logStart, c.logStarts[tp]), r.shown.To)
+		fillers, records := float64(start-r.shown.At), float64(r.shown.To-start)
+		d, known := r.read.density()
+		if !known {
+			d, known = r.committed.density()
+		}
+		if !known {
+			d, known = c.read.density()
+		}
+		if !known && records > 0 {
+			return -1
+		}
+		cost += fillers*throttle.OffsetCost + records*d.cost
+		bytes += fillers + records*d.bytes
+	}
+	rate := c.costRate.perSecond(now)
+	if rate <= 0 {
+		return -1
+	}
+	seconds := cost / rate
+	if limit := c.cfg.BytesPerSecond; limit > 0 {
+		seconds = max(seconds, bytes/float64(limit))
+	}
+	return time.Duration(min(max(seconds, 0), 1e9) * float64(time.Second))
+}

@@ -1,0 +1,145 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+// clockStep is the longest step of a group's clock, which so keeps up with real time.
+const clockStep = fsm.MaxElapsedMs * time.Millisecond
+
+// leader deletes what has expired in one group, while this node leads it. It is one goroutine.
+type leader struct {
+	e *Enforcer
+	g *raftnode.Group
+
+	checked  time.Time            // the last check, or the start
+	readings map[fsm.TP]*readings // nil before the first check
+	more     atomic.Bool          // the last check was not finished
+
+	needsClock atomic.Bool // batches without a timestamp wait to expire
+	ticked     time.Time
+}
+
+func (l *leader) run(ctx context.Context) {
+	for watch.Pause(ctx, lookEvery) {
+		if l.g.Leading.Get() == nil {
+			continue
+		}
+		l.keepSpans(ctx)
+		defaults, known := l.e.cfg.Defaults()
+		interval := l.e.checkInterval(defaults)
+		if l.readings == nil {
+			interval = min(interval, firstCheck)
+		}
+		if known && (l.more.Load() || time.Since(l.checked) >= interval) {
+			l.check(ctx, defaults)
+		}
+	}
+}
+
+// keepSpans makes the group keep spans once every node can, and keeps its clock going.
+func (l *leader) keepSpans(ctx context.Context) {
+	due := l.needsClock.Load() && time.Since(l.ticked) >= clockStep
+	l.g.Read(func(s *fsm.Group) { due = due || !s.KeepsSpans })
+	if !due || l.e.node.FeatureLevel() < fsm.RetentionLevel {
+		return
+	}
+	l.ticked = time.Now()
+	if err := l.e.submit(ctx, l.g.ID, fsm.KindKeepSpans, fsm.KeepSpans{}); err != nil {
+		l.e.log.Debug("cannot make a Raft group keep spans now", "group", l.g.ID, "error", err)
+	}
+}
+
+func (l *leader) check(ctx context.Context, defaults map[string]string) {
+	l.checked = time.Now()
+	l.more.Store(false)
+	l.needsClock.Store(false)
+	var logs []*partitionLog
+	var fenced bool
+	now := l.e.now()
+	l.g.Read(func(s *fsm.Group) { logs, now.clockMs, fenced = limitedLogs(s, defaults), s.ClockMs, s.KeepsSpans })
+	before := l.readings
+	l.readings = make(map[fsm.TP]*readings, len(logs))
+	for _, p := range logs {
+		if l.readings[p.tp] = before[p.tp]; before[p.tp] == nil {
+			l.readings[p.tp] = new(readings)
+		}
+	}
+	each(ctx, logs, func(p *partitionLog) {
+		err := l.expire(ctx, &expiry{partitionLog: p, readings: l.readings[p.tp], broker: l.e.cfg.Broker, now: now, budget: roundBytes}, fenced)
+		if errors.Is(err, errMore) {
+			l.more.Store(true)
+		} else if err != nil && ctx.Err() == nil {
+			l.e.log.Debug("cannot apply retention now", "topic", p.topic, "partition", p.tp.Partition, "error", err)
+		}
+	})
+}
+
+// limitedLogs returns the partitions that have records and a retention.
+func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog) {
+	for tp, p := range s.Partitions {
+		o := s.Topics[tp.Topic]
+		limits := limitsOf(o.Config, defaults)
+		if limits.none() || p.NextOffset == p.LogStart {
+			continue
+		}
+		spans := slices.Clone(p.Spans)
+		if !s.KeepsSpans { // a node of an older build is a member
+			spans = []fsm.Span{fsm.UnreadSpan(p.NextOffset, s.ClockMs)}
+		}
+		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans,
+			stable: p.StableOffset(), transactions: p.HadTransactions() || o.Adopted.Unhashed(tp.Partition) > 0})
+	}
+	return logs
+}
+
+// expire commits a partition's new log start. It never passes the end of the local broker's log: a
+// batch above that may still be truncated.
+func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
+	var serves bool
+	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start || x.waitsForCopy(l.e.cfg.BeingCopied) {
+		return nil
+	}
+	x.compacted = l.e.cfg.Applier.Compacted(x.tp.Topic)
+	start, readErr := x.newStart(ctx)
+	if x.waitsForClock() {
+		l.needsClock.Store(true)
+	}
+	if start <= x.start {
+		return readErr
+	}
+	order := fsm.LogStart{TP: x.tp, Offset: start, Revision: &x.revision}
+	if !fenced { // older builds cannot read the revision, so the catalog is asked at the last moment
+		order.Revision = nil
+		if t, err := l.e.currentTopic(ctx, x.tp.Topic); err != nil || t.Revision != x.revision {
+			return err
+		}
+	}
+	if err := l.e.submit(ctx, l.g.ID, fsm.KindLogStart, order); err != nil {
+		return err
+	}
+	l.e.log.Debug("records have expired", "topic", x.topic, "partition", x.tp.Partition, "from", x.start, "to", start)
+	return readErr
+}
+
+// currentTopic returns a topic with every change that was acknowledged before the call.
+func (e *Enforcer) currentTopic(ctx context.Context, id uint64) (t *fsm.CatalogTopic, err error) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	if err := e.cfg.Proposer.CatalogCurrent(ctx); err != nil {
+		return nil, err
+	}
+	e.node.Catalog().Read(func(s *fsm.Group) { t = s.Catalog.Topics[id] })
+	if t == nil {
+		return nil, errors.New("the topic was deleted")
+	}
+	return t, nil
+}

@@ -1,0 +1,172 @@
+// Package retention turns retention.ms and retention.bytes into committed log start offsets. Brokers
+// do not delete by time or size: they would each do it at their own moment, by the settings that they
+// happen to have.
+//
+// A group's leader finds what has expired (expire.go) and proposes it. Every node looks after what a
+// broker has deleted nevertheless (settle.go).
+package retention
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+)
+
+// Broker reads the local broker's logs. Any goroutine may call its methods.
+type Broker interface {
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	ranger
+}
+
+// Applier is apply.Applier, which describes the methods.
+type Applier interface {
+	Served(tp fsm.TP) (end int64, serves bool)
+	Compacted(topic uint64) bool
+	StartsAhead() map[fsm.TP]int64
+	AcceptStart(tp fsm.TP)
+	QuarantineStart(tp fsm.TP, start int64, reason string)
+	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
+	FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error
+	SetBrokerDeletes(deletes bool)
+	AwaitConfigured(ctx context.Context) error
+}
+
+// Proposer commits commands, and waits until this node's catalog is up to date.
+type Proposer interface {
+	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
+	CatalogCurrent(ctx context.Context) error
+}
+
+// Config of an Enforcer. Its functions may be called from any goroutine.
+type Config struct {
+	Self int32
+	// CheckInterval is topics.retention_check_interval; 0: that of the brokers.
+	CheckInterval time.Duration
+	// Defaults returns the settings of topics that do not set them; known is false at first.
+	Defaults func() (all map[string]string, known bool)
+	// DeleteByMs returns the time that a majority vouches for. No record expires by this node's own clock.
+	DeleteByMs func() (ms int64, known bool)
+	// Limitations are those of the local broker, nil until they are known.
+	Limitations func() []broker.Limitation
+	// Away reports whether a group is placed on other nodes.
+	Away func(g *raftnode.Group) bool
+	// BeingCopied reports whether a node is copying a partition from a peer.
+	BeingCopied func(tp fsm.TP) bool
+
+	Broker   Broker
+	Applier  Applier
+	Proposer Proposer
+	Logger   hclog.Logger
+}
+
+const (
+	lookEvery = 250 * time.Millisecond
+	// firstCheck is the longest wait for a check after the start, as in Kafka.
+	firstCheck    = 30 * time.Second
+	submitTimeout = 5 * time.Second
+	// atOnce is how many partitions are handled at the same time.
+	atOnce = 8
+)
+
+// Enforcer applies retention on one node.
+type Enforcer struct {
+	cfg  Config
+	log  hclog.Logger
+	node *raftnode.Node
+
+	handBack handBack
+
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// New returns an Enforcer that does nothing until Open.
+func New(cfg Config, n *raftnode.Node) *Enforcer {
+	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("retention"), node: n, cancel: func() {}}
+}
+
+// Open starts the checks. The applier is open.
+func (e *Enforcer) Open() {
+	if mutant.On(mutant.BrokersDelete) {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	e.cancel = cancel
+	for _, g := range e.node.Groups() {
+		e.wg.Go(func() { (&leader{e: e, g: g, checked: time.Now()}).run(ctx) })
+	}
+	e.wg.Go(func() { e.settleLoop(ctx) })
+	e.wg.Go(func() { e.emptiedLoop(ctx) })
+	e.wg.Go(func() {
+		for watch.Pause(ctx, lookEvery) {
+			e.tellBroker(time.Now())
+		}
+	})
+}
+
+// Findings returns what status shall say. Any goroutine may call it.
+func (e *Enforcer) Findings() (problems, warnings []string) {
+	if defaults, known := e.cfg.Defaults(); known && defaults["retention.ms"] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
+		warnings = append(warnings, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever: "+
+			"allow lockstep's user to describe the broker's configs")
+	}
+	return nil, warnings
+}
+
+// Close returns when all goroutines have ended.
+func (e *Enforcer) Close() {
+	e.cancel()
+	e.wg.Wait()
+}
+
+// now returns the time of a check, without a group's clock.
+func (e *Enforcer) now() moment {
+	if ms, known := e.cfg.DeleteByMs(); known {
+		return moment{wallMs: ms}
+	}
+	return moment{}
+}
+
+// checkInterval is the time between two looks for expired records.
+func (e *Enforcer) checkInterval(defaults map[string]string) time.Duration {
+	return cmp.Or(e.cfg.CheckInterval, brokersInterval(defaults))
+}
+
+func brokersInterval(defaults map[string]string) time.Duration {
+	return time.Duration(min(number(synonyms.RetentionCheckInterval, kafkasCheckIntervalMs, defaults), maxCheckIntervalMs)) * time.Millisecond
+}
+
+func (e *Enforcer) submit(ctx context.Context, group uint32, kind fsm.Kind, body any) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	_, err := e.cfg.Proposer.Submit(ctx, group, kind, body)
+	return err
+}
+
+// each calls do for all items, atOnce at a time, until ctx ends.
+func each[T any](ctx context.Context, items []T, do func(T)) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, atOnce)
+	for _, item := range items {
+		select {
+		case slots <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			do(item)
+		})
+	}
+}

@@ -1,0 +1,267 @@
+package retention
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// A broker may have deleted records by itself: beside an older build, after lockstep leave, or
+// because somebody told it to. Then its log starts above the committed one, and consumers would see
+// records vanish or return whenever the leader changes. Such a deletion is committed if
+//
+//   - the records have expired by today's settings, or
+//   - no broker has them any more, or
+//   - a majority of the brokers has deleted them, at a time when that was the brokers' job.
+//
+// Otherwise the broker has lost records, and is rebuilt. One broker alone never deletes what the
+// settings keep: it may have missed that the retention was raised.
+
+// settleAgain is the pause before a partition that could not be settled is tried again.
+const settleAgain = time.Second
+
+// unsettled is a partition whose brokers may start at different offsets.
+type unsettled struct {
+	partitionLog
+	group  uint32
+	voters []int32 // with a broker
+	// ahead is the local broker's log start if that is surely above the committed one, else 0.
+	ahead int64
+	// brokersJob is the offset below which the brokers were to apply retention.
+	brokersJob int64
+}
+
+func (e *Enforcer) settleLoop(ctx context.Context) {
+	checked := make(map[fsm.TP]time.Time) // of the partitions of groups without spans
+	for watch.Pause(ctx, settleAgain) {
+		defaults, known := e.cfg.Defaults()
+		if !known {
+			continue
+		}
+		ahead, before := e.cfg.Applier.StartsAhead(), checked
+		checked = make(map[fsm.TP]time.Time)
+		var all []*unsettled
+		for _, g := range e.node.Groups() {
+			if !e.cfg.Away(g) {
+				all = append(all, e.unsettledOf(g, ahead)...)
+			}
+		}
+		all = slices.DeleteFunc(all, func(u *unsettled) bool {
+			checked[u.tp] = before[u.tp]
+			return u.ahead == 0 && time.Since(before[u.tp]) < e.checkInterval(defaults)
+		})
+		done := make(chan fsm.TP, len(all))
+		each(ctx, all, func(u *unsettled) {
+			if settled, err := e.settle(ctx, u, defaults); settled {
+				done <- u.tp
+			} else if err != nil && ctx.Err() == nil {
+				e.log.Debug("cannot compare the brokers' log starts now", "topic", u.topic, "partition", u.tp.Partition, "error", err)
+			}
+		})
+		for range len(done) {
+			checked[<-done] = time.Now()
+		}
+	}
+}
+
+// unsettledOf returns a group's partitions that are ahead on the local broker. While the group keeps
+// no spans it returns all that have records, because brokers beside older builds delete by themselves.
+func (e *Enforcer) unsettledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unsettled) {
+	voters := e.node.WithBroker(g.Voters())
+	g.Read(func(s *fsm.Group) {
+		if s.KeepsSpans && len(ahead) == 0 {
+			return
+		}
+		for tp, p := range s.Partitions {
+			if ahead[tp] <= p.LogStart && (s.KeepsSpans || p.LogStart == p.NextOffset) {
+				continue
+			}
+			u := &unsettled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters}
+			if ahead[tp] > p.LogStart {
+				u.ahead = ahead[tp]
+			}
+			if !s.KeepsSpans {
+				u.brokersJob = math.MaxInt64
+			} else if len(p.Spans) > 0 && p.Spans[0].Unread {
+				u.brokersJob = p.Spans[0].End
+			}
+			all = append(all, u)
+		}
+	})
+	return all
+}
+
+// settle commits what brokers have rightly deleted, and quarantines the local copy if it lacks more.
+func (e *Enforcer) settle(ctx context.Context, u *unsettled, defaults map[string]string) (settled bool, err error) {
+	var serves bool
+	if u.end, serves = e.cfg.Applier.Served(u.tp); !serves {
+		return false, nil
+	}
+	limitations := e.cfg.Limitations()
+	if broker.DeletesByItself(limitations) {
+		u.brokersJob = math.MaxInt64
+	}
+	s := &settlement{unsettled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Applier}
+	if err := s.askStarts(ctx); err != nil {
+		return false, err
+	}
+	if s.highest() > u.end { // this broker must catch up first
+		return false, nil
+	}
+	if s.highest() <= u.start {
+		e.cfg.Applier.AcceptStart(u.tp)
+		return len(s.starts) > 1 || len(u.voters) == 1, nil
+	}
+	t, err := e.currentTopic(ctx, u.tp.Topic)
+	if err != nil {
+		return false, err
+	}
+	u.limits = limitsOf(t.Config, defaults)
+	now := e.now()
+	if now.wallMs == 0 { // what has expired would be taken for lost
+		return false, nil
+	}
+	start, err := s.rightStart(ctx, now)
+	if err == nil && start > u.start {
+		if err = e.submit(ctx, u.group, fsm.KindLogStart, fsm.LogStart{TP: u.tp, Offset: start}); err == nil {
+			e.log.Info("committed a deletion that brokers made by themselves", "topic", u.topic, "partition", u.tp.Partition, "from", u.start, "to", start)
+		}
+	}
+	switch holder := s.longest(); {
+	case err != nil:
+		return false, err
+	case u.ahead <= start:
+	case limitations == nil || broker.DeletesByItself(limitations): // a new copy might lose the same records
+		e.cfg.Applier.AcceptStart(u.tp)
+	case s.starts[holder] < u.ahead && holder != e.cfg.Self:
+		e.cfg.Applier.QuarantineStart(u.tp, u.ahead, repair.CauseDivergent.Reasonf(
+			"offset %d: the broker's log starts at offset %d: it deleted records that the topic's settings keep, and that node %d has", start, u.ahead, holder))
+	case 2*len(s.starts) > len(u.voters): // only a node that is down may have more
+		e.cfg.Applier.AcceptStart(u.tp)
+	}
+	return true, nil
+}
+
+// peerLogs reads other nodes' brokers.
+type peerLogs interface {
+	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
+}
+
+// peerRanger reads one partition on another node's broker.
+type peerRanger struct {
+	peers peerLogs
+	node  int32
+	tp    fsm.TP
+}
+
+func (p peerRanger) Range(ctx context.Context, _ string, _ int32, from, _ int64, maxBytes int32) (batches []byte, start int64, err error) {
+	start, batches, err = p.peers.PeerLog(ctx, p.node, p.tp, from, maxBytes)
+	return batches, start, err
+}
+
+// settlement compares the log starts of one partition.
+type settlement struct {
+	*unsettled
+	self   int32
+	broker Broker
+	peers  peerLogs
+	starts map[int32]int64 // of the nodes that serve the partition
+}
+
+func (s *settlement) askStarts(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	own, _, err := s.broker.LogEnd(ctx, s.topic, s.tp.Partition)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(slices.Clone(s.voters), func(id int32) bool { return id == s.self })
+	s.starts = watch.Gather(others, func(id int32) int64 {
+		if start, _, err := s.peers.PeerLog(ctx, id, s.tp, math.MaxInt64, 1); err == nil {
+			return start
+		}
+		return -1
+	})
+	maps.DeleteFunc(s.starts, func(_ int32, start int64) bool { return start < 0 })
+	s.starts[s.self] = own
+	return nil
+}
+
+func (s *settlement) highest() int64 { return slices.Max(slices.Collect(maps.Values(s.starts))) }
+
+// longest returns the node whose broker has most, this one if it can.
+func (s *settlement) longest() int32 {
+	node := s.self
+	for _, id := range s.voters {
+		if start, known := s.starts[id]; known && start < s.starts[node] {
+			node = id
+		}
+	}
+	return node
+}
+
+// rightStart returns the highest log start of a broker that may be committed.
+func (s *settlement) rightStart(ctx context.Context, now moment) (int64, error) {
+	var ofVoters []int64 // descending
+	for _, id := range s.voters {
+		ofVoters = append(ofVoters, s.starts[id]) // unknown: it may have everything
+	}
+	slices.Sort(ofVoters)
+	slices.Reverse(ofVoters)
+	right := s.start
+	if n := len(ofVoters); n > 0 {
+		right = max(right, ofVoters[n-1], min(ofVoters[n/2], s.brokersJob))
+	}
+	expired, err := s.expiredUpTo(ctx, right, now)
+	if err != nil {
+		return 0, err
+	}
+	for _, start := range slices.Backward(slices.Sorted(maps.Values(s.starts))) {
+		if start <= max(right, expired) {
+			return max(right, start), nil
+		}
+		if tooLarge, err := s.fullFrom(ctx, start); tooLarge || err != nil {
+			return start, err
+		}
+	}
+	return right, nil
+}
+
+// expiredUpTo returns where the first batch from an offset on begins that has not expired by time. It
+// reads no further than to the highest log start.
+func (s *settlement) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
+	node := s.longest()
+	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
+	if node != s.self {
+		x.broker = peerRanger{s.peers, node, s.tp}
+	}
+	begin := max(from, s.starts[node])
+	end, err := x.read(ctx, begin, s.highest(), func(b kafkawire.Batch) bool { return s.limits.batchExpired(b, 0, now) })
+	if end == begin { // nothing is known of what lies before it
+		return from, err
+	}
+	return end, err
+}
+
+// fullFrom reports whether the log has at least retention.bytes from an offset on.
+func (s *settlement) fullFrom(ctx context.Context, start int64) (full bool, err error) {
+	if s.limits.bytes < 0 || s.starts[s.self] > start {
+		return false, nil
+	}
+	missing := s.limits.bytes
+	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
+	_, err = x.read(ctx, start, s.end, func(b kafkawire.Batch) bool {
+		missing -= int64(len(b))
+		return missing > 0
+	})
+	return missing <= 0, err
+}

@@ -1,0 +1,72 @@
+package throttle
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// burst is the time whose rate may be saved up. It also makes up for timers that are late.
+	burst = 10 * time.Millisecond
+	// longestPause is when a caller that waits looks at the rate again.
+	longestPause = 100 * time.Millisecond
+)
+
+// Gate lets work pass at the Throttle's rate, in the order in which it came. A nil Gate has no limit.
+type Gate struct {
+	rate *atomic.Int64
+	used atomic.Int64
+	held atomic.Bool
+
+	turn chan struct{} // its token guards what follows
+	have float64       // negative after a large piece of work
+	at   time.Time
+}
+
+func newGate(rate *atomic.Int64) *Gate { return &Gate{rate: rate, turn: make(chan struct{}, 1)} }
+
+// Rate returns the Cost that may pass in a second, 0 if there is no limit.
+func (g *Gate) Rate() int64 {
+	if g == nil {
+		return 0
+	}
+	return g.rate.Load()
+}
+
+// Take returns when the work before this one is paid for.
+func (g *Gate) Take(ctx context.Context, cost int64) error {
+	if g == nil {
+		return nil
+	}
+	defer g.used.Add(cost)
+	if g.Rate() == 0 {
+		return nil
+	}
+	select {
+	case g.turn <- struct{}{}:
+		defer func() { <-g.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for {
+		now, rate := time.Now(), float64(g.Rate())
+		if rate == 0 {
+			return nil
+		}
+		g.have, g.at = min(g.have+rate*now.Sub(g.at).Seconds(), rate*burst.Seconds()), now
+		if g.have >= 0 {
+			g.have -= float64(cost)
+			return nil
+		}
+		g.held.Store(true)
+		if !watch.Pause(ctx, min(time.Duration(-g.have/rate*float64(time.Second))+time.Millisecond, longestPause)) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// passed returns the work since its last call, and whether some had to wait.
+func (g *Gate) passed() (cost int64, held bool) { return g.used.Swap(0), g.held.Swap(false) }

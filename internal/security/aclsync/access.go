@@ -1,0 +1,226 @@
+// Package aclsync gives the local broker the ACLs, quotas and SCRAM users of the catalog, and reads
+// from it the rules that the node enforces itself.
+package aclsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/security/quota"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+const (
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
+)
+
+// compareAgain is how often the broker is compared with the catalog although nothing changed. An
+// operator may have changed it directly, or it may have executed an earlier process's change late.
+const compareAgain = 5 * time.Second
+
+// Broker is the local broker's ACLs, quotas and users. Any goroutine may call its methods. They
+// pass changes that the broker permanently refuses to refused, and return every other error.
+type Broker interface {
+	// WaitUp returns when the broker is reachable.
+	WaitUp(ctx context.Context) error
+	// ACLs returns broker.ErrNoAuthorizer if the broker has no authorizer.
+	ACLs(ctx context.Context) ([]kafkawire.ACL, error)
+	CreateACLs(ctx context.Context, acls []kafkawire.ACL, refused func(kafkawire.ACL, error)) error
+	DeleteACLs(ctx context.Context, acls []kafkawire.ACL, refused func(kafkawire.ACL, error)) error
+	Quotas(ctx context.Context) (map[kafkawire.Quota]float64, error)
+	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange, refused func(kafkawire.Quota, error)) error
+	Users(ctx context.Context) ([]kafkawire.User, error)
+	AlterUsers(ctx context.Context, changes []kafkawire.UserChange, refused func(kafkawire.User, error)) error
+}
+
+// Catalog is the Raft group with the catalog.
+type Catalog interface {
+	// Read calls f with the state machine, which f must neither keep nor change.
+	Read(f func(*fsm.Group))
+	// CatalogChanged grows when the catalog changes.
+	CatalogChanged() *watch.Index
+}
+
+// Config of an Enforcer.
+type Config struct {
+	Catalog Catalog
+	Broker  Broker
+	// BrokerChanged returns a channel that is closed when the broker next becomes reachable or
+	// unreachable.
+	BrokerChanged func() <-chan struct{}
+	// BrokerUp reports whether the broker is reachable.
+	BrokerUp func() bool
+	// Authorizes reports whether the broker may have an authorizer. If not, its ACLs are not read.
+	Authorizes func() bool
+	// NoACLs says that the broker's authorizer has no ACLs, and cannot be asked for them.
+	NoACLs bool
+	// Current returns nil if this node's catalog has every change of ACLs, quotas and users that was
+	// acknowledged before the call. An older catalog could restore or keep rights that were revoked.
+	Current func(ctx context.Context) error
+	// User is the name by which this node authenticates to its broker, if it does.
+	User string
+	// Authenticates says that clients may log in. If not, and the catalog has no users, the
+	// broker's are not read.
+	Authenticates bool
+	// Keys are those of scram.key_file.
+	Keys Keys
+
+	// Peers returns the other nodes with a broker, and Call runs HandleCall on one.
+	Peers func() []int32
+	Call  func(ctx context.Context, node int32, payload []byte) ([]byte, error)
+
+	Interval   time.Duration // 0: compareAgain; shorter in tests
+	CurrentFor time.Duration // 0: currentFor; shorter in tests
+	Logger     hclog.Logger
+}
+
+// Enforcer gives the local broker the catalog's ACLs, quotas and users, and removes those that the
+// catalog has deleted. It compares the actual state with the desired one, so it may be
+// interrupted anywhere and repeat any step. It leaves rules that the catalog does not know.
+type Enforcer struct {
+	cfg     Config
+	log     hclog.Logger
+	applied watch.Index
+	cancel  context.CancelFunc // nil before Open
+	wg      sync.WaitGroup
+
+	acls   watch.Value[*knownACLs] // nil before the first comparison
+	quotas atomic.Pointer[quota.Table]
+
+	made                  time.Time
+	confirmed             watch.Value[*confirmation] // the newest; nil before the first
+	aclsLease, usersLease lease
+	outdated              watch.Value[*outdatedUsers] // nil before the first comparison
+
+	compared atomic.Pointer[comparison]
+	peers    watch.Value[map[int32]*Holdings]
+	lacking  atomic.Pointer[findings]
+
+	// Only run uses these.
+	said     map[string]bool // warnings logged
+	hostACLs hostACLs
+	written  written
+}
+
+// New returns an Enforcer that does nothing until Open.
+func New(cfg Config) *Enforcer {
+	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, compareAgain), cmp.Or(cfg.CurrentFor, currentFor)
+	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), said: make(map[string]bool), hostACLs: make(hostACLs)}
+}
+
+// Open starts to follow the catalog. It is called once.
+func (a *Enforcer) Open() {
+	ctx, cancel := context.WithCancel(context.Background())
+	a.cancel = cancel
+	a.wg.Go(func() { a.run(ctx) })
+	a.wg.Go(func() { a.confirm(ctx) })
+	a.wg.Go(func() { a.renew(ctx, &a.aclsLease) })
+	a.wg.Go(func() { a.renew(ctx, &a.usersLease) })
+	a.wg.Go(func() { a.compareWithPeers(ctx) })
+}
+
+// Close returns when no change is in flight. It may be called more than once.
+func (a *Enforcer) Close() error {
+	if a.cancel != nil {
+		a.cancel()
+	}
+	a.wg.Wait()
+	return nil
+}
+
+// Applied is the revision (fsm.Access) that the broker has.
+func (a *Enforcer) Applied() *watch.Index { return &a.applied }
+
+func (a *Enforcer) run(ctx context.Context) {
+	if !a.awaitConfirmation(ctx) {
+		return
+	}
+	timer := time.NewTimer(a.cfg.Interval)
+	defer timer.Stop()
+	backoff := minBackoff
+	due := true
+	for ctx.Err() == nil {
+		brokerChanged := a.cfg.BrokerChanged()
+		_, changed := a.cfg.Catalog.CatalogChanged().Changed()
+		if due || a.revision() > a.applied.Get() {
+			wait := a.cfg.Interval
+			if err := a.enforce(ctx); err != nil {
+				a.log.Debug("cannot synchronize the broker's ACLs and quotas yet", "error", err)
+				wait, backoff = backoff, min(2*backoff, a.cfg.Interval)
+			} else {
+				backoff = minBackoff
+			}
+			timer.Reset(wait)
+		}
+		due = false
+		select {
+		case <-changed:
+		case <-brokerChanged:
+			due = true
+		case <-timer.C:
+			due = true
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (a *Enforcer) revision() (r uint64) {
+	a.cfg.Catalog.Read(func(g *fsm.Group) { r = g.Catalog.Access.Revision })
+	return r
+}
+
+// enforce compares the broker with the catalog once, and removes the differences.
+func (a *Enforcer) enforce(ctx context.Context) error {
+	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
+		return err
+	}
+	s := &comparison{run: a.cfg.BrokerChanged()}
+	var want *fsm.Access
+	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
+	err := a.enforceUsers(ctx, want, s)
+	if err == nil {
+		a.outdated.Set(&outdatedUsers{s.run, s.outdated})
+		a.usersLease.applied.Set(want.Revision)
+	} else if !a.acls.Get().valid() { // clients are let in once the ACLs are known
+		return err
+	}
+	ofACLs := a.enforceACLs(ctx, want, s)
+	if ofACLs == nil {
+		a.aclsLease.applied.Set(want.Revision)
+	}
+	// None of the three depends on another that cannot be set.
+	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
+	s.whole = err == nil
+	a.compared.Store(s)
+	if err == nil {
+		a.applied.Set(want.Revision)
+	}
+	return err
+}
+
+// byRevision returns rules in the order in which they were made.
+func byRevision[K comparable](rules map[K]fsm.Rule) []K {
+	return slices.SortedFunc(maps.Keys(rules), func(x, y K) int { return cmp.Compare(rules[x].Revision, rules[y].Revision) })
+}
+
+// warnOnce logs a warning once per process.
+func (a *Enforcer) warnOnce(msg string, args ...any) {
+	key := fmt.Sprint(append([]any{msg}, args...)...)
+	if len(a.said) > 1000 || a.said[key] {
+		return
+	}
+	a.said[key] = true
+	a.log.Warn(msg, args...)
+}

@@ -1,0 +1,160 @@
+package aclsync
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/security/hostrules"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+const (
+	// aclsValid is how long the node judges by ACLs that it cannot read again.
+	aclsValid = time.Minute
+	// aclsWait is how long a client waits for the first comparison with a broker that has come up.
+	aclsWait = 2 * time.Second
+)
+
+// knownACLs is the result of a comparison. It is immutable.
+type knownACLs struct {
+	hosts *hostrules.Rules
+	read  time.Time
+	run   <-chan struct{} // closed when the broker goes down: it may come back from a backup
+}
+
+func (k *knownACLs) valid() bool {
+	return k != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
+}
+
+// HostRules returns the broker's ACLs while it is known to have those of the catalog's leader, and nil
+// otherwise. Then its yes may rest on an ACL that was deleted, or on the lack of one.
+func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
+	if k := a.acls.Get(); k.valid() && a.holds(&a.aclsLease) {
+		return k.hosts
+	}
+	ctx, cancel := context.WithTimeout(ctx, aclsWait)
+	defer cancel()
+	for {
+		k, changed := a.acls.Changed()
+		_, renewed := a.aclsLease.until.Changed()
+		switch {
+		case k.valid() && a.holds(&a.aclsLease):
+			return k.hosts
+		case !a.cfg.BrokerUp():
+			return nil
+		case !a.cfg.Authorizes(): // which was not known when the request came
+			return new(hostrules.Rules)
+		}
+		select {
+		case <-changed:
+		case <-renewed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// enforceACLs gives the broker the catalog's ACLs, and publishes all that it has then.
+func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
+	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
+		a.acls.Set(a.acls.Get()) // wakes HostRules
+		return nil
+	}
+	read := time.Now()
+	acls, err := []kafkawire.ACL(nil), broker.ErrNoAuthorizer
+	if !a.cfg.NoACLs {
+		acls, err = a.cfg.Broker.ACLs(ctx)
+	}
+	asked := err == nil
+	switch {
+	case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
+		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
+			const next = "give every broker the same authorizer (authorizer.class.name)"
+			a.warnOnce("this node's broker does not accept ACLs, but other brokers do", "error", err, "next", next)
+			s.warn("its broker does not accept ACLs, and the cluster has some: %s", next)
+		}
+	case err != nil:
+		if broker.IsPermanent(err) && !a.acls.Get().valid() {
+			s.problem("it serves no client, because it cannot read its broker's ACLs (%v): "+
+				"make Lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false", err)
+		}
+		return err
+	default:
+		if acls, err = a.changeACLs(ctx, want, acls, s); err != nil {
+			return err
+		}
+		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
+	}
+	if named := unenforceable(acls); named != "" {
+		s.warn("its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s; replace them with ACLs for host *", named)
+	}
+	a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, asked, time.Now()), read: read, run: s.run})
+	return nil
+}
+
+// changeACLs creates ACLs before it deletes any, in the order of the log: if one right replaces
+// another, the client always has one. It returns the broker's ACLs afterwards.
+func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *comparison) ([]kafkawire.ACL, error) {
+	has := make(map[kafkawire.ACL]bool, len(acls))
+	for _, acl := range acls {
+		has[acl] = true
+	}
+	var create, remove []kafkawire.ACL
+	for _, acl := range byRevision(want.ACLs) {
+		switch gone := want.ACLs[acl].Deleted; {
+		case gone && has[acl]:
+			remove = append(remove, acl)
+			delete(has, acl)
+		case !gone && !has[acl]:
+			create = append(create, acl)
+			has[acl] = true
+		}
+	}
+	if k := a.acls.Get(); len(create) > 0 && k.valid() { // a host must be denied before the broker allows it
+		a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, false, time.Now()), read: k.read, run: k.run})
+	}
+	var refusals []string
+	refused := func(acl kafkawire.ACL, err error) {
+		refusals = append(refusals, acl.String())
+		if delete(has, acl); want.ACLs[acl].Deleted {
+			has[acl] = true
+		}
+		a.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
+			"next", "compare the brokers' releases")
+	}
+	if len(create) > 0 {
+		if err := a.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {
+			return nil, err
+		}
+	}
+	if len(remove) > 0 {
+		if err := a.cfg.Broker.DeleteACLs(ctx, remove, refused); err != nil {
+			return nil, err
+		}
+	}
+	if len(refusals) > 0 {
+		s.problem("its broker refuses to create or delete these ACLs: %s; make Lockstep's user one of its super.users, and compare the brokers' releases", some(refusals))
+	}
+	if len(create)+len(remove) > len(refusals) {
+		a.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
+	}
+	return slices.Collect(maps.Keys(has)), nil
+}
+
+// unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there
+// are none.
+func unenforceable(acls []kafkawire.ACL) string {
+	var named []string
+	for _, acl := range acls {
+		if hostrules.Problem(acl) != "" {
+			named = append(named, acl.String())
+		}
+	}
+	return some(named)
+}

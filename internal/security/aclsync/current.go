@@ -1,0 +1,92 @@
+package aclsync
+
+import (
+	"context"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+// A node that is cut off from the catalog's leader does not learn that a right was revoked. So the
+// broker's ACLs and users count only for a while after a majority has confirmed that they lack nothing.
+
+const (
+	// currentFor is that while. It is several elections long, so that no client notices one.
+	currentFor = 10 * time.Second
+	// confirmations is how often a node asks within that time.
+	confirmations = 10
+)
+
+// confirmation says that every change which was acknowledged before asked is within a revision.
+type confirmation struct {
+	asked    time.Time
+	revision uint64
+}
+
+// lease says how long the broker's ACLs, or its users, count.
+type lease struct {
+	applied watch.Index // the revision that the broker has
+	until   watch.Index // in nanoseconds since the Enforcer was made
+}
+
+func (a *Enforcer) holds(l *lease) bool { return uint64(time.Since(a.made)) < l.until.Get() }
+
+// confirm keeps asking whether the catalog is current. If the broker tells no clients apart, once is enough.
+func (a *Enforcer) confirm(ctx context.Context) {
+	every := a.cfg.CurrentFor / confirmations
+	for pause, backoff := time.Duration(0), minBackoff; watch.Pause(ctx, pause); {
+		if pause = every; a.confirmed.Get() != nil && !a.judgesClients() {
+			continue
+		}
+		asked := time.Now()
+		if err := a.cfg.Current(ctx); err != nil {
+			a.log.Debug("the catalog may lack changes of ACLs, quotas and users", "error", err)
+			pause, backoff = backoff, min(2*backoff, every)
+			continue
+		}
+		backoff = minBackoff
+		a.confirmed.Set(&confirmation{asked, a.revision()})
+	}
+}
+
+func (a *Enforcer) judgesClients() bool { return a.cfg.Authenticates || a.cfg.Authorizes() }
+
+// renew extends a lease by each confirmation, when the broker has its revision.
+func (a *Enforcer) renew(ctx context.Context, l *lease) {
+	for {
+		c, changed := a.confirmed.Changed()
+		if c != nil {
+			if _, err := l.applied.Wait(ctx, c.revision); err != nil {
+				return
+			}
+			l.until.Set(uint64(c.asked.Sub(a.made) + a.cfg.CurrentFor))
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// awaitConfirmation reports false if ctx ends before the first confirmation.
+func (a *Enforcer) awaitConfirmation(ctx context.Context) bool {
+	c, changed := a.confirmed.Changed()
+	if c != nil {
+		return true
+	}
+	select {
+	case <-changed:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// unconfirmed returns the problem of a node whose leases have ended for want of a confirmation.
+func (a *Enforcer) unconfirmed() []string {
+	if c := a.confirmed.Get(); c == nil || time.Since(c.asked) < a.cfg.CurrentFor || !a.judgesClients() {
+		return nil
+	}
+	return []string{"it authorizes no request and no SCRAM login, because its catalog may lack changes of ACLs and users: check the network between it and the catalog's leader"}
+}

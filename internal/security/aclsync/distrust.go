@@ -1,0 +1,78 @@
+package aclsync
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/internal/security/hostrules"
+	"lockstep/kafkawire"
+)
+
+// The node's rules take away from the broker's yes. So they must cover every ACL by which that yes
+// may be wrong, from before the broker says it until no connection remembers it.
+
+// linger is how long an ACL that names a host counts after its removal. Connections remember a yes
+// for 5 s, and the broker needs a moment to apply a deletion.
+const linger = 7 * time.Second
+
+// hostACLs are those that the broker was seen with, and when each was first missed: zero while it is there.
+type hostACLs map[kafkawire.ACL]time.Time
+
+// rules returns the rules for a broker that has these ACLs, and should have those of want. If
+// settled, it was told the differences, and has refused those that are left.
+func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, settled bool, now time.Time) *hostrules.Rules {
+	has := make(map[kafkawire.ACL]bool, len(acls))
+	all := make([]kafkawire.ACL, 0, len(acls))
+	for _, acl := range acls {
+		if has[acl] = true; hostrules.NamesHost(acl) {
+			seen[acl] = time.Time{}
+		}
+		if settled && want.ACLs[acl].Deleted {
+			acl = grantingNothing(acl)
+		}
+		all = append(all, acl)
+	}
+	for acl, rule := range want.ACLs {
+		switch {
+		case rule.Deleted || has[acl] || !denies(acl):
+		case hostrules.NamesHost(acl):
+			all, seen[acl], has[acl] = append(all, acl), time.Time{}, true
+		case settled:
+			all = append(all, atHost(acl, "0.0.0.0/0"), atHost(acl, "::/0"))
+		}
+	}
+	for _, acl := range slices.Collect(maps.Keys(seen)) {
+		if has[acl] {
+			continue
+		}
+		if seen[acl].IsZero() {
+			seen[acl] = now
+		}
+		if now.Sub(seen[acl]) >= linger {
+			delete(seen, acl)
+		} else {
+			all = append(all, grantingNothing(acl))
+		}
+	}
+	return hostrules.New(all)
+}
+
+func denies(acl kafkawire.ACL) bool { return acl.Permission == int8(kmsg.ACLPermissionTypeDeny) }
+
+// grantingNothing turns an ALLOW into one that applies to no client: a yes that may rest on it
+// then counts only if another ALLOW covers the same.
+func grantingNothing(acl kafkawire.ACL) kafkawire.ACL {
+	if denies(acl) {
+		return acl
+	}
+	return atHost(acl, "nowhere")
+}
+
+func atHost(acl kafkawire.ACL, host string) kafkawire.ACL {
+	acl.Host = host
+	return acl
+}

@@ -1,0 +1,56 @@
+package aclsync
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// maxNamed is how many ACLs, quotas or users a finding names.
+const maxNamed = 5
+
+// findings are what the operator must mend, and should.
+type findings struct{ problems, warnings []string }
+
+func (f *findings) problem(format string, args ...any) {
+	f.problems = append(f.problems, fmt.Sprintf(format, args...))
+}
+
+func (f *findings) warn(format string, args ...any) {
+	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+}
+
+// comparison is the result of comparing the broker with the catalog once.
+type comparison struct {
+	Holdings
+	findings
+	outdated map[kafkawire.User]bool // the users whose last change the broker did not take
+	whole    bool                    // the broker took every change
+	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
+}
+
+func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }
+
+// Findings returns what the operator must mend, and should.
+func (a *Enforcer) Findings() (problems, warnings []string) {
+	s := a.compared.Load()
+	if !s.current() {
+		return nil, nil
+	}
+	lacking := cmp.Or(a.lacking.Load(), new(findings))
+	return slices.Concat(a.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
+}
+
+// some lists the first of names.
+func some(names []string) string {
+	slices.Sort(names)
+	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
+	if more := len(names) - maxNamed; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

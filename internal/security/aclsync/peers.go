@@ -1,0 +1,151 @@
+package aclsync
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// What was set on a broker directly is not in the catalog, and a replaced broker lacks it. So the
+// nodes tell each other what their brokers have besides, and each names what its own lacks.
+
+// peerTimeout bounds the wait for another node.
+const peerTimeout = 2 * time.Second
+
+// Holdings are what a broker has and the catalog does not know. They are immutable.
+type Holdings struct {
+	User string   `json:"user,omitempty"` // by which its node logs in
+	Keys []string `json:"keys,omitempty"` // the ids of its node's Keys
+
+	// Each list is sorted, and nil if the broker was not asked.
+	Users  []string `json:"users"`
+	ACLs   []string `json:"acls"`
+	Quotas []string `json:"quotas"`
+
+	digest string // of the bytes that they came in
+}
+
+// direct describes what the catalog has never heard of. The result is not nil.
+func direct[K comparable](has iter.Seq[K], catalog map[K]fsm.Rule, describe func(K) string) []string {
+	names := []string{}
+	for k := range has {
+		if _, known := catalog[k]; !known {
+			names = append(names, describe(k))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// HoldingUsers returns the Holdings of a broker with these users, before there is a catalog.
+func HoldingUsers(own string, users []kafkawire.User) *Holdings {
+	return &Holdings{User: own, Users: direct(slices.Values(users), nil, kafkawire.User.String)}
+}
+
+// Lacks names the users, ACLs and quotas that another broker has and this one does not, each ""
+// if there are none.
+func (h *Holdings) Lacks(other *Holdings) (users, acls, quotas string) {
+	theirs := slices.DeleteFunc(slices.Clone(other.Users), func(name string) bool { // each node may have a user of its own
+		return other.User != "" && strings.HasPrefix(name, fmt.Sprintf("%.100q ", other.User))
+	})
+	return lacks(h.Users, theirs), lacks(h.ACLs, other.ACLs), lacks(h.Quotas, other.Quotas)
+}
+
+func lacks(own, theirs []string) string {
+	var missing []string
+	for _, name := range theirs {
+		if _, found := slices.BinarySearch(own, name); !found && own != nil {
+			missing = append(missing, name)
+		}
+	}
+	return some(missing)
+}
+
+// HandleCall tells another node this node's Holdings, or nothing if it names their digest.
+func (a *Enforcer) HandleCall(known []byte) ([]byte, error) {
+	h := Holdings{User: a.cfg.User, Keys: a.cfg.Keys.ids()}
+	if s := a.compared.Load(); s.current() {
+		h.Users, h.ACLs, h.Quotas = s.Users, s.ACLs, s.Quotas
+	}
+	raw, err := json.Marshal(h)
+	if err != nil || digestOf(raw) == string(known) {
+		return nil, err
+	}
+	return raw, nil
+}
+
+func digestOf(raw []byte) string {
+	sum := sha256.Sum256(raw)
+	return hex.EncodeToString(sum[:])
+}
+
+func parseHoldings(raw []byte) (*Holdings, error) {
+	h := &Holdings{digest: digestOf(raw)}
+	return h, json.Unmarshal(raw, h)
+}
+
+// askPeers returns the Holdings of the other nodes that answer. An older build does not.
+func (a *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	last := a.peers.Get()
+	all := watch.Gather(a.cfg.Peers(), func(node int32) *Holdings {
+		var known []byte
+		if h := last[node]; h != nil {
+			known = []byte(h.digest)
+		}
+		raw, err := a.cfg.Call(ctx, node, known)
+		if err == nil && len(raw) == 0 {
+			return last[node]
+		}
+		h, malformed := parseHoldings(raw)
+		if err != nil || malformed != nil {
+			return nil
+		}
+		return h
+	})
+	maps.DeleteFunc(all, func(_ int32, h *Holdings) bool { return h == nil })
+	a.peers.Set(all)
+	return all
+}
+
+// compareWithPeers finds what this node's broker lacks, until ctx ends.
+func (a *Enforcer) compareWithPeers(ctx context.Context) {
+	for watch.Pause(ctx, a.cfg.Interval) {
+		a.lacking.Store(a.findLacking(a.askPeers(ctx)))
+	}
+}
+
+func (a *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
+	f, own := new(findings), a.compared.Load()
+	if !own.current() {
+		return f
+	}
+	for _, id := range slices.Sorted(maps.Keys(peers)) {
+		users, acls, quotas := own.Lacks(peers[id])
+		if users != "" {
+			f.problem("its broker lacks SCRAM users that node %d has, who cannot log in there: %s; set their passwords through a node, or delete them there", id, users)
+		}
+		if acls != "" {
+			f.warn("its broker lacks ACLs that node %d has: %s; create them through a node, or delete them on that broker", id, acls)
+		}
+		if quotas != "" {
+			f.warn("its broker lacks quotas that node %d has: %s; set or delete them through a node", id, quotas)
+		}
+	}
+	if why := a.keyProblem(peers); why != "" && len(a.cfg.Keys) > 0 {
+		f.warn("%s", why)
+	}
+	return f
+}

@@ -1,0 +1,120 @@
+// Package certwatch tells the operator before a certificate expires: in the log, in the status and
+// by a metric. Open connections outlive their certificates, so nothing else shows it until a restart.
+package certwatch
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// Notice is how long before its end a certificate is named.
+	Notice = 30 * 24 * time.Hour
+
+	lookEvery = 10 * time.Second
+	logEvery  = 24 * time.Hour
+)
+
+var endDesc = prometheus.NewDesc("lockstep_certificate_expiry_timestamp_seconds",
+	"When a certificate in use expires, in seconds since 1970.", []string{"certificate"}, nil)
+
+// Source is one use of a certificate.
+type Source struct {
+	Name string // such as the setting that names its file
+	Next string // how it is renewed
+	// InUse returns the certificate, nil if there is none now.
+	InUse func(now time.Time) *x509.Certificate
+}
+
+// Watch looks at the certificates of a node.
+type Watch struct {
+	log     hclog.Logger
+	sources []Source
+	cancel  context.CancelFunc // nil before Open
+	wg      sync.WaitGroup
+	logged  map[string]time.Time // by a finding's text; only look uses it
+
+	seen watch.Value[sight]
+}
+
+// sight is the result of one look. It is immutable.
+type sight struct {
+	ends               map[string]time.Time // by Source.Name
+	problems, warnings []string
+}
+
+// New returns a Watch of nothing.
+func New(log hclog.Logger) *Watch { return &Watch{log: log} }
+
+// Add is called before Open.
+func (w *Watch) Add(s Source) { w.sources = append(w.sources, s) }
+
+// Open looks now, and from then on regularly.
+func (w *Watch) Open() {
+	ctx, cancel := context.WithCancel(context.Background())
+	w.cancel = cancel
+	w.look(time.Now())
+	w.wg.Go(func() {
+		for watch.Pause(ctx, lookEvery) {
+			w.look(time.Now())
+		}
+	})
+}
+
+// Close returns when the Watch has ended.
+func (w *Watch) Close() {
+	if w.cancel != nil {
+		w.cancel()
+	}
+	w.wg.Wait()
+}
+
+func (w *Watch) look(now time.Time) {
+	s, logged := sight{ends: make(map[string]time.Time)}, make(map[string]time.Time)
+	for _, source := range w.sources {
+		cert := source.InUse(now)
+		if cert == nil {
+			continue
+		}
+		if s.ends[source.Name] = cert.NotAfter; cert.NotAfter.Sub(now) > Notice {
+			continue
+		}
+		list, level, event, verb := &s.warnings, hclog.Warn, "a certificate expires soon", "expires"
+		if now.After(cert.NotAfter) {
+			list, level, event, verb = &s.problems, hclog.Error, "a certificate has expired; new connections fail", "expired"
+		}
+		end := cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
+		text := fmt.Sprintf("the certificate %.100q of %s %s on %s: %s", cert.Subject, source.Name, verb, end, source.Next)
+		*list = append(*list, text)
+		if logged[text] = w.logged[text]; now.Sub(logged[text]) >= logEvery {
+			logged[text] = now
+			w.log.Log(level, event, "of", source.Name, "subject", cert.Subject.String(), "end", end, "next", source.Next)
+		}
+	}
+	w.logged = logged
+	w.seen.Set(s)
+}
+
+// Findings names the certificates that have expired, and those that will within Notice.
+func (w *Watch) Findings() (problems, warnings []string) {
+	s := w.seen.Get()
+	return s.problems, s.warnings
+}
+
+// Describe implements prometheus.Collector.
+func (w *Watch) Describe(ch chan<- *prometheus.Desc) { ch <- endDesc }
+
+// Collect implements prometheus.Collector.
+func (w *Watch) Collect(ch chan<- prometheus.Metric) {
+	for name, end := range w.seen.Get().ends {
+		ch <- prometheus.MustNewConstMetric(endDesc, prometheus.GaugeValue, float64(end.Unix()), name)
+	}
+}

@@ -1,0 +1,78 @@
+// Package maxprocs keeps a node on one core while that is plenty.
+//
+// A record passes a dozen goroutines. While a processor is idle, Go wakes a thread at each of those
+// steps, which costs more than the step. With GOMAXPROCS at 1 they follow each other on one thread.
+package maxprocs
+
+import (
+	"context"
+	"os"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	lookEvery = 100 * time.Millisecond
+	// From busyCores on, work begins to queue for the one thread.
+	busyCores = 0.5
+	// One thread is enough again after calmLooks in a row below calmCores.
+	calmCores = 0.4
+	calmLooks = 10
+	// A look that is so late has waited behind other goroutines. On a full machine they need not show as CPU.
+	late = 100 * time.Millisecond
+)
+
+// Start adapts GOMAXPROCS until stop is called, which leaves it at its default. A value from the environment is kept.
+func Start() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	if os.Getenv("GOMAXPROCS") == "" {
+		wg.Go(func() { follow(ctx, usedCPU, set) })
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func set(one bool) {
+	if one {
+		runtime.GOMAXPROCS(1)
+	} else {
+		runtime.SetDefaultGOMAXPROCS() // it follows a container's limit
+	}
+}
+
+// follow calls set only for a change, because that stops all goroutines for a moment.
+func follow(ctx context.Context, used func() time.Duration, set func(one bool)) {
+	defer set(false)
+	one, calm := false, 0
+	for {
+		began, before := time.Now(), used()
+		if !watch.Pause(ctx, lookEvery) {
+			return
+		}
+		took := time.Since(began)
+		cores, limit := float64(used()-before)/float64(took), calmCores
+		if one {
+			limit = busyCores
+		}
+		if calm = min(calm+1, calmLooks); cores >= limit || took >= lookEvery+late {
+			calm = 0
+		}
+		if one != (calm == calmLooks) {
+			one = !one
+			set(one)
+		}
+	}
+}
+
+func usedCPU() time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it fails only for wrong arguments
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}

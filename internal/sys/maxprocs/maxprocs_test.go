@@ -1,0 +1,83 @@
+package maxprocs
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+// stalled stands for a look that comes late, in a process that uses no CPU.
+const stalled = -1
+
+// changesFor returns the calls of set, for the cores that are used between two looks.
+func changesFor(t *testing.T, loads []float64) (changes []string) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		calls, used := 0, time.Duration(0)
+		follow(ctx, func() time.Duration {
+			look, ends := calls/2, calls%2 == 1
+			switch calls++; {
+			case look >= len(loads):
+				cancel()
+			case ends:
+				used += time.Duration(max(loads[look], 0) * float64(lookEvery))
+			case loads[look] == stalled:
+				watch.Pause(ctx, late)
+			}
+			return used
+		}, func(one bool) { changes = append(changes, fmt.Sprint(calls/2, " ", one)) })
+	})
+	return changes[:len(changes)-1]
+}
+
+func TestFollowsTheLoad(t *testing.T) {
+	calm, between := slices.Repeat([]float64{0.1}, calmLooks), slices.Repeat([]float64{(calmCores + busyCores) / 2}, 2*calmLooks)
+	for name, c := range map[string]struct {
+		loads []float64
+		want  string
+	}{
+		"calm":              {slices.Concat(calm, calm), "[10 true]"},
+		"a burst":           {slices.Concat(calm, []float64{0.9}, calm), "[10 true 11 false 21 true]"},
+		"a stall":           {slices.Concat(calm, []float64{stalled}), "[10 true 11 false]"},
+		"not calm for long": {slices.Concat(calm[1:], []float64{2}, calm[1:]), "[]"},
+		"between the two":   {slices.Concat(between, calm, between), "[30 true]"},
+	} {
+		if got := fmt.Sprint(changesFor(t, c.loads)); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestStartSetsTheRuntime(t *testing.T) {
+	runtime.SetDefaultGOMAXPROCS()
+	all := runtime.GOMAXPROCS(0)
+	for environment, want := range map[string]int{"": 1, "8": all} {
+		t.Setenv("GOMAXPROCS", environment)
+		synctest.Test(t, func(t *testing.T) {
+			defer Start()()
+			watch.Pause(t.Context(), time.Minute)
+			if got := runtime.GOMAXPROCS(0); got != want {
+				t.Errorf("idle with GOMAXPROCS=%q: %d, want %d", environment, got, want)
+			}
+		})
+		if got := runtime.GOMAXPROCS(0); got != all {
+			t.Errorf("after the end: %d, want %d", got, all)
+		}
+	}
+}
+
+func TestUsedCPUGrowsWithWork(t *testing.T) {
+	for before, began := usedCPU(), time.Now(); usedCPU()-before < 5*time.Millisecond; {
+		if time.Since(began) > time.Minute {
+			t.Fatal("a busy loop uses no CPU")
+		}
+	}
+}

@@ -1,0 +1,106 @@
+// Package mutant names deliberate bugs. Tests build them into the product to check that
+// the harness finds them.
+//
+// In a normal build On is false, and the compiler removes the bug. A build with the tag
+// mutants has the one bug that LOCKSTEP_TEST_MUTANT names.
+package mutant
+
+// Mutant is the name of a bug.
+type Mutant string
+
+const (
+	// AckBeforeCommit answers a producer as soon as its batch is proposed.
+	AckBeforeCommit Mutant = "ack-before-commit"
+	// SkipEndOffsetCheck appends without reading the broker's log end.
+	SkipEndOffsetCheck Mutant = "skip-end-offset-check"
+	// IgnoreBaseOffset accepts any offset that the broker gives a batch.
+	IgnoreBaseOffset Mutant = "ignore-base-offset"
+	// DropFsync tells Raft that entries are on disk two seconds before they are. Leaving
+	// out only the fsync would show nothing, because the page cache survives a killed
+	// process.
+	DropFsync Mutant = "drop-fsync"
+	// CompactTooEarly treats entries as durable before the broker has flushed them, so
+	// that the Raft log is trimmed too early.
+	CompactTooEarly Mutant = "compact-too-early"
+	// ServeWhenDeposed serves clients after leadership was lost.
+	ServeWhenDeposed Mutant = "serve-when-deposed"
+	// TimeoutIsFailure tells a client that a batch was refused although its outcome is
+	// unknown.
+	TimeoutIsFailure Mutant = "timeout-is-failure"
+	// StartOverOnEmptyBroker appends new batches to a broker that lost its log.
+	StartOverOnEmptyBroker Mutant = "start-over-on-empty-broker"
+	// BrokersDelete leaves retention to the brokers, and serves what is below the committed log start.
+	BrokersDelete Mutant = "brokers-delete"
+	// ForgetDefaults leaves the defaults of the cluster to the brokers, as if the catalog had none.
+	ForgetDefaults Mutant = "forget-defaults"
+	// ContinueCopy continues the copy of a compacted log that may have missed a tombstone.
+	ContinueCopy Mutant = "continue-copy"
+	// KeepRepeatedPart leaves a producer's retry in the batch that it was merged into.
+	KeepRepeatedPart Mutant = "keep-repeated-part"
+	// MarkerTwice gives all attempts of a marker the same epochs, and sends a marker that is in doubt
+	// again although the broker has it.
+	MarkerTwice Mutant = "marker-twice"
+	// NoRuleOfConnections lets a delayed EndTxn count on a connection that its client has left.
+	NoRuleOfConnections Mutant = "no-rule-of-connections"
+	// IgnoreFloor trims the Raft logs of a cluster with a witness as if there were no floor. The
+	// simulator must find it too.
+	IgnoreFloor Mutant = "ignore-floor"
+	// TrustOwnClock takes this node's wall clock for the time of all, so the leader's clock deletes.
+	TrustOwnClock Mutant = "trust-own-clock"
+	// AcceptBeforeCommit confirms a share consumer's acknowledgement as soon as it is proposed.
+	AcceptBeforeCommit Mutant = "accept-before-commit"
+	// SettleWithoutTerm lets the locks of a queue, and their acknowledgements, outlive their leader's term.
+	SettleWithoutTerm Mutant = "settle-without-term"
+	// ShortReadIsHole takes the offsets that a read did not reach for offsets without a record.
+	ShortReadIsHole Mutant = "short-read-is-hole"
+)
+
+// Bugs that the simulator must find (internal/raft/raftnode).
+const (
+	// HeartbeatRaisesTerm processes heartbeats outside Raft's main loop.
+	HeartbeatRaisesTerm Mutant = "heartbeat-raises-term"
+	// SealedTailStays does not repair a log whose process was killed while it sealed a
+	// segment.
+	SealedTailStays Mutant = "sealed-tail-stays"
+	// VoteByAddress stores only the address of the node that got the vote.
+	VoteByAddress Mutant = "vote-by-address"
+	// OldLogVotes lets a node vote although its data_dir was restored from a backup.
+	OldLogVotes Mutant = "old-log-votes"
+	// SkipChecksum believes the files of data_dir without comparing their checksums.
+	SkipChecksum Mutant = "skip-checksum"
+	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
+	CountTimeTwice Mutant = "count-time-twice"
+	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
+	CountUnwrittenLeader Mutant = "count-unwritten-leader"
+)
+
+// Bugs that the restored points must show (internal/backup, and the bank of e2e/backup).
+const (
+	// EndsBeforeCatalog asks for the log ends before it copies the catalog.
+	EndsBeforeCatalog Mutant = "ends-before-catalog"
+	// MarkersDecide counts a transaction in each partition that has its marker.
+	MarkersDecide Mutant = "markers-decide"
+	// CountLaterTransaction counts one that began after the catalog was copied.
+	CountLaterTransaction Mutant = "count-later-transaction"
+	// SkipReadBack takes every object that the store lists for sound.
+	SkipReadBack Mutant = "skip-read-back"
+	// ResumeFromMemory lets an uploader that failed or was cut off go on from its own last object.
+	ResumeFromMemory Mutant = "resume-from-memory"
+)
+
+// OfBackup returns those mutants.
+func OfBackup() []Mutant {
+	return []Mutant{EndsBeforeCatalog, MarkersDecide, CountLaterTransaction, SkipReadBack, ResumeFromMemory}
+}
+
+// Simulated returns the mutants that the simulator must find.
+func Simulated() []Mutant {
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader}
+}
+
+// List returns every other mutant.
+func List() []Mutant {
+	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
+		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ForgetDefaults, ContinueCopy, KeepRepeatedPart,
+		MarkerTwice, NoRuleOfConnections, IgnoreFloor, TrustOwnClock, AcceptBeforeCommit, SettleWithoutTerm, ShortReadIsHole}
+}
