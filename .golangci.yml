@@ -290,7 +290,7 @@ linters:
         backup-reading:
           list-mode: lax
           files: ["${base-path}/internal/backup/format/**", "${base-path}/internal/backup/store/**", "${base-path}/internal/backup/archive/**"]
-          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/kafkawire]
+          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/sys/durable, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "a backup is read without a cluster, and its format must not follow the state machine's"}
         container:

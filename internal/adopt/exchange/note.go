@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/durable"
 )
 
 const (
@@ -125,27 +126,11 @@ func readNote(dir string) (*note, error) {
 }
 
 func writeNote(dir string, n *note) error {
-	file := filepath.Join(dir, noteFile)
 	raw, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(raw)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(file+".new", file); err != nil {
-		return err
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.WriteFile(filepath.Join(dir, noteFile), raw)
 }
 
 // removeNote need not be durable: a note of a node that is not drained is removed again.

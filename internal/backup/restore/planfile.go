@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"lockstep/internal/sys/durable"
 )
 
 // FileName is the file of data_dir that has the plan of an unfinished restore: a line with the SHA-256 of
@@ -35,35 +37,22 @@ func readPlan(dataDir string) (*Plan, error) {
 
 // writePlan removes the file for nil.
 func writePlan(dataDir string, p *Plan) error {
-	file := filepath.Join(dataDir, FileName)
-	var err error
-	if p != nil {
-		err = replace(file, p)
-	} else if err = os.Remove(file); errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	if err != nil {
+	if err := replace(filepath.Join(dataDir, FileName), p); err != nil {
 		return fmt.Errorf("note the restore in data_dir: %w", err)
 	}
-	dir, err := os.Open(dataDir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return nil
 }
 
 func replace(file string, p *Plan) error {
+	if p == nil {
+		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return durable.SyncDir(filepath.Dir(file))
+	}
 	text, err := json.Marshal(p)
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(sumLine(text), text...))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file+".new", file)
+	return durable.WriteFile(file, append(sumLine(text), text...))
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"lockstep/internal/sys/durable"
 )
 
 const (
@@ -31,7 +33,7 @@ type directory struct {
 // NewDirectory returns the store in a directory. That must exist: if it were created, a share that is
 // not mounted would leave the backup on the machine's own disk.
 func NewDirectory(root string) Store {
-	return &directory{root, make(chan struct{}, callsAtOnce), syncDirectory}
+	return &directory{root, make(chan struct{}, callsAtOnce), durable.SyncDir}
 }
 
 // call gives up on a file system that hangs, as a lost share does. No system call can be interrupted there.
@@ -73,7 +75,7 @@ func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 		if err := os.MkdirAll(filepath.Dir(file), 0o750); err != nil {
 			return false, err
 		}
-		if err := writeSynced(file, data); err != nil {
+		if err := durable.WriteVia(file+unfinished, file, data, os.O_EXCL, 0o640); err != nil {
 			_ = os.Remove(file + unfinished) // it may not exist
 			return false, err
 		}
@@ -85,26 +87,6 @@ func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 		}
 	})
 	return err
-}
-
-func writeSynced(file string, data []byte) error {
-	f, err := os.OpenFile(file+unfinished, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file+unfinished, file)
-}
-
-func syncDirectory(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 func (d *directory) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"syscall"
 
+	"lockstep/internal/sys/durable"
 	"lockstep/kafkawire"
 )
 
@@ -183,13 +184,13 @@ func emptySegment(ctx context.Context, path string) (int, error) {
 		return 0, errors.Join(err, remove(next))
 	}
 	base, dir := strings.TrimSuffix(path, ".log"), filepath.Dir(path)
-	if err := errors.Join(remove(base+".index"), remove(base+".timeindex"), syncDir(dir)); err != nil {
+	if err := errors.Join(remove(base+".index"), remove(base+".timeindex"), durable.SyncDir(dir)); err != nil {
 		return 0, err
 	}
 	if err := os.Rename(next, path); err != nil {
 		return 0, err
 	}
-	return len(found), syncDir(dir)
+	return len(found), durable.SyncDir(dir)
 }
 
 // write writes a segment with the fillers emptied. Retention may go by the file's time, so that stays.
@@ -217,12 +218,4 @@ func remove(path string) error {
 		return err
 	}
 	return nil
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"lockstep/internal/sys/durable"
 )
 
 // tree has files by their paths below a directory.
@@ -47,7 +49,7 @@ func (t tree) create(dir string, check func(staged string) error) error {
 	if err == nil {
 		// Unlike os.Rename, this takes an empty directory.
 		if err = syscall.Rename(staged, dir); err == nil {
-			return syncDir(filepath.Dir(dir))
+			return durable.SyncDir(filepath.Dir(dir))
 		}
 		err = fmt.Errorf("make %s: %w", dir, err)
 	}
@@ -134,7 +136,7 @@ func apply(changes []change, dirMode fs.FileMode) (err error) {
 		dirs[filepath.Dir(c.path)] = true
 	}
 	for dir := range dirs {
-		err = errors.Join(err, syncDir(dir))
+		err = errors.Join(err, durable.SyncDir(dir))
 	}
 	return err
 }
@@ -186,14 +188,6 @@ func (c change) stage() (string, error) {
 		return "", errors.Join(err, os.Remove(f.Name()))
 	}
 	return f.Name(), nil
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // lockDir keeps two commands from giving out the same node id. Closing the file ends the lock.

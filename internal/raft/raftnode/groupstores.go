@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/durable"
 )
 
 // openStores opens the stores without the snapshots. fatal is called when the disk fails.
@@ -61,7 +63,7 @@ func (g *Group) prepare(founders *raft.Configuration) error {
 	// The identity is written next. It must not outlive a power cut that the stores'
 	// directories do not.
 	dir := groupDir(g.n.cfg.DataDir, g.ID)
-	return errors.Join(err, s.close(), syncDir(dir), syncDir(filepath.Dir(dir)), syncDir(g.n.cfg.DataDir))
+	return errors.Join(err, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)), durable.SyncDir(g.n.cfg.DataDir))
 }
 
 // wipe removes what an interrupted attempt to enter the cluster left. The node never

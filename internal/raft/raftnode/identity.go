@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/mutant"
 )
 
@@ -190,14 +191,10 @@ func (id *identity) save(dir string) error {
 	if err != nil {
 		return fmt.Errorf("encode the node's identity: %w", err)
 	}
-	path := filepath.Join(dir, identityFile)
-	if err := writeSynced(path+".tmp", withChecksum(raw[1:])); err != nil {
+	if err := durable.WriteFile(filepath.Join(dir, identityFile), withChecksum(raw[1:])); err != nil {
 		return fmt.Errorf("write the node's identity: %w", err)
 	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return fmt.Errorf("write the node's identity: %w", err)
-	}
-	return syncDir(dir)
+	return nil
 }
 
 // saveIdentity saves and uses a new identity.
@@ -207,23 +204,4 @@ func (n *Node) saveIdentity(next *identity) error {
 	}
 	n.identity.Store(next)
 	return nil
-}
-
-func writeSynced(path string, raw []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	if _, err = f.Write(raw); err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

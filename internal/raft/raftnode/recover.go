@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode/recovery"
+	"lockstep/internal/sys/durable"
 	"lockstep/transport"
 )
 
@@ -106,7 +107,7 @@ func (g *Group) recover(number int16) (RecoveredGroup, error) {
 		err = fmt.Errorf("recover Raft group %d: %w", g.ID, err)
 	}
 	dir := groupDir(g.n.cfg.DataDir, g.ID)
-	return r, errors.Join(err, disk, s.close(), syncDir(dir), syncDir(filepath.Dir(dir)))
+	return r, errors.Join(err, disk, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)))
 }
 
 func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {

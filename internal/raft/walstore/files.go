@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft-wal/fs"
+
+	"lockstep/internal/sys/durable"
 )
 
 // Files are the files of segments.
@@ -144,11 +146,7 @@ func (f *diskFile) Sync() error {
 	if err := f.File.Sync(); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(f.Name()))
-	if err != nil {
-		return err
-	}
-	err = errors.Join(dir.Sync(), dir.Close())
+	err := durable.SyncDir(filepath.Dir(f.Name()))
 	f.named = err == nil
 	return err
 }

@@ -18,6 +18,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/mutant"
 )
 
@@ -90,11 +91,7 @@ func create(path string, buckets []string) error {
 	if err := os.Rename(tmp, path); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.SyncDir(filepath.Dir(path))
 }
 
 // begin writes the first sum.

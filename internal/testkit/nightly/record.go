@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"lockstep/internal/sys/durable"
 )
 
 // outcome is how a run of a step ended.
@@ -93,14 +95,5 @@ func (r record) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, recordFile)
-	f, err := os.Create(path + ".new")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return durable.WriteFile(filepath.Join(dir, recordFile), text)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/mutant"
 )
 
@@ -35,15 +36,7 @@ func sumOf(m *raft.SnapshotMeta) []byte {
 // writeSum lets sumFile appear whole, or not at all.
 func writeSum(dir string, m *raft.SnapshotMeta) error {
 	path := filepath.Join(dir, sumFile)
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(sumOf(m))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
+	return durable.WriteVia(path+".tmp", path, sumOf(m), os.O_TRUNC, 0o600)
 }
 
 // Open implements raft.SnapshotStore. It checks at every call: a leader sends what it returns.

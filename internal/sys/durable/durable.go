@@ -1,0 +1,38 @@
+// Package durable writes files so that they survive a power loss whole, or not at all.
+package durable
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// WriteFile replaces a file that only its owner may read. After a crash it has the old content or the new.
+func WriteFile(path string, data []byte) error {
+	if err := WriteVia(path+".tmp", path, data, os.O_TRUNC, 0o600); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// WriteVia writes and syncs a temporary file, opened with flag, and renames it. The caller syncs the directory.
+func WriteVia(tmp, path string, data []byte, flag int, perm os.FileMode) error {
+	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|flag, perm)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(tmp, path)
+}
+
+// SyncDir makes the names in a directory durable.
+func SyncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
