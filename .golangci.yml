@@ -55,7 +55,7 @@ linters:
         below-the-core:
           list-mode: lax
           files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
-          allow: [lockstep/internal/sys/watch, lockstep/internal/security/hostrules, lockstep/internal/security/quota, lockstep/internal/kafkaconfig/,
+          allow: [lockstep/internal/sys/watch, lockstep/internal/security/hostrules, lockstep/internal/security/quota, lockstep/internal/kafkaconfig,
             lockstep/internal/sys/failpoint, lockstep/internal/sys/mutant, lockstep/internal/sys/poison]
           deny:
             - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}
@@ -178,7 +178,7 @@ linters:
         foreigntopics:
           list-mode: lax
           files: ["${base-path}/internal/replica/foreigntopics/**"]
-          allow: [lockstep/internal/replica/foreigntopics, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
+          allow: [lockstep/internal/replica/foreigntopics, lockstep/internal/kafkaconfig, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "foreigntopics reads the broker, and asks the applier through an interface of its own"}
         partlog:

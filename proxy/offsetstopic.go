@@ -7,6 +7,7 @@ import (
 	"lockstep/kafkawire"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"lockstep/internal/kafkaconfig"
 )
 
 // OffsetsTopic shows the committed offsets to monitors. It has one read-only partition, which the coordinator
@@ -36,7 +37,7 @@ func (v *View) Shown(name string) *Topic {
 			p.ISR = append(p.ISR, n.ID)
 		}
 	}
-	t := &Topic{Name: name, Config: map[string]string{"cleanup.policy": "compact"}, Partitions: []Partition{p}}
+	t := &Topic{Name: name, Config: map[string]string{kafkaconfig.CleanupPolicy: "compact"}, Partitions: []Partition{p}}
 	if v.FeatureLevel >= kafkawire.TopicIDLevel {
 		t.KafkaID = [16]byte([]byte("consumer_offsets"))
 	}

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/kafkawire"
 )
 
@@ -83,7 +84,7 @@ func (p *point) settleCleaned(ctx context.Context, at format.Place, part *format
 
 // tombstonesLast returns delete.retention.ms, the shorter one if it has just changed. Unknown counts as none.
 func (p *point) tombstonesLast(topic uint64) time.Duration {
-	const name = "delete.retention.ms"
+	const name = kafkaconfig.DeleteRetentionMs
 	shortest := int64(24 * time.Hour / time.Millisecond)
 	for _, s := range []*format.State{p.state, p.g.progress.state} {
 		if t, known := s.Topics[topic]; known {

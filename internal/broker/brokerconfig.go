@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/kafkaconfig"
 )
 
 // producerExpiry is the longest time that the setting allows, in milliseconds. If the
@@ -118,7 +120,7 @@ func (a *Admin) configureOneByOne(ctx context.Context, name string, config map[s
 		values[s.name] = s.values
 	}
 	// With a part of these the broker would delete what neither the old nor the new settings delete.
-	together := map[string]*string{"cleanup.policy": config["cleanup.policy"], "retention.ms": config["retention.ms"], "retention.bytes": config["retention.bytes"]}
+	together := map[string]*string{kafkaconfig.CleanupPolicy: config[kafkaconfig.CleanupPolicy], kafkaconfig.RetentionMs: config[kafkaconfig.RetentionMs], kafkaconfig.RetentionBytes: config[kafkaconfig.RetentionBytes]}
 	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, together); err != nil && !refusedConfig(err) {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/kafkaconfig"
 )
 
 // testRetention is a value that no broker has by default.
@@ -44,7 +46,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 		info, err = a.Topic(ctx, name)
 	}
 	if !stays || errors.Is(err, ErrNoTopic) { // Kafka may refuse to delete a topic that it lacks
-		info, err = a.CreateTopic(ctx, name, 1, map[string]string{"retention.ms": testRetention})
+		info, err = a.CreateTopic(ctx, name, 1, map[string]string{kafkaconfig.RetentionMs: testRetention})
 	}
 	if IsPermanent(err) {
 		return []Limitation{{What: noTopicCreation + ": " + err.Error(), Effect: "topics that it refuses in the same way are not replicated to it"}}, nil
@@ -60,7 +62,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	if err != nil && !IsPermanent(err) {
 		return nil, err
 	}
-	if config["retention.ms"] != testRetention {
+	if config[kafkaconfig.RetentionMs] != testRetention {
 		found = append(found, noTopicConfig)
 	}
 	// The policy is no defect: it is the broker's default, and lockstep's topics set their own.

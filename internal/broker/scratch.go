@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/kafkawire"
 )
 
@@ -21,7 +22,7 @@ func ScratchRecord() []byte { return append(append([]byte{1, 16}, "lockstep"...)
 func (a *Admin) OpenScratch(ctx context.Context, name string, partitions, needed int32) error {
 	_, err := a.Topic(ctx, name)
 	if errors.Is(err, ErrNoTopic) {
-		_, err = a.CreateTopic(ctx, name, partitions, map[string]string{"retention.ms": "-1", "cleanup.policy": "delete"})
+		_, err = a.CreateTopic(ctx, name, partitions, map[string]string{kafkaconfig.RetentionMs: "-1", kafkaconfig.CleanupPolicy: "delete"})
 	} else if err == nil {
 		_, err = a.awaitLed(ctx, name, needed)
 	}

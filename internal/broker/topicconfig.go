@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/kafkaconfig"
 )
 
 // setting is one topic setting with the values to try, best first.
@@ -27,20 +27,20 @@ const minSegmentBytes = 32 << 20
 // permissive are the settings with which a broker never refuses or rewrites a committed
 // batch, now or when it is replayed. A client cannot change them on the broker.
 var permissive = []setting{
-	{"compression.type", []string{"producer"}},
-	{"max.message.bytes", []string{"2147483647", "1073741824", "104857600", "33554432"}},
-	{"message.timestamp.type", []string{"CreateTime"}},
+	{kafkaconfig.CompressionType, []string{"producer"}},
+	{kafkaconfig.MaxMessageBytes, []string{"2147483647", "1073741824", "104857600", "33554432"}},
+	{kafkaconfig.TimestampType, []string{"CreateTime"}},
 	// Kafka 4.0 lowered the default of after.max.ms to one hour (KIP-1030).
-	{"message.timestamp.before.max.ms", []string{forever}},
-	{"message.timestamp.after.max.ms", []string{forever}},
+	{kafkaconfig.TimestampBeforeMaxMs, []string{forever}},
+	{kafkaconfig.TimestampAfterMaxMs, []string{forever}},
 	// An adopted topic may have a higher value, but the broker is its only replica.
-	{"min.insync.replicas", []string{"1"}},
+	{kafkaconfig.MinInSyncReplicas, []string{"1"}},
 	// Random jitter would make segment boundaries differ between brokers.
 	{"segment.jitter.ms", []string{"0"}},
 }
 
 // timestampDifference is both limits of timestamps before Kafka 3.6. Up to 3.9 it replaces each that is forever.
-var timestampDifference = setting{synonyms.TimestampDifference, []string{forever}}
+var timestampDifference = setting{kafkaconfig.TimestampDifferenceMaxMs, []string{forever}}
 
 // permissiveFor returns the permissive settings by the names that a broker with these settings knows.
 func permissiveFor(broker map[string]string) []setting {
@@ -83,20 +83,20 @@ func (a *Admin) withSettings(ctx context.Context, client map[string]string, do f
 // compacted later may hold older ones. So a copy of its log must be complete before
 // ConfigureTopic sets the policy.
 var passedOn = map[string]bool{
-	"cleanup.policy":            true,
-	"delete.retention.ms":       true,
-	"file.delete.delay.ms":      true,
-	"flush.messages":            true,
-	"flush.ms":                  true,
-	"index.interval.bytes":      true,
-	"max.compaction.lag.ms":     true,
-	"min.cleanable.dirty.ratio": true,
-	"min.compaction.lag.ms":     true,
-	"retention.bytes":           true,
-	"retention.ms":              true,
-	"segment.bytes":             true,
-	"segment.index.bytes":       true,
-	"segment.ms":                true,
+	kafkaconfig.CleanupPolicy:      true,
+	kafkaconfig.DeleteRetentionMs:  true,
+	"file.delete.delay.ms":         true,
+	"flush.messages":               true,
+	"flush.ms":                     true,
+	"index.interval.bytes":         true,
+	kafkaconfig.MaxCompactionLagMs: true,
+	"min.cleanable.dirty.ratio":    true,
+	kafkaconfig.MinCompactionLagMs: true,
+	kafkaconfig.RetentionBytes:     true,
+	kafkaconfig.RetentionMs:        true,
+	kafkaconfig.SegmentBytes:       true,
+	"segment.index.bytes":          true,
+	kafkaconfig.SegmentMs:          true,
 }
 
 // PassedOn reports whether the broker gets this topic setting of a client. The catalog
@@ -106,7 +106,7 @@ func PassedOn(name string) bool { return passedOn[name] }
 // NeedsSetting reports whether a topic on the broker needs the setting even if the value
 // is the broker's default.
 func NeedsSetting(name, value string) bool {
-	return name == "cleanup.policy" || passedValue(name, value) != value
+	return name == kafkaconfig.CleanupPolicy || passedValue(name, value) != value
 }
 
 // topicSettings returns the settings with which a topic is created, in a fixed order.
@@ -124,17 +124,17 @@ func (a *Admin) topicSettings(client map[string]string) []setting {
 // replaceEmptyPolicy replaces an empty cleanup.policy, which keeps all records, by
 // settings with the same effect. Older brokers refuse the empty value.
 func replaceEmptyPolicy(client map[string]string) map[string]string {
-	if policy, ok := client["cleanup.policy"]; !ok || strings.TrimSpace(policy) != "" {
+	if policy, ok := client[kafkaconfig.CleanupPolicy]; !ok || strings.TrimSpace(policy) != "" {
 		return client
 	}
 	out := maps.Clone(client)
-	out["cleanup.policy"], out["retention.ms"], out["retention.bytes"] = "delete", "-1", "-1"
+	out[kafkaconfig.CleanupPolicy], out[kafkaconfig.RetentionMs], out[kafkaconfig.RetentionBytes] = "delete", "-1", "-1"
 	return out
 }
 
 func passedValue(name, value string) string {
 	value = strings.ReplaceAll(value, " ", "") // the broker returns it without spaces
-	if name != "segment.bytes" {
+	if name != kafkaconfig.SegmentBytes {
 		return value
 	}
 	if n, err := strconv.ParseInt(value, 10, 64); err == nil && n < minSegmentBytes {
@@ -145,5 +145,5 @@ func passedValue(name, value string) string {
 
 // NamesCompact reports whether a topic's settings make brokers remove records.
 func NamesCompact(config map[string]string) bool {
-	return strings.Contains(config["cleanup.policy"], "compact")
+	return strings.Contains(config[kafkaconfig.CleanupPolicy], "compact")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
@@ -48,7 +49,7 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 			}
 		}
 	}
-	if !truthful || defaults["retention.ms"] == "" {
+	if !truthful || defaults[kafkaconfig.RetentionMs] == "" {
 		defaults[synonyms.RetentionUnknown] = "true"
 	}
 	if slices.Sort(unset); earlier || !isKafka {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/testkit/brokertest"
 )
@@ -42,7 +43,7 @@ func TestDefaultsSayWhereLimitsOfTimestampsComeFrom(t *testing.T) {
 		source kmsg.ConfigSource
 		want   map[string]string
 	}{
-		{synonyms.TimestampDifference, kmsg.ConfigSourceDefaultConfig, map[string]string{after: "5", "message.timestamp.before.max.ms": "5", synonyms.BeforeKafka4: "true"}},
+		{kafkaconfig.TimestampDifferenceMaxMs, kmsg.ConfigSourceDefaultConfig, map[string]string{after: "5", "message.timestamp.before.max.ms": "5", synonyms.BeforeKafka4: "true"}},
 		{after, kmsg.ConfigSourceDefaultConfig, map[string]string{after: "5", synonyms.Unset: after}},
 		{after, kmsg.ConfigSourceStaticBrokerConfig, map[string]string{after: "5"}},
 	} {

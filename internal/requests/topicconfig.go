@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/proxy"
 )
 
@@ -62,12 +63,12 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 // leads partitions. before is nil for a new topic.
 func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
 	news := ""
-	switch policy, own := config["cleanup.policy"]; {
+	switch policy, own := config[kafkaconfig.CleanupPolicy]; {
 	case before != nil && broker.NamesCompact(config) != broker.NamesCompact(before):
 		news = "a change to or from cleanup.policy=compact"
 	case own && strings.TrimSpace(policy) == "":
 		news = "an empty cleanup.policy"
-	case config["message.timestamp.type"] == "LogAppendTime":
+	case config[kafkaconfig.TimestampType] == "LogAppendTime":
 		news = "message.timestamp.type=LogAppendTime"
 	}
 	if news == "" || c.view.AwaitFeatureLevel(ctx, 1) {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -62,7 +63,7 @@ func deletionCode(r *client.Request, v *proxy.View, topic string, p kmsg.DeleteR
 	case !r.Settings.DefaultsKnown():
 		return kerr.NotLeaderForPartition.Code
 	}
-	if policy := r.Settings.Get(t, "cleanup.policy"); policy != "" && !strings.Contains(policy, "delete") {
+	if policy := r.Settings.Get(t, kafkaconfig.CleanupPolicy); policy != "" && !strings.Contains(policy, "delete") {
 		return kerr.PolicyViolation.Code
 	}
 	return 0

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -139,7 +140,7 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 	for i := range res.Configs {
 		describeSetting(s, t, &res.Configs[i])
 	}
-	showSizeMet(s, res, topicsettings.SizeLimit)
+	showSizeMet(s, res, kafkaconfig.MaxMessageBytes)
 }
 
 // showSizeMet lowers a size limit to the one that a producer meets, also in what stands behind it.

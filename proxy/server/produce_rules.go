@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -52,20 +53,20 @@ func readRules(s *topicsettings.Effective, t *proxy.Topic) *topicRules {
 	// A topic's limit of 0 is the strictest. Limits reads 0 as no limit, so it gets 1.
 	limit := func(key string) int64 { return cmp.Or(s.Number(t, key), 1) }
 	lim := kafkawire.Limits{
-		MaxBatchBytes:        int(limit("max.message.bytes")),
-		MaxMergedBytes:       int(min(limit("max.message.bytes"), limit("segment.bytes"))),
+		MaxBatchBytes:        int(limit(kafkaconfig.MaxMessageBytes)),
+		MaxMergedBytes:       int(min(limit(kafkaconfig.MaxMessageBytes), limit(kafkaconfig.SegmentBytes))),
 		Compacted:            s.Compacts(t),
-		TimestampBeforeMaxMs: limit("message.timestamp.before.max.ms"),
-		TimestampAfterMaxMs:  limit("message.timestamp.after.max.ms"),
+		TimestampBeforeMaxMs: limit(kafkaconfig.TimestampBeforeMaxMs),
+		TimestampAfterMaxMs:  limit(kafkaconfig.TimestampAfterMaxMs),
 		Repair:               true,
 	}
-	if c, ok := codecs[s.Get(t, "compression.type")]; ok {
+	if c, ok := codecs[s.Get(t, kafkaconfig.CompressionType)]; ok {
 		lim.Compression = kafkawire.Compression{Set: true, Codec: c.codec, Level: kafkawire.DefaultLevel}
 		if c.level != "" {
 			lim.Compression.Level = int(s.Number(t, c.level))
 		}
 	}
-	return &topicRules{topic: t, limits: lim, stamps: s.LeaderStamps(t), minInSync: int(min(s.Number(t, "min.insync.replicas"), math.MaxInt32))}
+	return &topicRules{topic: t, limits: lim, stamps: s.LeaderStamps(t), minInSync: int(min(s.Number(t, kafkaconfig.MinInSyncReplicas), math.MaxInt32))}
 }
 
 // limitsAt returns the limits for a batch of a partition.

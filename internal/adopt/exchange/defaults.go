@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // deleting are the settings of topics by which records are deleted.
-var deleting = []string{"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"}
+var deleting = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
 // shortened names the defaults that would delete more if only the other brokers counted. The new broker's
 // settings are not known yet, and it may keep as little as they do.

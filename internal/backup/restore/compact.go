@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/progress"
 	"lockstep/kafkawire"
 )
@@ -122,7 +123,7 @@ func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s 
 func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		compacted := strings.Contains(cmp.Or(t.Config["cleanup.policy"], here.Defaults["cleanup.policy"]), "compact")
+		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], here.Defaults[kafkaconfig.CleanupPolicy]), "compact")
 		if t.Compact = compacted && p.Order.Compact; compacted && !t.Compact {
 			p.Compactable += t.Bytes
 		}

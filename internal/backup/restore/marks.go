@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/kafkawire"
 )
@@ -25,7 +26,7 @@ const (
 )
 
 // marksConfig keeps the marks for ever, and through a power cut.
-var marksConfig = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "flush.messages": "1"}
+var marksConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1", "flush.messages": "1"}
 
 // mark notes on the broker that topics are unfinished, or no longer are (foreigntopics.MarksTopic).
 func (r *Restorer) mark(ctx context.Context, names []string, unfinished bool) error {

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/sys/progress"
 )
@@ -204,7 +205,7 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 				continue
 			}
 			t.Bytes, p.Bytes = t.Bytes+f.Bytes, p.Bytes+f.Bytes
-			if ms := t.retention("retention.ms", here); ms >= 0 && f.NewestMs > 0 && f.NewestMs < here.Now.UnixMilli()-ms {
+			if ms := t.retention(kafkaconfig.RetentionMs, here); ms >= 0 && f.NewestMs > 0 && f.NewestMs < here.Now.UnixMilli()-ms {
 				t.Expired += f.Bytes
 			}
 		}
@@ -215,7 +216,7 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 // retention returns a limit of the restored topic, -1 if it has none.
 func (t *Topic) retention(name string, here Setting) int64 {
 	limit, err := strconv.ParseInt(strings.TrimSpace(cmp.Or(t.Config[name], here.Defaults[name])), 10, 64)
-	if err != nil || !strings.Contains(cmp.Or(t.Config["cleanup.policy"], here.Defaults["cleanup.policy"]), "delete") {
+	if err != nil || !strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], here.Defaults[kafkaconfig.CleanupPolicy]), "delete") {
 		return -1
 	}
 	return limit
@@ -225,7 +226,7 @@ func (p *Plan) warn(here Setting) {
 	var expired int64
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		if each := t.retention("retention.bytes", here); each >= 0 && each < t.Bytes/int64(t.Partitions) {
+		if each := t.retention(kafkaconfig.RetentionBytes, here); each >= 0 && each < t.Bytes/int64(t.Partitions) {
 			t.Expired = max(t.Expired, t.Bytes-each*int64(t.Partitions))
 		}
 		expired += t.Expired

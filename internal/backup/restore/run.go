@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/watch"
 )
 
@@ -38,7 +39,7 @@ var (
 )
 
 // untouched are the configs of a topic while it is restored.
-var untouched = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+var untouched = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1"}
 
 // run tries until the restore is done. Every attempt goes on from what the catalog and the broker have.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
@@ -229,7 +230,7 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
-		stamps := cmp.Or(s.Topics[t.ID].Config["message.timestamp.type"], s.Cluster.Defaults["message.timestamp.type"]) == "LogAppendTime"
+		stamps := cmp.Or(s.Topics[t.ID].Config[kafkaconfig.TimestampType], s.Cluster.Defaults[kafkaconfig.TimestampType]) == "LogAppendTime"
 		for n := range t.Partitions {
 			at := format.Place{Topic: t.ID, Partition: n}
 			a.bytes.Add(min(ends[n], s.Partitions[at].Start) / fillersPerByte)

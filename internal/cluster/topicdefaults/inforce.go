@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"lockstep/fsm"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // guarded are the settings of topics by which a wrong value loses records.
-var guarded = []string{"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms",
-	"min.insync.replicas", "retention.bytes", "retention.ms"}
+var guarded = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
+	kafkaconfig.MinInSyncReplicas, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
 // report is what a node says of its own broker once the defaults are replicated. It is never passed on.
 type report struct {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
@@ -42,7 +43,7 @@ func (k knowledge) inherit() {
 	for id, settings := range k.nodes {
 		if settings[synonyms.RetentionUnknown] != "" {
 			k.nodes[id] = maps.Clone(settings)
-			for _, name := range []string{"retention.ms", "retention.bytes"} {
+			for _, name := range []string{kafkaconfig.RetentionMs, kafkaconfig.RetentionBytes} {
 				k.nodes[id][name] = cmp.Or(k.kept.InForce[name], "-1")
 			}
 		}
@@ -58,4 +59,4 @@ func (k knowledge) inherit() {
 }
 
 // goneInKafka4 are the defaults of topics that only earlier brokers take.
-var goneInKafka4 = []string{"log." + synonyms.TimestampDifference, "log.message.format.version", "log.message.downconversion.enable"}
+var goneInKafka4 = []string{"log." + kafkaconfig.TimestampDifferenceMaxMs, "log.message.format.version", "log.message.downconversion.enable"}

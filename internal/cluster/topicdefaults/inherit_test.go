@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
@@ -46,7 +47,7 @@ func TestTimestampsOfAnEarlierKafkaOutliveIt(t *testing.T) {
 	if found := Differences(map[int32]map[string]string{1: earlier(synonyms.NoLimit), 2: fresh}); len(found) > 0 {
 		t.Errorf("the doctor would warn of %+v", found)
 	}
-	if replicable("log." + synonyms.TimestampDifference) {
+	if replicable("log." + kafkaconfig.TimestampDifferenceMaxMs) {
 		t.Error("Kafka 4 would get a setting that it lacks")
 	}
 }

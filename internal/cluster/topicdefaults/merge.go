@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"lockstep/internal/kafkaconfig"
 )
 
 // merge computes the defaults from the settings of the nodes' brokers. If these differ, it
@@ -29,7 +31,7 @@ func merge(nodes map[int32]map[string]string) map[string]string {
 
 // mergeValues returns the default for one setting.
 func mergeValues(name string, values []string) string {
-	if name == "cleanup.policy" {
+	if name == kafkaconfig.CleanupPolicy {
 		return commonItems(values)
 	}
 	most := values[0]

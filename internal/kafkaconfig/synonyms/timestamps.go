@@ -3,28 +3,27 @@ package synonyms
 import (
 	"math"
 	"strconv"
+
+	"lockstep/internal/kafkaconfig"
 )
 
 // The limits of timestamps are the only defaults of topics in which Kafka's releases since 2.5 differ.
 // Before 4 there were none; Kafka 4 refuses a record that is more than an hour ahead (KIP-1030).
 
-// TimestampDifference is a topic's setting for both limits, up to Kafka 3.9. A broker's has "log." before it.
-const TimestampDifference = "message.timestamp.difference.max.ms"
-
-// TimestampLimits are its successors, from Kafka 3.6 on.
-var TimestampLimits = []string{"message.timestamp.after.max.ms", "message.timestamp.before.max.ms"}
+// TimestampLimits succeed kafkaconfig.TimestampDifferenceMaxMs, from Kafka 3.6 on.
+var TimestampLimits = []string{kafkaconfig.TimestampAfterMaxMs, kafkaconfig.TimestampBeforeMaxMs}
 
 // NoLimit is the value that lets every timestamp in.
 var NoLimit = strconv.FormatInt(math.MaxInt64, 10)
 
-// SplitTimestampDifference replaces TimestampDifference by its successors, in place, and reports whether
+// SplitTimestampDifference replaces kafkaconfig.TimestampDifferenceMaxMs by its successors, in place, and reports whether
 // it was set. As in Kafka, it counts for each that is no limit. prefix is "log." for a broker's settings.
 func SplitTimestampDifference(settings map[string]string, prefix string) bool {
-	both := settings[prefix+TimestampDifference]
+	both := settings[prefix+kafkaconfig.TimestampDifferenceMaxMs]
 	if both == "" {
 		return false
 	}
-	delete(settings, prefix+TimestampDifference)
+	delete(settings, prefix+kafkaconfig.TimestampDifferenceMaxMs)
 	for _, name := range TimestampLimits {
 		if own := settings[prefix+name]; own == "" || own == NoLimit {
 			settings[prefix+name] = both
@@ -35,7 +34,7 @@ func SplitTimestampDifference(settings map[string]string, prefix string) bool {
 
 // Some entries among a broker's defaults of topics are no settings. They say where its values come from.
 const (
-	// BeforeKafka4 is there if the broker knows TimestampDifference, or is no Kafka and so lacks the hour.
+	// BeforeKafka4 is there if the broker knows kafkaconfig.TimestampDifferenceMaxMs, or is no Kafka and so lacks the hour.
 	BeforeKafka4 = "lockstep.before.kafka4"
 	// Unset lists the limits of another broker that nobody has set.
 	Unset = "lockstep.unset"

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/proxy"
 )
 
@@ -38,7 +39,7 @@ func conflict(config map[string]string) *proxy.KafkaError {
 		n, _ := strconv.ParseInt(trim(orKafkas(config, name)), 10, 64) // it was read: there is no error
 		return n
 	}
-	if least, most := lag("min.compaction.lag.ms"), lag("max.compaction.lag.ms"); least > most {
+	if least, most := lag(kafkaconfig.MinCompactionLagMs), lag(kafkaconfig.MaxCompactionLagMs); least > most {
 		return proxy.Errorf(kerr.InvalidConfig, "conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", least, most)
 	}
 	return nil
@@ -56,15 +57,15 @@ func Adoptable(own map[string]string) (kept map[string]string, dropped []string)
 		kept[name] = own[name]
 	}
 	if conflict(kept) != nil {
-		delete(kept, "min.compaction.lag.ms")
-		dropped = append(dropped, "min.compaction.lag.ms")
+		delete(kept, kafkaconfig.MinCompactionLagMs)
+		dropped = append(dropped, kafkaconfig.MinCompactionLagMs)
 	}
 	return kept, dropped
 }
 
 // listSettings are those to which IncrementalAlterConfigs may append.
 var listSettings = map[string]bool{
-	"cleanup.policy": true,
+	kafkaconfig.CleanupPolicy:                 true,
 	"follower.replication.throttled.replicas": true,
 	"leader.replication.throttled.replicas":   true,
 }

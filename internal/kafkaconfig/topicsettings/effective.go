@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/proxy"
 )
 
@@ -27,7 +28,7 @@ func (e *Effective) Get(t *proxy.Topic, name string) string {
 
 // Default returns the value for topics that do not set it.
 func (e *Effective) Default(name string) string {
-	if name == "max.message.bytes" && e.MaxMessageBytes != MaxMessageBytes {
+	if name == kafkaconfig.MaxMessageBytes && e.MaxMessageBytes != MaxMessageBytes {
 		return strconv.Itoa(e.MaxMessageBytes)
 	}
 	all, _ := e.Brokers.TopicDefaults()
@@ -75,7 +76,7 @@ func (e *Effective) Number(t *proxy.Topic, name string) int64 {
 
 // Compacts reports whether brokers compact the topic's logs now.
 func (e *Effective) Compacts(t *proxy.Topic) bool {
-	return strings.Contains(e.Get(t, "cleanup.policy"), "compact")
+	return strings.Contains(e.Get(t, kafkaconfig.CleanupPolicy), "compact")
 }
 
 // MayHaveFillers reports whether this node's copy of a topic may hold batches that stand
@@ -86,7 +87,7 @@ func (e *Effective) MayHaveFillers(t *proxy.Topic) bool {
 
 // LeaderStamps reports whether the leader gives records the time of their append.
 func (e *Effective) LeaderStamps(t *proxy.Topic) bool {
-	return e.Get(t, "message.timestamp.type") == "LogAppendTime"
+	return e.Get(t, kafkaconfig.TimestampType) == "LogAppendTime"
 }
 
 // DefaultPartitions is how many partitions a topic has whose creator names no number. It reports

@@ -6,23 +6,17 @@ import (
 	"regexp"
 	"slices"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/proxy"
-)
-
-// timestampDifference was the one limit of timestamps, in both directions.
-const (
-	timestampDifference = "message.timestamp.difference.max.ms"
-	timestampAfter      = "message.timestamp.after.max.ms"
-	timestampBefore     = "message.timestamp.before.max.ms"
 )
 
 // retired are the topic settings that Kafka 4 has dropped, and how Kafka 3 read them. Applications that
 // send them worked before the move, so they are taken. The limit of timestamps becomes its successors.
 // The others have no effect, because all batches are stored in the newest format.
 var retired = map[string]func(string) (value, problem string){
-	timestampDifference:             number(0, math.MaxInt64),
-	"message.downconversion.enable": boolean,
-	"message.format.version":        release,
+	kafkaconfig.TimestampDifferenceMaxMs: number(0, math.MaxInt64),
+	"message.downconversion.enable":      boolean,
+	"message.format.version":             release,
 }
 
 // Retired reports whether only brokers before Kafka 4 know a topic setting.
@@ -40,20 +34,20 @@ func release(v string) (string, string) {
 // ForgetDifference prepares a topic's settings for edits. If one of them sets or deletes the retired limit
 // of timestamps, it removes the successors that an earlier value has become. Those are equal.
 func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
-	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == timestampDifference }) {
+	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == kafkaconfig.TimestampDifferenceMaxMs }) {
 		return
 	}
-	if config[timestampAfter] == config[timestampBefore] {
-		delete(config, timestampAfter)
-		delete(config, timestampBefore)
+	if config[kafkaconfig.TimestampAfterMaxMs] == config[kafkaconfig.TimestampBeforeMaxMs] {
+		delete(config, kafkaconfig.TimestampAfterMaxMs)
+		delete(config, kafkaconfig.TimestampBeforeMaxMs)
 	}
 }
 
 // replaceRetired removes the retired settings. As in Kafka 3.6, the limit of timestamps counts for each
 // successor that is no limit.
 func replaceRetired(config map[string]string) {
-	for _, name := range []string{timestampAfter, timestampBefore} {
-		if both, set := config[timestampDifference]; set && (config[name] == "" || config[name] == forever) {
+	for _, name := range []string{kafkaconfig.TimestampAfterMaxMs, kafkaconfig.TimestampBeforeMaxMs} {
+		if both, set := config[kafkaconfig.TimestampDifferenceMaxMs]; set && (config[name] == "" || config[name] == forever) {
 			config[name] = both
 		}
 	}

@@ -2,9 +2,6 @@ package topicsettings
 
 import "strconv"
 
-// SizeLimit is the topic's setting for its largest batch.
-const SizeLimit = "max.message.bytes"
-
 // Met returns the size limit that a producer meets where a topic or a broker has this one.
 func (e *Effective) Met(limit string) string {
 	if e.exceeds(limit) {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
@@ -38,7 +39,7 @@ func ForKafka4(settings map[string]string) map[string]string {
 	if n, err := strconv.Atoi(out[keySegment]); err == nil && n < leastSegment {
 		out[keySegment] = strconv.Itoa(leastSegment)
 	}
-	const difference = "log." + synonyms.TimestampDifference
+	const difference = "log." + kafkaconfig.TimestampDifferenceMaxMs
 	if out["process.roles"] == "" && out["zookeeper.connect"] != "" && out[difference] == "" {
 		out[difference] = synonyms.NoLimit // the default of every release with ZooKeeper
 	}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/ops/container"
 )
 
@@ -61,12 +62,12 @@ func settings(maxMessage int64) []setting {
 			Why: "a single broker cannot create __consumer_offsets, and consumer groups wait forever", Next: fmt.Sprintf(file, "offsets.topic.replication.factor=1")}},
 		{"transaction.state.log.replication.factor", above(1), Finding{Severity: Warning,
 			Why: "a single broker cannot create __transaction_state, and keeps trying when a transactional producer needs it", Next: fmt.Sprintf(file, "transaction.state.log.replication.factor=1")}},
-		{"min.insync.replicas", above(1), Finding{Severity: Error,
+		{kafkaconfig.MinInSyncReplicas, above(1), Finding{Severity: Error,
 			Why: "a single broker refuses every write with acks=all, also to its own __consumer_offsets", Next: fmt.Sprintf(file, "min.insync.replicas=1")}},
 		{"log.message.timestamp.type", isNot("CreateTime"), Finding{Severity: Warning,
 			Why:  "the broker replaces the timestamps of records. If a lockstep topic loses its own setting, its records differ from what was committed",
 			Next: fmt.Sprintf(file, "log.message.timestamp.type=CreateTime")}},
-		{"compression.type", isNot("producer"), Finding{Severity: Warning,
+		{kafkaconfig.CompressionType, isNot("producer"), Finding{Severity: Warning,
 			Why:  "the broker compresses batches again in topics without their own setting. If a lockstep topic loses its setting, its replica differs and is quarantined",
 			Next: fmt.Sprintf(file, "compression.type=producer")}},
 		{"log.message.format.version", beforeBatches, Finding{Severity: Error, Why: oldFormat,

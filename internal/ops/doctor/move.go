@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/kafkawire"
 )
 
@@ -117,7 +118,7 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	} else if len(t.Dropped) > 0 {
 		add(Warning, "the cluster cannot keep "+strings.Join(t.Dropped, ", "), "the topic is adopted without that", "remove it with kafka-configs.sh, and see whether its clients need it")
 	}
-	if most, err := strconv.ParseInt(t.Config["max.message.bytes"], 10, 64); err == nil && most > m.MaxBatchBytes {
+	if most, err := strconv.ParseInt(t.Config[kafkaconfig.MaxMessageBytes], 10, 64); err == nil && most > m.MaxBatchBytes {
 		add(Warning, fmt.Sprintf("max.message.bytes is %d, and the node takes batches of %d", most, m.MaxBatchBytes),
 			"producers of larger ones would be refused", "raise raft.max_entry_bytes (up to 30MiB) and limits.max_frame_bytes on all nodes, or keep producers below that with max.request.size")
 	}

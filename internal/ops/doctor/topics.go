@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"lockstep/internal/kafkaconfig"
 )
 
 // Topics are the topics that the brokers hold.
@@ -113,14 +115,14 @@ func topicRules(maxMessage int64) []setting {
 	rewrites := Finding{Severity: Error, Why: "the broker changes committed batches, and its replica is quarantined", Next: again}
 	forever := below(1 << 62)
 	return []setting{
-		{"compression.type", isNot("producer"), rewrites},
-		{"message.timestamp.type", isNot("CreateTime"), rewrites},
-		{"max.message.bytes", below(maxMessage), refuses},
-		{"segment.bytes", below(maxMessage), refuses},
-		{"min.insync.replicas", above(1), refuses},
-		{"message.timestamp.before.max.ms", forever, refuses},
-		{"message.timestamp.after.max.ms", forever, refuses},
-		{"message.timestamp.difference.max.ms", forever, refuses},
+		{kafkaconfig.CompressionType, isNot("producer"), rewrites},
+		{kafkaconfig.TimestampType, isNot("CreateTime"), rewrites},
+		{kafkaconfig.MaxMessageBytes, below(maxMessage), refuses},
+		{kafkaconfig.SegmentBytes, below(maxMessage), refuses},
+		{kafkaconfig.MinInSyncReplicas, above(1), refuses},
+		{kafkaconfig.TimestampBeforeMaxMs, forever, refuses},
+		{kafkaconfig.TimestampAfterMaxMs, forever, refuses},
+		{kafkaconfig.TimestampDifferenceMaxMs, forever, refuses},
 	}
 }
 
@@ -152,7 +154,7 @@ func topicSettings(ctx context.Context, b Broker, t *Topics, maxMessage int64) (
 			out = append(out, f)
 		}
 	}
-	if found, value := bad([]string{offsetsTopic}, "min.insync.replicas", above(1)); len(found) > 0 {
+	if found, value := bad([]string{offsetsTopic}, kafkaconfig.MinInSyncReplicas, above(1)); len(found) > 0 {
 		out = append(out, Finding{Severity: Error, What: fmt.Sprintf("min.insync.replicas of %s is %s", offsetsTopic, value),
 			Why: "a single broker refuses the offsets of consumer groups", Next: "set min.insync.replicas=1 on that topic at the broker (kafka-configs --alter --entity-type topics)"})
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
@@ -56,7 +57,7 @@ func (s *survey) set() kafkaconf.Properties {
 	set := maps.Clone(s.settings)
 	maps.DeleteFunc(set, func(key, _ string) bool {
 		_, builtIn := s.builtIn[key]
-		return builtIn && key != "log."+synonyms.TimestampDifference // Kafka 4 has another default
+		return builtIn && key != "log."+kafkaconfig.TimestampDifferenceMaxMs // Kafka 4 has another default
 	})
 	return set
 }

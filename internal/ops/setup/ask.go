@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -62,10 +62,7 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	return nil
 }
 
-// keyTopicBatch is a topic's limit. Among the broker's dynamic configs it is the largest of all topics.
-const keyTopicBatch = "max.message.bytes"
-
-// askTopics notes how large the topics' batches may be. A note says if that is not known.
+// askTopics notes the largest max.message.bytes of all topics among the broker's dynamic configs. A note says if that is not known.
 func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
 	topics, err := admin.Topics(ctx)
 	var names []string
@@ -76,15 +73,15 @@ func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
 	}
 	var settings map[string]map[string]string
 	if err == nil {
-		settings, err = admin.TopicSettings(ctx, names, []string{keyTopicBatch})
+		settings, err = admin.TopicSettings(ctx, names, []string{kafkaconfig.MaxMessageBytes})
 	}
 	if err != nil {
-		b.notes = append(b.notes, fmt.Sprintf("The topics' %s is not known (%v). lockstep doctor names those that need a larger raft.max_entry_bytes.", keyTopicBatch, err))
+		b.notes = append(b.notes, fmt.Sprintf("The topics' %s is not known (%v). lockstep doctor names those that need a larger raft.max_entry_bytes.", kafkaconfig.MaxMessageBytes, err))
 	}
 	most := int64(0)
 	for _, own := range settings {
-		if n, err := strconv.ParseInt(own[keyTopicBatch], 10, 64); err == nil && n > most {
-			most, b.Dynamic[keyTopicBatch] = n, own[keyTopicBatch]
+		if n, err := strconv.ParseInt(own[kafkaconfig.MaxMessageBytes], 10, 64); err == nil && n > most {
+			most, b.Dynamic[kafkaconfig.MaxMessageBytes] = n, own[kafkaconfig.MaxMessageBytes]
 		}
 	}
 }
@@ -110,7 +107,7 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 	}
 	inFile, _, _ := b.Settings.Listeners() // newBroker has checked them
 	// Kafka 4 has another default, so this one counts as set.
-	if key := "log." + synonyms.TimestampDifference; builtIn[key] != "" && b.Settings[key] == "" {
+	if key := "log." + kafkaconfig.TimestampDifferenceMaxMs; builtIn[key] != "" && b.Settings[key] == "" {
 		b.Settings[key] = builtIn[key]
 	}
 	maps.Copy(b.Settings, static)

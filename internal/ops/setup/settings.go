@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -45,7 +46,7 @@ func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 	for _, l := range p.Listeners {
 		listeners = append(listeners, l.Name)
 	}
-	topicBatch, _ := strconv.ParseInt(b.Dynamic[keyTopicBatch], 10, 64) // 0 if no topic has one
+	topicBatch, _ := strconv.ParseInt(b.Dynamic[kafkaconfig.MaxMessageBytes], 10, 64) // 0 if no topic has one
 	v := brokersettings.Judge(brokersettings.Move{Settings: b.Settings, Listeners: listeners, Nodes: len(p.Nodes), TopicBatch: topicBatch, Sets: sets})
 	p.Settings, p.Shared = v.Sets, kafkaconf.Properties{}
 	var variables []string

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/repair"
 )
 
@@ -49,7 +50,7 @@ func (r repairLane) AllowHoles(anywhere bool) error {
 }
 
 func (r repairLane) LeaderStamps() bool {
-	return r.l.a.topics.Setting(r.l.tp.Topic, "message.timestamp.type") == "LogAppendTime"
+	return r.l.a.topics.Setting(r.l.tp.Topic, kafkaconfig.TimestampType) == "LogAppendTime"
 }
 
 func (r repairLane) SettingsAllowHoles() bool {

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/kafkawire"
 )
@@ -129,7 +130,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	}
 	compacted := broker.NamesCompact(all)
 	if compacted {
-		out.Config["cleanup.policy"] = all["cleanup.policy"]
+		out.Config[kafkaconfig.CleanupPolicy] = all[kafkaconfig.CleanupPolicy]
 	}
 	read := make([]*partitionScan, info.Partitions)
 	readers, reading := errgroup.WithContext(ctx)

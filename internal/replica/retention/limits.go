@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/kafkawire"
 )
 
@@ -19,10 +20,10 @@ type limits struct{ ms, bytes int64 }
 // limitsOf returns the retention of a topic with its own settings and the brokers' defaults. A default
 // that no broker tells deletes nothing.
 func limitsOf(own, defaults map[string]string) limits {
-	if policy, set := setting("cleanup.policy", own, defaults); set && !strings.Contains(policy, "delete") {
+	if policy, set := setting(kafkaconfig.CleanupPolicy, own, defaults); set && !strings.Contains(policy, "delete") {
 		return limits{-1, -1}
 	}
-	return limits{number("retention.ms", -1, own, defaults), number("retention.bytes", -1, own, defaults)}
+	return limits{number(kafkaconfig.RetentionMs, -1, own, defaults), number(kafkaconfig.RetentionBytes, -1, own, defaults)}
 }
 
 func (l limits) none() bool { return l.ms < 0 && l.bytes < 0 }

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/mutant"
@@ -116,7 +117,7 @@ func (e *Enforcer) Open() {
 
 // Findings returns what status shall say. Any goroutine may call it.
 func (e *Enforcer) Findings() (problems, warnings []string) {
-	if defaults, known := e.cfg.Defaults(); known && defaults["retention.ms"] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
+	if defaults, known := e.cfg.Defaults(); known && defaults[kafkaconfig.RetentionMs] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
 		warnings = append(warnings, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever: "+
 			"allow lockstep's user to describe the broker's configs")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/apply/store"
 )
 
@@ -100,7 +101,7 @@ func (k *Keeper) compactedBefore(o *fsm.Open) bool {
 }
 
 func setsCleanupPolicy(config map[string]string) bool {
-	_, set := config["cleanup.policy"]
+	_, set := config[kafkaconfig.CleanupPolicy]
 	return set
 }
 

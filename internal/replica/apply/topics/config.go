@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/watch"
 )
 
@@ -249,8 +250,8 @@ func (d *brokerDefaults) complete(own map[string]string) map[string]string {
 			config[name] = value
 		}
 	}
-	if _, set := config["cleanup.policy"]; !set && d.number == 0 {
-		config["cleanup.policy"] = "" // until the defaults are known, nothing is deleted
+	if _, set := config[kafkaconfig.CleanupPolicy]; !set && d.number == 0 {
+		config[kafkaconfig.CleanupPolicy] = "" // until the defaults are known, nothing is deleted
 	}
 	return config
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/watch"
 )
 
@@ -94,10 +95,10 @@ func (h *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
 func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) error {
 	ctx, cancel := context.WithTimeout(ctx, showTimeout)
 	defer cancel()
-	err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, map[string]*string{"retention.bytes": &value})
+	err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, map[string]*string{kafkaconfig.RetentionBytes: &value})
 	for err == nil {
 		var own map[string]string
-		if own, err = k.broker.OwnTopicConfig(ctx, topic); err == nil && own["retention.bytes"] == value {
+		if own, err = k.broker.OwnTopicConfig(ctx, topic); err == nil && own[kafkaconfig.RetentionBytes] == value {
 			return nil
 		}
 		if !watch.Pause(ctx, minBackoff) {
@@ -147,7 +148,7 @@ func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
 		return err
 	}
-	if b.Freeing = false; own["retention.bytes"] == "0" { // otherwise new settings have cut the time short
+	if b.Freeing = false; own[kafkaconfig.RetentionBytes] == "0" { // otherwise new settings have cut the time short
 		b.Freed = freed
 	}
 	return k.bind(id, b)

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/watch"
 )
 
@@ -109,8 +110,8 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 		}
 	}
 	maps.Copy(own, o.Config)
-	if own["min.insync.replicas"] != "1" { // a single broker may refuse every write with more
-		delete(own, "min.insync.replicas")
+	if own[kafkaconfig.MinInSyncReplicas] != "1" { // a single broker may refuse every write with more
+		delete(own, kafkaconfig.MinInSyncReplicas)
 	}
 	return own
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
@@ -21,9 +22,9 @@ func withoutRetention(config map[string]string) map[string]string {
 	}
 	out := map[string]string{}
 	maps.Copy(out, config)
-	out["retention.ms"], out["retention.bytes"] = "-1", "-1"
+	out[kafkaconfig.RetentionMs], out[kafkaconfig.RetentionBytes] = "-1", "-1"
 	if broker.NamesCompact(config) {
-		out["cleanup.policy"] = "compact,delete"
+		out[kafkaconfig.CleanupPolicy] = "compact,delete"
 	}
 	return out
 }
