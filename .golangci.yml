@@ -321,14 +321,14 @@ linters:
         embedded:
           list-mode: lax
           files: ["${base-path}/internal/demo/embedded/**", "!$test"]
-          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/internal/demo/weakbroker, lockstep/kafkawire, lockstep/internal/sys/watch]
+          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/kafkawire, lockstep/internal/sys/watch]
           deny:
             - {pkg: lockstep/, desc: "the embedded broker stands for a foreign process"}
             - {pkg: github.com/hashicorp/raft, desc: "the embedded broker stands for a foreign process"}
         weakbroker:
           list-mode: lax
-          files: ["${base-path}/internal/demo/weakbroker/**"]
-          allow: [lockstep/internal/demo/weakbroker, lockstep/kafkawire]
+          files: ["${base-path}/internal/testkit/weakbroker/*.go"]
+          allow: [lockstep/internal/testkit/weakbroker, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "weakbroker stands for a foreign process"}
         # groupsides_test.go also asks the coordinator without a node around it, and
@@ -349,17 +349,12 @@ linters:
           files: ["!${base-path}/internal/demo/embedded/**", "!${base-path}/internal/testkit/brokertest/**", "!$test"]
           deny:
             - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: "only internal/demo/embedded and tests run the fake broker"}
-        testaddr:
+        testkit:
           list-mode: lax
-          files: ["!${base-path}/internal/testkit/testaddr/**", "!${base-path}/internal/testkit/clustertest/**", "!${base-path}/e2e/harness/**", "!$test"]
+          files: ["!${base-path}/internal/testkit/**", "!${base-path}/e2e/**", "!$test"]
           deny:
-            - {pkg: lockstep/internal/testkit/testcert, desc: "testcert is for tests"}
-            - {pkg: lockstep/internal/testkit/samples, desc: "samples are for tests"}
-            - {pkg: lockstep/internal/testkit/brokertest, desc: "brokertest is for tests"}
-            - {pkg: lockstep/internal/testkit/simnet, desc: "simnet is for tests"}
-            - {pkg: lockstep/internal/testkit/testdir, desc: "testdir is for tests"}
-            - {pkg: lockstep/internal/testkit/testaddr, desc: "testaddr is for tests"}
-            - {pkg: lockstep/internal/testkit/clustertest, desc: "clustertest is for tests"}
+            - {pkg: lockstep/internal/testkit, desc: "the product imports no test code"}
+            - {pkg: lockstep/e2e, desc: "the product imports no test code"}
     errcheck:
       # What must be durable is synced first, and the error of Sync is checked;
       # closing afterwards, or after reading, has nothing left to report. A

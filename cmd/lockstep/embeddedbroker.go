@@ -11,12 +11,11 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/demo/embedded"
-	"lockstep/internal/demo/weakbroker"
 )
 
 // embeddedBrokerCommand runs the demo's brokers as child processes.
 func embeddedBrokerCommand() *cobra.Command {
-	var listen, dataDir, weak string
+	var listen, dataDir string
 	var withParent bool
 	cmd := &cobra.Command{
 		Use:    "embedded-broker --listen HOST:PORT --data-dir DIR",
@@ -30,11 +29,7 @@ func embeddedBrokerCommand() *cobra.Command {
 			if dataDir == "" {
 				return fmt.Errorf("--data-dir is not set: %w", embedded.ErrNoDataDir)
 			}
-			lacks, err := weakbroker.Parse(weak)
-			if err != nil {
-				return fmt.Errorf("--weak: %w", err)
-			}
-			cfg := embedded.Config{Listen: listen, DataDir: dataDir, Ready: cmd.OutOrStdout(), Weak: lacks,
+			cfg := embedded.Config{Listen: listen, DataDir: dataDir, Ready: cmd.OutOrStdout(),
 				Logger: newLogger(configs.Log{Level: "info", Format: configs.LogFormatText}, os.Stderr).Named("embedded-broker")}
 			stopping := []os.Signal{syscall.SIGTERM}
 			if withParent {
@@ -51,7 +46,6 @@ func embeddedBrokerCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&listen, "listen", "", "address, host:port")
 	cmd.Flags().StringVar(&dataDir, "data-dir", "", "directory for all data")
-	cmd.Flags().StringVar(&weak, "weak", "", "weaknesses of other brokers to simulate, or all")
 	cmd.Flags().BoolVar(&withParent, "with-parent", false, "exit when standard input is closed")
 	return cmd
 }

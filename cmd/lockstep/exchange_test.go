@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
-	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 var (

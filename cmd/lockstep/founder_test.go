@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/testkit/weakbroker"
 	"lockstep/proxy"
 )
 

@@ -19,11 +19,11 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/demo/embedded"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
 	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/testkit/weakbroker"
 	"lockstep/proxy"
 )
 
@@ -110,7 +110,7 @@ func (c *inCluster) startBroker(id int32, dir string) {
 	r, w := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := embedded.Run(ctx, embedded.Config{Listen: n.cfg.Broker.BootstrapServer, DataDir: dir, Ready: w, Logger: hclog.NewNullLogger(), Weak: c.weak})
+		err := embedded.Run(ctx, embedded.Config{Listen: n.cfg.Broker.BootstrapServer, DataDir: dir, Ready: w, Logger: hclog.NewNullLogger(), Front: weakbroker.Before(c.weak...)})
 		_ = w.CloseWithError(io.EOF) // never fails
 		done <- err
 	}()

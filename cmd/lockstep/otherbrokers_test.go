@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 var printedExchange = regexp.MustCompile(`exchange begin[^&]*`)

@@ -15,9 +15,9 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/weakbroker"
 	"lockstep/proxy"
 )
 

@@ -14,9 +14,9 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/weakbroker"
 	"lockstep/proxy"
 )
 

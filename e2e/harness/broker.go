@@ -86,8 +86,11 @@ func otherBroker(t *testing.T, dir string, nodeID int, command string) *Broker {
 
 // embeddedCommand runs the fake broker of lockstep demo, which starts in a moment. It
 // forgets its producers on kill -9: it may only be stopped. weak is what it does worse.
-func embeddedCommand(binary, weak string) string {
-	return fmt.Sprintf("%s embedded-broker --listen {addr} --data-dir {data} --weak '%s'", binary, weak)
+func embeddedCommand(t *testing.T, binary, weak string) string {
+	if weak != "" {
+		return fmt.Sprintf("%s {addr} {data} '%s'", weakBroker.Get(t), weak)
+	}
+	return binary + " embedded-broker --listen {addr} --data-dir {data}"
 }
 
 // otherCommand is what runs another broker: the shell's words, with {addr}, {host}, {port},

@@ -78,7 +78,7 @@ func (c *Cluster) addNodes(t *testing.T, o ClusterOpts, bin string, begins int) 
 		switch {
 		case witness:
 		case o.Embedded:
-			b = otherBroker(t, dir, brokerID, embeddedCommand(bin, o.Weak))
+			b = otherBroker(t, dir, brokerID, embeddedCommand(t, bin, o.Weak))
 		case o.Other != "":
 			b = otherBroker(t, dir, i+1, o.Other)
 			b.at = strings.ReplaceAll(os.Getenv("E2E_BROKER_AT"), "{id}", strconv.Itoa(i+1))

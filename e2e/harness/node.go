@@ -83,6 +83,7 @@ var (
 	BareRaftProgram = Program{variable: "BARERAFT_BIN", command: "e2e/bench/bareraft"}
 	// BareBytesProgram moves bytes as three proxies must, and does nothing else.
 	BareBytesProgram = Program{variable: "BAREBYTES_BIN", command: "e2e/bench/barebytes"}
+	weakBroker       = Program{variable: "WEAKBROKER_BIN", command: "internal/testkit/weakbroker/run"}
 )
 
 // LockstepBinary returns the binary under test; the first call builds it.
@@ -125,7 +126,7 @@ func (p *Program) build() (err error) {
 }
 
 func removeBuilt() {
-	for _, p := range []*Program{&Built, &Sabotaged, &BareRaftProgram, &BareBytesProgram} {
+	for _, p := range []*Program{&Built, &Sabotaged, &BareRaftProgram, &BareBytesProgram, &weakBroker} {
 		if p.dir != "" {
 			_ = os.RemoveAll(p.dir)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 func TestLimitations(t *testing.T) {

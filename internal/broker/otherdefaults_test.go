@@ -3,9 +3,9 @@ package broker
 import (
 	"testing"
 
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 func TestDefaultsOfBrokersThatAreNotKafka(t *testing.T) {

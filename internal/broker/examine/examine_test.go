@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 func mustExamine(t *testing.T, e *Examiner) *broker.Profile {

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 // isWaitTest and isSearchTest recognise the requests of the read tests.

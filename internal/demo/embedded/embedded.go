@@ -19,8 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
-
-	"lockstep/internal/demo/weakbroker"
 )
 
 var (
@@ -46,8 +44,8 @@ type Config struct {
 	// Parent is the standard input, which the parent process keeps open. The broker stops
 	// at its end. May be nil.
 	Parent io.Reader
-	// Weak are the broker's differences from Kafka. Default: none.
-	Weak []weakbroker.Weakness
+	// Front serves the listener in the broker's place, and returns what stops it. Only tests set it.
+	Front func(ln net.Listener, broker string) (stop func())
 	// Logger receives the broker's warnings.
 	Logger hclog.Logger
 }
@@ -86,9 +84,9 @@ func Run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// serve starts the broker, behind a weakening proxy if Weak is set.
+// serve starts the broker, behind its Front if it has one.
 func serve(cfg Config) (addr string, stop func(), err error) {
-	if len(cfg.Weak) == 0 {
+	if cfg.Front == nil {
 		b, err := Open(cfg)
 		if err != nil {
 			return "", nil, err
@@ -104,8 +102,8 @@ func serve(cfg Config) (addr string, stop func(), err error) {
 	if err != nil {
 		return "", nil, errors.Join(err, ln.Close())
 	}
-	weak := weakbroker.Serve(ln, b.Addr(), cfg.Weak...)
-	return ln.Addr().String(), func() { weak.Close(); b.Close() }, nil
+	stopFront := cfg.Front(ln, b.Addr())
+	return ln.Addr().String(), func() { stopFront(); b.Close() }, nil
 }
 
 // Broker is the embedded broker in this process.

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"lockstep/configs"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 const redpandaYAML = `# A single Redpanda

@@ -13,8 +13,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/internal/demo/embedded"
-	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 // Topic is on every broker that this package starts.

@@ -44,7 +44,7 @@ func TestOnlyPartlogKnowsTheLog(t *testing.T) {
 
 // isProduct leaves out what plays a client or a broker.
 func isProduct(dir string) bool {
-	return !slices.ContainsFunc([]string{"e2e", "internal/demo/embedded", "internal/demo/weakbroker", "internal/testkit/clustertest", "internal/testkit/samples"},
+	return !slices.ContainsFunc([]string{"e2e", "internal/demo/embedded", "internal/testkit/weakbroker", "internal/testkit/clustertest", "internal/testkit/samples"},
 		func(other string) bool { return strings.HasPrefix(dir, other) })
 }
 

@@ -88,6 +88,14 @@ type Front struct {
 	offsets   map[partitionOf]offsets
 }
 
+// Before returns embedded.Config.Front for some weaknesses, nil for none.
+func Before(weak ...Weakness) func(net.Listener, string) func() {
+	if len(weak) == 0 {
+		return nil
+	}
+	return func(ln net.Listener, upstream string) func() { return Serve(ln, upstream, weak...).Close }
+}
+
 // Serve starts a Front for the broker at upstream.
 func Serve(ln net.Listener, upstream string, weak ...Weakness) *Front {
 	f := &Front{ln: ln, upstream: upstream, weak: make(map[Weakness]bool),
