@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm/access"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/fsm/txnids"
 )
 
@@ -121,7 +121,7 @@ type topicNames struct {
 
 type entry struct {
 	term  uint64
-	stamp queue.Stamp
+	stamp sharestate.Stamp
 }
 
 // counters give out numbers that must never repeat.

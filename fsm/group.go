@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/fsm/txnids"
 )
 
@@ -111,16 +111,16 @@ type Group struct {
 	KeepsSpans bool // see KeepSpans
 
 	Partitions map[TP]*Partition
-	Topics     map[uint64]*Open // the newest Open of each topic that has partitions here; never modified
-	Queues     queue.Queues     // of share groups; beside the partitions, which lanes copy
-	Catalog    *Catalog         // nil except in group 0
+	Topics     map[uint64]*Open  // the newest Open of each topic that has partitions here; never modified
+	Queues     sharestate.Queues // of share groups; beside the partitions, which lanes copy
+	Catalog    *Catalog          // nil except in group 0
 
 	onlyPartition *TP // if not nil, Apply processes this partition only
 }
 
 // NewGroup returns the state machine of an empty log.
 func NewGroup(id uint32) *Group {
-	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), Queues: make(queue.Queues)}
+	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), Queues: make(sharestate.Queues)}
 	if id == CatalogGroup {
 		g.Catalog = newCatalog()
 	}
@@ -229,7 +229,7 @@ func (g *Group) apply(term uint64, args any, log gains) Result {
 		return g.keepSpans()
 	case *AdoptProducers:
 		return g.adoptProducers(a)
-	case queue.Command:
+	case sharestate.Command:
 		return g.applyQueue(term, a)
 	}
 	if r, ok := g.applyInPartitions(args, log); ok {

@@ -5,7 +5,7 @@ import (
 
 	"lockstep/fsm/codec"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/fsm/txnids"
 )
 
@@ -142,9 +142,9 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindEndTransaction:       decodeJSON[EndTransaction],
 	KindEndTransactionsBelow: decodeJSON[EndTransactionsBelow],
 
-	KindOpenQueue:   decodeBinary(queue.ReadOpen),
-	KindSettleQueue: decodeBinary(queue.ReadSettle),
-	KindDropQueue:   decodeBinary(queue.ReadDrop),
+	KindOpenQueue:   decodeBinary(sharestate.ReadOpen),
+	KindSettleQueue: decodeBinary(sharestate.ReadSettle),
+	KindDropQueue:   decodeBinary(sharestate.ReadDrop),
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],
@@ -258,11 +258,11 @@ func Binary(args interface{ Body() []byte }) Command {
 		c.Kind = KindUpdateMembers
 	case *consumers.ResumeGeneration:
 		c.Kind = KindResumeGeneration
-	case *queue.Open:
+	case *sharestate.Open:
 		c.Kind = KindOpenQueue
-	case *queue.Settle:
+	case *sharestate.Settle:
 		c.Kind = KindSettleQueue
-	case *queue.Drop:
+	case *sharestate.Drop:
 		c.Kind = KindDropQueue
 	case *txnids.InitProducer:
 		c.Kind = KindInitProducer

@@ -3,7 +3,7 @@ package fsm
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/kafkawire"
 )
 
@@ -14,20 +14,22 @@ const ShareLevel = kafkawire.ShareLevel
 const sharesStateVersion = placesStateVersion + ShareLevel
 
 // Stamp returns the stamp of the last entry that was applied.
-func (g *Group) Stamp() queue.Stamp { return queue.Stamp{Recovery: g.Recovery, Index: g.Index} }
+func (g *Group) Stamp() sharestate.Stamp {
+	return sharestate.Stamp{Recovery: g.Recovery, Index: g.Index}
+}
 
 // LogOf returns the ends of a partition's log, and whether it is open.
-func (g *Group) LogOf(tp TP) (queue.Log, bool) {
+func (g *Group) LogOf(tp TP) (sharestate.Log, bool) {
 	if p := g.Partitions[tp]; p != nil {
 		return p.log(), true
 	}
-	return queue.Log{}, false
+	return sharestate.Log{}, false
 }
 
-func (p *Partition) log() queue.Log { return queue.Log{Start: p.LogStart, End: p.NextOffset} }
+func (p *Partition) log() sharestate.Log { return sharestate.Log{Start: p.LogStart, End: p.NextOffset} }
 
 // applyQueue refuses every command where only the partitions' logs are followed: entries have no term there.
-func (g *Group) applyQueue(term uint64, c queue.Command) Result {
+func (g *Group) applyQueue(term uint64, c sharestate.Command) Result {
 	log, open := g.LogOf(c.Header().TP)
 	if !open || term == 0 {
 		return g.notOpen(c.Header().TP)

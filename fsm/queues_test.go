@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 )
 
 // inTerm applies commands, and returns the state after a snapshot.
@@ -20,18 +20,18 @@ func inTerm(t testing.TB, g *Group, want Verdict, cmds ...Command) *Group {
 
 var (
 	jobs     = TP{Topic: 1}
-	jobsHead = queue.Head{Key: queue.Key{Group: "s", TP: jobs}, Term: 3}
+	jobsHead = sharestate.Head{Key: sharestate.Key{Group: "s", TP: jobs}, Term: 3}
 	openJobs = Control(KindOpenAdopted, Open{Topic: 1, Name: "jobs", Total: 1, Partitions: []int32{0}, Adopted: &Adopted{Partitions: []AdoptedPartition{{End: 50}}}})
 )
 
 func TestQueuesFollowTheirPartition(t *testing.T) {
-	open := Binary(&queue.Open{Head: jobsHead, Start: 10})
+	open := Binary(&sharestate.Open{Head: jobsHead, Start: 10})
 	g := inTerm(t, inTerm(t, NewGroup(1), Rejected, open), Done, openJobs)
 	before := g.stateVersion()
 	if _, err := g.Apply(g.Index+1, EncodeEntry(0, []Command{open})); err != nil || len(g.Queues) > 0 {
 		t.Fatalf("a state machine that follows only the logs has %v: %v", g.Queues, err)
 	}
-	g = inTerm(t, g, Done, open, Control(KindLogStart, LogStart{TP: jobs, Offset: 15}), Binary(&queue.Settle{Head: jobsHead, Runs: []queue.Run{{First: 15, End: 40, Count: queue.Done}}}),
+	g = inTerm(t, g, Done, open, Control(KindLogStart, LogStart{TP: jobs, Offset: 15}), Binary(&sharestate.Settle{Head: jobsHead, Runs: []sharestate.Run{{First: 15, End: 40, Count: sharestate.Done}}}),
 		Control(KindTruncate, Truncate{TP: jobs, Index: 1, Offset: 30, Sequence: 30}))
 	if q := g.Queues.Get(jobsHead.Key); q.Start != 30 || q.Deleted != 5 || g.stateVersion() != sharesStateVersion {
 		t.Errorf("%+v in version %d", q, g.stateVersion())
@@ -54,14 +54,14 @@ func sharesState(t testing.TB) *Group {
 	g := inTerm(t, NewGroup(CatalogGroup), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel - 1, Seed: seedA}),
 		Control(KindCreateTopic, CreateTopic{Name: "jobs", Partitions: 1, Groups: 1}), openJobs, Binary(&consumers.BeginGeneration{Term: 3, Group: "c", Number: 1, Roster: twoMembers()}))
 	g = inTerm(t, inTerm(t, g, Rejected, cmds...), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel}))
-	return inTerm(t, g, Done, append(cmds, Binary(&queue.Open{Head: jobsHead, Start: 7}), Binary(&queue.Settle{Head: jobsHead, Runs: []queue.Run{{First: 9, End: 12, Count: 2}}}))...)
+	return inTerm(t, g, Done, append(cmds, Binary(&sharestate.Open{Head: jobsHead, Start: 7}), Binary(&sharestate.Settle{Head: jobsHead, Runs: []sharestate.Run{{First: 9, End: 12, Count: 2}}}))...)
 }
 
 func TestShareGroupsInTheCatalog(t *testing.T) {
 	g := sharesState(t)
 	compareWithFile(t, g, "testdata/state-v13-shares.hex")
 	g = inTerm(t, g, Done, Control(KindCreatePartitions, CreatePartitions{Topic: 1, Total: 2, Groups: 1}), Control(KindExpireOffsets, consumers.ExpireOffsets{}))
-	for k, want := range map[queue.Key]int64{{Group: "s", TP: jobs}: 7, {Group: "joined", TP: jobs}: consumers.Undecided, {Group: "joined", TP: TP{Topic: 1, Partition: 1}}: 0} {
+	for k, want := range map[sharestate.Key]int64{{Group: "s", TP: jobs}: 7, {Group: "joined", TP: jobs}: consumers.Undecided, {Group: "joined", TP: TP{Topic: 1, Partition: 1}}: 0} {
 		if start, known := g.Catalog.Consumers.StartOf(k); !known || start.Offset != want || start.Stamp.Index == 0 {
 			t.Errorf("%v begins at %+v, want %d", k, start, want)
 		}

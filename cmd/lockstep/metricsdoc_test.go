@@ -15,7 +15,7 @@ import (
 
 	"lockstep/internal/backup"
 	"lockstep/internal/cluster/statesize"
-	"lockstep/internal/groups/queues"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
@@ -47,7 +47,7 @@ func registered(t *testing.T) map[string]bool {
 	defer queue.Close()
 	descs := make(chan *prometheus.Desc, 200)
 	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log), queue,
-		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), queues.New(queues.Config{Logger: log}, n, nil, nil)) {
+		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), sharepartition.New(sharepartition.Config{Logger: log}, n, nil, nil)) {
 		c.Describe(descs)
 	}
 	close(descs)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 )
 
 // State holds all consumer groups. It is modified in place.
@@ -46,8 +46,8 @@ type Catalog interface {
 // Env is what a command is applied in, or a state is encoded in.
 type Env struct {
 	Catalog
-	ClockMs int64       // the replicated clock
-	Stamp   queue.Stamp // of the entry
+	ClockMs int64            // the replicated clock
+	Stamp   sharestate.Stamp // of the entry
 
 	// What the catalog's feature level has.
 	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions bool

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 )
 
 // A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft
@@ -22,14 +22,14 @@ type SharedTopics map[uint64]*SharedTopic
 
 // SharedTopic is a topic that a share group has got.
 type SharedTopic struct {
-	Stamp      queue.Stamp
+	Stamp      sharestate.Stamp
 	Partitions int32           // that the topic had then
 	Starts     map[int32]Start // that were set since
 }
 
 // Start says where a queue begins, unless it is open with that stamp or a later one.
 type Start struct {
-	Stamp  queue.Stamp
+	Stamp  sharestate.Stamp
 	Offset int64 // or Undecided
 }
 
@@ -53,7 +53,7 @@ func (s *State) Shared(group string) SharedTopics {
 }
 
 // StartOf reports false for a queue that the catalog does not have.
-func (s *State) StartOf(k queue.Key) (Start, bool) {
+func (s *State) StartOf(k sharestate.Key) (Start, bool) {
 	if t := s.Shared(k.Group)[k.TP.Topic]; t != nil {
 		return t.StartOf(k.TP.Partition), true
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"lockstep/fsm/codec"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 )
 
 // The share groups and group configs of a state. A map is a count, then keys and values, sorted by key.
@@ -94,7 +94,7 @@ func readSharedTopic(r *codec.Reader, env Env) (uint64, *SharedTopic) {
 	if env.Partitions(id) == 0 {
 		r.Fail("a share group has topic %d, which the catalog does not have", id)
 	}
-	return id, &SharedTopic{queue.ReadStamp(r), r.Int31("partitions"), readMap(r, "start offsets", func() (int32, Start) {
-		return r.Int31("partition"), Start{queue.ReadStamp(r), int64(r.Number("start offset", math.MaxInt64+1) - 1)}
+	return id, &SharedTopic{sharestate.ReadStamp(r), r.Int31("partitions"), readMap(r, "start offsets", func() (int32, Start) {
+		return r.Int31("partition"), Start{sharestate.ReadStamp(r), int64(r.Number("start offset", math.MaxInt64+1) - 1)}
 	})}
 }

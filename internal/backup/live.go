@@ -12,7 +12,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/groups/queues"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
@@ -34,7 +34,7 @@ type Live struct {
 	Node      *raftnode.Node
 	Monitor   *monitor.Monitor
 	Requests  Requests
-	Queues    *queues.Queues
+	Queues    *sharepartition.Queues
 	// Defaults returns the configs of a topic that sets none, nil while they are unknown.
 	Defaults func() map[string]string
 	// Stretch is apply.Applier.Read.

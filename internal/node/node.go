@@ -22,7 +22,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
-	"lockstep/internal/groups/queues"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
@@ -157,7 +157,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	forClients := struct {
 		*monitor.Monitor
 		*requests.Requests
-		*queues.Queues
+		*sharepartition.Queues
 	}{n.parts.Monitor, n.parts.Requests, n.parts.Queues}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {

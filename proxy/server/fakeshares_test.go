@@ -15,7 +15,7 @@ import (
 )
 
 // fakeSession delivers the last two of three records from partition 0, and waits at the others. The real one is
-// tested in internal/groups/queues.
+// tested in internal/groups/sharepartition.
 type fakeSession struct{ c *fakeCatalog }
 
 func (c *fakeCluster) OpenShareSession(group, _ string) proxy.ShareSession {

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/groups/coordinator"
-	"lockstep/internal/groups/queues"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/transactions"
@@ -26,7 +26,7 @@ type Parts struct {
 	*status.Reporter       // tells operators how the cluster is
 
 	Transactions *transactions.Transactions
-	Queues       *queues.Queues
+	Queues       *sharepartition.Queues
 	StateSize    *statesize.Meter
 }
 
@@ -38,8 +38,8 @@ type Config struct {
 	Adopter    adopt.Config
 
 	Transactions transactions.Config
-	Queues       queues.Config    // without Self and Logger
-	StateLimits  statesize.Limits // lower in tests; zero: statesize.Default
+	Queues       sharepartition.Config // without Self and Logger
+	StateLimits  statesize.Limits      // lower in tests; zero: statesize.Default
 }
 
 // Applier is what the parts ask of the applier.
@@ -80,7 +80,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
 	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
 	cfg.Queues.Self, cfg.Queues.Logger = cfg.Requests.Self, cfg.Requests.Logger
-	p.Queues = queues.New(cfg.Queues, n, p.Monitor, p.Requests)
+	p.Queues = sharepartition.New(cfg.Queues, n, p.Monitor, p.Requests)
 	cfg.Adopter.QueuePositions = p.Queues.QueuePositions
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)

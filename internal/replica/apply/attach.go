@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/mutant"
@@ -131,7 +131,7 @@ func (at *attachment) compareStart() error {
 		}
 	}
 	at.noteAgreed()
-	p.advance(at.end, queue.Load{})
+	p.advance(at.end, backlog.Load{})
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 	r.applyTruncations(l.tp, l.history.truncations)
 	l.mu.Unlock()
 	r.pos = r.end(l.tp)
-	var prev queue.Item
+	var prev backlog.Item
 	transactions := false
 	if part := r.state(l.tp); part != nil {
 		prev, transactions = lastBatchOf(part), part.HadTransactions()
@@ -198,7 +198,7 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 
 // compareLast compares the broker's last batch with the committed batch that ends at the same
 // offset. If the broker removed that batch, or begins with its rest, there is nothing to compare.
-func (at *attachment) compareLast(topic uint64, want *queue.Item, compacted bool) error {
+func (at *attachment) compareLast(topic uint64, want *backlog.Item, compacted bool) error {
 	if at.last == nil || at.last.BaseOffset() <= at.start && partlog.Of(at.last).IsRestOf(want.Header) {
 		return nil
 	}
@@ -209,13 +209,13 @@ func (at *attachment) compareLast(topic uint64, want *queue.Item, compacted bool
 }
 
 // lastAsPrevious returns the broker's last batch as the one before the lane's first.
-func (at *attachment) lastAsPrevious() queue.Item {
+func (at *attachment) lastAsPrevious() backlog.Item {
 	b := at.last
 	if b == nil || partlog.LastOffset(b)+1 != at.end {
-		return queue.Known(partlog.Header{Base: at.end})
+		return backlog.Known(partlog.Header{Base: at.end})
 	}
 	last := partlog.Of(b)
-	return queue.Item{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
+	return backlog.Item{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
 }
 
 // skipPresent drops batches that the broker already has, and compares the last of them.

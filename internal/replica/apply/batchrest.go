@@ -2,7 +2,7 @@ package apply
 
 import (
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 )
 
@@ -10,7 +10,7 @@ import (
 // An empty log does so if the broker kept its log start in a power cut, and lost the batch around it.
 // A compacted log may be an unfinished copy, or have the first parts of the batch (keyless.go). Such
 // parts are batches of their own, with the same identity and sequences.
-func (at *attachment) mayContinue(it *queue.Item) bool {
+func (at *attachment) mayContinue(it *backlog.Item) bool {
 	if at.start == at.end {
 		return true
 	}
@@ -27,7 +27,7 @@ func (at *attachment) appendRest() error {
 			at.end, it.Base, it.Count, err)
 	}
 	rest := it.Part(made)
-	freed := queue.Load{Bytes: it.Size() - rest.Size(), Pinned: int64(it.Pinned)}
+	freed := backlog.Load{Bytes: it.Size() - rest.Size(), Pinned: int64(it.Pinned)}
 	p.pending[0] = rest
 	at.noteAgreed()
 	p.last = nil // the batch before it is not a committed one

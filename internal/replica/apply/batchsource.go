@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/kafkawire"
 )
 
@@ -59,7 +59,7 @@ func (r *resume) state(tp fsm.TP) *fsm.Partition {
 }
 
 // applyTruncations removes from the state what later truncations removed from the log.
-func (r *resume) applyTruncations(tp fsm.TP, all queue.Truncations) {
+func (r *resume) applyTruncations(tp fsm.TP, all backlog.Truncations) {
 	r.truncated = nil
 	if p := r.state(tp); p != nil {
 		if left := all.After(p, r.from.Index); left != p {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // Answers to whether a node's broker has a batch. Nodes ask each other when a broker refuses
@@ -30,7 +30,7 @@ func (b Batch) matches(r *Refusal) bool {
 }
 
 // truncatedBy reports whether c truncated the batch.
-func (b Batch) truncatedBy(c queue.Truncation) bool {
+func (b Batch) truncatedBy(c backlog.Truncation) bool {
 	return b.Index != 0 && b.Index < c.Index && b.Offset >= c.Offset
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/throttle"
 	"lockstep/internal/sys/failpoint"
@@ -126,7 +126,7 @@ func (c catchUp) readOn(ctx context.Context, r *resume) error {
 			if item.TP != l.tp || truncatedInEntry(applied.Answers[item.Command.Nth+1:], &item) {
 				continue
 			}
-			it := queue.Committed(&item)
+			it := backlog.Committed(&item)
 			it.HoldIn(len(data), false)
 			if err := c.giveWay(ctx, r, &it); err != nil {
 				return err
@@ -140,7 +140,7 @@ func (c catchUp) readOn(ctx context.Context, r *resume) error {
 
 // giveWay makes a refill from the Raft log wait for the throttle, while another node leads the group.
 // Clients wait for a leader's broker, and one that only lags has nothing to heal.
-func (c catchUp) giveWay(ctx context.Context, r *resume, it *queue.Item) error {
+func (c catchUp) giveWay(ctx context.Context, r *resume, it *backlog.Item) error {
 	if r.lostFrom == nil || it.End() <= *r.lostFrom || !c.l.f.linger.allowed.Load() {
 		return nil
 	}
@@ -200,9 +200,9 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 			if base != r.pos {
 				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
 			}
-			it := queue.Copied(max(r.from.Index, 1), partlog.Of(b))
+			it := backlog.Copied(max(r.from.Index, 1), partlog.Of(b))
 			if it.Base = base; it.End() == want.NextOffset {
-				it.Stable = queue.KnownStable(want.StableOffset())
+				it.Stable = backlog.KnownStable(want.StableOffset())
 			}
 			if err := c.push(ctx, it); err != nil {
 				return err
@@ -239,7 +239,7 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 }
 
 // push queues a batch. It waits for room.
-func (c catchUp) push(ctx context.Context, it queue.Item) error {
+func (c catchUp) push(ctx context.Context, it backlog.Item) error {
 	l := c.l
 	for {
 		l.mu.Lock()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // A broker works on one request of a connection at a time. So copies have connections of their own:
@@ -40,7 +40,7 @@ func (at *attachment) inUse() Session {
 
 // route chooses the session of the next item. Only one session keeps the order, so it reports false if
 // batches are in flight on another. Transactions stay on the main session, which orders their steps.
-func (at *attachment) route(ctx context.Context, it *queue.Item, now time.Time) (ready bool, err error) {
+func (at *attachment) route(ctx context.Context, it *backlog.Item, now time.Time) (ready bool, err error) {
 	p, c := at.p, at.copies
 	aside := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
 		p.l.shown.state == StateCopying && p.l.a.cfg.CopySession != nil && at.sess.Fences()

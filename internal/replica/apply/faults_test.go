@@ -15,7 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/kafkawire"
 )
 
@@ -76,7 +76,7 @@ func TestOneInFlightUntilTheFirstSuccess(t *testing.T) {
 	for name, c := range map[string]struct {
 		at   int64
 		want int
-	}{"new records": {time.Now().UnixMilli(), queue.MaxInFlight}, "old records": {old, 1}, "records without a time": {-1, 1}} {
+	}{"new records": {time.Now().UnixMilli(), backlog.MaxInFlight}, "old records": {old, 1}, "records without a time": {-1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, 1, nil)
@@ -290,7 +290,7 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 
 func TestCompareFindsEveryDifference(t *testing.T) {
 	batch := makeBatch(3, 10, 1)
-	it := queue.Item{Item: partlog.Item{Header: partlog.Header{Base: 10, Count: 3, Sequence: 77}}}
+	it := backlog.Item{Item: partlog.Item{Header: partlog.Header{Base: 10, Count: 3, Sequence: 77}}}
 	it.CRC = kafkawire.StampedCRC(batch, partlog.ProducerID(5), 0, 77)
 	it.Batch = batch
 	stored := func(base byte, edit func(b []byte)) kafkawire.Batch {

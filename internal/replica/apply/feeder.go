@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
@@ -20,7 +20,7 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load   queue.GroupLoad // of this group's lanes
+	load   backlog.GroupLoad // of this group's lanes
 	linger groupLinger
 
 	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
@@ -219,7 +219,7 @@ func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 		r := &a.Answers[i]
 		f.dispatchCommand(r.At.Index, r)
 		for ; len(items) > 0 && items[0].Command == r.At; items = items[1:] {
-			if l := f.lanes[items[0].TP]; l.push(queue.Committed(&items[0]), entryBytes) {
+			if l := f.lanes[items[0].TP]; l.push(backlog.Committed(&items[0]), entryBytes) {
 				f.overfull[l] = struct{}{}
 			}
 		}
@@ -273,7 +273,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	if !ok {
 		return
 	}
-	c := queue.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
+	c := backlog.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
 	// Store it first: a restart must know of the truncation before the broker gets later
 	// batches.
 	stored, _ := f.a.notes.truncations.Get(r.TP)

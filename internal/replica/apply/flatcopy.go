@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -20,7 +20,7 @@ import (
 // copier above it, and no other item below it.
 
 // noteFlatEnd keeps that true before an item is sent.
-func (p *pipe) noteFlatEnd(it *queue.Item) error {
+func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
 	end := l.copying.flatEnd // only this goroutine changes it
 	switch copier := it.ByCopier(); {

@@ -3,7 +3,7 @@ package apply
 import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
@@ -13,7 +13,7 @@ import (
 type inlet struct{ *lane }
 
 // push queues a batch from the feeder. It reports whether the lane now holds more than it may.
-func (l inlet) push(it queue.Item, entryBytes int) (over bool) {
+func (l inlet) push(it backlog.Item, entryBytes int) (over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if it.Kind == partlog.Transactional {
@@ -54,13 +54,13 @@ func (l inlet) fallBehind(machine *fsm.Group) {
 
 // truncate applies c, which the feeder read. It returns the waiters whose batch is gone, and
 // the error to answer them with.
-func (l inlet) truncate(c queue.Truncation) (gone waiters, why *CutError) {
+func (l inlet) truncate(c backlog.Truncation) (gone waiters, why *CutError) {
 	offset := c.Offset
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	why = &CutError{Offset: offset}
 	l.history.truncations, _ = l.history.truncations.With(c)
-	l.refusal.pledges.Drop(func(p *queue.Pledge) bool { return p.Index < c.Index })
+	l.refusal.pledges.Drop(func(p *backlog.Pledge) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
 	if l.shown.state.inactive() {
 		return nil, why
@@ -107,7 +107,7 @@ func (l inlet) installState(now *fsm.Partition) {
 	defer l.mu.Unlock()
 	l.history.transactions = l.history.transactions || now.HadTransactions()
 	l.progress.truncate(now.NextOffset) // anything above it was truncated
-	l.refusal.pledges.Drop(func(p *queue.Pledge) bool { return now.TruncatedAfter(p.Index) })
+	l.refusal.pledges.Drop(func(p *backlog.Pledge) bool { return now.TruncatedAfter(p.Index) })
 	if l.refusal.current != nil && now.TruncatedAfter(l.refusal.current.Index) {
 		l.refusal.current = nil
 	}

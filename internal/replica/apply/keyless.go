@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/kafkawire"
 )
 
@@ -68,7 +68,7 @@ func (p *pipe) dropKeyless(i int) bool {
 
 // keyed returns a batch in parts, with fillers in place of records without a key; nil if all
 // records have one.
-func keyed(it *queue.Item, topic uint64) ([]queue.Item, error) {
+func keyed(it *backlog.Item, topic uint64) ([]backlog.Item, error) {
 	b, _, err := kafkawire.ParseBatch(it.StampedCopy(topic))
 	if err != nil {
 		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)
@@ -89,10 +89,10 @@ func keyed(it *queue.Item, topic uint64) ([]queue.Item, error) {
 
 // keyedParts splits a batch into runs of records with a key and runs without.
 type keyedParts struct {
-	it      *queue.Item
+	it      *backlog.Item
 	topic   uint64
 	codec   int8
-	parts   []queue.Item
+	parts   []backlog.Item
 	from    int32              // offset of the run in the batch
 	count   int32              // records of the run
 	records []kafkawire.Record // of a run with keys

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/sys/watch"
 )
 
@@ -68,7 +68,7 @@ type lane struct {
 	shown      laneStatus
 	requests   laneRequests
 	source     batchSource
-	queue      queue.Queue
+	queue      backlog.Queue
 	progress   laneProgress
 	history    logHistory
 	copying    laneCopy
@@ -92,7 +92,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
 		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition)},
 		shown:    laneStatus{state: StateOpening, since: time.Now()},
-		requests: newLaneRequests(), source: batchSource{following: true}, queue: queue.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
+		requests: newLaneRequests(), source: batchSource{following: true}, queue: backlog.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
 	q, _ := f.a.notes.quarantines.Get(tp)
@@ -117,12 +117,12 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 
 // lastBatchOf returns the last batch of a partition. If it is unknown, the result has only the
 // offset and the stable offset.
-func lastBatchOf(p *fsm.Partition) queue.Item {
-	last := queue.Known(partlog.Header{Base: p.NextOffset})
+func lastBatchOf(p *fsm.Partition) backlog.Item {
+	last := backlog.Known(partlog.Header{Base: p.NextOffset})
 	if p.LastBatch.Count > 0 {
-		last = queue.Known(p.LastBatch)
+		last = backlog.Known(p.LastBatch)
 	}
-	last.Stable = queue.KnownStable(p.StableOffset())
+	last.Stable = backlog.KnownStable(p.StableOffset())
 	return last
 }
 
@@ -249,7 +249,7 @@ func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 }
 
 // enqueue gives the pipe a batch. l.mu is held.
-func (l *lane) enqueue(it queue.Item) {
+func (l *lane) enqueue(it backlog.Item) {
 	l.queue.Push(it)
 	l.progress.queue(&it)
 	watch.Signal(l.requests.wake)

@@ -10,24 +10,24 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/kafkawire"
 )
 
 // The parts of a lane, each by itself.
 
-func batchesAt(bases ...int64) (out []queue.Item) {
+func batchesAt(bases ...int64) (out []backlog.Item) {
 	for i, base := range bases {
-		out = append(out, queue.Item{Index: uint64(10 + i), Copied: true, Item: partlog.Item{Header: partlog.Header{Base: base, Count: 1}, Batch: make([]byte, 100)}})
+		out = append(out, backlog.Item{Index: uint64(10 + i), Copied: true, Item: partlog.Item{Header: partlog.Header{Base: base, Count: 1}, Batch: make([]byte, 100)}})
 	}
 	return out
 }
 
 func TestQueueCountsBatchesUntilTheyAreReleased(t *testing.T) {
-	group := &queue.GroupLoad{}
-	q := queue.Queue{Group: group, Room: make(chan struct{}, 1)}
-	want := func(after string, waiting int, n queue.Load) {
+	group := &backlog.GroupLoad{}
+	q := backlog.Queue{Group: group, Room: make(chan struct{}, 1)}
+	want := func(after string, waiting int, n backlog.Load) {
 		t.Helper()
 		if len(q.Waiting) != waiting || q.Load != n || group.Bytes.Load() != n.Bytes || group.Batches.Load() != n.Batches {
 			t.Errorf("after %s: %d wait, load %+v, of the group %d", after, len(q.Waiting), q.Load, group.Bytes.Load())
@@ -36,17 +36,17 @@ func TestQueueCountsBatchesUntilTheyAreReleased(t *testing.T) {
 	for _, b := range batchesAt(0, 1, 2, 3) {
 		q.Push(b)
 	}
-	want("pushes", 4, queue.Load{Bytes: 400, Batches: 4, Pinned: 0})
+	want("pushes", 4, backlog.Load{Bytes: 400, Batches: 4, Pinned: 0})
 	q.Drop(2)
-	want("a truncation", 2, queue.Load{Bytes: 200, Batches: 2, Pinned: 0})
+	want("a truncation", 2, backlog.Load{Bytes: 200, Batches: 2, Pinned: 0})
 	taken := q.Take()
-	want("the pipe took them", 0, queue.Load{Bytes: 200, Batches: 2, Pinned: 0})
+	want("the pipe took them", 0, backlog.Load{Bytes: 200, Batches: 2, Pinned: 0})
 	if q.HasRoom(399, 1000) || !q.HasRoom(400, 1000) || q.HasRoom(400, 199) {
 		t.Error("room of a lane with 200 bytes")
 	}
 	q.Release(taken[0].Load())
 	q.Release(taken[1].Load())
-	want("the broker has them", 0, queue.Load{})
+	want("the broker has them", 0, backlog.Load{})
 	if !q.HasRoom(0, -1) {
 		t.Error("an empty lane may always push")
 	}
@@ -94,8 +94,8 @@ func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 func TestProgressAfterATruncation(t *testing.T) {
 	p := laneProgress{compared: true}
 	p.ack(9)
-	p.queue(&queue.Item{Index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
-	p.queue(&queue.Item{Index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
+	p.queue(&backlog.Item{Index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
+	p.queue(&backlog.Item{Index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
 	if p.maxQueued != 13 || p.blocks(3) || !p.blocks(4) {
 		t.Errorf("%+v", p)
 	}
@@ -109,8 +109,8 @@ func TestProgressAfterATruncation(t *testing.T) {
 }
 
 func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
-	var all queue.Truncations
-	for _, c := range []queue.Truncation{{Index: 20, Offset: 5}, {Index: 30, Offset: 8}, {Index: 20, Offset: 5}} {
+	var all backlog.Truncations
+	for _, c := range []backlog.Truncation{{Index: 20, Offset: 5}, {Index: 30, Offset: 8}, {Index: 20, Offset: 5}} {
 		all, _ = all.With(c)
 	}
 	if len(all) != 2 {
@@ -121,7 +121,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 		base    int64
 		removed bool
 	}{{10, 4, false}, {10, 5, true}, {25, 5, false}, {25, 8, true}, {31, 8, false}} {
-		if got := all.Removed(&queue.Item{Index: c.index, Item: partlog.Item{Header: partlog.Header{Base: c.base}}}); got != c.removed {
+		if got := all.Removed(&backlog.Item{Index: c.index, Item: partlog.Item{Header: partlog.Header{Base: c.base}}}); got != c.removed {
 			t.Errorf("batch of entry %d at offset %d: removed %t", c.index, c.base, got)
 		}
 	}
@@ -171,7 +171,7 @@ func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
 
 func TestAttachmentComparesTheLastBatch(t *testing.T) {
 	raw := kafkawire.Batch(kafkawire.Stamp(nil, makeBatch(3, 10, 1), partlog.ProducerID(1), 0, 7))
-	want := queue.Copied(9, partlog.Of(raw))
+	want := backlog.Copied(9, partlog.Of(raw))
 	at := &attachment{end: 3, last: raw}
 	if err := at.compareLast(1, &want, false); err != nil {
 		t.Errorf("the same batch: %v", err)

@@ -3,20 +3,20 @@ package apply
 import (
 	"fmt"
 
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // laneProgress says how much of the committed log the broker has. The lane's mu guards it.
 type laneProgress struct {
-	acked     int64      // the broker has every batch below it, compared
-	required  int64      // highest acked so far, or the end of a copy; below it the lane is not ready
-	maxAcked  int64      // highest acked so far; a truncation lowers it
-	maxQueued int64      // highest offset ever queued for the broker; a truncation lowers it
-	lingerEnd int64      // end of the newest batch that was allowed to wait
-	prevBatch queue.Item // the batch before the lane's first one
-	oldest    uint64     // entry of the oldest batch that the broker lacks, 0 if none
-	compared  bool       // the broker's log end was compared since the last attach, so oldest is right
-	barred    bool       // the broker cannot hold the partition's transactions, so it gets nothing
+	acked     int64        // the broker has every batch below it, compared
+	required  int64        // highest acked so far, or the end of a copy; below it the lane is not ready
+	maxAcked  int64        // highest acked so far; a truncation lowers it
+	maxQueued int64        // highest offset ever queued for the broker; a truncation lowers it
+	lingerEnd int64        // end of the newest batch that was allowed to wait
+	prevBatch backlog.Item // the batch before the lane's first one
+	oldest    uint64       // entry of the oldest batch that the broker lacks, 0 if none
+	compared  bool         // the broker's log end was compared since the last attach, so oldest is right
+	barred    bool         // the broker cannot hold the partition's transactions, so it gets nothing
 }
 
 // ack notes that the broker has every batch below end.
@@ -26,7 +26,7 @@ func (p *laneProgress) ack(end int64) {
 }
 
 // queue notes that a batch was queued for the broker.
-func (p *laneProgress) queue(it *queue.Item) {
+func (p *laneProgress) queue(it *backlog.Item) {
 	p.maxQueued = max(p.maxQueued, it.End())
 	if p.oldest == 0 {
 		p.oldest = it.Index

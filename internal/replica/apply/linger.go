@@ -6,7 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // Nobody waits for most batches of a follower. They linger: the session holds them for a moment,
@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxLaneLingering is how many batches a lane may hold and still let them wait. With more it has a
-	// backlog, and needs all of queue.MaxInFlight.
+	// backlog, and needs all of backlog.MaxInFlight.
 	maxLaneLingering = 3
 	// lingerEntries is how many entries may pass a lingering batch. Other nodes judge a broker by the entries
 	// that it lacks, and must not take the wait for a lag.
@@ -73,7 +73,7 @@ func (l *lane) unawaited(now time.Time) bool {
 // mayRide reports whether a batch that is about to be sent may wait. It may not if the next batch
 // could not follow before its answer. Nor may a transaction's: it shares no request with another
 // transaction, and its marker is soon behind it.
-func (p *pipe) mayRide(at *attachment, it *queue.Item, now time.Time) bool {
+func (p *pipe) mayRide(at *attachment, it *backlog.Item, now time.Time) bool {
 	l := p.l
 	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !at.success || !at.sess.Fences() || !p.last.Fences(it, now) || !it.IsFenced(now) {
 		return false

@@ -6,7 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // followerWorld is a follower with two partitions. Its lingering batches wait for an hour (newLocal). sent
@@ -63,7 +63,7 @@ func TestLingeringBatchesLeaveWhenSomebodyCares(t *testing.T) {
 			w.send(other, 1)
 		},
 		"a batch that cannot be followed": func(w *world, tp, _ fsm.TP) {
-			w.commit(1, fsm.AppendCommand(tp, makeBatchAt(1, 10, 1, time.Now().Add(-2*queue.FenceHorizon).UnixMilli())))
+			w.commit(1, fsm.AppendCommand(tp, makeBatchAt(1, 10, 1, time.Now().Add(-2*backlog.FenceHorizon).UnixMilli())))
 			w.send(tp, 1)
 		},
 	} {
@@ -132,22 +132,22 @@ func TestOnlyLanesThatAreBehindCopy(t *testing.T) {
 		return pass
 	})
 	const large = 10000
-	for range 4 * queue.MaxInFlight {
+	for range 4 * backlog.MaxInFlight {
 		w.commit(1, w.appendCmd(tp, 1, 10), w.appendCmd(other, 1, large))
 	}
 	if err := w.visible(other, w.end(other)); err != nil {
 		t.Fatal(err)
 	}
 	load := &w.applier.feeders[1].load
-	if entries := load.Pinned.Load() / large; entries != 2*queue.MaxInFlight {
-		t.Errorf("the slow lane keeps %d entries in memory, want %d", entries, 2*queue.MaxInFlight)
+	if entries := load.Pinned.Load() / large; entries != 2*backlog.MaxInFlight {
+		t.Errorf("the slow lane keeps %d entries in memory, want %d", entries, 2*backlog.MaxInFlight)
 	}
 	close(w.local.release)
 	w.settled()
 	if n := load.Memory(); n != 0 {
 		t.Errorf("%d bytes stay counted", n)
 	}
-	if q := (queue.Queue{Group: load}); q.MayShare(600, 1000) {
+	if q := (backlog.Queue{Group: load}); q.MayShare(600, 1000) {
 		t.Error("an entry is shared although memory is short")
 	}
 }
@@ -160,7 +160,7 @@ func TestBatchesDoNotKeepTheirEntryInMemory(t *testing.T) {
 		share  bool
 		pinned int32
 	}{{100, false, 0}, {100, true, 900}, {900, false, 100}} {
-		var it queue.Item
+		var it backlog.Item
 		it.Batch = entry[:tc.size]
 		it.HoldIn(len(entry), tc.share)
 		if shares := &it.Batch[0] == &entry[0]; shares != (tc.pinned > 0) || it.Pinned != tc.pinned {

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // logHistory says what a partition's log has had, and which batches are gone from it. The lane's mu
 // guards it.
 type logHistory struct {
-	truncations  queue.Truncations
+	truncations  backlog.Truncations
 	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none
 	transactions bool   // it has had a transaction's item
 }

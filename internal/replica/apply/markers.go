@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/mutant"
@@ -56,7 +56,7 @@ type markerAttempts struct {
 }
 
 // inDoubt reports whether an item is a marker that may be under way.
-func (m *markerAttempts) inDoubt(it *queue.Item) bool {
+func (m *markerAttempts) inDoubt(it *backlog.Item) bool {
 	if it.Kind == partlog.Marker && it.Writer() == m.Writer {
 		return m.spent
 	}
@@ -78,7 +78,7 @@ func (m *markerAttempts) note(r *broker.Result) {
 }
 
 // sendMarker sends the first pending item. Nothing is in flight.
-func (p *pipe) sendMarker(at *attachment, it *queue.Item) error {
+func (p *pipe) sendMarker(at *attachment, it *backlog.Item) error {
 	if it.Outcome == partlog.Undecided {
 		return repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
 	}
@@ -95,7 +95,7 @@ func (p *pipe) sendMarker(at *attachment, it *queue.Item) error {
 }
 
 // nextAttempt returns an attempt of a marker that is not under way. One above 0 is on disk by then.
-func (p *pipe) nextAttempt(it *queue.Item) (int, error) {
+func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	l, m := p.l, &p.markers
 	if w := it.Writer(); w != m.Writer {
 		m.storedAttempt, m.spent, m.fenced = storedAttempt{Writer: w}, m.inDoubt(it), 0

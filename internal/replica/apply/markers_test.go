@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/stale"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/samples"
@@ -289,10 +289,10 @@ func TestOneIdentityInFlight(t *testing.T) {
 // A transaction's batches follow each other without an answer, whatever their timestamps.
 func TestTransactionIsPipelined(t *testing.T) {
 	t.Parallel()
-	old := queue.Item{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), MaxMs: 5}
+	old := backlog.Item{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), MaxMs: 5}
 	w := newPlayedWorld(t, nil)
 	sess, _ := w.played.Session(t.Context())
-	p := &pipe{last: &old, pending: []queue.Item{old, old}, sent: 1}
+	p := &pipe{last: &old, pending: []backlog.Item{old, old}, sent: 1}
 	if !p.canPipeline(&attachment{sess: sess, success: true}, w.applier.feeders[1].now().At) {
 		t.Error("the second batch of a transaction waits for the first one's answer")
 	}

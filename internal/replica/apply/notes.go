@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/store"
 )
 
@@ -16,7 +16,7 @@ type notes struct {
 
 	// truncations of each partition. After a restart, the feeder reads a refused batch before its
 	// truncation. The broker must not get that batch, even if it would accept it now.
-	truncations *store.Table[fsm.TP, queue.Truncations]
+	truncations *store.Table[fsm.TP, backlog.Truncations]
 	// refusals are the newest refused batches. A leader's snapshot may carry the node past such a
 	// batch before its truncation. Then only this note says that the broker never had it. It is
 	// deleted before the lane reports that the broker took the batch after all.
@@ -39,7 +39,7 @@ func (n *notes) open(path string) (err error) {
 	if n.file, err = store.Open(path); err != nil {
 		return fmt.Errorf("open the bindings of topics to the broker's: %w", err)
 	}
-	if n.truncations, err = store.OpenTable[fsm.TP](n.file, "cuts", store.JSON[queue.Truncations]()); err != nil {
+	if n.truncations, err = store.OpenTable[fsm.TP](n.file, "cuts", store.JSON[backlog.Truncations]()); err != nil {
 		return err
 	}
 	if n.refusals, err = store.OpenTable[fsm.TP](n.file, "turned-away", store.JSON[*storedRefusal]()); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	bolt "go.etcd.io/bbolt"
 
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/watch"
@@ -153,7 +153,7 @@ func TestNotesOfFormatVersion1(t *testing.T) {
 	copied, _ := a.notes.copied.Get(tpA)
 	quarantine, _ := a.notes.quarantines.Get(tpA)
 	got := []any{binding, a.Compacted(1), cuts, refused, copied, quarantine, a.notes.quarantines.Rebuilding(1)}
-	want := []any{topics.Binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true, HasCleanupPolicy: true}, true, queue.Truncations{{Index: 7, Offset: 3}},
+	want := []any{topics.Binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true, HasCleanupPolicy: true}, true, backlog.Truncations{{Index: 7, Offset: 3}},
 		&storedRefusal{Batch{Offset: 3, Index: 6}, &refusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("read %+v, want %+v", got, want)

@@ -1,12 +1,12 @@
 package apply
 
 import (
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/sys/watch"
 )
 
 // take returns the batches of the queue. Their load stays counted until release.
-func (p *pipe) take() []queue.Item {
+func (p *pipe) take() []backlog.Item {
 	l := p.l
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/mutant"
@@ -35,10 +35,10 @@ const (
 // Only the lane's goroutine uses it.
 type pipe struct {
 	l                *lane
-	pending          []queue.Item // batches without an answer, oldest first; pending[:sent] are in flight
+	pending          []backlog.Item // batches without an answer, oldest first; pending[:sent] are in flight
 	sent             int
-	last             *queue.Item // the newest batch that the broker is known to have, without its bytes
-	sequenceRefusals int         // answers in a row with a refused sequence or without an offset
+	last             *backlog.Item // the newest batch that the broker is known to have, without its bytes
+	sequenceRefusals int           // answers in a row with a refused sequence or without an offset
 	failures         failureStreak
 	markers          markerAttempts
 	wrongStable      *stableFinding // of the last attach; nil: none
@@ -182,7 +182,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 		l.a.log.Info("copied what the broker lacked", "topic", l.name, "partition", l.tp.Partition, "group", l.f.id)
 	}
 	if len(p.pending) == 0 {
-		p.advance(l.progress.acked, queue.Load{})
+		p.advance(l.progress.acked, backlog.Load{})
 	}
 	if done && (transactions || l.a.copier != nil && l.a.copier.StartsAboveZero(l.tp)) {
 		return errReattach
@@ -198,7 +198,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 // it returns a channel to wait on.
 func (p *pipe) send(ctx context.Context, at *attachment) (settings <-chan struct{}, err error) {
 	l, now := p.l, time.Now()
-	for p.sent < queue.MaxInFlight {
+	for p.sent < backlog.MaxInFlight {
 		if p.sent == len(p.pending) {
 			p.pending = append(p.pending, p.take()...)
 			if p.sent == len(p.pending) {
@@ -241,7 +241,7 @@ func (p *pipe) hand(at *attachment, a broker.Append) {
 	a.Step = p.pending[p.sent].Step()
 	p.sent++
 	if at.results == nil { // most lanes never send anything
-		at.results = make(chan broker.Result, queue.MaxInFlight)
+		at.results = make(chan broker.Result, backlog.MaxInFlight)
 	}
 	results := at.results
 	a.Topic, a.Partition = p.l.name, p.l.tp.Partition
@@ -352,14 +352,14 @@ func (p *pipe) noteCopied(missing uint64) error {
 // to end; 0: not yet.
 func (p *pipe) drop(end int64) {
 	it := p.pending[0]
-	p.pending[0] = queue.Item{}
+	p.pending[0] = backlog.Item{}
 	p.pending = p.pending[1:]
 	p.advance(end, it.Load())
 }
 
 // advance notes that the broker holds everything below end, and answers those who wait for that.
 // n has left the pipe.
-func (p *pipe) advance(end int64, n queue.Load) {
+func (p *pipe) advance(end int64, n backlog.Load) {
 	l := p.l
 	if err := p.forgetRefusal(end); err != nil {
 		l.a.cancel(err) // a node that cannot write its disk must stop

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/kafkawire"
 )
 
@@ -110,7 +110,7 @@ func (l *playedLog) store(b kafkawire.Batch) {
 		p.open, p.coordinator = -1, int32(binary.BigEndian.Uint32(b[coordinatorEpochAt:]))
 		return
 	}
-	if p.recent = append(p.recent[max(len(p.recent)-queue.MaxInFlight+1, 0):], b); b.IsTransactional() && p.open < 0 {
+	if p.recent = append(p.recent[max(len(p.recent)-backlog.MaxInFlight+1, 0):], b); b.IsTransactional() && p.open < 0 {
 		p.open = b.BaseOffset()
 	}
 }

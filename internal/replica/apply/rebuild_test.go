@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
@@ -329,7 +329,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 			t.Errorf("%+v: %s", b, got)
 		}
 	}
-	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = queue.Truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
+	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = backlog.Truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
 	for b, want := range map[Batch]string{old: BatchUnknown, present: BatchPresent, unnamed: BatchPresent, {tpA, 4, 20}: BatchPresent} {
 		if got := a.BatchStatus(b, 0); got != want {
 			t.Errorf("after the cut %+v: %s, want %s", b, got, want)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 var (
@@ -70,7 +70,7 @@ type failureStreak struct {
 }
 
 // isPermanent counts the refusal of a batch, and reports whether it is permanent.
-func (s *failureStreak) isPermanent(ref *appendError, it *queue.Item) bool {
+func (s *failureStreak) isPermanent(ref *appendError, it *backlog.Item) bool {
 	if !ref.unexplained() {
 		*s = failureStreak{}
 		return ref.permanent()

@@ -7,7 +7,7 @@ import (
 	"errors"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 )
 
@@ -15,7 +15,7 @@ import (
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
 	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
-	pledges queue.Pledges
+	pledges backlog.Pledges
 }
 
 // Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are
@@ -65,7 +65,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()
-	l.queue.Release(queue.Load{Bytes: l.queue.Load.Bytes - it.Size(), Batches: l.queue.Load.Batches - 1, Pinned: l.queue.Load.Pinned - int64(it.Pinned)})
+	l.queue.Release(backlog.Load{Bytes: l.queue.Load.Bytes - it.Size(), Batches: l.queue.Load.Batches - 1, Pinned: l.queue.Load.Pinned - int64(it.Pinned)})
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
@@ -133,7 +133,7 @@ func (p *pipe) forgetRefusal(end int64) error {
 // mayBeTruncated reports whether the broker refused the batch before a restart, and this node
 // has not yet read as far as a leader has applied. The batch may be truncated there, so the
 // broker must not get it now.
-func (p *pipe) mayBeTruncated(it *queue.Item) bool {
+func (p *pipe) mayBeTruncated(it *backlog.Item) bool {
 	l := p.l
 	if !p.oldRefusal || l.refusal.saved == nil || it.Index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
 		return false

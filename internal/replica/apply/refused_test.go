@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/sys/watch"
 )
 
@@ -159,7 +159,7 @@ func TestFailuresWithoutAReasonInARow(t *testing.T) {
 		"a reason":      func(p *pipe) { p.failures.isPermanent(other, &p.pending[0]) },
 		"another batch": func(p *pipe) { p.pending[0].Base++ },
 	} {
-		p := &pipe{pending: []queue.Item{{Index: 1, Item: partlog.Item{Header: partlog.Header{Base: 7}}}}}
+		p := &pipe{pending: []backlog.Item{{Index: 1, Item: partlog.Item{Header: partlog.Header{Base: 7}}}}}
 		for i := range 2*maxUnexplained - 2 {
 			if i == maxUnexplained-1 {
 				end(p)
@@ -314,9 +314,9 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	w.stop() // its lane is now this test's
 	l := w.applier.feeders[1].lanes[tpA]
 	l.shown.state = StateReady
-	first := queue.Item{Index: 9, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: makeBatch(1, 10, 1)}}
-	p := &pipe{l: l.lane, pending: []queue.Item{first}}
-	if _, why := l.truncate(queue.Truncation{Index: 12, Offset: 3}); why.Offset != 3 {
+	first := backlog.Item{Index: 9, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: makeBatch(1, 10, 1)}}
+	p := &pipe{l: l.lane, pending: []backlog.Item{first}}
+	if _, why := l.truncate(backlog.Truncation{Index: 12, Offset: 3}); why.Offset != 3 {
 		t.Fatal(why)
 	}
 	p.holdRefused(&appendError{code: kerr.InvalidRecord.Code})
@@ -327,7 +327,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	if len(p.pending) != 0 {
 		t.Errorf("%d batches that were cut are still to be sent", len(p.pending))
 	}
-	p.pending = []queue.Item{{Index: 13, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: first.Batch}}}
+	p.pending = []backlog.Item{{Index: 13, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: first.Batch}}}
 	p.holdRefused(&appendError{code: kerr.InvalidRecord.Code})
 	if l.refusal.current == nil || l.refusal.current.Index != 13 {
 		t.Errorf("the batch that came to stand there: %+v", l.refusal.current)

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // A lane may start at a leader's snapshot before the feeder loads it. Then a waiter for a batch
@@ -66,7 +66,7 @@ func TestReadyAfterATruncation(t *testing.T) {
 	for name, learn := range map[string]func(inlet){
 		"out of service": func(l inlet) {
 			l.shown.state = StateQuarantined
-			if waiters, _ := l.truncate(queue.Truncation{Index: 12, Offset: 4}); len(waiters) > 0 {
+			if waiters, _ := l.truncate(backlog.Truncation{Index: 12, Offset: 4}); len(waiters) > 0 {
 				t.Errorf("%d wait", len(waiters))
 			}
 			l.shown.state = StateReady

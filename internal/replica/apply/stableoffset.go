@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 )
 
@@ -47,13 +47,13 @@ func (at *attachment) compareStable(ctx context.Context) error {
 }
 
 // committedStable returns the state machine's stable offset at the broker's log end.
-func (at *attachment) committedStable() queue.StableAfter {
-	for _, it := range []*queue.Item{at.p.last, &at.p.l.progress.prevBatch} { // only this goroutine changes them
+func (at *attachment) committedStable() backlog.StableAfter {
+	for _, it := range []*backlog.Item{at.p.last, &at.p.l.progress.prevBatch} { // only this goroutine changes them
 		if it != nil && it.End() == at.end && it.Stable.Known {
 			return it.Stable
 		}
 	}
-	return queue.StableAfter{}
+	return backlog.StableAfter{}
 }
 
 // whyBarred says why the broker may not hold the partition, empty if nothing is known against it.

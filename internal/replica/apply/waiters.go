@@ -2,7 +2,7 @@ package apply
 
 import (
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 )
 
 // waiter waits until the broker has a partition's log up to an offset.
@@ -14,7 +14,7 @@ type waiter struct {
 
 // truncatedBy reports whether c removed the awaited batch. Batches after c in the log may use its
 // offsets again.
-func (w *waiter) truncatedBy(c queue.Truncation) bool {
+func (w *waiter) truncatedBy(c backlog.Truncation) bool {
 	return w.end > c.Offset && w.at.Before(c.Place())
 }
 

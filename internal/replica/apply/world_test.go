@@ -14,7 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/queue"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
 )
@@ -38,7 +38,7 @@ type world struct {
 	names  map[uint64]string
 	groups map[fsm.TP]uint32
 	mu     sync.Mutex
-	want   map[fsm.TP][]queue.Item // everything that was appended; guarded by mu
+	want   map[fsm.TP][]backlog.Item // everything that was appended; guarded by mu
 	level  uint64
 	fill   byte
 }
@@ -52,7 +52,7 @@ func newWorld(t *testing.T, groups uint32, edit func(*Config)) *world {
 
 func (w *world) setUp(t *testing.T, groups uint32, edit func(*Config)) {
 	w.t, w.broker, w.logs, w.heads = t, newTestBroker(t), make(map[uint32]*memLog), make(map[uint32]*fsm.Group)
-	w.names, w.groups, w.want = make(map[uint64]string), make(map[fsm.TP]uint32), make(map[fsm.TP][]queue.Item)
+	w.names, w.groups, w.want = make(map[uint64]string), make(map[fsm.TP]uint32), make(map[fsm.TP][]backlog.Item)
 	w.local = newLocal(t, w.weakened(w.broker.addr))
 	for id := uint32(1); id <= groups; id++ {
 		w.group(id)
@@ -151,11 +151,11 @@ func (w *world) commitSilently(group uint32, cmds ...fsm.Command) []fsm.Result {
 	for _, r := range applied.Answers {
 		for _, it := range applied.Items {
 			if it.Command == r.At {
-				w.want[it.TP] = append(w.want[it.TP], queue.Committed(&it))
+				w.want[it.TP] = append(w.want[it.TP], backlog.Committed(&it))
 			}
 		}
 		if r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done {
-			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it queue.Item) bool { return it.Base >= r.BaseOffset })
+			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it backlog.Item) bool { return it.Base >= r.BaseOffset })
 		}
 	}
 	return applied.Answers

@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/coordinator"
-	"lockstep/internal/groups/queues"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
@@ -53,7 +53,7 @@ type Config struct {
 // Offsets is about the progress of groups.
 type Offsets struct {
 	Retention, IdleAfter time.Duration
-	Queues               queues.Config // without Self and Logger
+	Queues               sharepartition.Config // without Self and Logger
 }
 
 // Automation is what a cluster changes without an operator.

@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
@@ -29,19 +29,19 @@ type report struct {
 
 // losses are a queue's records that no member has acknowledged, and that are never delivered again.
 type losses struct {
-	stamp   queue.Stamp
-	deleted int64 // queue.Queue.Deleted, as far as it is counted
+	stamp   sharestate.Stamp
+	deleted int64 // sharestate.Queue.Deleted, as far as it is counted
 	dropped int64 // at the delivery limit, and not logged yet
 }
 
-func (m *Queues) lossesOf(k queue.Key, q *queue.Queue) *losses {
+func (m *Queues) lossesOf(k sharestate.Key, q *sharestate.Queue) *losses {
 	if l := m.losses[k]; l == nil || l.stamp != q.Stamp {
 		m.losses[k] = &losses{stamp: q.Stamp, deleted: q.Deleted}
 	}
 	return m.losses[k]
 }
 
-func (m *Queues) noteDropped(k queue.Key, n int64) {
+func (m *Queues) noteDropped(k sharestate.Key, n int64) {
 	m.metrics.atLimit.Add(float64(n))
 	if l := m.losses[k]; l != nil {
 		l.dropped += n
@@ -64,7 +64,7 @@ func (m *Queues) upkeep() {
 			}
 		}
 		m.mu.Lock()
-		maps.DeleteFunc(m.losses, func(k queue.Key, l *losses) bool { return queues[k].topic == "" && !at.Before(l.stamp) })
+		maps.DeleteFunc(m.losses, func(k sharestate.Key, l *losses) bool { return queues[k].topic == "" && !at.Before(l.stamp) })
 		m.report.Set(m.newReport(lag))
 		m.mu.Unlock()
 	}
@@ -72,28 +72,28 @@ func (m *Queues) upkeep() {
 
 // dropOutdated drops a queue only if this node's catalog had reached its stamp at some time before the call.
 // A catalog that lags knows nothing of a new share group.
-func (m *Queues) dropOutdated(g *raftnode.Group, reached queue.Stamp) {
-	var heads []queue.Head
+func (m *Queues) dropOutdated(g *raftnode.Group, reached sharestate.Stamp) {
+	var heads []sharestate.Head
 	term := termOf(g)
 	g.Read(func(s *fsm.Group) {
 		for k, q := range s.Queues.All() {
-			heads = append(heads, queue.Head{Key: k, Stamp: q.Stamp, Term: term})
+			heads = append(heads, sharestate.Head{Key: k, Stamp: q.Stamp, Term: term})
 		}
 	})
 	m.node.Catalog().Read(func(s *fsm.Group) {
-		heads = slices.DeleteFunc(heads, func(h queue.Head) bool {
+		heads = slices.DeleteFunc(heads, func(h sharestate.Head) bool {
 			start, known := s.Catalog.Consumers.StartOf(h.Key)
 			return reached.Before(h.Stamp) || known && !h.Stamp.Before(start.Stamp)
 		})
 	})
 	for _, h := range heads {
-		g.Propose(fsm.Binary(&queue.Drop{Head: h}), func(fsm.Result, error) {}) // the next round sees what is left
+		g.Propose(fsm.Binary(&sharestate.Drop{Head: h}), func(fsm.Result, error) {}) // the next round sees what is left
 	}
 }
 
 // logLosses follows the deletions on every node, so that a new leader does not report old ones.
-func (m *Queues) logLosses(g *raftnode.Group, queues map[queue.Key]ordered) {
-	news, leads := make(map[queue.Key]losses), termOf(g) != 0
+func (m *Queues) logLosses(g *raftnode.Group, queues map[sharestate.Key]ordered) {
+	news, leads := make(map[sharestate.Key]losses), termOf(g) != 0
 	m.mu.Lock()
 	g.Read(func(s *fsm.Group) {
 		for k, q := range s.Queues.All() {

@@ -1,4 +1,4 @@
-package queues_test
+package sharepartition_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/groups/queues"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/requests"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -43,7 +43,7 @@ func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{reading: func() {}}
 		w.Rig = clustertest.Linked(t, func(c *clustertest.Config) {
-			c.Offsets.Queues = queues.Config{Broker: w, Applier: w, ReadAheadBytes: 64 << 10}
+			c.Offsets.Queues = sharepartition.Config{Broker: w, Applier: w, ReadAheadBytes: 64 << 10}
 		})
 		w.LevelIs(w.Members[1], fsm.FeatureLevel)
 		w.topic = w.Create(w.Members[2], "jobs", 2)

@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/replica/timesearch"
 	"lockstep/internal/sys/mutant"
@@ -30,14 +30,14 @@ type rules struct {
 }
 
 func rulesOf(c groupconfig.Config) rules {
-	return rules{lock: c.Duration(groupconfig.LockDuration), limit: int16(min(max(c.Number(groupconfig.DeliveryLimit), 1), queue.Done-1)),
+	return rules{lock: c.Duration(groupconfig.LockDuration), limit: int16(min(max(c.Number(groupconfig.DeliveryLimit), 1), sharestate.Done-1)),
 		maxLocks: int64(max(c.Number(groupconfig.MaxLocks), 1)), committed: c.Value(groupconfig.IsolationLevel) == "read_committed",
 		renewable: c.Value(groupconfig.Renewal) == "true", reset: c.Value(groupconfig.OffsetReset)}
 }
 
 // served is a queue in the leader's memory, for one term and stamp.
 type served struct {
-	queue.Head
+	sharestate.Head
 	m      *Queues
 	of     *partition
 	rules  rules
@@ -55,7 +55,7 @@ type served struct {
 }
 
 // serve returns a queue, and begins to load it if necessary. It returns nil if this node cannot serve it now.
-func (m *Queues) serve(k queue.Key, start consumers.Start, r rules) *served {
+func (m *Queues) serve(k sharestate.Key, start consumers.Start, r rules) *served {
 	if p := m.partitions[k.TP]; p != nil && p.queues[k.Group] != nil {
 		q := p.queues[k.Group]
 		if !q.ended && q.inTerm() && !q.Stamp.Before(start.Stamp) {
@@ -70,15 +70,15 @@ func (m *Queues) serve(k queue.Key, start consumers.Start, r rules) *served {
 	if g == nil || termOf(g) == 0 || m.ctx.Err() != nil || m.cfg.Broker == nil {
 		return nil
 	}
-	q := &served{Head: queue.Head{Key: k, Stamp: start.Stamp, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
+	q := &served{Head: sharestate.Head{Key: k, Stamp: start.Stamp, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
 	q.of.queues[k.Group] = q
-	open := &queue.Open{Head: q.Head, Start: start.Offset}
+	open := &sharestate.Open{Head: q.Head, Start: start.Offset}
 	m.wg.Go(func() { q.load(open, r.reset) })
 	return q
 }
 
 // load commits open also if the queue exists: every earlier command is then decided.
-func (q *served) load(open *queue.Open, reset string) {
+func (q *served) load(open *sharestate.Open, reset string) {
 	defer close(q.loaded)
 	ctx, cancel := context.WithTimeout(q.m.ctx, askTimeout)
 	defer cancel()
@@ -105,7 +105,7 @@ func (q *served) load(open *queue.Open, reset string) {
 }
 
 // firstOffset obeys share.auto.offset.reset.
-func (q *served) firstOffset(ctx context.Context, stamp queue.Stamp, reset string) (int64, error) {
+func (q *served) firstOffset(ctx context.Context, stamp sharestate.Stamp, reset string) (int64, error) {
 	back, byTime := groupconfig.Lookback(reset)
 	if reset == "earliest" {
 		return 0, nil

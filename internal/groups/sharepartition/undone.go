@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"math"
@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/kafkawire"
 )
 
@@ -34,7 +34,7 @@ func size(o offsets) int64 { return o.End - o.First }
 // undone are all offsets of a queue that are not done, in order. The last stretch has no end.
 type undone []stretch
 
-func undoneOf(q *queue.Queue) undone {
+func undoneOf(q *sharestate.Queue) undone {
 	u := undone{{offsets: offsets{First: q.Start, End: math.MaxInt64}}}
 	u.commit(q.Runs)
 	return u
@@ -79,7 +79,7 @@ func (u undone) availableBelow(end int64) (n int64) {
 }
 
 // edit calls change with each part of a stretch that lies in one of n ranges, which are in order and do not
-// overlap. A part that gets the count queue.Done is removed. It takes one pass, however many ranges there are.
+// overlap. A part that gets the count sharestate.Done is removed. It takes one pass, however many ranges there are.
 func (u *undone) edit(n int, rangeAt func(int) offsets, change func(i int, part *stretch)) {
 	next, i := make(undone, 0, len(*u)+2), 0
 	for _, rest := range *u {
@@ -106,17 +106,17 @@ func (u *undone) edit(n int, rangeAt func(int) offsets, change func(i int, part 
 func (u *undone) add(s stretch) {
 	if n := len(*u); n > 0 && (*u)[n-1].End == s.First && (*u)[n-1].state == s.state {
 		(*u)[n-1].End = s.End
-	} else if s.count != queue.Done {
+	} else if s.count != sharestate.Done {
 		*u = append(*u, s)
 	}
 }
 
-func (u *undone) editRuns(runs []queue.Run, change func(i int, part *stretch)) {
+func (u *undone) editRuns(runs []sharestate.Run, change func(i int, part *stretch)) {
 	u.edit(len(runs), func(i int) offsets { return offsets{First: runs[i].First, End: runs[i].End} }, change)
 }
 
 // commit applies runs that the Raft group has.
-func (u *undone) commit(runs []queue.Run) {
+func (u *undone) commit(runs []sharestate.Run) {
 	u.editRuns(runs, func(i int, part *stretch) { part.count, part.settling = runs[i].Count, false })
 }
 
@@ -134,10 +134,10 @@ func (u *undone) dropBelow(start int64) {
 }
 
 // addRun appends offsets to runs that are in order.
-func addRun(runs []queue.Run, o offsets, count int16) []queue.Run {
+func addRun(runs []sharestate.Run, o offsets, count int16) []sharestate.Run {
 	if n := len(runs); n > 0 && runs[n-1].End == o.First && runs[n-1].Count == count {
 		runs[n-1].End = o.End
 		return runs
 	}
-	return append(runs, queue.Run{First: o.First, End: o.End, Count: count})
+	return append(runs, sharestate.Run{First: o.First, End: o.End, Count: count})
 }

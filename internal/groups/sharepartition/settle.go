@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"time"
@@ -6,18 +6,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/sys/mutant"
 	"lockstep/proxy"
 )
 
 // settlement is what one command will say.
 type settlement struct {
-	runs    []queue.Run
+	runs    []sharestate.Run
 	dropped int64 // records that reach their delivery limit
 }
 
-func (s *settlement) done(o offsets) { s.runs = addRun(s.runs, o, queue.Done) }
+func (s *settlement) done(o offsets) { s.runs = addRun(s.runs, o, sharestate.Done) }
 
 func (s *settlement) release(part *stretch, limit int16) {
 	if part.count < limit {
@@ -44,7 +44,7 @@ func (q *served) settle(s settlement, answer func(code int16)) {
 	}
 	q.commands++
 	began := time.Now()
-	q.of.group.Propose(fsm.Binary(&queue.Settle{Head: q.Head, Runs: s.runs}), func(r fsm.Result, err error) {
+	q.of.group.Propose(fsm.Binary(&sharestate.Settle{Head: q.Head, Runs: s.runs}), func(r fsm.Result, err error) {
 		q.m.mu.Lock()
 		defer q.m.mu.Unlock()
 		q.commands--

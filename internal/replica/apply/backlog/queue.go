@@ -1,6 +1,6 @@
-// Package queue keeps committed batches on their way to the broker: what is known of each, the
+// Package backlog keeps committed batches on their way to the broker: what is known of each, the
 // memory that they take, and which of them a truncation has removed or is about to remove.
-package queue
+package backlog
 
 import (
 	"sync/atomic"

@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"github.com/prometheus/client_golang/prometheus"

@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"hash/fnv"
@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/cluster/monitor"
 )
 
@@ -79,7 +79,7 @@ func (s *session) patience() (time.Duration, bool) {
 	for _, tp := range partitions {
 		if g := s.m.view.GroupOf(tp.Topic, tp.Partition); g != nil {
 			g.Read(func(state *fsm.Group) {
-				if q := state.Queues.Get(queue.Key{Group: s.group, TP: tp}); q != nil {
+				if q := state.Queues.Get(sharestate.Key{Group: s.group, TP: tp}); q != nil {
 					log, _ := state.LogOf(tp)
 					progress += q.Start + q.DoneBelow(log.End)
 				}

@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -172,7 +172,7 @@ func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicP
 	for _, partition := range partitions {
 		tp, code := fsm.TP(partition), notLeader
 		if s.queues != nil && (current || s.has(tp)) {
-			code = s.attach(queue.Key{Group: s.group, TP: tp}, r)
+			code = s.attach(sharestate.Key{Group: s.group, TP: tp}, r)
 		}
 		if entered[tp] = code == 0; code != 0 {
 			f.fail(tp, code)
@@ -198,7 +198,7 @@ func (s *session) leaveUnused() {
 
 func (s *session) has(tp fsm.TP) bool { return s.entered[tp] && s.queues != nil && !s.queues[tp].ended }
 
-func (s *session) attach(k queue.Key, r rules) (code int16) {
+func (s *session) attach(k sharestate.Key, r rules) (code int16) {
 	var start consumers.Start
 	var known bool
 	if s.m.node.Catalog().Read(func(g *fsm.Group) { start, known = g.Catalog.Consumers.StartOf(k) }); !known {

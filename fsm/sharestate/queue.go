@@ -1,6 +1,6 @@
-// Package queue is the replicated progress of share groups. A queue is one share group's progress in one
+// Package sharestate is the replicated progress of share groups. A queue is one share group's progress in one
 // partition, and lies in that partition's Raft group. It is as pure as package fsm.
-package queue
+package sharestate
 
 import (
 	"cmp"

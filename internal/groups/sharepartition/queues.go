@@ -1,9 +1,9 @@
-// Package queues delivers the records of share groups, on the leader of their partition.
+// Package sharepartition delivers the records of share groups, on the leader of their partition.
 //
-// What is done, and how often the rest was released, is in the partition's Raft group (fsm/queue). Locks,
+// What is done, and how often the rest was released, is in the partition's Raft group (fsm/sharestate). Locks,
 // sessions and what was read ahead are in memory, and end with the leadership. So a delivery commits
 // nothing, an acknowledgement is one command, and a new leader delivers at once whatever is not done.
-package queues
+package sharepartition
 
 import (
 	"container/list"
@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig/groupconfig"
@@ -90,7 +90,7 @@ type Queues struct {
 	sessions   int
 	chunks     list.List // of *chunk; the one that was used last is at the back
 	chunkBytes int
-	losses     map[queue.Key]*losses
+	losses     map[sharestate.Key]*losses
 }
 
 // askTimeout bounds a question to other nodes. It outlasts an election, and ends before clients' timeouts.
@@ -100,7 +100,7 @@ const askTimeout = 4 * time.Second
 // open yet.
 func New(cfg Config, n *raftnode.Node, v View, r Requests) *Queues {
 	m := &Queues{cfg: cfg, log: cfg.Logger.Named("queues"), node: n, view: v, requests: r, metrics: newMetrics(),
-		partitions: make(map[fsm.TP]*partition), losses: make(map[queue.Key]*losses)}
+		partitions: make(map[fsm.TP]*partition), losses: make(map[sharestate.Key]*losses)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodQueuePositions, peercall.Handler("a question about queues", m.answerPositions))
 	return m

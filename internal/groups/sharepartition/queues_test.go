@@ -1,4 +1,4 @@
-package queues_test
+package sharepartition_test
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/kafkawire"
@@ -216,8 +216,8 @@ func TestWhereAQueueBegins(t *testing.T) {
 // A queue whose stamp lies ahead of the leader's catalog belongs to a share group that it has not heard of.
 func TestLaggingCatalogDropsNoQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
-		g, key := w.Members[2].Node.Group(1), queue.Key{Group: "new", TP: fsm.TP(w.topic.At(1))}
-		if _, err := g.ProposeAndWait(w.Ctx(), fsm.Binary(&queue.Open{Head: queue.Head{Key: key, Stamp: queue.Stamp{Index: 1 << 20}, Term: g.Leading.Get().Term}})); err != nil {
+		g, key := w.Members[2].Node.Group(1), sharestate.Key{Group: "new", TP: fsm.TP(w.topic.At(1))}
+		if _, err := g.ProposeAndWait(w.Ctx(), fsm.Binary(&sharestate.Open{Head: sharestate.Head{Key: key, Stamp: sharestate.Stamp{Index: 1 << 20}, Term: g.Leading.Get().Term}})); err != nil {
 			t.Fatal(err)
 		}
 		w.pass(5 * time.Second)

@@ -1,4 +1,4 @@
-package queues
+package sharepartition
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/queue"
+	"lockstep/fsm/sharestate"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -26,15 +26,15 @@ type ordered struct {
 }
 
 // catalogQueues returns the queues of a share group, or of all if the name is nil, and the catalog's stamp.
-func (m *Queues) catalogQueues(name *string) (all map[queue.Key]ordered, at queue.Stamp) {
-	all = make(map[queue.Key]ordered)
+func (m *Queues) catalogQueues(name *string) (all map[sharestate.Key]ordered, at sharestate.Stamp) {
+	all = make(map[sharestate.Key]ordered)
 	m.node.Catalog().Read(func(s *fsm.Group) {
 		at = s.Stamp()
 		add := func(name string, topics consumers.SharedTopics) {
 			for id, shared := range topics {
 				t := s.Catalog.Topics[id]
 				for n := range t.Opened {
-					all[queue.Key{Group: name, TP: fsm.TP{Topic: id, Partition: n}}] = ordered{t.Name, t.Groups[n], shared.StartOf(n)}
+					all[sharestate.Key{Group: name, TP: fsm.TP{Topic: id, Partition: n}}] = ordered{t.Name, t.Groups[n], shared.StartOf(n)}
 				}
 			}
 		}
@@ -50,8 +50,8 @@ func (m *Queues) catalogQueues(name *string) (all map[queue.Key]ordered, at queu
 }
 
 // positionsIn returns the positions of those queues that lie in a Raft group.
-func positionsIn(g *raftnode.Group, queues map[queue.Key]ordered) map[queue.Key]proxy.QueuePosition {
-	all := make(map[queue.Key]proxy.QueuePosition)
+func positionsIn(g *raftnode.Group, queues map[sharestate.Key]ordered) map[sharestate.Key]proxy.QueuePosition {
+	all := make(map[sharestate.Key]proxy.QueuePosition)
 	g.Read(func(s *fsm.Group) {
 		for k, o := range queues {
 			log, open := s.LogOf(k.TP)
@@ -74,7 +74,7 @@ func positionsIn(g *raftnode.Group, queues map[queue.Key]ordered) map[queue.Key]
 
 // LedPositions returns the positions in a Raft group that this node leads: those of one share group, or of all
 // if the name is nil. They have all that was acknowledged before the call.
-func (m *Queues) LedPositions(ctx context.Context, group uint32, name *string) (map[queue.Key]proxy.QueuePosition, error) {
+func (m *Queues) LedPositions(ctx context.Context, group uint32, name *string) (map[sharestate.Key]proxy.QueuePosition, error) {
 	if err := m.requests.ConfirmLeader(ctx, group); err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package queues_test
+package sharepartition_test
 
 import (
 	"testing"
