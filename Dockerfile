@@ -5,8 +5,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=container
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/lockstep ./cmd/lockstep \
+ARG VERSION
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${VERSION:+-X main.version=$VERSION}" -o /out/lockstep ./cmd/lockstep \
  && mkdir -p /out/data
 
 # Nothing but the binary: it is static, needs no shell, and runs as a user of

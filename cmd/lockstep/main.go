@@ -12,9 +12,6 @@ import (
 	"lockstep/internal/sys/logqueue"
 )
 
-// version is set by the linker.
-var version = "dev"
-
 // Exit codes: 0 is success, 1 a failed check or operation, 2 wrong usage.
 const (
 	exitFailed = 1
