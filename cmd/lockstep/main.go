@@ -32,7 +32,7 @@ func failed(err error) error {
 }
 
 // rootCommand returns the root of all commands. docs/cli and the manual pages are
-// generated from it (make cli-docs).
+// generated from it (make docs).
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockstep",

@@ -119,11 +119,12 @@ func TestManualCommandsExist(t *testing.T) {
 
 func TestManualMakeTargetsExist(t *testing.T) {
 	makefile, err := fs.ReadFile(root, "Makefile")
-	if err != nil {
-		t.Fatal(err)
+	lab, labErr := fs.ReadFile(root, "e2e/lab.mk")
+	if err != nil || labErr != nil {
+		t.Fatal(err, labErr)
 	}
 	var targets []string
-	for _, m := range makeRule.FindAllStringSubmatch(string(makefile), -1) {
+	for _, m := range makeRule.FindAllStringSubmatch(string(makefile)+string(lab), -1) {
 		targets = append(targets, strings.Fields(m[1])...)
 	}
 	checked := 0

@@ -1,0 +1,150 @@
+# The long tests and the benchmarks. The Makefile includes this; docs/internals/ci.md says what each needs.
+
+# For each folder of e2e.
+E2E_TIMEOUT  ?= 55m
+FUZZ_TIME    ?= 10s
+FUZZ_JOBS    ?= $(shell nproc 2>/dev/null || echo 2)
+
+# chaos: a seed gives the faults; SHRINK is how long a schedule that failed is
+# made smaller. LOAD is times the usual 400 batches a second; FAULTS is a regular
+# expression on their names, EVERY the time from one to the next, POLL a consumer's
+# pause between fetches; with WITNESS=1 node 3 has no broker.
+# mutants: how often each mistake's schedule is run.
+SEED     ?=
+DURATION ?= 60s
+BROKER   ?= embedded
+SHRINK   ?= 0s
+LOAD     ?=
+FAULTS   ?=
+EVERY    ?=
+POLL     ?=
+WITNESS  ?=
+BACKUP   ?=
+RUNS     ?= 20
+# simulate: TIME in place of ROUNDS runs as many as fit; MUTANT builds a mistake in
+# that it must find.
+TIME     ?=
+MUTANT   ?=
+# bench: docs/internals/benchmark.md explains these. A run without any of them rewrites
+# docs/reference/performance.md.
+ROUNDS   ?=
+ROWS     ?=
+OLD      ?=
+SPAN     ?=
+WARM     ?=
+MORE     ?=
+PROFILE  ?=
+KEEP     ?=
+FROM     ?= data/bench
+LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
+
+# core: each of these covers a promise that the fast tests cannot see whole. SKIP leaves some out.
+SKIP     ?=
+CORE     := ^(TestReplication|TestTransactions|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestRollingUpgradeKeepsEverything|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
+
+# lab: BROKER_EXTRA has lines of server.properties, NODE_EXTRA settings of the
+# nodes; RUN is a command that runs once for each node, with NODE, BROKER, ALL,
+# KAFKA_LIBS and LOCKSTEP in its environment.
+BROKER_EXTRA ?=
+NODE_EXTRA   ?=
+RUN          ?=
+# Its $NODE is the shell's, not make's.
+override RUN := $(value RUN)
+export BROKER_EXTRA NODE_EXTRA RUN
+
+# compat, strangers: QUICK=1 runs the most important features and cases; ONLY is a
+# regular expression on "client/feature", or on "suite/case". compat: KARAPACE is
+# a virtual environment with that schema registry. strangers: ON=kafka runs plain
+# Kafka alone; WRITE=1 with ONLY=requests keeps what clients send.
+QUICK    ?=
+ONLY     ?=
+ON       ?=
+KARAPACE ?=
+WRITE    ?=
+
+.PHONY: test-busy matrix largest simulate core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+
+test-busy: ## make test five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
+	.ci/busy $(or $(ROUNDS),5) $(MAKE) test TEST_FLAGS=-count=1
+
+matrix: ## every API, login, listener and error code of the broker, in every combination
+	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix$(ONLY)' ./proxy/server -matrix
+
+largest: ## ten times the request costs at most twelve times the statements; then time and memory
+	$(GO) test -count=1 -v -timeout 2h -run '^TestWorkGrowsWithTheRequest$$/$(ONLY)' -bench 'LargestRequests/$(ONLY)' -benchtime 1x ./proxy/server -largest
+
+simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
+	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
+	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raft/raftnode
+
+core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
+	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...
+
+e2e: ## against real Kafka brokers
+	$(GO) test -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
+
+coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=10 ONLY=franz NATIVE=1
+	E2E_ROUNDS='$(ROUNDS)' LOSS_ONLY='$(ONLY)' LOSS_NATIVE='$(NATIVE)' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 3h -run '^TestCoordinatorLoss$$' ./e2e/compat
+
+cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=lockstep/link
+	CUTOFF_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
+
+one-to-three: ## the commands of docs/start/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
+	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat
+
+exchange: ## the way off ZooKeeper by the manual's commands; needs root: make exchange ONLY=Logins
+	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(ONLY)' ./e2e/compat
+
+exactly-once: ## delayed commits of every client, changes of the coordinator, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
+	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestLibrdkafkaWithoutItsCoordinator|TestKafkaJSAfterAHandOver|TestStreams(Group)?ThroughKills)$$)' ./e2e/compat
+
+witness: ## two brokers and a witness through every failure: make witness ONLY=Failures/embedded
+	$(GO) test -tags e2e -count=1 -v -p 1 -timeout 2h -run '^TestWitness$(ONLY)' ./e2e/...
+
+chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
+	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \
+	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' CHAOS_WITNESS='$(WITNESS)' CHAOS_BACKUP='$(BACKUP)' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e/chaos
+
+lab: ## three real brokers with nodes, to try things: make lab RUN='kcat -b $NODE -L'
+	LAB_BROKER="$$BROKER_EXTRA" LAB_NODE="$$NODE_EXTRA" LAB_RUN="$$RUN" \
+	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestLab$$' ./e2e
+
+failpoints: ## kill -9 at every step between receive and acknowledge
+	$(GO) test -tags e2e -count=1 -v -timeout 25m -run '^TestKillAtEveryFailpoint$$' ./e2e/chaos
+
+mutants: ## would the checker notice? mistakes built in on purpose, RUNS times each
+	E2E_MUTANT_RUNS='$(RUNS)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestMutants$$' ./e2e/chaos
+
+bench: ## beside a native cluster: make bench ROWS='window64|large' ONLY=bc ROUNDS=2 PROFILE=1
+	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(ONLY)' BENCH_OLD='$(OLD)' BENCH_SECONDS='$(SPAN)' BENCH_WARM='$(WARM)' \
+	BENCH_MORE='$(MORE)' BENCH_PROFILE='$(PROFILE)' BENCH_KEEP='$(KEEP)' BENCH_OUT='$(CURDIR)/data/bench' BENCH_DOCS='$(CURDIR)/docs' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$$' ./e2e/bench
+
+bench-page: ## the tables of a run again, from its samples: make bench-page FROM=data/bench/DIRECTORY
+	$(GO) run ./e2e/bench/page '$(FROM)' docs
+
+bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes costs
+	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|BareBytes)$$' ./e2e/bench
+
+bench-verify: ## lockstep verify beside a consumer that reads each broker: make bench-verify MIB=256 ROUNDS=1
+	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchVerify$$' ./e2e/bench
+
+bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1
+	BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 20m -run '^TestBenchBacklog$$' ./e2e/compat
+
+bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|idle|far' OLD=COMMIT
+	BENCH_OLD='$(OLD)' BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchBackup$$/($(ONLY))' ./e2e/bench
+	$(if $(ONLY),,$(GO) test -run '^$$' -bench TopicOutOfAWeek -benchtime 1x ./internal/backup)
+
+compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat
+	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e/compat
+
+strangers: ## the client libraries' own test suites: make strangers QUICK=1 ONLY=kgo/TestPing
+	STRANGERS_QUICK='$(QUICK)' STRANGERS_ONLY='$(ONLY)' STRANGERS_ON='$(ON)' STRANGERS_WRITE='$(WRITE)' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 5h -run '^TestStrangers$$' ./e2e/compat
+
+fuzz: ## every fuzz target for FUZZ_TIME, FUZZ_JOBS at once: make fuzz FUZZ_TIME=1h ONLY=FuzzRouter
+	.ci/fuzz $(FUZZ_TIME) $(FUZZ_JOBS) '$(ONLY)'
