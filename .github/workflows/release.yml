@@ -1,0 +1,25 @@
+# Builds the packages of a tag, and leaves them in a draft. docs/internals/release.md has the other steps.
+name: Release
+
+on:
+  push:
+    tags: ["v[1-9]*"]
+
+permissions:
+  contents: write
+
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - name: The tag is the version
+        run: test "$GITHUB_REF_NAME" = "v$(deploy/package/version)"
+      - run: make vuln dist
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md. Built with $(go env GOVERSION)." dist/*
+        env:
+          GH_TOKEN: ${{ github.token }}
