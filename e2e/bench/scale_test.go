@@ -74,6 +74,10 @@ func scale(t *testing.T, c *harness.Cluster, s scaleCase) string {
 	for _, conn := range hold {
 		conn.Close()
 	}
+	// Far from the manual's figures, so that only a change in kind fails, and no slow machine.
+	if led > 15*time.Second || metadata > time.Second || memory > 2<<30 || busy > 50 {
+		t.Errorf("failover %s, Metadata %s, %d MiB, %.0f %% of a core: want at most 15 s, 1 s, 2 GiB and 50 %%", led, metadata, memory>>20, busy)
+	}
 	return fmt.Sprintf("| %d × %d, %d | %s | %s | %s | %s | %s | %d MiB | %.1f | %.1f |\n", s.topics, s.partitions, s.connections,
 		made.Round(100*time.Millisecond), all.Round(100*time.Millisecond), one.Round(100*time.Millisecond), led.Round(time.Millisecond),
 		metadata.Round(10*time.Microsecond), memory>>20, idle, busy)
@@ -107,7 +111,7 @@ func scaleFailover(t *testing.T, c *harness.Cluster) (failover, start time.Durat
 	t.Helper()
 	const victim = 3
 	var groups map[int]int
-	harness.WaitFor(t, "one word about the leaders", time.Minute, func(ctx context.Context) (err error) {
+	harness.WaitFor(t, "all nodes agree on the leaders", time.Minute, func(ctx context.Context) (err error) {
 		groups, err = c.Leaders(ctx)
 		return err
 	})

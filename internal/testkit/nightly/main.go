@@ -1,5 +1,5 @@
 // Command nightly is make nightly and make release-check. It runs the steps of table.go that have
-// waited longest until its budget is spent, and remembers at which commit each last passed.
+// waited longest, or those of release.go, until its budget is spent. It remembers at which commit each last passed.
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -21,6 +22,9 @@ func main() {
 	// A step has a session of its own, so a signal of the terminal reaches it only through here.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	steps, err := table(os.DirFS("."))
+	if err == nil && slices.Contains(os.Args, "-release") {
+		steps, err = forRelease(steps)
+	}
 	if err == nil {
 		err = command(ctx, os.Args[1:], ".", steps, os.Stdout)
 	}

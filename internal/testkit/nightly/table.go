@@ -40,6 +40,7 @@ func table(root fs.FS) ([]step, error) {
 	return slices.Concat(
 		[]step{
 			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
+			{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
 			{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
 			{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange ONLY=ZooKeeper"},

@@ -28,7 +28,7 @@ func realTable(t *testing.T) []step {
 
 func TestStepsAreDistinctAndShort(t *testing.T) {
 	logs := map[string]bool{}
-	for _, s := range realTable(t) {
+	for _, s := range slices.Concat(realTable(t), stepsOfReleases) {
 		log := new(runner).logOf(s, "")
 		if logs[log] || s.guess <= 0 || s.guess > stepLimit {
 			t.Errorf("%s is there twice, or is expected to take %s", s.name, s.guess)
@@ -46,7 +46,7 @@ var (
 func TestEveryE2ETestIsInAStep(t *testing.T) {
 	var commands string
 	args := []string{"--dry-run"}
-	for _, s := range realTable(t) {
+	for _, s := range slices.Concat(realTable(t), stepsOfReleases) {
 		commands += s.command + "\n"
 		if m := makeTarget.FindStringSubmatch(s.command); m != nil && !slices.Contains(args, m[1]) {
 			args = append(args, m[1])

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// releaseBudget is what the steps of a release may take together on two cores.
+const releaseBudget = 150 * minute
+
+// releaseStep names a step of the table that a release needs. shows has the beginning of each promise of
+// docs/applications/guarantees.md that it tests, or the way to install, or the release whose data it opens.
+type releaseStep struct {
+	name  string
+	shows []string
+}
+
+// releaseSteps are in the order in which they first run: what fails soonest comes first. Each ends with a verdict.
+// A step that only prints figures stays nightly.
+var releaseSteps = []releaseStep{
+	{"lint", nil},
+	{"test", []string{"With `reads: linearizable`", "A client may do what"}},
+	{"rules-and-chart", nil},
+	{"dist-check", []string{"package", "archive"}},
+	{"clone-check", []string{"source"}},
+	{"compose/three", []string{"Compose"}},
+	{"kubernetes/install", []string{"Helm chart"}},
+	{"one-to-three/short", nil},
+	{"exchange/zookeeper", nil},
+	{"e2e/TestUpgradeOfTheFirstRelease", []string{"0.1.0"}},
+	{"e2e/TestRollingUpgrade", []string{"0.2.0"}},
+	{"e2e/TestRollingUpgradeKeepsEverything", []string{"0.3.0"}},
+	{"e2e/TestRollingUpgradeOfTheFourthRelease", []string{"0.4.0"}},
+	{"e2e/backup/TestUpgradeContinuesTheBackup", []string{"0.4.0"}},
+	{"e2e/TestFailover", []string{"An acknowledged record"}},
+	{"e2e/TestPowerCut", []string{"If nodes and brokers are killed"}},
+	{"chaos/kafka/1", []string{"If nodes and brokers are killed", "A transaction takes effect"}},
+	{"e2e/TestGracefulStop", []string{"A planned stop"}},
+	{"e2e/TestOverload", []string{"Producers that are faster"}},
+	{"e2e/TestDeletionIsReplicated", []string{"No record is deleted"}},
+	{"e2e/TestWipedBroker", []string{"A broker that lost data"}},
+	{"cutoff/short", []string{"If a node is cut off"}},
+	{"e2e/TestCoordinatorKills", []string{"When the coordinator is lost"}},
+	{"e2e/TestPausedCoordinator", []string{"Committed offsets never"}},
+	{"e2e/TestTransactions", []string{"`read_committed` gives"}},
+	{"witness/short", nil},
+	{"e2e/auth/TestSCRAMUsers", []string{"A client may do what", "No password"}},
+	{"e2e/protocol/TestProtocolDifferences", nil},
+}
+
+// stepsOfReleases are in the table only for a release: make nightly has longer ones, or .ci/run has them.
+var stepsOfReleases = []step{
+	{"lint", 5 * minute, "", "make lint"},
+	{"test", 12 * minute, "cc", "make test"},
+	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
+	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
+	{"cutoff/short", 3 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep/peers"},
+	{"witness/short", 3 * minute, kafka, e2e(".", "TestWitnessFailures/kafka/(W-away|B-away-A-lost)")},
+}
+
+// forRelease returns the steps of a release.
+func forRelease(table []step) (steps []step, err error) {
+	table = slices.Concat(table, stepsOfReleases)
+	var total time.Duration
+	for _, r := range releaseSteps {
+		i := slices.IndexFunc(table, func(s step) bool { return s.name == r.name })
+		if i < 0 {
+			return nil, fmt.Errorf("a release needs the step %s, and there is none: see release.go", r.name)
+		}
+		steps, total = append(steps, table[i]), total+table[i].guess
+	}
+	if total > releaseBudget {
+		err = fmt.Errorf("the steps of a release would take %s, above %s: leave one to make nightly", total, releaseBudget)
+	}
+	return steps, err
+}
