@@ -13,6 +13,7 @@ func TestVersionIsTheSameEverywhere(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"deploy/helm/lockstep/Chart.yaml": "\nversion: " + version + "\nappVersion: " + version + "\n",
+		"README.md":                       "This is version " + version + ".",
 		"CHANGELOG.md":                    "\n## " + version + "\n",
 	} {
 		if text, err := os.ReadFile("../../" + file); !strings.Contains(string(text), want) {
