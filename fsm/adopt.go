@@ -29,15 +29,15 @@ const CodeNotReserved = -1002
 
 // Adopted describes a topic at the time of its adoption. It is never modified.
 type Adopted struct {
-	// Holders are the ids of the brokers' copies that are adopted; internal/replica/foreigntopics makes and
-	// reads them. Each copy has exactly the logs in Partitions.
+	// Holders are the ids of the source brokers' replicas, which are adopted; internal/replica/foreigntopics makes and
+	// reads them. Each has exactly the logs in Partitions.
 	Holders []string `json:"holders"`
 	// Discard are the ids of copies with other records. The operator gave them up:
 	// their brokers may delete them.
 	Discard    []string           `json:"discard,omitempty"`
 	Partitions []AdoptedPartition `json:"partitions"`
-	// Transactions says that the logs have had transactions. The holders keep their bytes and the other
-	// brokers get flat copies, so no hash describes the adopted part. It needs TransactionLevel.
+	// Transactions says that the logs have had transactions. The source brokers keep their bytes and the others get
+	// flat copies (committed records only), so no hash describes the adopted part. It needs TransactionLevel.
 	Transactions bool `json:"transactions,omitempty"`
 }
 
@@ -65,7 +65,7 @@ type AdoptedPartition struct {
 	Hash       uint64              `json:"hash"` // of [Start, End), with the applier's identity
 	Last       partlog.Header      `json:"last"` // Count is 0 if the last batch is not known
 	HashPoints []partlog.HashPoint `json:"checkpoints,omitempty"`
-	// Senders are batches that may come again as soon as the partition is open. They need WitnessLevel.
+	// Senders are producers' last batches, which they may retry once the partition is open. They need WitnessLevel.
 	Senders []AdoptedBatch `json:"senders,omitempty"`
 }
 
@@ -110,7 +110,7 @@ type AdoptedOffset struct {
 	Share bool `json:"share,omitempty"`
 }
 
-// problem says why a log cannot be as described, or returns "".
+// problem says why the description is invalid, or returns "".
 func (a *AdoptedPartition) problem() string {
 	switch {
 	case a.Start < 0 || a.End < a.Start || a.End > 1<<62:

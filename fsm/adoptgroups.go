@@ -9,14 +9,13 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// The offsets of a topic may be too many for one entry. They come in parts then, and stay with the topic's
-// reservation, where no client sees them. AdoptTopic enters them with the topic. Whatever else ends the
-// reservation drops them.
+// The offsets of a topic may be too many for one entry. They then come in parts and are kept, unseen by clients, with
+// the topic's reservation. AdoptTopic stores them with the topic. If the reservation ends otherwise, they are dropped.
 
 // RestoreLevel is the feature level of AdoptGroups and RestoreAccess.
 const RestoreLevel = 10
 
-// AdoptGroups is a part of what AdoptTopic enters for groups. It is never modified.
+// AdoptGroups is one part of an adopted topic's group offsets and configs. It is never modified.
 type AdoptGroups struct {
 	Topic   uint64                  `json:"topic"` // reserved
 	Offsets []GroupOffsets          `json:"offsets,omitempty"`
@@ -52,13 +51,13 @@ func (c *Catalog) keepGroups(a *AdoptGroups) Result {
 	return Result{}
 }
 
-// adoptGroups enters the offsets and configs of an adoption's groups, first those that came ahead of it.
+// adoptGroups stores the offsets and configs of an adoption's groups, beginning with the earlier parts.
 func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 	adopt := func(group string, share bool, o PartitionOffset) {
 		tp := TP{Topic: a.Topic, Partition: o.Partition}
 		if !share {
 			c.Consumers.AdoptOffset(env, group, consumers.OffsetToCommit{TP: tp, Offset: o.Offset, Metadata: string(o.Metadata)})
-		} else if log := a.Adopted.partition(o.Partition); log != nil { // a start beyond its end would pass over new records
+		} else if log := a.Adopted.partition(o.Partition); log != nil { // a start offset beyond the log end would skip new records
 			c.Consumers.AdoptQueue(env, group, consumers.QueueStart{TP: tp, Offset: min(o.Offset, log.End)})
 		}
 	}

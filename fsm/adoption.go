@@ -11,20 +11,20 @@ import (
 
 // Adoption is what the catalog knows of the brokers' own topics and clients. It is replaced, never modified.
 type Adoption struct {
-	Done    bool     `json:"done,omitempty"`    // every broker has been asked once
+	Done    bool     `json:"done,omitempty"`    // every broker's topics have been listed once
 	Waiting []string `json:"waiting,omitempty"` // the topics that wait for adoption, sorted
-	// Transactional says that transactional producers came with a broker.
+	// Transactional says that transactional producers were taken over from a broker.
 	Transactional bool `json:"transactional,omitempty"`
 	Upgraded      bool `json:"upgraded,omitempty"` // see Catalog.Upgraded
 }
 
-// NoteBrokerTopics says that every broker has been asked, and which topics wait for adoption now.
+// NoteBrokerTopics records that every broker's topics were listed, and which wait for adoption now.
 type NoteBrokerTopics struct {
 	Waiting []string `json:"waiting,omitempty"`
 }
 
-// KnownAs is how running clients know a topic that is adopted. They take another id for another
-// topic, and ignore Metadata with a lower leader epoch. So both stay as they were, for ever.
+// KnownAs is the topic id and leader epochs that running clients have for an adopted topic. They treat a new id as a
+// new topic, and ignore Metadata with a lower leader epoch. So both are kept for ever.
 type KnownAs struct {
 	ID     [16]byte `json:"id,omitzero"`      // zero if the broker has no topic ids
 	Epochs []int32  `json:"epochs,omitempty"` // by partition; -1 if the broker named none
@@ -38,8 +38,8 @@ func (t *CatalogTopic) KafkaID(seed TopicSeed) [16]byte {
 	return seed.ID(t.ID)
 }
 
-// BrokersUnasked reports whether the cluster is new, and brokers may hold topics that it has not heard of.
-// An older cluster is not new once it has had a topic.
+// BrokersUnasked reports whether the cluster is new, and brokers may hold topics that it has not listed. An older
+// cluster is not new once it has had a topic.
 func (c *Catalog) BrokersUnasked() bool {
 	if c.Adoption.Done || len(c.names.deleted) > 0 {
 		return false

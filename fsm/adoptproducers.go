@@ -2,10 +2,10 @@ package fsm
 
 import "lockstep/kafkawire"
 
-// The idempotent producers of a broker go on when a node takes its place. Everything here needs WitnessLevel.
+// A broker's idempotent producers continue when a node takes its place. Everything here needs WitnessLevel.
 
-// AdoptProducers tells an adopted partition the last batches of idempotent producers, which may come
-// again. It changes nothing once the log has grown.
+// AdoptProducers tells an adopted partition the last batches of idempotent producers, which they may retry. It changes
+// nothing once the log has grown.
 type AdoptProducers struct {
 	TP      TP             `json:"tp"`
 	End     int64          `json:"end"`

@@ -8,15 +8,14 @@ const BackupLevel = 10
 // maxBackupNotes is several times what an uploader writes.
 const maxBackupNotes = 64 << 10
 
-// BackupNotes are what the cluster knows of its own backup, so that no uploader has to believe its memory or
-// whatever lies in the store. Only package backup reads the text. As a command, they replace the notes whose
-// number is one less.
+// BackupNotes are what the cluster knows of its own backup, so that no uploader has to trust its memory or the store's
+// content. Only package backup reads the text. As a command, they replace the notes whose number is one less.
 type BackupNotes struct {
 	Number uint64 `json:"number"`
 	Text   string `json:"text"`
 }
 
-// noteBackup leaves the catalog's version alone. Otherwise each point would be a change for the next.
+// noteBackup leaves the catalog's version alone. Otherwise each backup point would be a change that needs the next.
 func (c *Catalog) noteBackup(a BackupNotes) Result {
 	switch {
 	case c.FeatureLevel < BackupLevel:

@@ -47,8 +47,8 @@ type CatalogTopic struct {
 	Revision   uint64 `json:"revision,omitempty"`   // counts the changes of Config
 	Configured uint64 `json:"configured,omitempty"` // the newest revision that every group has
 
-	Adopted *Adopted `json:"adopted,omitempty"`  // the topic as brokers held it; nil if it was not adopted
-	KnownAs *KnownAs `json:"known_as,omitempty"` // by the clients of those brokers
+	Adopted *Adopted `json:"adopted,omitempty"`  // the topic as brokers had it before; nil if it was not adopted
+	KnownAs *KnownAs `json:"known_as,omitempty"` // to the clients of those brokers
 
 	// From feature level 1 on.
 	Replicas  int32 `json:"replicas,omitempty"`  // per partition, as clients see them; 0: all nodes
@@ -111,7 +111,7 @@ type Catalog struct {
 	Backup       BackupNotes
 	Lost         LostRanges // from LostRangesLevel on; replaced, never modified
 
-	entry entry // that is being applied
+	entry entry // the one being applied
 }
 
 type topicNames struct {
@@ -120,8 +120,8 @@ type topicNames struct {
 }
 
 type entry struct {
-	term  uint64
-	stamp sharestate.Stamp
+	term       uint64
+	stateEpoch sharestate.Stamp
 }
 
 // counters give out numbers that must never repeat.

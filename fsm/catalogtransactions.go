@@ -50,7 +50,7 @@ func (c *Catalog) noteTransactionalIDs(index uint64, a *txnids.AdoptTransactiona
 	c.Adoption.Transactional, c.Version = true, index
 }
 
-// EndedBelow returns the lowest number of a transaction that has not ended. The group must have the catalog.
+// EndedBelow returns the lowest number of a transaction that is not completed. The group must have the catalog.
 func (g *Group) EndedBelow() uint64 { return g.Catalog.Transactions.EndedBelow(g.Recovery) }
 
 // HasOpened says whether a partition's group has opened it, and its topic is not being deleted.
@@ -58,9 +58,9 @@ func (c *Catalog) HasOpened(tp TP) bool {
 	return c.HasPartition(tp) && tp.Partition < c.Topics[tp.Topic].Opened
 }
 
-// ReplacesIn reports whether a partition may stand for one in an id's open transaction whose topic is
-// deleted. Clients add partitions by name, and do not notice that a topic was created again. The deleted
-// topic's name is forgotten, so any newer one that was created again will do: the producer could have added it.
+// ReplacesIn reports whether a partition may replace one of a deleted topic in an id's open transaction. Clients add
+// partitions by name, and do not notice that a topic was recreated. The deleted topic's name is forgotten, so any newer
+// recreated topic will do: the producer could have added it.
 func (c *Catalog) ReplacesIn(t *txnids.TransactionalID, tp TP) bool {
 	if t == nil || t.State != txnids.TransactionOpen || c.FeatureLevel < MajorityLevel || !c.HasPartition(tp) || !c.Topics[tp.Topic].Recreated {
 		return false

@@ -42,7 +42,7 @@ var (
 	ErrUnknownCommand = errors.New("raft entry holds a command this build does not know: upgrade this node")
 )
 
-// TP names a partition. It is declared in a leaf, because the parts of the catalog need it too.
+// TP names a partition. It is declared in partlog, because the catalog's subpackages need it too.
 type TP = partlog.TP
 
 // Command is one encoded command, ready to travel in an entry.

@@ -30,7 +30,7 @@ func (c *Catalog) consumersEnv(clockMs int64) consumers.Env {
 	return consumers.Env{Catalog: c, ClockMs: clockMs, Generations: c.FeatureLevel >= CoordinatorLevel,
 		ConsumerProtocol: c.FeatureLevel >= ConsumerProtocolLevel, LeaderEpochs: c.FeatureLevel >= LeaderEpochLevel,
 		Shares: c.FeatureLevel >= ShareLevel, Streams: c.FeatureLevel >= StreamsLevel,
-		Deletions: c.FeatureLevel >= DeletionsLevel, Stamp: c.entry.stamp}
+		Deletions: c.FeatureLevel >= DeletionsLevel, Stamp: c.entry.stateEpoch}
 }
 
 // applyConsumers applies the commands of consumer groups, and returns false for any other command.
@@ -43,10 +43,9 @@ func (c *Catalog) applyConsumers(args any, clockMs int64) (Result, bool) {
 	return Result{Codes: r.Codes}, ok
 }
 
-// IsCoordinator says whether the proposer still coordinates the slot, and whether the
-// proposal is no older than the last one. A replaced coordinator must change nothing. Nor
-// may a proposal that the network delayed: the client may have got the answer to a later
-// one. It notes the proposal number, so only a command that is being applied may ask.
+// IsCoordinator says whether the proposer still coordinates the slot, and whether the proposal is no older than the
+// last one. A replaced coordinator must change nothing. Nor may a proposal that the network delayed: the client may
+// have got the response to a later one. It notes the proposal number, so only a command that is being applied may ask.
 func (c *Catalog) IsCoordinator(slot int, epoch, proposalNumber int64) bool {
 	if c.FeatureLevel >= CoordinatorLevel {
 		return c.IsCurrentTerm(uint64(epoch))

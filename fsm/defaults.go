@@ -11,11 +11,10 @@ type Defaults struct {
 	Revision uint64 `json:"revision,omitempty"` // counts the changes
 	// Set are the dynamic defaults that every broker shall have, by the name of the broker's setting.
 	Set map[string]string `json:"set,omitempty"`
-	// InForce are the defaults that decide what is deleted, by the name of the topic's setting.
-	// No node goes by a value that deletes more. The limits of timestamps are here too, if the cluster
-	// has had a broker before Kafka 4.
+	// InForce are the defaults that decide what is deleted, by the name of the topic's setting. No node uses a value
+	// that deletes more. The limits of timestamps are here too, if the cluster has had a broker before Kafka 4.
 	InForce map[string]string `json:"in_force,omitempty"`
-	// TakenOver says that Set has got what the brokers had before.
+	// TakenOver says that the brokers' earlier dynamic defaults were copied into Set.
 	TakenOver bool `json:"taken_over,omitempty"`
 }
 

@@ -25,12 +25,12 @@ import (
 //	6  small batches are merged
 //	7  transactions
 //	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
-//	9  what cannot be undone rests on replicated state; drained nodes; share groups
+//	9  destructive actions need a quorum; drained nodes; share groups
 //	10 the catalog keeps the offsets whose loss was accepted, and the notes of the backup;
 //	   offsets are adopted in parts; a restore keeps users and quotas; streams groups; deleted offsets are remembered
 const FeatureLevel = 10
 
-// MajorityLevel is the feature level from which nothing is destroyed on one node's word.
+// MajorityLevel is the feature level from which destructive actions need a quorum.
 const MajorityLevel = 9
 
 // LostRangesLevel is the feature level from which the catalog keeps the offsets whose loss was accepted.

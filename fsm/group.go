@@ -1,6 +1,6 @@
-// Package fsm holds the replicated state machines: what every node computes from a Raft
-// group's log. It is pure: no clock, no randomness, no input or output. So the same log
-// gives the same offsets, verdicts and bytes on every node.
+// Package fsm holds the replicated state machines: what every node computes from a Raft group's log. It is pure: no
+// clock, no randomness, no I/O. So the same log gives the same offsets, results and bytes on every node. For a Produce,
+// begin at Group.append and Partition.admit.
 package fsm
 
 import (
@@ -15,13 +15,12 @@ import (
 	"lockstep/fsm/txnids"
 )
 
-// CatalogGroup is the Raft group that also holds the catalog.
+// CatalogGroup is the Raft group that also holds the catalog: the cluster's metadata, such as topics and nodes.
 const CatalogGroup uint32 = 0
 
 // Verdict is the outcome of a command.
 type Verdict byte
 
-// The verdicts.
 const (
 	Done      Verdict = iota // the command took effect, or changed nothing
 	Appended                 // the batch was appended at BaseOffset
@@ -29,8 +28,8 @@ const (
 	Rejected                 // nothing changed; Code has Kafka's error
 )
 
-// Result is the answer to one command. It is the same on every node. What the command adds to a
-// partition's log is an Item.
+// Result is the outcome of one command. It is the same on every node. What the command adds to a partition's log is an
+// Item.
 type Result struct {
 	At      LogPosition // the command's position
 	Kind    Kind
@@ -42,7 +41,7 @@ type Result struct {
 	BaseOffset int64  // Appended, Duplicate; KindLogStart: the log start offset; KindTruncate: the log end offset
 	Count      int32  // Appended, Duplicate: how many offsets the batch takes
 	Hash       uint64 // Done of KindTruncate: Partition.Hash of the log below BaseOffset
-	Sequence   int32  // Done of KindTruncate: the applier's next
+	Sequence   int32  // Done of KindTruncate: the applier's next sequence
 
 	Transaction *TransactionResult // of commands about transactions
 
@@ -62,17 +61,17 @@ type Result struct {
 	Codes []int16 // KindCommitOffsets: Kafka's error code for each partition of each commit; nil if all are 0
 }
 
-// Item is what a partition's log gained. A command may add none, or several.
+// Item is a batch or transaction marker that a command appended to a partition. A command may append several.
 type Item struct {
 	partlog.Item // its Batch aliases the entry
 	TP           TP
 	Command      LogPosition
-	HashBefore   uint64        // of the log below it
-	NextBefore   partlog.Stamp // the applier's next stamp at its base; a transaction's item does not tell it
+	HashBefore   uint64        // of the partition's log before the item
+	NextBefore   partlog.Stamp // the applier's epoch and sequence before it; a transaction's item does not carry them
 	StableAfter  int64         // Partition.StableOffset of the log that ends with it
 }
 
-// Applied is what came of an entry: an answer for each command, and the items in their order.
+// Applied is the outcome of an entry: a result for each command, and the appended items in order.
 type Applied struct {
 	Answers []Result
 	Items   []Item
@@ -104,15 +103,15 @@ type Group struct {
 	CatalogIndex      uint64 // the newest catalog that the proposer of an Open, Close or Config had read
 	PartitionsVersion uint64 // counts changes of the set of partitions, for readers' caches
 
-	// Recovery is the recovery number, and the applier's epoch for what is appended from
-	// now on. Brokers refuse what an applier with an older number still sends.
+	// Recovery counts the recoveries from a lost quorum. It is also the producer epoch of the applier, which writes
+	// committed batches to the local broker. So brokers fence an applier from before a recovery.
 	Recovery int16
 
 	KeepsSpans bool // see KeepSpans
 
 	Partitions map[TP]*Partition
 	Topics     map[uint64]*Open  // the newest Open of each topic that has partitions here; never modified
-	Queues     sharestate.Queues // of share groups; beside the partitions, which lanes copy
+	Queues     sharestate.Queues // not in Partitions, which the applier clones
 	Catalog    *Catalog          // nil except in group 0
 
 	onlyPartition *TP // if not nil, Apply processes this partition only
@@ -140,20 +139,20 @@ func (g *Group) OnlyPartition(tp TP) *Group {
 	return c
 }
 
-// Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on
-// it ignores consumer groups, queues, and the catalog's transactions.
+// Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on it ignores consumer
+// groups, share-partitions, and the catalog's transactions.
 func (g *Group) Apply(index uint64, data []byte) (a Applied, err error) {
 	a.Answers, err = g.applyEntry(0, index, data, &a.Items)
 	return a, err
 }
 
-// ApplyInTerm applies the commands of an entry in order, and returns their answers. If it
-// returns an error, the entry has changed nothing, and the node must stop before it.
+// ApplyInTerm applies the commands of an entry in order, and returns their results. If it returns an error, the entry
+// has changed nothing, and the node must stop before it.
 func (g *Group) ApplyInTerm(term, index uint64, data []byte) ([]Result, error) {
 	return g.applyEntry(term, index, data, nil)
 }
 
-// gains collects the items of one command, if anybody wants them.
+// gains collects the items that one command appends, if the caller wants them.
 type gains struct {
 	group *Group
 	at    LogPosition
@@ -230,7 +229,7 @@ func (g *Group) apply(term uint64, args any, log gains) Result {
 	case *AdoptProducers:
 		return g.adoptProducers(a)
 	case sharestate.Command:
-		return g.applyQueue(term, a)
+		return g.applySharePartition(term, a)
 	}
 	if r, ok := g.applyInPartitions(args, log); ok {
 		return r

@@ -83,7 +83,7 @@ func (m *machine) entry(elapsed uint32, cmds ...Command) []Result {
 	return a.Answers
 }
 
-// item returns what the command of an answer added to the log.
+// item returns what the command of a result added to the log.
 func (m *machine) item(r Result) Item { return m.items[r.At] }
 
 func (m *machine) applyOne(cmd Command) Result {

@@ -9,9 +9,9 @@ import (
 // enforces ACLs that name a host.
 const IdentityLevel = 4
 
-// ExpireProducers drops the producers of a group that have been idle for ProducerExpiryMs. It is a
-// command because older builds, and so older logs, kept them and judged by them. The group's leader
-// proposes it regularly while there are producers, which also keeps the clock of a quiet group going.
+// ExpireProducers drops the producers of a group that have been idle for ProducerExpiryMs. It is a command because
+// older builds, and so older logs, kept them and checked sequences against them. The group's leader proposes it
+// regularly while there are producers, which also keeps the clock of a quiet group going.
 type ExpireProducers struct{}
 
 // HasProducers reports whether a partition remembers a producer.
@@ -35,14 +35,14 @@ func (p *Partition) expireProducers(nowMs int64) {
 	before := len(p.producers)
 	for e := p.recent.Back(); e != nil && nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs; e = p.recent.Back() {
 		id := e.Value.(*producer).id
-		if p.inTransaction(id) { // the others follow when it has ended
+		if p.inTransaction(id) { // the others expire once it has ended
 			break
 		}
 		p.recent.Remove(e)
 		delete(p.producers, id)
 		p.expiredBelow = max(p.expiredBelow, uint64(id)+1)
 	}
-	if len(p.producers) < before/2 { // a map keeps the room of what is deleted
+	if len(p.producers) < before/2 { // a Go map does not shrink
 		kept := make(map[int64]*list.Element, len(p.producers))
 		maps.Copy(kept, p.producers)
 		p.producers = kept

@@ -24,17 +24,17 @@ const (
 	KindConfig               Kind = 7  // change a topic's settings in this group
 	KindExpireProducers      Kind = 8  // drop idle producers
 	KindKeepSpans            Kind = 9  // begin to remember the age and the size of logs
-	KindRefusedBatch         Kind = 10 // a producer may go on after a batch that was refused
+	KindRefusedBatch         Kind = 10 // a producer may continue after a rejected batch
 	KindAppendMerged         Kind = 11 // append several producers' batches as one
 	KindAppendInTransaction  Kind = 12 // append a transaction's batch
 	KindEndTransaction       Kind = 13 // append a transaction's markers
 	KindEndTransactionsBelow Kind = 14 // abort the transactions that a recovery left open
 	KindAdoptProducers       Kind = 15 // the idempotent producers of an adopted partition
 	KindOpenAdopted          Kind = 33 // as KindOpen, for an adopted topic
-	KindForgetLostBatches    Kind = 92 // producers may write again what an operator gave up
-	KindOpenQueue            Kind = 94 // a share group begins to read a partition
-	KindSettleQueue          Kind = 95 // it has acknowledged or released records
-	KindDropQueue            Kind = 96 // it no longer has the partition
+	KindForgetLostBatches    Kind = 92 // producers may resend batches whose loss an operator accepted
+	KindOpenQueue            Kind = 94 // create a share-partition
+	KindSettleQueue          Kind = 95 // a share group has acknowledged or released records
+	KindDropQueue            Kind = 96 // delete a share-partition
 )
 
 // The commands of the catalog, in group 0 only.
@@ -113,10 +113,10 @@ func (k Kind) OfConsumerGroup() bool {
 		k >= KindInitProducer && k <= KindDecideTransaction
 }
 
-// OfPartition says whether a command may add items to a partition's log, or decides about the next
-// ones. Those of one partition are committed in the order in which they were proposed, and wait while
-// the Raft log is full. The end of a transaction is not among them: it has no records, concerns several
-// partitions, and passes only batches that are aborted anyway.
+// OfPartition says whether a command may add items to a partition's log, or decides about the next ones. Those of one
+// partition are committed in the order in which they were proposed, and wait while the Raft log is full. EndTransaction
+// is not among them: it has no records, concerns several partitions, and overtakes only batches that are aborted
+// anyway.
 func (k Kind) OfPartition() bool {
 	return k == KindAppend || k == KindAppendMerged || k == KindAppendInTransaction || k == KindRefusedBatch
 }

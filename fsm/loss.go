@@ -6,9 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Loss is offsets of a partition that an operator has given up, from From to below To. Node's broker
-// has the records before them. Brokers fill the gap, so the log keeps its end and no offset is given
-// again.
+// Loss is the offsets [From, To) of a partition that an operator has given up. Node's broker has the records before
+// them. Brokers fill the gap, so the log keeps its end and no offset is reused.
 type Loss struct {
 	TP   TP    `json:"tp"`
 	Node int32 `json:"node"`
@@ -23,9 +22,9 @@ type AcceptLoss Loss
 // LostRanges.
 type EndLoss Loss
 
-// ForgetLostBatches lets producers write again what they have in a Loss that reaches to the log end.
-// Otherwise a repeat would be acknowledged as the duplicate of a batch that no broker has. It is a
-// command of the partition's group, and needs MajorityLevel.
+// ForgetLostBatches lets producers resend their batches in a Loss that reaches to the log end. Otherwise a retry would
+// be acknowledged as the duplicate of a batch that no broker has. It is a command of the partition's group, and needs
+// MajorityLevel.
 type ForgetLostBatches Loss
 
 func (g *Group) forgetLostBatches(a *ForgetLostBatches) Result {

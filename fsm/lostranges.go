@@ -45,7 +45,7 @@ func (all LostRanges) Skip(offset int64) int64 {
 	}
 }
 
-// Cover reports whether all offsets from from to below to are lost. The ranges are of one partition.
+// Cover reports whether all offsets in [from, to) are lost. The ranges are of one partition.
 func (all LostRanges) Cover(from, to int64) bool { return all.Skip(from) >= to }
 
 func (c *Catalog) loseOffsets(l Loss) (r Result, changed bool) {

@@ -184,9 +184,8 @@ func (c *Catalog) removeNode(index uint64, a *RemoveNode) (Result, bool) {
 	return Result{}, true
 }
 
-// keepNode cancels a node's removal. Some groups may have removed it already, so it is
-// joining until it is a voter in all. Other nodes have taken its seats in groups that only
-// some nodes hold. It gets free seats.
+// keepNode cancels a node's removal. Some groups may have removed it already, so it is joining until it is a voter in
+// all. Other nodes have replaced it in placements, so it gets only vacancies there.
 func (c *Catalog) keepNode(index uint64, a *KeepNode) (Result, bool) {
 	n := c.Nodes[a.ID]
 	switch {
@@ -247,7 +246,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	}
 	switch {
 	case old == nil:
-		// A founder: the groups started with it.
+		// A founder: it is in the Raft groups' first configuration.
 	case old.State == NodeGone || old.State == NodeAwaited && old.PreviousIncarnation != "" && old.PreviousIncarnation == a.Incarnation:
 		return rejected(kerr.InvalidRequest.Code, "%s", old.Refusal(a.Incarnation)), false
 	case old.State == NodeAwaited:

@@ -29,7 +29,7 @@ func MergeLevelOf(b kafkawire.Batch) int {
 	return MergeLevel
 }
 
-// PartResult is the answer to one producer's batch.
+// PartResult is the result for one producer's batch.
 type PartResult struct {
 	BaseOffset int64 // Appended, Duplicate
 	Code       int16 // Rejected
@@ -93,8 +93,8 @@ func decodeMerged(body []byte) (any, error) {
 	return a, nil
 }
 
-// appendMerged judges each part as if it had come alone. Nearly always all are new, and the batch
-// is appended as it is. Otherwise it is written again without the others.
+// appendMerged checks each part (one producer's batch) as if it had come alone. Usually all are new, and the merged
+// batch is appended as it is. Otherwise it is rebuilt without the duplicates and rejected parts.
 func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 	p, ok := g.Partitions[a.tp]
 	if !ok {
@@ -150,8 +150,8 @@ func (a *mergedArgs) appended(parts []PartResult) (kafkawire.Batch, error) {
 	return kafkawire.Keep(a.batch, stretches)
 }
 
-// Part returns the answer to the nth batch of a KindAppendMerged, or to that of a KindAppend.
-// before is the number of records in the parts before it.
+// Part returns the result for the nth batch of a KindAppendMerged, or for that of a KindAppend. before is the number of
+// records in the parts before it.
 func (r *Result) Part(nth int, before int64) PartResult {
 	if r.Parts != nil {
 		return r.Parts[nth]

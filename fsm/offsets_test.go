@@ -263,8 +263,8 @@ func FuzzDecodeCommit(f *testing.F) {
 	})
 }
 
-// The network delays a commit or a deletion whose coordinator got no answer. If it arrives
-// after a later one, it changes nothing, also on a node that started from a snapshot.
+// The network delays a commit or a deletion whose coordinator got no result. If it arrives after a later one, it
+// changes nothing, also on a node that started from a snapshot.
 func TestDelayedProposalsChangeNothing(t *testing.T) {
 	m := offsetsMachine(t)
 	epoch := m.Catalog.Coordinators[5].Epoch

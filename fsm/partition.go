@@ -11,32 +11,31 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxProducers is the most idempotent producers that a partition remembers. The least
-// recently used one is forgotten first; it is the same one on every node.
+// MaxProducers is the most idempotent producers that a partition remembers. The least recently used one is evicted
+// first, the same one on every node.
 const MaxProducers = 10_000
 
 // ProducerExpiryMs is how long a partition remembers an idle producer, on the replicated
 // clock (in Kafka producer.id.expiration.ms).
 const ProducerExpiryMs = 24 * 60 * 60 * 1000
 
-// keptBatches is how many batches of a producer a partition remembers, to recognise repeats
-// (in Kafka ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
+// keptBatches is how many batches of a producer a partition remembers, to detect duplicates (in Kafka
+// ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
 const keptBatches = 5
 
-// ClientProducerBase is the lowest producer id of clients. Appliers have theirs far above it.
+// ClientProducerBase is the lowest producer id of clients. The ids with which nodes write to brokers are far above it.
 const ClientProducerBase = int64(1) << 40
 
-// Partition is the state of one partition. It depends on the commands alone, and belongs to
-// its Group.
+// Partition is the replicated state of one partition: its offsets and producer state, but no records.
 type Partition struct {
 	TP         TP
 	Name       string // of the topic
 	NextOffset int64  // the log end offset
-	Sequence   int32  // the applier's sequence of the next batch, modulo 2^31
+	Sequence   int32  // producer sequence with which the next batch goes to the brokers, modulo 2^31
 	Hash       uint64 // hash of the whole log, see partlog.Position
 	LogStart   int64  // the log start offset
 
-	Epoch      int16 // the recovery number: the applier's epoch of the next batch
+	Epoch      int16 // producer epoch for that batch: Group.Recovery
 	EpochStart int64 // the first offset that may have Epoch
 
 	LastBatch  partlog.Header      // ends at NextOffset; Count is 0 if it is not known
@@ -49,8 +48,8 @@ type Partition struct {
 
 	producers       map[int64]*list.Element // of *producer
 	recent          *list.List              // most recently used first
-	forgotProducers bool                    // an unknown producer may have written before
-	expiredBelow    uint64                  // so may one with a lower id than this: see ExpireProducers
+	forgotProducers bool                    // producers were evicted, so an unknown one may have written before
+	expiredBelow    uint64                  // an unknown producer with a lower id may have expired: see ExpireProducers
 	lateStarts      []lateStart             // oldest first: see RefusedBatch
 
 	transactions partitionTransactions
@@ -61,7 +60,7 @@ type producer struct {
 	epoch      int16
 	lastSeq    int32
 	usedMs     int64
-	maxDropped int64       // highest offset of this epoch's batches that kept no longer has; −1 if it has all
+	maxDropped int64       // highest offset of this epoch's batches that no longer fit in kept; −1 if all do
 	kept       []keptBatch // oldest first, at most keptBatches, without gaps between their sequences
 }
 
@@ -99,7 +98,7 @@ func (p *Partition) setEnd(end partlog.Position) {
 	p.NextOffset, p.Epoch, p.Sequence, p.Hash = end.Offset, end.Next.Epoch, end.Next.Sequence, end.Hash
 }
 
-// admit decides about a client's batch. If the verdict is Appended, the caller must append it.
+// admit validates a client's batch. If the verdict is Appended, the caller must append it.
 func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 	r := Result{Kind: KindAppend, TP: p.TP}
 	if why := invalidReason(b, false); why != "" {
@@ -113,8 +112,8 @@ func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 	return r
 }
 
-// judge decides about a batch by its sender. If the verdict is Appended, the producer has it at
-// offset from now on.
+// judge checks a batch's producer id, epoch and sequence, as a Kafka leader does. If the verdict is Appended, the
+// producer state has the batch at offset from now on.
 func (p *Partition) judge(s kafkawire.Sender, offset, nowMs int64) PartResult {
 	if s.ID < 0 {
 		return PartResult{Verdict: Appended, BaseOffset: offset}
@@ -148,7 +147,7 @@ func (p *Partition) judge(s kafkawire.Sender, offset, nowMs int64) PartResult {
 	return PartResult{Verdict: Appended, BaseOffset: offset}
 }
 
-// append adds an item that was placed at the log end.
+// append advances the log end past an item.
 func (p *Partition) append(it partlog.Item) {
 	p.setEnd(p.End().Advance(it))
 	p.LastBatch = it.Header
@@ -173,11 +172,10 @@ func invalidReason(b kafkawire.Batch, inTransaction bool) string {
 
 // admitsUnknown reports whether a producer that the partition does not know may write.
 //
-// A new producer starts with sequence 0. A node that did not lead yet may have rejected its first
-// batch. If the next one, already in flight, were appended, the first could never follow
-// (KAFKA-15591). An unknown producer may start with any sequence, as in Kafka, only if it may have
-// written before: the partition has forgotten producers, or a deleted topic had the same name. If
-// its first batches were refused for good, it may start after them.
+// A new producer starts with sequence 0. A node that did not lead yet may have rejected its first batch. If the next
+// one, already in flight, were appended, the first could never follow (KAFKA-15591). An unknown producer may start with
+// any sequence, as in Kafka, only if it may have written before: the partition has forgotten producers, or a deleted
+// topic had the same name. If its first batches got a non-retriable error, it may start after them.
 func (p *Partition) admitsUnknown(s kafkawire.Sender) bool {
 	return p.mayBegin(s.ID, s.Epoch, s.Sequence) || p.mayHaveForgotten(s.ID)
 }
@@ -206,7 +204,6 @@ func (pr *producer) check(s kafkawire.Sender) (dup *keptBatch, code int16) {
 	return nil, 0
 }
 
-// forgetProducer drops a producer's state.
 func (p *Partition) forgetProducer(e *list.Element) {
 	p.recent.Remove(e)
 	delete(p.producers, e.Value.(*producer).id)
@@ -231,7 +228,7 @@ func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element 
 	if p.recent.Len() >= MaxProducers {
 		p.forgetProducer(p.leastNeededProducer())
 	}
-	mem := &struct { // in one piece, because every batch reads both
+	mem := &struct { // one allocation, because every batch reads both
 		producer
 		room [keptBatches]keptBatch
 	}{}

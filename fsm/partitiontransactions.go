@@ -18,10 +18,10 @@ const MaxOpenTransactions = MaxProducers / 2
 
 // partitionTransactions is what a partition knows of transactions. The zero value has had none.
 type partitionTransactions struct {
-	endedBelow uint64 // lower numbers have ended in the catalog
-	written    bool   // the log has had a transaction's item
-	// byProducer has the newest transaction of each broker producer. The next one begins only when a
-	// broker has this one's marker, and no truncation removes that.
+	completedBelow uint64 // lower transaction numbers are completed in the catalog
+	written        bool   // the log has had a transaction's item
+	// byProducer has the newest transaction of each broker producer (the producer id that brokers see for a
+	// transactional id). The next begins only when a broker has this one's marker, which no truncation then removes.
 	byProducer map[int64]*partitionTransaction
 	open       []*partitionTransaction // with records and without a marker, by their first offset
 }
@@ -34,13 +34,13 @@ type partitionTransaction struct {
 	first, end int64           // its records lie between these offsets; equal: it has none
 	records    int32           // their number, modulo 2^31
 	marker     int64           // its offset, -1 if there is none
-	spoiled    bool            // a truncation made records unknown, so no batch may follow
+	spoiled    bool            // after a truncation its record count is unknown, so no batch may follow
 }
 
 func (t *partitionTransaction) isOpen() bool { return t.first < t.end && t.marker < 0 }
 
 func (ts *partitionTransactions) clone() partitionTransactions {
-	c := partitionTransactions{endedBelow: ts.endedBelow, written: ts.written}
+	c := partitionTransactions{completedBelow: ts.completedBelow, written: ts.written}
 	for _, t := range ts.byProducer {
 		c.put(new(*t))
 	}
@@ -67,13 +67,13 @@ func (ts *partitionTransactions) findOpen() {
 	})
 }
 
-// hasEnded reports whether the end of a transaction has come here.
+// hasEnded reports whether the partition has applied a transaction's outcome.
 func (ts *partitionTransactions) hasEnded(of partlog.Transaction) bool {
 	t := ts.byProducer[of.Producer]
-	return of.Number < ts.endedBelow || t != nil && (t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided)
+	return of.Number < ts.completedBelow || t != nil && (t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided)
 }
 
-// refuses says why a transaction's next batch is not taken; code 0 if it is.
+// refuses says why a transaction's next batch is rejected; code 0 if it is accepted.
 func (ts *partitionTransactions) refuses(of partlog.Transaction) (code int16, why string) {
 	t := ts.byProducer[of.Producer]
 	known := t != nil && t.Number == of.Number
@@ -90,7 +90,7 @@ func (ts *partitionTransactions) refuses(of partlog.Transaction) (code int16, wh
 	return 0, ""
 }
 
-// entry returns a transaction's part, which takes the place of its broker producer's last one.
+// entry returns a transaction's state here, which replaces that of its broker producer's previous transaction.
 func (ts *partitionTransactions) entry(of partlog.Transaction) *partitionTransaction {
 	t := ts.byProducer[of.Producer]
 	if t == nil || t.Number != of.Number {
@@ -100,7 +100,7 @@ func (ts *partitionTransactions) entry(of partlog.Transaction) *partitionTransac
 	return t
 }
 
-// appendInTransaction appends a batch that was judged.
+// appendInTransaction appends a batch that has passed the checks.
 func (p *Partition) appendInTransaction(of partlog.Transaction, b kafkawire.Batch, log gains) {
 	ts := &p.transactions
 	t := ts.entry(of)
@@ -117,7 +117,7 @@ func (p *Partition) appendInTransaction(of partlog.Transaction, b kafkawire.Batc
 func (p *Partition) end(of partlog.Transaction, outcome partlog.Outcome, log gains) *partitionTransaction {
 	ts := &p.transactions
 	last := ts.byProducer[of.Producer]
-	if of.Number < ts.endedBelow || last != nil && last.Number > of.Number {
+	if of.Number < ts.completedBelow || last != nil && last.Number > of.Number {
 		return nil
 	}
 	if last != nil && last.Number < of.Number {
@@ -143,16 +143,16 @@ func (p *Partition) writeMarker(t *partitionTransaction, outcome partlog.Outcome
 
 // endBelow forgets the transactions below a number. Only after a recovery does one of them lack
 // its marker.
-func (p *Partition) endBelow(endedBelow uint64, log gains) {
+func (p *Partition) endBelow(completedBelow uint64, log gains) {
 	ts := &p.transactions
-	if endedBelow <= ts.endedBelow || endedBelow > math.MaxInt64 {
+	if completedBelow <= ts.completedBelow || completedBelow > math.MaxInt64 {
 		return
 	}
-	ts.endedBelow = endedBelow
+	ts.completedBelow = completedBelow
 	// One that gets its marker only now stays until the next time: a truncation may remove that.
-	maps.DeleteFunc(ts.byProducer, func(_ int64, t *partitionTransaction) bool { return t.Number < endedBelow && !t.isOpen() })
+	maps.DeleteFunc(ts.byProducer, func(_ int64, t *partitionTransaction) bool { return t.Number < completedBelow && !t.isOpen() })
 	for _, t := range slices.Clone(ts.open) {
-		if t.Number < endedBelow {
+		if t.Number < completedBelow {
 			p.writeMarker(t, partlog.Abort, log)
 		}
 	}
@@ -193,8 +193,8 @@ func (p *Partition) recordsFrom(client, offset int64) (records int32, known bool
 	return records, pr.maxDropped < offset
 }
 
-// inTransaction reports whether a client's producer has an open transaction here. It must not be
-// forgotten then: a repeat of its batch would be appended.
+// inTransaction reports whether a client's producer has an open transaction here. It must not be forgotten then: a
+// retry of its batch would be appended.
 func (p *Partition) inTransaction(client int64) bool {
 	return slices.ContainsFunc(p.transactions.open, func(t *partitionTransaction) bool { return t.client == client })
 }
@@ -212,7 +212,7 @@ func (p *Partition) StableOffset() int64 {
 // sequence does not follow from offsets.
 func (p *Partition) HadTransactions() bool { return p.transactions.written }
 
-// HasEnded reports whether the partition has been told the end of a transaction.
+// HasEnded reports whether the partition has applied a transaction's outcome.
 func (p *Partition) HasEnded(t partlog.Transaction) bool { return p.transactions.hasEnded(t) }
 
 // OpenTransaction is one with records in a partition, and no marker.
@@ -222,7 +222,7 @@ type OpenTransaction struct {
 	First  int64 // the offset of its first record
 }
 
-// OpenTransactions returns them by their first offset.
+// OpenTransactions returns the open transactions, sorted by first offset.
 func (p *Partition) OpenTransactions() []OpenTransaction {
 	var open []OpenTransaction
 	for _, t := range p.transactions.open {

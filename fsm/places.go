@@ -14,8 +14,8 @@ const MaxFactor = 15
 // group. The catalog's group never has one. A Placement is never modified.
 type Placement struct {
 	Group uint32 `json:"group"`
-	// Nodes are sorted. A node that is gone does not take part in the group. An awaited one
-	// does not either, but its seat stays reserved.
+	// Nodes are sorted. A removed node does not take part in the group. Nor does one that has yet to start, but it
+	// keeps its seat (its place in this list).
 	Nodes []int32 `json:"nodes"`
 	// Factor is how many nodes shall hold the group, if there are enough.
 	Factor int `json:"factor"`
@@ -31,8 +31,8 @@ type PlaceGroup struct {
 	Group  uint32  `json:"group"`
 	Nodes  []int32 `json:"nodes"`
 	Factor int     `json:"factor"`
-	// SeenIndex is the ChangeIndex that the proposer saw, 0 without a Placement. Of two
-	// concurrent orders, the second is refused.
+	// SeenIndex is the ChangeIndex that the proposer saw, 0 without a Placement. Of two concurrent requests, the second
+	// is refused.
 	SeenIndex uint64 `json:"since"`
 }
 

@@ -30,9 +30,9 @@ func (c *Catalog) takeRebuild(a *TakeRebuild) (Result, bool) {
 	if t := c.Topics[a.Topic]; t == nil || t.State == TopicDeleting {
 		return rejected(kerr.UnknownTopicOrPartition.Code, "no such topic"), false
 	}
-	if holder, ok := c.Rebuilds[a.Topic]; ok {
-		if holder != a.Node {
-			return rejected(CodeBusy, "node %d rebuilds this topic", holder), false
+	if owner, ok := c.Rebuilds[a.Topic]; ok {
+		if owner != a.Node {
+			return rejected(CodeBusy, "node %d rebuilds this topic", owner), false
 		}
 		return Result{Topic: a.Topic}, false
 	}
@@ -42,7 +42,7 @@ func (c *Catalog) takeRebuild(a *TakeRebuild) (Result, bool) {
 }
 
 func (c *Catalog) endRebuild(a *EndRebuild) bool {
-	if holder, ok := c.Rebuilds[a.Topic]; !ok || holder != a.Node {
+	if owner, ok := c.Rebuilds[a.Topic]; !ok || owner != a.Node {
 		return false
 	}
 	c.dropRebuild(a.Topic)

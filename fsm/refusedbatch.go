@@ -6,12 +6,11 @@ import (
 	"lockstep/fsm/codec"
 )
 
-// RefusedBatch says that a producer was told that a batch will never be taken. Some clients go on
-// with the next sequence then. If the batch was the producer's first for the partition, it may begin
-// with that sequence, or with 0 again. Any other would overtake a batch that is still to come.
+// RefusedBatch records that a producer's batch got a non-retriable error. Some clients go on with the next sequence
+// then. If the batch was the producer's first for the partition, it may begin with that sequence, or with 0 again. Any
+// other would overtake a batch that is still to come.
 //
-// For a producer that has written, nothing changes: Kafka refuses the gap, too. Only from
-// RetentionLevel on.
+// For a producer that has written, nothing changes: Kafka rejects the gap, too. Only from RetentionLevel on.
 type RefusedBatch struct {
 	TP       TP    `json:"tp"`
 	Producer int64 `json:"producer"`
@@ -20,14 +19,14 @@ type RefusedBatch struct {
 	Count    int32 `json:"count"`
 }
 
-// lateStart is the sequence with which a producer may begin, because all before it was refused.
+// lateStart is the sequence with which a producer may begin, because its earlier batches were rejected.
 type lateStart struct {
 	producer int64
 	epoch    int16 // in a later one it begins with 0
 	sequence int32
 }
 
-// maxLateStarts bounds those of a partition. Many producers never use theirs.
+// maxLateStarts bounds a partition's late starts. Many producers never use theirs.
 const maxLateStarts = 256
 
 // lateStartsFlag is set among a partition's flags of producers if it has late starts.

@@ -19,7 +19,7 @@ import (
 //
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
 //	          feature level if the catalog has one; at least 8 if producers have expired,
-//	          9 if the group keeps spans, 11 if a partition knows transactions, and 13 with queues
+//	          9 if the group keeps spans, 11 if a partition knows transactions, and 13 with share-partitions
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
 //	byte      1 if the group keeps spans (from version 9 on)
 //	count     topics, sorted by id: the newest Open as JSON
@@ -28,7 +28,7 @@ import (
 //	          consumer groups: see consumers/offsetscodec.go (from version 2 on)
 //	          ACLs, quotas and users: see access/codec.go (from version 3 on)
 //	          transactions: see txnids/codec.go (from version 11 on)
-//	optional  queues: see queue/codec.go; in group 0 then share groups and group configs: see
+//	optional  share-partitions: see sharestate/codec.go; in group 0 then share groups and configs: see
 //	          consumers/sharescodec.go (from version 13 on, and only if there are any)
 //	4 bytes   CRC-32C of everything before, little-endian
 //

@@ -15,8 +15,8 @@ const RetentionLevel = 5
 // Later ones only keep the clock of a quiet group going.
 type KeepSpans struct{}
 
-// A Span is a stretch of a partition's log, from the end of the span before it. By spans the
-// leader knows what retention deletes, without reading a broker.
+// A Span is a range of a partition's log, from the end of the previous span. Like a segment in Kafka, it has a size and
+// timestamps, so the leader applies retention without reading a broker.
 type Span struct {
 	End int64
 	// Unread says that the records are older than KeepSpans, or were adopted. Only End and UntimedMs
@@ -66,9 +66,9 @@ func UnreadSpan(end, nowMs int64) Span {
 
 // addToSpans notes the item at the log end.
 func (p *Partition) addToSpans(it partlog.Item, nowMs int64) {
-	stamp := it.Batch.MaxTimestamp()
-	s := Span{End: it.End(), Bytes: int64(it.Length), FirstMs: max(stamp, 0), NewestMs: max(stamp, 0), BeganMs: nowMs}
-	if stamp < 0 {
+	timestamp := it.Batch.MaxTimestamp()
+	s := Span{End: it.End(), Bytes: int64(it.Length), FirstMs: max(timestamp, 0), NewestMs: max(timestamp, 0), BeganMs: nowMs}
+	if timestamp < 0 {
 		s.UntimedMs = nowMs + 1
 	}
 	if n := len(p.Spans); n > 0 && !p.lastSpanIsFull(nowMs) {

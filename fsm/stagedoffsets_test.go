@@ -141,7 +141,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 		callers := make(map[string][]caller) // the newest last
 		outcomes, writers, staged := make(map[uint64]partlog.Outcome), make(map[partlog.Writer]uint64), make(map[uint64]int64)
 		var committed int64
-		var endedBelow uint64
+		var completedBelow uint64
 		for step := range int64(400) {
 			id := string("aaabbbcccd"[r.IntN(10)])
 			if len(callers[id]) == 0 || r.IntN(25) == 0 {
@@ -195,10 +195,10 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				}
 			}
 			got := strings.TrimSuffix(l.offset("g", inOrders), "?")
-			if ids, _ := l.ids().Count(); ids > 3 || l.EndedBelow() < endedBelow || got != strings.TrimPrefix(fmt.Sprint(committed), "0") {
-				t.Fatalf("seed %d, step %d: %d ids, endedBelow %d after %d, offset %q, want %d", seed, step, ids, l.EndedBelow(), endedBelow, got, committed)
+			if ids, _ := l.ids().Count(); ids > 3 || l.EndedBelow() < completedBelow || got != strings.TrimPrefix(fmt.Sprint(committed), "0") {
+				t.Fatalf("seed %d, step %d: %d ids, endedBelow %d after %d, offset %q, want %d", seed, step, ids, l.EndedBelow(), completedBelow, got, committed)
 			}
-			endedBelow = l.EndedBelow()
+			completedBelow = l.EndedBelow()
 		}
 		if len(outcomes) < 20 {
 			t.Errorf("seed %d has only %d transactions", seed, len(outcomes))

@@ -10,7 +10,7 @@ import (
 
 // The encoding of a partition's transactions, from version 11 on:
 //
-//	the lowest number that has not ended, 1 if the log has had a transaction's item
+//	the lowest number that is not completed, 1 if the log has had a transaction's item
 //	broker producer and outcome of the last batch
 //	count of transactions, sorted by broker producer; each:
 //	  number, broker producer, turn, outcome, client's producer id, first offset, offsets up to its
@@ -24,7 +24,7 @@ const (
 )
 
 func (ts *partitionTransactions) any() bool {
-	return ts.endedBelow > 0 || ts.written || len(ts.byProducer) > 0
+	return ts.completedBelow > 0 || ts.written || len(ts.byProducer) > 0
 }
 
 // knowsTransactions reports whether the state has what builds below TransactionLevel cannot read.
@@ -42,7 +42,7 @@ func (p *Partition) appendTransactions(b []byte) []byte {
 	if !ts.any() {
 		return b
 	}
-	b = codec.AppendNumbers(b, int64(ts.endedBelow), int64(codec.Flag(ts.written)), p.LastBatch.Producer, int64(p.LastBatch.Outcome), int64(len(ts.byProducer)))
+	b = codec.AppendNumbers(b, int64(ts.completedBelow), int64(codec.Flag(ts.written)), p.LastBatch.Producer, int64(p.LastBatch.Outcome), int64(len(ts.byProducer)))
 	for _, producer := range slices.Sorted(maps.Keys(ts.byProducer)) {
 		t := ts.byProducer[producer]
 		b = codec.AppendNumbers(t.AppendTo(b), int64(t.outcome), t.client, t.first, t.end-t.first, int64(t.records), t.marker+1, int64(codec.Flag(t.spoiled)))
@@ -52,7 +52,7 @@ func (p *Partition) appendTransactions(b []byte) []byte {
 
 func (r *stateReader) transactions(p *Partition) {
 	ts, end := &p.transactions, uint64(p.NextOffset)
-	ts.endedBelow, ts.written = uint64(r.Int63("lowest unended transaction")), r.Number("written transactions", 1) == 1
+	ts.completedBelow, ts.written = uint64(r.Int63("lowest unended transaction")), r.Number("written transactions", 1) == 1
 	p.LastBatch.Producer, p.LastBatch.Outcome = r.Int63("producer of the last batch"), partlog.ReadOutcome(&r.Reader)
 	last := int64(0)
 	for range r.Each("transactions", minTransactionSize) {

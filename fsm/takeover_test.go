@@ -208,7 +208,7 @@ func (w *world) mayLeave(m member, r rules) bool {
 	return sent && !w.leader.joining && w.leader.members.has(0)
 }
 
-// join answers JoinGroup.
+// join responds to JoinGroup.
 func (w *world) join(i int, m *member) {
 	l := &w.leader
 	switch {
@@ -222,7 +222,7 @@ func (w *world) join(i int, m *member) {
 	}
 }
 
-// sync answers SyncGroup.
+// sync responds to SyncGroup.
 func (w *world) sync(i int, m *member, r rules) {
 	l := &w.leader
 	switch {
@@ -247,7 +247,7 @@ func (w *world) sync(i int, m *member, r rules) {
 	w.propose(proposal{kind: KindAssignGeneration, generation: l.generation, members: l.members, member: owner, whole: !r.logFirst})
 }
 
-// assignments answers SyncGroup, and the OffsetFetch after it.
+// assignments responds to SyncGroup, and the OffsetFetch after it.
 func (w *world) assignments(i int, r rules, change func(string, func(*world, *member))) {
 	v := w.log.view()
 	if !v.assigned || v.generation != w.members[i].generation {

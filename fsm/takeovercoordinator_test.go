@@ -46,7 +46,7 @@ func (w *world) answerJoins() {
 	}
 }
 
-// commit commits a proposal and lets the coordinator answer.
+// commit commits a proposal and lets the coordinator respond.
 func (w *world) commit(p proposal, r rules) {
 	ok := w.log.apply(p, w.term, r)
 	if p.kind == KindCommitOffsets {

@@ -16,24 +16,24 @@ import (
 // TransactionLevel is the feature level with transactions.
 const TransactionLevel = 7
 
-// EndTransaction brings the catalog's decision to a group. It takes one offset in each partition where
-// the transaction has records and no marker. Given twice it changes nothing, and names the same markers.
+// EndTransaction brings the catalog's decision to a group. It appends a marker to each partition where the transaction
+// has records and none yet. A repeat changes nothing, and returns the same markers.
 type EndTransaction struct {
 	partlog.Transaction
 	Outcome    partlog.Outcome `json:"outcome"`
-	Partitions []TP            `json:"partitions"` // of this group; one that is not open is passed over
-	// EndedBelow is the lowest number that has not ended in the catalog. These partitions forget the
+	Partitions []TP            `json:"partitions"` // of this group; one that is not open is skipped
+	// EndedBelow is the lowest transaction number that is not completed in the catalog. These partitions forget the
 	// transactions below it, and take no more batches of them.
 	EndedBelow uint64 `json:"floor"`
 }
 
-// EndTransactionsBelow gives every partition of a group the catalog's EndedBelow. It is for the time after a
-// recovery: what is still open below that number, the catalog no longer knows, so it is aborted.
+// EndTransactionsBelow gives every partition of a group the catalog's CompletedBelow, after a recovery. The catalog has
+// lost what is still open below that number, so it is aborted.
 type EndTransactionsBelow struct {
 	Number uint64 `json:"floor"`
 }
 
-// TransactionResult is what a command about transactions answers beside its verdict.
+// TransactionResult is what a command about transactions returns beside its verdict.
 type TransactionResult struct {
 	Markers       []MarkerAt // KindEndTransaction: also those that it had appended before
 	txnids.Result            // of the catalog's commands

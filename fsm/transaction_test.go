@@ -22,8 +22,8 @@ func inTransaction(t partlog.Transaction, s batchSpec) Command {
 	return AppendInTransactionCommand(testTP, t, makeBatch(s))
 }
 
-func endOf(t partlog.Transaction, o partlog.Outcome, endedBelow uint64) Command {
-	return Control(KindEndTransaction, EndTransaction{Transaction: t, Outcome: o, Partitions: []TP{{Topic: 99}, testTP}, EndedBelow: endedBelow})
+func endOf(t partlog.Transaction, o partlog.Outcome, completedBelow uint64) Command {
+	return Control(KindEndTransaction, EndTransaction{Transaction: t, Outcome: o, Partitions: []TP{{Topic: 99}, testTP}, EndedBelow: completedBelow})
 }
 
 func (m *machine) expectMarkers(cmd Command, want ...MarkerAt) Result {
@@ -177,14 +177,14 @@ func (m *transactionModel) run(cmd Command) Result {
 	return a.Answers[0]
 }
 
-func (m *transactionModel) endedBelow() uint64 {
-	endedBelow := m.numbers + 1
+func (m *transactionModel) completedBelow() uint64 {
+	completedBelow := m.numbers + 1
 	for _, c := range m.clients {
 		if c.txn.Number != 0 && !slices.Contains(m.ended, c.txn) {
-			endedBelow = min(endedBelow, c.txn.Number)
+			completedBelow = min(completedBelow, c.txn.Number)
 		}
 	}
-	return endedBelow
+	return completedBelow
 }
 
 func (m *transactionModel) step() {
@@ -206,7 +206,7 @@ func (m *transactionModel) step() {
 		if c.outcome == partlog.Undecided {
 			c.outcome = partlog.Commit + partlog.Outcome(m.rand.IntN(2))
 		}
-		if m.run(endOf(c.txn, c.outcome, m.endedBelow())); n < 13 { // it is answered
+		if m.run(endOf(c.txn, c.outcome, m.completedBelow())); n < 13 { // it is answered
 			m.safe, m.ended = len(m.log), append(m.ended, c.txn)
 		}
 	case n < 17 && len(m.ended) > 0:
@@ -214,7 +214,7 @@ func (m *transactionModel) step() {
 		if r := m.run(inTransaction(late, next)); r.Verdict != Rejected {
 			m.t.Fatalf("a late batch: %+v", r)
 		}
-		m.run(endOf(late, partlog.Abort, min(m.endedBelow(), late.Number)))
+		m.run(endOf(late, partlog.Abort, min(m.completedBelow(), late.Number)))
 	case len(m.log) > m.safe:
 		m.safe = max(m.safe, len(m.log)-keptBatches)
 		at := m.safe + m.rand.IntN(len(m.log)-m.safe)

@@ -167,21 +167,21 @@ func TestResumedCommit(t *testing.T) {
 func TestEndedBelowAndTurns(t *testing.T) {
 	l := newLedger(t)
 	a, b := l.producer("a"), l.producer("b")
-	endedBelow := func(want uint64) {
+	completedBelow := func(want uint64) {
 		t.Helper()
 		if got := l.EndedBelow(); got != want {
 			t.Fatalf("EndedBelow is %d, want %d", got, want)
 		}
 	}
-	endedBelow(1)
+	completedBelow(1)
 	a.add(inOrders)
 	b.add(inOrders)
 	b.decide(true)
 	b.complete()
 	a.decide(false)
-	endedBelow(1)
+	completedBelow(1)
 	a.complete()
-	endedBelow(3)
+	completedBelow(3)
 	a.known().Current.Turn = partlog.Turns - 2
 	for _, want := range []partlog.Writer{{Producer: a.known().Current.Producer, Turn: partlog.Turns - 1}, partlog.NewWriter(uint64(seedA) + 4)} {
 		if a.add(inOrders); a.known().Current.Writer != want {
@@ -276,8 +276,8 @@ func TestRecoveryFencesTransactionalProducers(t *testing.T) {
 	l.is("before every group has EndedBelow", idle.init(), kerr.CoordinatorLoadInProgress)
 	open.complete()
 	decided.complete()
-	if endedBelow := l.EndedBelow(); endedBelow != 2<<counterBits+1 {
-		t.Errorf("EndedBelow is %#x", endedBelow)
+	if completedBelow := l.EndedBelow(); completedBelow != 2<<counterBits+1 {
+		t.Errorf("EndedBelow is %#x", completedBelow)
 	}
 	l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 1}))
 	l.is("after an earlier recovery's EndedBelow", idle.init(), kerr.CoordinatorLoadInProgress)

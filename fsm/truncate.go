@@ -174,18 +174,16 @@ func compareOffset(c partlog.HashPoint, offset int64) int { return cmp.Compare(c
 
 // truncate removes the partition's log from an offset on.
 //
-// An idempotent producer whose batches are removed got a retriable error for them, or no
-// answer yet. It sends them again with the same sequences. They must be neither duplicates,
-// for they are stored nowhere, nor out of order, which is a fatal error for some clients.
-// So the producer's last sequence goes back to the one before the first removed batch, even
-// if no earlier batch is remembered. Only that batch may come next: if a later one overtook
-// it and was appended, the first could never follow (KAFKA-15591).
+// An idempotent producer whose batches are removed got a retriable error for them, or no response yet. It sends them
+// again with the same sequences. They must be neither duplicates, for they are stored nowhere, nor out of order, which
+// is a fatal error for some clients. So the producer's last sequence goes back to the one before the first removed
+// batch, even if no earlier batch is remembered. Only that batch may come next: if a later one overtook it and was
+// appended, the first could never follow (KAFKA-15591).
 //
-// Repeats of batches below the offset are answered as duplicates while they are remembered,
-// and refused afterwards. If the client gives up the refused batch, it continues in its
-// next epoch from sequence 0 (KIP-360), which is accepted too. A producer with more than
-// five batches in flight may have lost one that is no longer remembered. Then the partition
-// forgets the producer, and accepts any sequence from it.
+// Retries of batches below the offset are acknowledged as duplicates while they are remembered, and rejected
+// afterwards. If the client gives up the refused batch, it continues in its next epoch from sequence 0 (KIP-360), which
+// is accepted too. A producer with more than five batches in flight may have lost one that is no longer remembered.
+// Then the partition forgets the producer, and accepts any sequence from it.
 //
 // Two things are not restored: the order in which producers are forgotten, and those that
 // were forgotten because of a removed batch's producer.

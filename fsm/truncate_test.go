@@ -105,7 +105,7 @@ func TestTruncateTwiceInOneEntry(t *testing.T) {
 	}
 }
 
-// What an idempotent producer may send after its batches were truncated, and the answers.
+// What an idempotent producer may send after its batches were truncated, and the results.
 func TestProducersAfterATruncation(t *testing.T) {
 	type step struct {
 		epoch   int16

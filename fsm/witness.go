@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A witness is a voter without a broker. In a cluster that has one, the Raft logs keep every entry
-// until each broker has it on disk. They do not wait for a node that is excused.
+// A witness is a voter without a broker. In a cluster that has one, the Raft logs keep every entry until each broker
+// has it on disk. An excused node is one that they do not wait for.
 
 // WitnessLevel is the feature level from which the catalog has a witness and excused nodes.
 const WitnessLevel = 8

@@ -29,7 +29,7 @@ type Rule struct {
 	Revision uint64  // Access.Revision at the rule's last change
 	Deleted  bool    // no broker may have it
 	Value    float64 // the quota's value, if it is not deleted
-	Sealed   string  // the user's credential, if it is not deleted
+	Sealed   string  // the user's encrypted credential, if it is not deleted
 }
 
 // Access holds all ACLs, quotas and users of the catalog. It is modified in place: readers copy
@@ -62,7 +62,7 @@ type SealedUser struct {
 	Sealed []byte         `json:"sealed,omitempty"`
 }
 
-// Why a change is refused. Nothing of it is made then.
+// Why a change is rejected. No part of it is applied then.
 var (
 	ErrTooMany   = fmt.Errorf("the catalog holds at most %d ACLs, quotas and SCRAM users", MaxRules)
 	ErrNotFinite = errors.New("a quota is a finite number")

@@ -18,7 +18,7 @@ import (
 //	count      quotas, sorted: kind of the user, user, kind of the client id, client id,
 //	           key, rule
 //	count      from feature level 4 on: users, sorted: name, mechanism (a byte), rule, and the
-//	           sealed credential if the user is not deleted
+//	           encrypted credential if the user is not deleted
 //
 // A rule is its revision and a byte, which is 1 if the rule is deleted. A quota that is not
 // deleted also has 8 bytes with its value, little-endian.

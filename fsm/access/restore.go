@@ -24,8 +24,8 @@ func stays[K comparable](rules map[K]Rule, k K, since uint64) bool {
 	return known && (!r.Deleted || r.Revision > since)
 }
 
-// Missing returns the rules that a Restore would enter. A user that has a credential gets no other: that of the
-// second mechanism would bring an old password back.
+// Missing returns the rules that a Restore would add. A user that has a credential gets no other: that of the second
+// mechanism would bring an old password back.
 func (a *Access) Missing(r Restore) Restore {
 	r.ACLs = slices.DeleteFunc(slices.Clone(r.ACLs), func(acl kafkawire.ACL) bool { return stays(a.ACLs, acl, r.Since) })
 	r.Quotas = slices.DeleteFunc(slices.Clone(r.Quotas), func(c kafkawire.QuotaChange) bool { return c.Delete || stays(a.Quotas, c.Quota, r.Since) })
@@ -36,7 +36,7 @@ func (a *Access) Missing(r Restore) Restore {
 	return r
 }
 
-// Restore enters what is Missing.
+// Restore adds the rules that Missing returns.
 func (a *Access) Restore(r Restore) error {
 	r = a.Missing(r)
 	if err := a.checkSize(r.Len()); err != nil {

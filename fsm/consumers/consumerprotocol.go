@@ -58,7 +58,7 @@ type EpochMember struct {
 	Streams     *StreamsMember // nil unless the group is a streams group
 
 	Epoch      int32
-	Previous   int32        // the epoch before: the member may have missed the answer with Epoch
+	Previous   int32        // the epoch before: the member may have missed the response with Epoch
 	Away       bool         // a static member that left and announced its return
 	Waits      bool         // for partitions that other members have yet to give up
 	Assigned   []partlog.TP // sorted, as are Revoking and Target

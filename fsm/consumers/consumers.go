@@ -43,17 +43,17 @@ type Catalog interface {
 	IsCoordinator(slot int, epoch, proposalNumber int64) bool
 }
 
-// Env is what a command is applied in, or a state is encoded in.
+// Env is the context in which a command is applied or a state is encoded.
 type Env struct {
 	Catalog
 	ClockMs int64            // the replicated clock
 	Stamp   sharestate.Stamp // of the entry
 
-	// What the catalog's feature level has.
+	// What the catalog's feature level allows.
 	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions bool
 }
 
-// Result is the answer to a command.
+// Result is the outcome of a command.
 type Result struct {
 	Code    int16   // Kafka's error code, if the command was refused and changed nothing
 	Message string  // why
@@ -94,14 +94,14 @@ func (s *State) Apply(env Env, args any) (Result, bool) {
 	case *ResumeGeneration:
 		return env.fenced(a.Term, func() Result { return s.resumeGeneration(env, a) }), true
 	case *AlterQueues:
-		return env.fenced(a.Term, func() Result { return s.alterQueues(env, a) }), true
+		return env.fenced(a.Term, func() Result { return s.alterShareOffsets(env, a) }), true
 	case *AlterConfig:
 		return s.alterConfig(env, a), true
 	}
 	return Result{}, false
 }
 
-// fenced applies a leader's decision if it was made in the entry's term.
+// fenced applies a coordinator's decision only if it was made in the entry's Raft term.
 func (env Env) fenced(term uint64, apply func() Result) Result {
 	if !env.IsCurrentTerm(term) {
 		return rejected(kerr.NotCoordinator.Code, "decided in term %d, but the entry has another term", term)

@@ -10,10 +10,9 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// The members of consumer groups. From CoordinatorLevel on the catalog's leader coordinates
-// them. It decides about every request. The state machine stores the decisions. It refuses
-// those of another term, because the next leader may have given the members other answers.
-// Join phases, new member ids and timers exist only on the leader.
+// The members of consumer groups. From CoordinatorLevel on the catalog's leader coordinates them. It decides about
+// every request. The state machine stores the decisions. It refuses those of another term, because the next leader may
+// have given the members other responses. Join phases, new member ids and timers exist only on the leader.
 
 // Generation holds what a consumer group's members agreed on at the end of a join phase. It
 // is replaced, never modified: readers may keep it.

@@ -7,33 +7,33 @@ import (
 	"lockstep/fsm/sharestate"
 )
 
-// A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft
-// groups (package queue). The catalog says which queues it has, and where they begin.
+// A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft groups (package
+// sharestate). The catalog says which share-partitions it has, and where they begin.
 
-// MaxQueues is the most queues that share groups may ask for together. Each has its own copy of its
-// share group's name, and counts once more for each 256 bytes of that.
+// MaxQueues is the most share-partitions that share groups may ask for together. Each has its own copy of its share
+// group's name, and counts once more for each 256 bytes of that.
 const MaxQueues = 100_000
 
-// Undecided is the start of a queue that begins where share.auto.offset.reset says.
+// Undecided is the start offset of a share-partition that follows share.auto.offset.reset.
 const Undecided = -1
 
 // SharedTopics are the topics of a share group, by id.
 type SharedTopics map[uint64]*SharedTopic
 
-// SharedTopic is a topic that a share group has got.
+// SharedTopic is a topic that a share group reads.
 type SharedTopic struct {
 	Stamp      sharestate.Stamp
 	Partitions int32           // that the topic had then
 	Starts     map[int32]Start // that were set since
 }
 
-// Start says where a queue begins, unless it is open with that stamp or a later one.
+// Start is a share-partition's start offset. It is ignored once that is open in this state epoch or a later one.
 type Start struct {
 	Stamp  sharestate.Stamp
 	Offset int64 // or Undecided
 }
 
-// StartOf returns where a partition's queue begins. All of a later partition is new to the share group.
+// StartOf returns a share-partition's start. A partition added later is read from its beginning.
 func (t *SharedTopic) StartOf(partition int32) Start {
 	if start, set := t.Starts[partition]; set {
 		return start
@@ -52,7 +52,7 @@ func (s *State) Shared(group string) SharedTopics {
 	return nil
 }
 
-// StartOf reports false for a queue that the catalog does not have.
+// StartOf reports false for a share-partition that the catalog does not have.
 func (s *State) StartOf(k sharestate.Key) (Start, bool) {
 	if t := s.Shared(k.Group)[k.TP.Topic]; t != nil {
 		return t.StartOf(k.TP.Partition), true
@@ -80,8 +80,8 @@ func (s *State) QueuesFit(c Catalog, group string, topics []uint64) bool {
 	return n <= MaxQueues
 }
 
-// AlterQueues sets where queues of a share group without members begin, or deletes those of some topics.
-// Without Deleted it creates the share group.
+// AlterQueues sets start offsets of an empty share group, or deletes those of some topics. Without Deleted it creates
+// the share group.
 type AlterQueues struct {
 	Term    uint64       `json:"term"`
 	Group   []byte       `json:"group"`
@@ -89,7 +89,7 @@ type AlterQueues struct {
 	Deleted []uint64     `json:"deleted,omitempty"`
 }
 
-// QueueStart is a part of AlterQueues.
+// QueueStart is the start offset of one share-partition.
 type QueueStart struct {
 	TP     partlog.TP `json:"tp"`
 	Offset int64      `json:"offset"` // negative: Undecided
@@ -141,7 +141,7 @@ func (ts SharedTopics) setStart(env Env, at QueueStart) {
 	}
 }
 
-func (s *State) alterQueues(env Env, a *AlterQueues) Result {
+func (s *State) alterShareOffsets(env Env, a *AlterQueues) Result {
 	if len(a.Deleted) > 0 && !s.Has(string(a.Group)) {
 		return rejected(kerr.GroupIDNotFound.Code, "no such share group")
 	}
@@ -161,7 +161,7 @@ func (s *State) alterQueues(env Env, a *AlterQueues) Result {
 	return Result{}
 }
 
-// AdoptQueue stores where a share group stood at a broker, or in a backup. It skips a name that a
+// AdoptQueue stores the start offset that a share group had at a broker, or in a backup. It skips a name that a
 // consumer group has.
 func (s *State) AdoptQueue(env Env, group string, at QueueStart) {
 	if g, _ := s.shareGroup(env, group); g != nil {

@@ -14,8 +14,8 @@ import (
 // The share groups and group configs of a state. A map is a count, then keys and values, sorted by key.
 // The members of share groups are encoded with those of consumer groups.
 //
-//	share groups  map: string name, map: number topic, stamp, number of partitions,
-//	              map: number partition, stamp, start offset plus 1
+//	share groups  map: string name, map: number topic, state epoch, number of partitions,
+//	              map: number partition, state epoch, start offset plus 1
 //	configs       map: string group, map: string name, string value
 
 // ShareGroups returns the topics of each share group.

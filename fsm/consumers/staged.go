@@ -10,9 +10,9 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// A transaction's offsets are staged, and committed by the entry that commits the transaction. They stay
-// until it has ended: so long the partition's offset is unstable. Of two commits the one that was sent
-// later wins, so a commit drops what was staged before it.
+// A transaction's offsets are staged (in Kafka pending), and committed by the entry that commits the transaction. Until
+// it is completed they stay, and the partition's offset is unstable. Of two commits the one that was sent later wins,
+// so a commit drops what was staged before it.
 
 // Staging is what one transaction has staged. It has every consumer group that was added to the
 // transaction. Only this package modifies it.
@@ -79,7 +79,7 @@ func (s *State) Stage(env Env, t Staging, group string, offsets []OffsetToCommit
 	return codes
 }
 
-// Unstage drops the offsets of a transaction that has ended.
+// Unstage drops the offsets of a completed transaction.
 func (s *State) Unstage(t Staging) {
 	for _, offsets := range t {
 		for _, o := range offsets {
@@ -157,6 +157,6 @@ func (s *State) CommitStaged(env Env, t Staging) {
 	}
 }
 
-// Unstable yields the partitions for which a transaction that has not ended has staged a consumer
-// group's offset, in no order.
+// Unstable yields the partitions for which an uncompleted transaction has staged a consumer group's offset, in no
+// order.
 func (s *State) Unstable(group string) iter.Seq[partlog.TP] { return maps.Keys(s.staged[group]) }

@@ -23,46 +23,45 @@ func ProducerID(topic uint64) int64 { return producerBase + int64(topic) }
 // TopicOf returns the topic for which an applier wrote a batch, false if it was no applier, or one
 // that wrote for a transaction.
 func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
-	if id := b.ProducerID(); isCopier(id) || id >= ProducerID(0) && id <= ProducerID(maxTopic) {
-		return uint64((id - producerBase) % copierDistance), true
+	if id := b.ProducerID(); isCopyProducer(id) || id >= ProducerID(0) && id <= ProducerID(maxTopic) {
+		return uint64((id - producerBase) % copyProducerDistance), true
 	}
 	return 0, false
 }
 
-// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, as its
-// copier, or for a transaction.
+// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, as its copy producer, or
+// for a transaction.
 func Foreign(topic uint64, b kafkawire.Batch) string {
-	if pid := ProducerID(topic); b.ProducerID() != pid && b.ProducerID() != copierID(topic) && (b.ProducerID() < brokerProducerBase || !OfTransaction(b)) {
+	if pid := ProducerID(topic); b.ProducerID() != pid && b.ProducerID() != copyProducerID(topic) && (b.ProducerID() < brokerProducerBase || !OfTransaction(b)) {
 		return fmt.Sprintf("was written by producer %d, not by lockstep (%d): something else writes to this broker", b.ProducerID(), pid)
 	}
 	return ""
 }
 
-// Stamp is the applier's epoch and sequence at an offset. The zero value is unknown.
+// Stamp is the applier's producer epoch and sequence at an offset. The zero value is unknown.
 type Stamp struct {
 	Epoch    int16
 	Sequence int32
 	Known    bool
 }
 
-// EpochStart returns the first stamp of an epoch. A broker accepts a producer's new epoch only from
-// sequence 0 on (ProducerAppendInfo.checkSequence), and refuses the old epoch from then on.
+// EpochStart returns sequence 0 of an epoch. A broker accepts a producer's new epoch only from sequence 0 on
+// (ProducerAppendInfo.checkSequence), and refuses the old epoch from then on.
 func EpochStart(epoch int16) Stamp { return Stamp{Epoch: epoch, Known: true} }
 
-// after returns the stamp n sequence numbers later, modulo 2^31.
+// after advances the sequence by n, modulo 2^31.
 func (s Stamp) after(n int64) Stamp {
 	s.Sequence = int32((int64(s.Sequence) + n) & math.MaxInt32)
 	return s
 }
 
-// Adopted returns the stamp that counts for an offset of a log from before its adoption.
+// Adopted returns the epoch and sequence assumed for an offset of a log from before its adoption.
 func Adopted(offset int64) Stamp { return EpochStart(0).after(offset) }
 
-// AsCommitted returns batches of a broker's log as nodes compare them. Other producers
-// wrote the batches below end, before the topic was adopted: these get the applier's
-// identity, and the leader's mark if the broker set their timestamps. A transaction's batch
-// only gets the id of a broker producer. AsCommitted does not change a batch that already has
-// its identity or the copier's, a batch with a wrong checksum, or anything after a batch that
+// AsCommitted returns batches of a broker's log as nodes compare them. Other producers wrote the batches below end,
+// before the topic was adopted: these get the applier's identity, and the leader's LogAppendTime mark if the broker set
+// their timestamps. A transaction's batch only gets the id of a broker producer. AsCommitted does not change a batch
+// that already has its identity or the copy producer's, a batch with a wrong checksum, or anything after a batch that
 // cannot be parsed. It does not write to raw, but the result may alias it.
 func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 	copied := false
@@ -71,7 +70,7 @@ func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 		if err != nil || b.BaseOffset() >= end {
 			break
 		}
-		if needsStamp(topic, end, b) {
+		if needsProducerFields(topic, end, b) {
 			if !copied {
 				raw, copied = slices.Clone(raw), true
 				b = kafkawire.Batch(raw[at : at+len(b)])
@@ -87,8 +86,8 @@ func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 	return raw
 }
 
-func needsStamp(topic uint64, end int64, b kafkawire.Batch) bool {
-	if b.BaseOffset() < 0 || LastOffset(b) >= end || b.ProducerID() == copierID(topic) {
+func needsProducerFields(topic uint64, end int64, b kafkawire.Batch) bool {
+	if b.BaseOffset() < 0 || LastOffset(b) >= end || b.ProducerID() == copyProducerID(topic) {
 		return false
 	}
 	if OfTransaction(b) {

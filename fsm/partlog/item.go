@@ -1,6 +1,7 @@
-// Package partlog owns the rule for what a partition's log holds: its items, who wrote them, and
-// how each moves the offset, the applier's sequence and the hash. The state machine and everything
-// that reads a broker's log walk it through this package, so that they cannot disagree.
+// Package partlog defines what a partition's log holds: its items (batches and transaction markers), their producer
+// ids, and how each advances the offset, the sequence and the hash. Brokers get batches from the applier, under its own
+// producer id and sequence. The state machine and every reader of a broker's log use this package, so that they cannot
+// disagree.
 package partlog
 
 import (
@@ -14,10 +15,9 @@ import (
 // Kind says what an item is. docs/internals/development.md says how to add one.
 type Kind byte
 
-// The kinds of items.
 const (
 	Records       Kind = iota // a batch of clients' records
-	Filler                    // takes offsets that no record has, in one broker's copy
+	Filler                    // an empty batch that fills an offset gap in one broker's replica
 	Transactional             // a batch of clients' records in a transaction
 	Marker                    // commits or aborts a transaction
 
@@ -39,8 +39,8 @@ var traits = [Kinds]struct {
 
 func (k Kind) String() string { return traits[k].name }
 
-// Committed reports whether items of the kind come from the Raft log. The others stand in a copy
-// for what its source no longer had.
+// Committed reports whether items of the kind come from the Raft log. The others replace, in a copied replica, what its
+// source no longer had.
 func (k Kind) Committed() bool { return traits[k].committed }
 
 // Header identifies an item in a log. Every broker must have the same one. Its JSON is in the Raft log.
@@ -51,7 +51,7 @@ type Header struct {
 	Sequence int32   // the applier's, or the transaction's
 	Epoch    int16   // likewise
 	Outcome  Outcome `json:",omitempty"` // of a marker
-	Producer int64   `json:",omitempty"` // the broker producer of a transaction, or the copier; 0: the applier's item
+	Producer int64   `json:",omitempty"` // the broker producer of a transaction, or the copy producer; 0: the applier's item
 }
 
 // Item returns the committed item of which only the header is known.
@@ -76,7 +76,7 @@ func (h Header) Stamp() Stamp {
 	return Stamp{h.Epoch, h.Sequence, true}
 }
 
-// Item is what a log gains at once, and a broker stores as one batch.
+// Item is what a broker stores as one batch.
 type Item struct {
 	Kind Kind
 	Header
@@ -96,7 +96,7 @@ func Of(b kafkawire.Batch) Item {
 	if b.IsFiller() {
 		it.Kind = Filler
 	}
-	if isCopier(b.ProducerID()) {
+	if isCopyProducer(b.ProducerID()) {
 		it.Producer = b.ProducerID()
 	}
 	return it
@@ -140,8 +140,8 @@ func IsComplete(b kafkawire.Batch) bool {
 // (kafkawire.DefaultMaxDecompressedBytes, by default).
 const MaxRecordBytes = 1 << 30
 
-// At returns the position at an offset from the item's base to its end. It has no hash. A
-// transaction's item does not tell the applier's stamp.
+// At returns the position at an offset from the item's base to its end. It has no hash. A transaction's item does not
+// carry the applier's sequence.
 func (it Item) At(offset int64) Position {
 	p := Position{Offset: offset, Next: it.Stamp(), Flat: it.ByCopier()}
 	if traits[it.Kind].sequenced && !p.Flat {

@@ -40,9 +40,8 @@ func (it Item) From(topic uint64, offset int64) (Item, error) {
 	return it.RecordsAt(topic, offset, it.Batch.Codec(), records)
 }
 
-// IsRestOf reports whether the header is that of a part which From makes of another. A log that is not
-// compacted has such a part only at its start: a broker that lost all above its log start begins anew
-// there, also inside a batch.
+// IsRestOf reports whether the header is that of a result of From. A log that is not compacted has such a part only at
+// its start: a broker that lost all above its log start begins anew there, also inside a batch.
 func (h Header) IsRestOf(whole Header) bool {
 	return h.Base > whole.Base && h.End() == whole.End() && h.Outcome == Undecided &&
 		h.Producer == whole.Producer && h.Epoch == whole.Epoch && h.Sequence == whole.sequenceAt(h.Base)

@@ -12,7 +12,7 @@ type Position struct {
 	Offset int64
 	Next   Stamp
 	Hash   uint64 // of the log below Offset; a reader knows for itself whether it began with a true one
-	Flat   bool   // the log below is a copy's flat part, so what is made here is the copier's
+	Flat   bool   // the log below is a copy's flat part, so what is made here is the copy producer's
 }
 
 // HashPoint is a Position that the state machine remembers, so that a reader can check a broker's
@@ -45,8 +45,8 @@ func (p Position) Advance(it Item) Position {
 	return next
 }
 
-// Admits returns an error unless an item with this stamp may come next: it continues the sequence,
-// or begins a later epoch, or has none.
+// Admits returns an error unless an item with this epoch and sequence may come next: it continues the sequence, or
+// begins a later epoch, or has none.
 func (p Position) Admits(s Stamp) error {
 	switch was := p.Next; {
 	case !was.Known, !s.Known, s == was, s.Epoch > was.Epoch && s == EpochStart(s.Epoch):
@@ -58,8 +58,8 @@ func (p Position) Admits(s Stamp) error {
 	}
 }
 
-// Precedes reports whether an applier wrote an item with this stamp at the position or later. A
-// repeated or foreign batch moves the offsets, but not the sequence.
+// Precedes reports whether an applier wrote an item with this epoch and sequence at the position or later. A repeated
+// or foreign batch moves the offsets, but not the sequence.
 func (p Position) Precedes(s Stamp) bool {
 	if s.Epoch != p.Next.Epoch {
 		return s.Epoch > p.Next.Epoch
@@ -77,14 +77,14 @@ func (p Position) Rewind(offset, epochStart int64) (_ Position, newEpochStart in
 	return Position{Offset: offset, Next: p.Next.after(offset - p.Offset)}, epochStart
 }
 
-// Run is offsets that one epoch fills.
+// Run is a range of offsets with one producer epoch.
 type Run struct {
 	From Position
 	To   int64
 }
 
-// Gap returns the runs that lead to a later position. Fillers must carry the stamps that items
-// there had, because a broker accepts no others.
+// Gap returns the runs that lead to a later position. Fillers must carry the epochs and sequences that items there had,
+// because a broker accepts no others.
 func (p Position) Gap(to Position) ([]Run, error) {
 	here, next, n := p.Next, to.Next, to.Offset-p.Offset
 	switch {

@@ -9,14 +9,14 @@ import (
 // runBytes limits a run of records. Otherwise a batch that compressed well could become too large.
 const runBytes = 1 << 20
 
-// Runs passes an item's records from one offset to below another, as runs of consecutive ones: a broker takes
-// no batch with a gap. stamps says that the topic has LogAppendTime.
-func (it Item) Runs(from, to int64, stamps bool, take func(base int64, records []kafkawire.Record) error) error {
+// Runs passes an item's records from one offset to below another, as runs of consecutive ones: a broker takes no batch
+// with a gap. logAppendTime says that the topic has LogAppendTime.
+func (it Item) Runs(from, to int64, logAppendTime bool, take func(base int64, records []kafkawire.Record) error) error {
 	var run []kafkawire.Record
 	var base int64
 	var bytes int
 	var failed error
-	stamped := stamps && it.Batch.LostAppendTime() // the new batches show no sign of compaction
+	lostAppendTime := logAppendTime && it.Batch.LostAppendTime() // the new batches show no sign of compaction
 	err := kafkawire.VisitRecords(it.Batch, MaxRecordBytes, func(r kafkawire.Record) bool {
 		offset := it.Base + int64(r.OffsetDelta)
 		if offset < from || offset >= to {
@@ -28,7 +28,7 @@ func (it Item) Runs(from, to int64, stamps bool, take func(base int64, records [
 		if len(run) == 0 {
 			base = offset
 		}
-		r.Stamped = r.Stamped || stamped
+		r.Stamped = r.Stamped || lostAppendTime
 		run, bytes = append(run, r), bytes+len(r.Payload)
 		return failed == nil
 	})

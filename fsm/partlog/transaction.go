@@ -8,15 +8,15 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A transaction reaches the brokers under an identity of its own, the same in all its partitions: a
-// broker producer, and a turn. Each turn has eight epochs:
+// A transaction reaches the brokers under an identity of its own, the same in all its partitions: a broker producer (a
+// producer id), and a turn (which of that id's transactions it is). Each turn has eight epochs:
 //
 //	                      producer epoch   coordinator epoch
 //	records of turn t     8t
 //	marker, attempt i     8t + 7 - i       8t + i
 //
-// A broker turns down a marker if one of its epochs is below the last. Of two attempts each is lower
-// in one, so the first to land shuts the other out.
+// A broker rejects a marker if one of its epochs is below the last. Of two attempts each is lower in one, so the first
+// to land fences the other.
 const (
 	// Turns is how many transactions a broker producer serves.
 	Turns = 4096
@@ -33,7 +33,7 @@ type Writer struct {
 	Turn     int16 `json:"turn"`
 }
 
-// NewWriter returns the first turn of the broker producer that a number stands for.
+// NewWriter returns the first turn of the broker producer with that number.
 func NewWriter(number uint64) Writer {
 	return Writer{Producer: brokerProducerBase + int64(number%uint64(brokerProducerBase))}
 }

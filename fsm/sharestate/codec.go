@@ -14,19 +14,18 @@ import (
 // Numbers are uvarints, and strings have their length before them.
 //
 //	key     topic, partition, string share group
-//	stamp   recovery number, index
+//	epoch   the state epoch: recovery number, index
 //	runs    count; of each: distance from the end of the one before, length, delivery count
-//	drop    key, stamp, term
+//	drop    key, epoch, term
 //	open    as drop, then the start
-//	settle  as drop, then runs
-//	state   count of queues, sorted by key; of each: key, stamp, start, deleted offsets, runs
+//	update  as drop, then runs
+//	state   count of share-partitions, sorted by key; of each: key, epoch, start, deleted offsets, runs
 
 const (
-	minRunSize   = 3
-	minQueueSize = 8
+	minRunSize            = 3
+	minSharePartitionSize = 8
 )
 
-// AppendTo encodes the stamp.
 func (s Stamp) AppendTo(b []byte) []byte {
 	return binary.AppendUvarint(codec.AppendNumbers(b, int64(s.Recovery)), s.Index)
 }
@@ -102,7 +101,7 @@ func (qs Queues) Size() (n int) {
 	return n
 }
 
-// AppendTo encodes all queues.
+// AppendTo encodes all share-partitions.
 func (qs Queues) AppendTo(b []byte) []byte {
 	all := maps.Collect(qs.All())
 	b = codec.AppendNumbers(b, int64(len(all)))
@@ -116,7 +115,7 @@ func (qs Queues) AppendTo(b []byte) []byte {
 // Read reads what AppendTo wrote. logOf reports false for a partition that is not open.
 func (qs Queues) Read(r *codec.Reader, logOf func(partlog.TP) (Log, bool)) {
 	var last Key
-	for i := range r.Each("queues", minQueueSize) {
+	for i := range r.Each("queues", minSharePartitionSize) {
 		k := readKey(r)
 		q := &Queue{Stamp: ReadStamp(r), Start: r.Int63("start"), Deleted: r.Int63("deleted offsets"), Runs: readRuns(r)}
 		log, open := logOf(k.TP)

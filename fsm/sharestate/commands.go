@@ -7,19 +7,19 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// Key names a queue.
+// Key names a share-partition.
 type Key struct {
 	Group string
 	TP    partlog.TP
 }
 
-// Queues are those of one Raft group, by partition and share group. A partition without any has no entry.
+// Queues are the share-partitions of one Raft group, by partition and share group. No inner map is empty.
 type Queues map[partlog.TP]map[string]*Queue
 
-// Get returns nil if there is no such queue.
+// Get returns nil if there is no such share-partition.
 func (qs Queues) Get(k Key) *Queue { return qs[k.TP][k.Group] }
 
-// All yields the queues in no order.
+// All yields the share-partitions in no order.
 func (qs Queues) All() iter.Seq2[Key, *Queue] {
 	return func(yield func(Key, *Queue) bool) {
 		for tp, ofPartition := range qs {
@@ -52,31 +52,31 @@ type Head struct {
 // Header implements Command.
 func (h *Head) Header() *Head { return h }
 
-// Command is Open, Settle or Drop.
+// Command is Open, Update or Drop.
 type Command interface {
 	Header() *Head
 	Body() []byte
 }
 
-// Open creates a queue, or replaces one with an older stamp. A Start outside the log means its nearer end.
+// Open creates a share-partition, or replaces one of an older state epoch. Start is clamped to the log.
 type Open struct {
 	Head
 	Start int64
 }
 
-// Settle raises counts. The start moves over what is done.
+// Settle raises delivery counts, and advances the start offset past what is done.
 type Settle struct {
 	Head
 	Runs []Run // in order, without overlap
 }
 
-// Drop deletes a queue.
+// Drop deletes a share-partition.
 type Drop struct{ Head }
 
 var (
-	errOtherTerm  = errors.New("it was decided in another term")
-	errOtherStamp = errors.New("the queue was reset or deleted")
-	errBeyondLog  = errors.New("it names offsets beyond the log end offset")
+	errOtherTerm       = errors.New("it was decided in another term")
+	errOtherStateEpoch = errors.New("the queue was reset or deleted")
+	errBeyondLog       = errors.New("it names offsets beyond the log end offset")
 )
 
 // Apply applies a command of an entry with that term. After an error nothing has changed.
@@ -93,7 +93,7 @@ func (qs Queues) Apply(term uint64, log Log, c Command) error {
 		return nil
 	}
 	if q == nil || q.Stamp != h.Stamp {
-		return errOtherStamp
+		return errOtherStateEpoch
 	}
 	switch c := c.(type) {
 	case *Settle:
@@ -109,7 +109,7 @@ func (qs Queues) Apply(term uint64, log Log, c Command) error {
 	return nil
 }
 
-// Fit keeps a partition's queues within its log, after that has lost its beginning or its end.
+// Fit clamps a partition's share-partitions to its log, after a deletion of records or a truncation.
 func (qs Queues) Fit(tp partlog.TP, log Log) {
 	for _, q := range qs[tp] {
 		q.raiseStart(log.Start)

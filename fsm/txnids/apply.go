@@ -11,7 +11,7 @@ type Topics interface {
 	ReplacesIn(*TransactionalID, partlog.TP) bool
 }
 
-// Env is what a command is applied in, or a state is encoded in.
+// Env is the context in which a command is applied or a state is encoded.
 type Env struct {
 	consumers.Env // it has the replicated clock, and is for the staged offsets
 	Consumers     *consumers.State
@@ -22,14 +22,14 @@ type Env struct {
 	Seed     uint64 // makes the broker producers differ from those of other clusters
 
 	KeepsTimeouts bool // the feature level lets an id remember that its transaction timed out
-	HandedOver    bool // transactional producers came with a broker
+	HandedOver    bool // transactional producers were taken over from a broker
 }
 
-// Result is the answer to a command.
+// Result is the outcome of a command.
 type Result struct {
 	Code          int16   // Kafka's, for the client
 	Codes         []int16 // StageOffsets: for each offset, if Code is 0
-	ProducerEpoch         // InitProducer, and a DecideTransaction that raises
+	ProducerEpoch         // InitProducer, and a DecideTransaction that bumps the epoch
 	Forgotten     int     // transactional ids
 	Changed       bool    // a decision, or a step of the coordinator, was no repeat
 }

@@ -14,14 +14,14 @@ import (
 //
 // The catalog's transactions in a state, from TransactionLevel on:
 //
-//	on, why off, settled recovery number, last number, order of the last staged offset
+//	on, why off, finished recovery number, last number, order of the last staged offset
 //	differences, and the clock of the last one
-//	count of ids: those with an unended transaction by number, then the others by their last use; each:
+//	count of ids: those with an uncompleted transaction by number, then the others by their last use; each:
 //	  name, producer id, epoch, both plus 1 of who may ask again, recovery number, timeout, clock of its last use
 //	  for requests, then for offsets: index, and unless it is 0 the connection (8 bytes)
 //	  state, twice its Handover plus 1 if it has had a transaction, plus 64 if that has timed out;
 //	  then number, broker producer, turn, outcome
-//	  if that has not ended: time of its begin, partitions, staged offsets: see consumers/stagedcodec.go
+//	  if that is not completed: time of its begin, partitions, staged offsets: see consumers/stagedcodec.go
 
 const (
 	minTransactionalIDSize = 13
@@ -111,8 +111,8 @@ func ReadStageOffsets(r *codec.Reader) *StageOffsets {
 func (ts *Transactions) AppendTo(b []byte, env Env) []byte {
 	b = codec.AppendNumbers(codec.AppendString(append(b, codec.Flag(ts.On)), ts.WhyOff), int64(ts.Settled), int64(ts.lastNumber), int64(env.Consumers.LastStaged))
 	b = codec.AppendNumbers(codec.AppendStrings(b, ts.Differences), ts.differencesMs, int64(len(ts.byName)))
-	for t := range idsOf(&ts.unended) {
-		b = t.appendUnended(t.appendTo(b), env)
+	for t := range idsOf(&ts.uncompleted) {
+		b = t.appendUncompleted(t.appendTo(b), env)
 	}
 	for t := range idsOf(&ts.idle) {
 		b = t.appendTo(b)
@@ -135,7 +135,7 @@ func (t *TransactionalID) appendTo(b []byte) []byte {
 	return b
 }
 
-func (t *TransactionalID) appendUnended(b []byte, env Env) []byte {
+func (t *TransactionalID) appendUncompleted(b []byte, env Env) []byte {
 	return t.offsets.AppendTo(appendTransactionPartitions(codec.AppendNumbers(b, t.BeganMs), t.Partitions), env.Env)
 }
 
@@ -153,7 +153,7 @@ func (ts *Transactions) Read(r *codec.Reader, env Env) {
 			if t.Current.Number <= last || ts.idle.Len() > 0 {
 				r.Fail("transaction %d is out of order", t.Current.Number)
 			}
-			t.readUnended(r, env)
+			t.readUncompleted(r, env)
 			last, staged = t.Current.Number, append(staged, t.offsets)
 		}
 		if ts.byName[t.Name] != nil {
@@ -191,8 +191,7 @@ func readTransactionalID(r *codec.Reader, env Env, lastNumber uint64) *Transacti
 	return t
 }
 
-// readUnended reads what appendUnended wrote.
-func (t *TransactionalID) readUnended(r *codec.Reader, env Env) {
+func (t *TransactionalID) readUncompleted(r *codec.Reader, env Env) {
 	t.BeganMs, t.Partitions = r.Int63("begin of a transaction"), readTransactionPartitions(r)
 	for i := 1; i < len(t.Partitions); i++ {
 		if t.Partitions[i-1].Compare(t.Partitions[i]) >= 0 {

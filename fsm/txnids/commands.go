@@ -10,13 +10,13 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// The catalog's commands about transactions. The state machine judges a client's request by itself, so
-// these need no term. Its answer is Result.Code, as Kafka's coordinator gives it.
+// The catalog's commands about transactions. The state machine validates a client's request by itself, so these need no
+// term. Result.Code is the error that Kafka's coordinator would return.
 
 // MaxTransactionGroups is the most consumer groups in one transaction.
 const MaxTransactionGroups = 1024
 
-// lastEpoch is given to no client: it is left for fencing the one before.
+// lastEpoch is given to no client: it is reserved for fencing the epoch before it.
 const lastEpoch = math.MaxInt16
 
 // Requester is who sends a request about a transaction, and on which connection.
@@ -44,7 +44,7 @@ type AddToTransaction struct {
 	Groups     []string
 }
 
-// StageOffsets is TxnOffsetCommit, after the coordinator of consumer groups has judged the member.
+// StageOffsets is TxnOffsetCommit, after the coordinator of consumer groups has validated the member.
 type StageOffsets struct {
 	Requester
 	Term    uint64 // Raft's term in which it did
@@ -56,10 +56,10 @@ type StageOffsets struct {
 type DecideTransaction struct {
 	Requester
 	Commit bool
-	// Raises says that the producer takes its next epoch from the answer, as in Kafka's second protocol. It
-	// needs Env.HandedOver, and so WitnessLevel.
+	// Raises says that the response bumps the producer's epoch, as in transaction protocol V2 (KIP-890). It needs
+	// Env.HandedOver, and so WitnessLevel.
 	Raises bool
-	Unused int64 // a producer id, if it raises an epoch that is exhausted
+	Unused int64 // a new producer id, in case the epoch is exhausted
 }
 
 // AbortTransaction aborts a transaction if it is still open, and fences its producer.
@@ -169,11 +169,10 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	return r
 }
 
-// admit returns the transactional id of a request that counts.
+// admit returns the transactional id of a request, unless it must be rejected.
 //
-// A request does not name its transaction, so a delayed one would change the next. But it comes on a
-// connection that its client has left. So only the connection of the last request counts, or one that
-// was accepted since.
+// A request does not name its transaction, so a delayed one would change the next. But it comes on a connection that
+// its client has abandoned. So only the connection of the last request is admitted, or one that was accepted since.
 func (ts *Transactions) admit(env Env, by *Requester, stages bool) (*TransactionalID, *kerr.Error) {
 	t := ts.byName[by.ID]
 	switch {
@@ -227,7 +226,7 @@ func (a *AddToTransaction) applyTo(env Env, ts *Transactions) Result {
 		t.offsets.Add(group)
 	}
 	if a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0 {
-		t.Handover = 0 // it speaks the first protocol
+		t.Handover = 0 // it uses transaction protocol V1
 	}
 	return Result{}
 }
@@ -237,7 +236,7 @@ func (a *AddToTransaction) check(env Env, ts *Transactions, t *TransactionalID) 
 		return kerr.ConcurrentTransactions
 	}
 	for _, tp := range a.Partitions {
-		// A partition that opened after the end had passed its group would never get a marker.
+		// A partition that opened after its Raft group had applied the transaction's end would never get a marker.
 		if !env.Topics.HasOpened(tp) {
 			return kerr.UnknownTopicOrPartition
 		}
@@ -305,8 +304,8 @@ func (a *DecideTransaction) decide(env Env, t *TransactionalID) Result {
 	if a.Commit {
 		outcome = partlog.Commit
 	}
-	switch r, answered := t.decideHandedOver(a); {
-	case answered:
+	switch r, handled := t.decideHandedOver(a); {
+	case handled:
 		return r
 	case t.State == TransactionOpen:
 		if t.State, t.Outcome = TransactionEnding, outcome; a.Commit {

@@ -2,31 +2,31 @@ package txnids
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// The transactional producers of a broker go on when a node takes its place.
+// A broker's transactional producers continue when a node takes its place.
 
 // Handover is what is special about a transactional producer that began with a broker's own
 // coordinator. The bits are in the Raft log and in snapshots.
 type Handover uint8
 
 const (
-	// AddsNothing says that it may write without adding partitions first. That is Kafka's second
-	// protocol, and a running client may never leave it. There the end of each transaction raises the epoch.
+	// AddsNothing marks a producer of transaction protocol V2 (KIP-890), which a running client may never leave: it
+	// writes without AddPartitionsToTxn, and each EndTxn bumps its epoch.
 	AddsNothing Handover = 1 << iota
-	// Interrupted says that it believes in a transaction that was aborted. It learns that from its
-	// commit: that is the one place where every client takes an error without giving up.
+	// Interrupted marks one that does not know that its transaction was aborted. Its commit gets the error: only there
+	// does every client survive one.
 	Interrupted
-	// Committed says that its last transaction was committed. It may ask for that again.
+	// Committed marks one whose last transaction was committed. It may retry that EndTxn.
 	Committed
-	// EpochAhead says that the end of its last transaction raised the epoch, and it may not know.
+	// EpochAhead marks one whose last EndTxn bumped the epoch, and that may have missed the response.
 	EpochAhead
-	// Aborted says that it has aborted in the first protocol. It may ask for that again.
+	// Aborted marks one that has aborted in protocol V1. It may retry that EndTxn.
 	Aborted
 
 	allHandovers = Aborted<<1 - 1
 )
 
-// Unasked is the connection of an AddToTransaction that the coordinator makes for a batch or offsets of
-// a producer that adds nothing. No client has it.
+// Unasked is the connection id of an AddToTransaction that the coordinator makes on behalf of an AddsNothing producer.
+// No client has it.
 const Unasked = 1<<64 - 1
 
 // AdoptTransactionalIDs adds the ids of a broker's coordinator. Known ones stay as they are.
@@ -35,7 +35,7 @@ type AdoptTransactionalIDs struct {
 	MaxIDs int32                    `json:"max_ids"`
 }
 
-// AdoptedTransactionalID is one of them.
+// AdoptedTransactionalID is a transactional id as the broker's coordinator had it.
 type AdoptedTransactionalID struct {
 	Name      []byte   `json:"name"`
 	Producer  int64    `json:"producer"`
@@ -59,8 +59,8 @@ func (a *AdoptTransactionalIDs) applyTo(env Env, ts *Transactions) (r Result) {
 	return r
 }
 
-// recognize settles which of two epochs the producer has, by its first request. Only the end of a
-// commit may come again with the older one: it has sent everything else.
+// recognize decides by a producer's first request which of two epochs it has. After a commit, only a retried EndTxn may
+// have the older one.
 func (t *TransactionalID) recognize(p ProducerEpoch, ends bool) {
 	if t == nil || t.Handover&EpochAhead == 0 || p.Producer != t.Producer || p.Epoch < 0 {
 		return
@@ -78,16 +78,15 @@ func (t *TransactionalID) recognize(p ProducerEpoch, ends bool) {
 	t.Handover &^= EpochAhead
 }
 
-// beginAgain notes an InitProducerId. A successor names no producer, and has never seen the broker's
-// coordinator.
+// beginAgain notes an InitProducerId. A new instance names no producer id, and has never seen the broker's coordinator.
 func (t *TransactionalID) beginAgain(named ProducerEpoch) {
 	if t.Handover &= AddsNothing; named == NoProducer {
 		t.Handover = 0
 	}
 }
 
-// decideHandedOver answers an EndTxn that means something else for such a producer.
-func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r Result, answered bool) {
+// decideHandedOver handles the EndTxn requests that differ for a producer with a Handover.
+func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r Result, handled bool) {
 	switch {
 	case a.Commit && t.Handover&Interrupted != 0:
 		return refusal(kerr.UnknownProducerID), true // abortable for every client
@@ -98,12 +97,12 @@ func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r Result, answ
 	case t.Handover == 0 || t.Handover&Committed != 0:
 		return r, false
 	}
-	// It keeps its epoch, so a late batch must not begin a transaction. It speaks the first protocol.
+	// It keeps its epoch, so a late batch must not begin a transaction. It uses protocol V1.
 	t.Handover = Aborted
 	return r, t.State == TransactionEmpty
 }
 
-// raise gives the producer its next epoch, which fences all that is late of the transaction that it ends.
+// raise bumps the producer's epoch, which fences late requests of the transaction that it ends.
 func (t *TransactionalID) raise(a *DecideTransaction) {
 	if t.before, t.Handover = t.ProducerEpoch, AddsNothing; a.Commit {
 		t.Handover |= Committed

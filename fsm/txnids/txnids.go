@@ -20,10 +20,10 @@ type TransactionState byte
 
 // The states. Their numbers are in snapshots.
 const (
-	TransactionEmpty  TransactionState = iota // the producer has not begun one
-	TransactionOpen                           // it takes partitions, records and offsets
-	TransactionEnding                         // it has an outcome, and its markers are being written
-	TransactionEnded                          // the broker of each partition's leader has the marker
+	TransactionEmpty  TransactionState = iota // Kafka's Empty
+	TransactionOpen                           // Ongoing: it takes partitions, records and offsets
+	TransactionEnding                         // PrepareCommit, PrepareAbort: its markers are being written
+	TransactionEnded                          // CompleteCommit, CompleteAbort: the broker of each partition's leader has the marker
 )
 
 // MaxTransactionalID is the longest transactional id, in bytes: the limit of Kafka's strings.
@@ -50,7 +50,7 @@ type ProducerEpoch struct {
 // Exhausted reports whether the producer needs another id in place of its next epoch.
 func (p ProducerEpoch) Exhausted() bool { return p.Epoch >= lastEpoch-1 }
 
-// NoProducer is what a client names that has no producer id yet.
+// NoProducer is what a client without a producer id sends.
 var NoProducer = ProducerEpoch{-1, -1}
 
 // TransactionalID is what the catalog keeps of a transactional id. It is modified in place: readers
@@ -64,28 +64,28 @@ type TransactionalID struct {
 	State      TransactionState
 	Current    partlog.Transaction // or the last one; zero if there was none
 	Outcome    partlog.Outcome     // of Current
-	BeganMs    int64               // the coordinator's time of day, while Current has not ended
-	Partitions []partlog.TP        // sorted, until Current has ended; replaced, never modified
+	BeganMs    int64               // the coordinator's time of day, while Current is not completed
+	Partitions []partlog.TP        // sorted, until Current is completed; replaced, never modified
 
-	before   ProducerEpoch // who may ask for ProducerEpoch again; NoProducer if nobody
-	timedOut bool          // before has lost its transaction by the timeout, and has not heard of it; from MajorityLevel on
+	before   ProducerEpoch // the previous epoch, which may retry to get ProducerEpoch; or NoProducer
+	timedOut bool          // the transaction of before timed out, and its producer does not know; from MajorityLevel on
 	recovery int16         // the recovery number when the producer was given out
 	usedMs   int64
 	requests lastRequest
 	staging  lastRequest // clients send offsets on another connection
 
 	offsets consumers.Staging
-	place   *list.Element // in unended or in idle
+	place   *list.Element // in uncompleted or in idle
 }
 
-// lastRequest is the connection of the last request that counted, and the index of its entry.
+// lastRequest is the connection of the last request that was admitted, and the index of its entry.
 type lastRequest struct{ connection, index uint64 }
 
 func (l lastRequest) admits(connection, accepted uint64) bool {
 	return connection == l.connection || accepted >= l.index
 }
 
-// Counts reports whether a request other than TxnOffsetCommit would count on a connection: see admit.
+// Counts reports whether a request other than TxnOffsetCommit would be admitted on a connection: see admit.
 func (t *TransactionalID) Counts(connection, accepted uint64) bool {
 	return t.requests.admits(connection, accepted)
 }
@@ -95,7 +95,7 @@ func (t *TransactionalID) LacksOffsets() bool {
 	return t.State == TransactionOpen && t.offsets.LacksOffsets()
 }
 
-// Unended reports whether the transaction is open or ending.
+// Unended reports whether the transaction is open or prepared.
 func (t *TransactionalID) Unended() bool {
 	return t.State == TransactionOpen || t.State == TransactionEnding
 }
@@ -110,12 +110,12 @@ type Transactions struct {
 	Differences   []string
 	differencesMs int64 // when the last one was added
 
-	lastNumber uint64
-	byName     map[string]*TransactionalID
-	nameBytes  int
-	byNumber   map[uint64]*TransactionalID // the unended ones
-	unended    list.List                   // by ascending number
-	idle       list.List                   // all others, the longest unused first
+	lastNumber  uint64
+	byName      map[string]*TransactionalID
+	nameBytes   int
+	byNumber    map[uint64]*TransactionalID // the uncompleted ones
+	uncompleted list.List                   // by ascending number
+	idle        list.List                   // all others, the longest unused first
 }
 
 // New returns a state without transactional ids.
@@ -138,11 +138,11 @@ func (ts *Transactions) Named(id string) *TransactionalID { return ts.byName[id]
 // All yields the transactional ids in no order.
 func (ts *Transactions) All() iter.Seq[*TransactionalID] { return maps.Values(ts.byName) }
 
-// Unended yields the ids with an open or ending transaction, the oldest first.
-func (ts *Transactions) Unended() iter.Seq[*TransactionalID] { return idsOf(&ts.unended) }
+// Unended yields the ids with an open or prepared transaction, the oldest first.
+func (ts *Transactions) Unended() iter.Seq[*TransactionalID] { return idsOf(&ts.uncompleted) }
 
-// Count returns the number of transactional ids, and of their open or ending transactions.
-func (ts *Transactions) Count() (ids, unended int) { return len(ts.byName), len(ts.byNumber) }
+// Count returns the number of transactional ids, and of their open or prepared transactions.
+func (ts *Transactions) Count() (ids, uncompleted int) { return len(ts.byName), len(ts.byNumber) }
 
 func idsOf(l *list.List) iter.Seq[*TransactionalID] {
 	return func(yield func(*TransactionalID) bool) {
@@ -151,9 +151,9 @@ func idsOf(l *list.List) iter.Seq[*TransactionalID] {
 	}
 }
 
-// EndedBelow returns the lowest number that has not ended, at the group's recovery number.
+// EndedBelow returns the lowest transaction number that is not completed, at the group's recovery number.
 func (ts *Transactions) EndedBelow(recovery int16) uint64 {
-	if e := ts.unended.Front(); e != nil {
+	if e := ts.uncompleted.Front(); e != nil {
 		return e.Value.(*TransactionalID).Current.Number
 	}
 	return ts.nextTransaction(recovery)
@@ -189,13 +189,13 @@ func (ts *Transactions) add(t *TransactionalID) {
 	ts.byName[t.Name] = t
 	ts.nameBytes += len(t.Name)
 	if t.Unended() {
-		ts.byNumber[t.Current.Number], t.place = t, ts.unended.PushBack(t)
+		ts.byNumber[t.Current.Number], t.place = t, ts.uncompleted.PushBack(t)
 	} else {
 		t.place = ts.idle.PushBack(t)
 	}
 }
 
-// use puts off the time at which an id is forgotten.
+// use postpones the time at which an id is forgotten.
 func (ts *Transactions) use(t *TransactionalID, clockMs int64) {
 	if t.usedMs = clockMs; !t.Unended() {
 		ts.idle.MoveToBack(t.place)
@@ -231,21 +231,21 @@ func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int6
 	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
 	t.Handover &^= Committed | Aborted
 	ts.idle.Remove(t.place)
-	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.unended.PushBack(t)
+	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.uncompleted.PushBack(t)
 }
 
-// fence aborts the open transaction against its producer's will. heir may ask for the next epoch.
+// fence aborts the open transaction and bumps the epoch. heir may ask for the new epoch.
 func (t *TransactionalID) fence(heir ProducerEpoch) {
 	t.State, t.Outcome, t.before = TransactionEnding, partlog.Abort, heir
 	t.Epoch++ // no transaction begins in the last epoch
 }
 
-// end notes that an ending transaction has its markers.
+// end notes that a prepared transaction has its markers.
 func (ts *Transactions) end(env Env, t *TransactionalID) {
 	env.Consumers.Unstage(t.offsets)
 	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionEnded, 0, nil, nil, env.ClockMs
 	delete(ts.byNumber, t.Current.Number)
-	ts.unended.Remove(t.place)
+	ts.uncompleted.Remove(t.place)
 	t.place = ts.idle.PushBack(t)
 }
 

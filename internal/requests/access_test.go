@@ -60,7 +60,7 @@ func TestAccessFromEveryNode(t *testing.T) {
 	})
 }
 
-// A change is answered when the local broker has it, not earlier.
+// A change is acknowledged when the local broker has it, not earlier.
 func TestAccessIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,12 +13,12 @@ import (
 	"lockstep/transport"
 )
 
-// askAccessFor bounds each of the two ways of AccessCurrent.
+// askAccessFor bounds each of AccessCurrent's two attempts: the leader, then the other nodes.
 const askAccessFor = 2 * time.Second
 
-// AccessCurrent returns nil if this node's catalog has every change of ACLs, quotas and users that was
-// acknowledged before the call. A node that cannot reach the catalog's leader asks through the others.
-// So it keeps serving across a cut link for as long as nothing of that changes. Any goroutine.
+// AccessCurrent returns nil if this node's catalog has every change of ACLs, quotas and users that was acknowledged
+// before the call. A node that cannot reach the catalog's leader asks through the others. So it keeps serving across a
+// cut link for as long as nothing of that changes. Safe for concurrent use.
 func (c *Requests) AccessCurrent(ctx context.Context) error {
 	direct, cancel := context.WithTimeout(ctx, askAccessFor)
 	defer cancel()
@@ -28,14 +28,14 @@ func (c *Requests) AccessCurrent(ctx context.Context) error {
 	}
 	ctx, enough := context.WithTimeout(ctx, askAccessFor)
 	defer enough()
-	answers := watch.Gather(raftnode.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
+	results := watch.Gather(raftnode.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
 		err := c.compareAccess(ctx, id)
 		if err == nil {
 			enough()
 		}
 		return err
 	})
-	for _, why := range answers {
+	for _, why := range results {
 		if why == nil {
 			return nil
 		}
@@ -46,14 +46,14 @@ func (c *Requests) AccessCurrent(ctx context.Context) error {
 
 // compareAccess returns nil if this node has the revision that a majority confirms to another one.
 func (c *Requests) compareAccess(ctx context.Context, id int32) error {
-	answer, err := c.node.Call(ctx, id, transport.MethodAccessRevision, nil)
+	response, err := c.node.Call(ctx, id, transport.MethodAccessRevision, nil)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask node %d: %w", id, err)
-	case len(answer) != 8:
-		return fmt.Errorf("node %d responds with %d bytes in place of a revision", id, len(answer))
+	case len(response) != 8:
+		return fmt.Errorf("node %d responds with %d bytes in place of a revision", id, len(response))
 	}
-	if theirs, own := binary.BigEndian.Uint64(answer), c.accessRevision(); own < theirs {
+	if theirs, own := binary.BigEndian.Uint64(response), c.accessRevision(); own < theirs {
 		return fmt.Errorf("node %d has revision %d of ACLs, quotas and users, and this node has %d", id, theirs, own)
 	}
 	return nil
@@ -64,7 +64,7 @@ func (c *Requests) accessRevision() (revision uint64) {
 	return revision
 }
 
-// handleAccessRevision answers transport.MethodAccessRevision.
+// handleAccessRevision serves transport.MethodAccessRevision.
 func (c *Requests) handleAccessRevision(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
 	if err := c.CatalogCurrent(ctx); err != nil {
 		return nil, err

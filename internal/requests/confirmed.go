@@ -57,8 +57,8 @@ func (c *Requests) ConfirmLeader(ctx context.Context, group uint32) error {
 	return check.wait(ctx, c.ctx.Done())
 }
 
-// confirmLeader asks a majority whether this node leads a group. After a suspension the node
-// serves nothing until all its leaderships count as confirmed.
+// confirmLeader asks a majority whether this node leads a group. After the process was suspended, the node serves
+// nothing until all its leaderships count as confirmed.
 func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()

@@ -96,8 +96,8 @@ func TestTransferEndsTheLease(t *testing.T) {
 	})
 }
 
-// A follower may vote for another leader while its answer is on the way. So only answers to later
-// requests confirm a leader, and here no later request arrives.
+// A follower may vote for another leader while its response is on the way. So only responses to later requests confirm
+// a leader, and here no later request arrives.
 func TestAnswersOnTheirWayConfirmNoLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

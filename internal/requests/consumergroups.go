@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// idleAfter is how long a consumer group without a committed generation counts as occupied
-	// after the last sign of a member. Offsets are kept longer by the same time.
+	// idleAfter is how long a consumer group without a committed generation counts as non-empty after the last sign of
+	// a member. Offsets are kept longer by the same time.
 	idleAfter = 30 * time.Minute
 	// expireEvery is how often the catalog's leader lets offsets expire.
 	expireEvery = time.Minute

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// deadlineStep is how much later than its deadline a batch may be answered. Batches whose
-// deadlines are that close share a timer.
+// deadlineStep is how much later than its deadline a batch may time out. Batches whose deadlines are that close share a
+// timer.
 const deadlineStep = 10 * time.Millisecond
 
 // deadlines expires batches. Any goroutine may call its methods.
@@ -21,7 +21,7 @@ type deadlines struct {
 type step struct {
 	number  int64
 	timer   *time.Timer
-	appends []*pendingAppend // nil where one has its answer
+	appends []*pendingAppend // nil once it has its response
 	open    int
 }
 

@@ -9,7 +9,7 @@ import (
 	"lockstep/proxy"
 )
 
-// ForClients returns a coordinator as the client side knows it, nil for nil.
+// ForClients adapts a coordinator to the proxy's interface. It returns nil for nil.
 func ForClients(c *coordinator.Coordinator) proxy.Coordinator {
 	if c == nil {
 		return nil
@@ -19,13 +19,13 @@ func ForClients(c *coordinator.Coordinator) proxy.Coordinator {
 
 type forClients struct{ *coordinator.Coordinator }
 
-func (c forClients) Join(req *kmsg.JoinGroupRequest, from proxy.Sender, answer func(*kmsg.JoinGroupResponse)) {
-	c.Coordinator.Join(req, coordinator.Client(from), answer)
+func (c forClients) Join(req *kmsg.JoinGroupRequest, from proxy.Sender, respond func(*kmsg.JoinGroupResponse)) {
+	c.Coordinator.Join(req, coordinator.Client(from), respond)
 }
 
 func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from proxy.Sender, visible func([]string) ([]string, int16),
-	answer func(*kmsg.ConsumerGroupHeartbeatResponse)) {
-	h := &coordinator.EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: coordinator.Client(from), Answer: answer}
+	respond func(*kmsg.ConsumerGroupHeartbeatResponse)) {
+	h := &coordinator.EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: coordinator.Client(from), Respond: respond}
 	if !c.Match(h) {
 		return
 	}
@@ -34,7 +34,7 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 		if h.Matches.Topics, code = visible(h.Matches.Topics); code != 0 {
 			resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 			resp.ErrorCode = code
-			answer(resp)
+			respond(resp)
 			return
 		}
 	}
@@ -60,8 +60,8 @@ func (c forClients) DeleteOffsets(group string, topics []proxy.TopicOffsets, don
 	c.Coordinator.DeleteOffsets(group, offsets, done)
 }
 
-func (c forClients) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from proxy.Sender, answer func(*kmsg.ShareGroupHeartbeatResponse)) {
-	c.Coordinator.ShareHeartbeat(req, coordinator.Client(from), answer)
+func (c forClients) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from proxy.Sender, respond func(*kmsg.ShareGroupHeartbeatResponse)) {
+	c.Coordinator.ShareHeartbeat(req, coordinator.Client(from), respond)
 }
 
 func (c forClients) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from proxy.Sender) (resp *kmsg.StreamsGroupHeartbeatResponse, missing []kmsg.CreateTopicsRequestTopic) {
@@ -70,7 +70,7 @@ func (c forClients) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, fro
 		resp, missing = r, topics
 		close(done)
 	})
-	<-done // the coordinator answers also when it ends
+	<-done // the coordinator also responds when it ends
 	return resp, missing
 }
 
@@ -81,5 +81,5 @@ func (c forClients) AlterQueues(group string, starts map[proxy.TopicPartition]in
 	}
 	done := make(chan *proxy.KafkaError, 1)
 	c.Coordinator.AlterQueues(a, func(code int16, message string) { done <- proxy.ReadError(code, &message) })
-	return <-done // the coordinator answers also when it ends
+	return <-done // the coordinator also responds when it ends
 }

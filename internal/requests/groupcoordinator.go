@@ -113,8 +113,7 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 	if c.coordinator.term == leading.Term {
 		ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 		defer cancel()
-		// An entry behind all proposals of the previous coordinator: when it is committed, they
-		// are decided.
+		// A barrier: once it is committed, all proposals of the previous coordinator are decided.
 		if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindTouchGroups, consumers.TouchGroups{}); err != nil {
 			return err
 		}

@@ -11,24 +11,24 @@ import (
 	"lockstep/proxy"
 )
 
-// If a broker permanently refuses a topic, the topic has no leader. So all brokers are asked
-// before the topic is created. If it gets no leaders they are asked again, because some may not
-// have answered, or have changed since. If one then refuses the topic, it is deleted again.
+// If a broker permanently refuses a topic, the topic has no leader. So all brokers are asked before the topic is
+// created. If it gets no leaders they are asked again, because some may not have responded, or have changed since. If
+// one then refuses the topic, it is deleted again.
 
 const (
-	// guardTimeout bounds the questions to the brokers before a topic is created.
+	// guardTimeout bounds the checks with the brokers before a topic is created.
 	guardTimeout = 2 * time.Second
 	// leaderlessFor is how long a new topic may have no leaders before the brokers are asked
 	// again.
 	leaderlessFor = 3 * time.Second
-	// fewLeaderless is how many partitions brokers open in a moment. If more have no leader,
-	// the creator of a topic does not wait for its leaders.
+	// fewLeaderless is how many partitions brokers create quickly. If more have no leader, CreateTopics does not wait
+	// for leaders.
 	fewLeaderless = 100
 )
 
-// checkBrokersTake refuses a topic that a broker would refuse. It also refuses a name under
-// which a broker holds records from before Lockstep: the client would not expect them to be
-// kept aside. Brokers that do not answer in time are ignored, once they have been surveyed.
+// checkBrokersTake refuses a topic that a broker would refuse. It also refuses a name under which a broker holds
+// records from before Lockstep: the client would not expect them to be kept aside. Brokers that do not respond in time
+// are ignored, once their topics were first listed.
 func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) error {
 	if c.topics == nil || c.node.TopicNamed(spec.Name) != nil {
 		return nil
@@ -43,16 +43,16 @@ func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) e
 	return nil
 }
 
-// awaitDecided waits until a new topic's groups have it: then it is decided, and brokers get it in
-// their own time. If they have little to do, it also waits a moment for the leaders, which spares
-// the client a retry. If a broker turns out to refuse the topic, it is deleted again.
+// awaitDecided waits until a new topic's groups have it: then it is decided, and brokers get it in their own time. If
+// they are not busy, it also waits a moment for the leaders, which spares the client a retry. If a broker turns out to
+// refuse the topic, it is deleted again.
 func (c *Requests) awaitDecided(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
 	if err := c.AwaitPartitions(ctx, id, spec.Name, int(spec.Partitions)); err != nil {
 		return err
 	}
 	led, wait := false, leaderlessFor
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/2) // the answer must come before the client gives up
+		wait = min(wait, time.Until(deadline)/2) // respond before the client times out
 	}
 	moment, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -81,7 +81,7 @@ func (c *Requests) awaitDecided(ctx context.Context, id uint64, spec proxy.Topic
 	}
 }
 
-// removeIfRefused deletes a new topic if a broker refuses it, also if the client has its answer.
+// removeIfRefused deletes a new topic if a broker refuses it, also if the client has its response.
 func (c *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
 	ask, cancel := context.WithTimeout(c.ctx, guardTimeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/replica/throttle"
 )
 
-// stages measures how long acknowledged batches took, by stage. Any goroutine.
+// stages measures how long acknowledged batches took, by stage. Safe for concurrent use.
 type stages struct {
 	commit, visible prometheus.Histogram
 }
@@ -36,7 +36,7 @@ func (c *Requests) noteAcknowledged(appends []*pendingAppend) {
 	c.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
 }
 
-// ProducersWait reports whether a batch has no answer yet. Any goroutine.
+// ProducersWait reports whether a batch has no response yet. Safe for concurrent use.
 func (c *Requests) ProducersWait() bool {
 	for _, g := range c.appends {
 		if !g.deadlines.empty() {
@@ -46,7 +46,7 @@ func (c *Requests) ProducersWait() bool {
 	return false
 }
 
-// Metrics returns this package's collectors. Any goroutine.
+// Metrics returns this package's collectors.
 func (c *Requests) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{c.stages.commit, c.stages.visible}
 }

@@ -7,5 +7,5 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// ackUncommitted is the mistake of a test build.
+// ackUncommitted is a deliberate fault that only a build with the tag mutants has.
 func (c *Requests) ackUncommitted(*raftnode.Group, fsm.TP, []byte, *pendingAppend) {}

@@ -17,7 +17,7 @@ var promised = struct {
 	next map[fsm.TP]int64
 }{next: make(map[fsm.TP]int64)}
 
-// ackUncommitted answers with the offset that the batch will probably get.
+// ackUncommitted responds with the offset that the batch will probably get.
 func (c *Requests) ackUncommitted(g *raftnode.Group, tp fsm.TP, batch []byte, a *pendingAppend) {
 	b, _, err := kafkawire.ParseBatch(batch)
 	if err != nil || g.Leading.Get() == nil {
@@ -32,5 +32,5 @@ func (c *Requests) ackUncommitted(g *raftnode.Group, tp fsm.TP, batch []byte, a 
 		}
 	})
 	promised.next[tp] = base + int64(b.LastOffsetDelta()) + 1
-	go a.answer(proxy.AppendResult{BaseOffset: base, LogStartOffset: -1})
+	go a.respond(proxy.AppendResult{BaseOffset: base, LogStartOffset: -1})
 }

@@ -20,13 +20,13 @@ import (
 	"lockstep/proxy"
 )
 
-// pendingAppend is one batch between its proposal and its answer.
+// pendingAppend is one produced batch between its Raft proposal and its response.
 type pendingAppend struct {
 	proposer.Batch
 	of         *groupAppends
 	done       func(proxy.AppendResult)
-	idempotent bool // the next leader recognises the batch if it is sent again
-	answered   atomic.Bool
+	idempotent bool // the next leader deduplicates a retry
+	responded  atomic.Bool
 
 	// guarded by the mu of deadlines
 	step  *step
@@ -49,8 +49,8 @@ func newGroupAppends(c *Requests) map[uint32]*groupAppends {
 	return out
 }
 
-// expired answers at the deadline. It first withdraws the proposal if it is not on its way into
-// the log yet, because the caller no longer accounts for its memory.
+// expired responds at the deadline. It first withdraws the proposal unless that is on its way into the log,
+// because the caller no longer accounts for its memory.
 func (a *pendingAppend) expired() {
 	if mutant.On(mutant.TimeoutIsFailure) {
 		a.fail(kerr.InvalidRecord.Code, "")
@@ -61,29 +61,28 @@ func (a *pendingAppend) expired() {
 	a.of.group.Withdraw(&a.Batch) // Append may have queued it between the two
 }
 
-func (a *pendingAppend) answer(r proxy.AppendResult) {
-	if a.answered.CompareAndSwap(false, true) {
+func (a *pendingAppend) respond(r proxy.AppendResult) {
+	if a.responded.CompareAndSwap(false, true) {
 		a.of.deadlines.remove(a)
 		a.done(r)
 	}
 }
 
 func (a *pendingAppend) acknowledge() {
-	a.answer(proxy.AppendResult{BaseOffset: a.Result.BaseOffset, LogStartOffset: -1})
+	a.respond(proxy.AppendResult{BaseOffset: a.Result.BaseOffset, LogStartOffset: -1})
 }
 
-// unknown answers for a batch that is or may be in the log. REQUEST_TIMED_OUT is the only error
-// for that: after any other, clients and their users may take the batch for not written.
+// unknown responds for a batch that is or may be in the log. REQUEST_TIMED_OUT is the only error for that: after any
+// other, clients and their users may assume that the batch was not written.
 func (a *pendingAppend) unknown(message string) { a.fail(kerr.RequestTimedOut.Code, message) }
 
 func (a *pendingAppend) fail(code int16, message string) {
-	a.answer(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
+	a.respond(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 }
 
-// Append implements proxy.Producer. It proposes the batch, waits until it is committed, then
-// until this node's broker has it. A batch is acknowledged when both are true. A node that lost
-// leadership may still acknowledge it, also when only the new leader's broker has it
-// (stranded.go).
+// Append implements proxy.Producer. It proposes the batch, and acknowledges it once it is committed and this node's
+// broker has it. A node that lost leadership may still acknowledge it, also when only the new leader's broker has it
+// (formerleader.go).
 //
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
@@ -120,12 +119,12 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 		c.ackUncommitted(g, tp, batch.Batch, a)
 	}
 	g.ProposeBatch(tp, &a.Batch, a.of)
-	if a.answered.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
+	if a.responded.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
 	}
 }
 
-// mayMerge reports whether every member reads a merged command with this batch.
+// mayMerge reports whether every member's build can apply a merged command that contains this batch.
 func (c *Requests) mayMerge(b kafkawire.Batch) bool {
 	return c.hasLevel(int32(fsm.MergeLevelOf(b)))
 }
@@ -138,12 +137,12 @@ func (c *Requests) hasLevel(need int32) bool {
 	return c.levelSeen.Load() >= need
 }
 
-// idempotentTimeout is how long an idempotent batch waits for its outcome on a node that lost
-// leadership. The next leader recognises the batch, and this node may be cut off for long.
+// idempotentTimeout is how long an idempotent batch waits for its outcome on a node that lost leadership. The next
+// leader deduplicates a retry, and this node may be isolated for long.
 const idempotentTimeout = 2 * time.Second
 
-// outcomeTimeout is how long a batch waits for its outcome after leadership is lost. A plain
-// batch waits until the deadline, because a retry may duplicate it.
+// outcomeTimeout is how long a batch waits for its outcome after leadership is lost. A non-idempotent batch waits until
+// the deadline, because a retry may duplicate it.
 func outcomeTimeout(idempotent bool, left time.Duration) time.Duration {
 	if idempotent {
 		return min(left, idempotentTimeout)
@@ -180,24 +179,24 @@ func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stor
 			continue
 		}
 		end := b.Result.BaseOffset + int64(b.Batch.Count())
-		ga.answerWhenVisible(&brokerWaiter{appends: []*pendingAppend{a}, since: now, batch: committedBatch{TP: r.TP, End: end, At: r.At}}, func() {})
+		ga.respondWhenVisible(&brokerWaiter{appends: []*pendingAppend{a}, since: now, batch: committedBatch{TP: r.TP, End: end, At: r.At}}, func() {})
 	}
 	if r.Verdict != fsm.Appended {
 		stored()
 		return
 	}
 	batch := committedBatch{TP: r.TP, End: r.EndOffset(), At: r.At}
-	ga.answerWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind != fsm.KindAppendMerged, since: now, batch: batch}, stored)
+	ga.respondWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind != fsm.KindAppendMerged, since: now, batch: batch}, stored)
 }
 
-// answerWhenVisible answers when this node's broker has the committed batch.
-func (ga *groupAppends) answerWhenVisible(w *brokerWaiter, stored func()) {
+// respondWhenVisible responds once this node's broker has the committed batch.
+func (ga *groupAppends) respondWhenVisible(w *brokerWaiter, stored func()) {
 	ws := ga.waiters
 	ws.add(w)
 	ga.c.applier.WhenBatchVisible(w.batch.TP, w.batch.End, w.batch.At, func(err error) {
 		stored()
 		if errors.Is(err, apply.ErrQuarantined) || errors.Is(err, apply.ErrSkipped) {
-			ws.strand(w)
+			ws.markNotHere(w)
 			return
 		}
 		ws.remove(w)
@@ -219,8 +218,8 @@ func (ga *groupAppends) answerWhenVisible(w *brokerWaiter, stored func()) {
 	}
 }
 
-// notVisible answers for a committed batch that this node's broker does not get. A producer is
-// blamed only for a batch that was appended as it came. The first of a duplicate may have been merged.
+// notVisible responds for a committed batch that this node's broker will not get. The producer gets the brokers' error
+// only if its batch was appended alone, not merged with others. A duplicate's original may have been merged.
 func (a *pendingAppend) notVisible(err error, alone bool) {
 	var cut *apply.CutError
 	switch {
@@ -228,7 +227,7 @@ func (a *pendingAppend) notVisible(err error, alone bool) {
 		a.unknown("committed, but " + err.Error())
 	case alone && cut.Code != 0 && cut.Offset == a.Result.BaseOffset:
 		a.fail(refusalCode(cut.Code), "every broker refuses the batch: "+cut.Message)
-	default: // truncated with another producer's
+	default: // truncated because of another producer's batch
 		a.fail(kerr.NotLeaderForPartition.Code, err.Error())
 	}
 }

@@ -64,8 +64,8 @@ func TestAppend(t *testing.T) {
 	})
 }
 
-// A committed batch is not acknowledged before it is visible. At the deadline the client is
-// told so, and there is only one answer.
+// A committed batch is not acknowledged before it is visible. At the deadline the client is told so, and there is only
+// one response.
 func TestAppendWaitsUntilVisible(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -123,8 +123,8 @@ func TestAppendWaitsUntilVisible(t *testing.T) {
 	})
 }
 
-// A leader without a majority acknowledges nothing, but answers every batch once. The next
-// leader has no batch twice.
+// A leader without a majority acknowledges nothing, but responds to every batch once. The next leader has no batch
+// twice.
 func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -22,14 +22,14 @@ func (c *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(n
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	var once sync.Once
-	answer := func(noted bool) { once.Do(func() { done(noted) }) }
+	respond := func(noted bool) { once.Do(func() { done(noted) }) }
 	withdraw := g.ProposeRefused(fsm.RefusedBatch{TP: tp, Producer: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, idempotentTimeout,
 		func(r fsm.Result, err error) {
-			answer(err == nil && r.Verdict != fsm.Rejected)
+			respond(err == nil && r.Verdict != fsm.Rejected)
 			cancel()
 		})
 	context.AfterFunc(ctx, func() {
-		answer(false)
+		respond(false)
 		withdraw()
 	})
 }

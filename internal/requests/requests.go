@@ -1,5 +1,5 @@
-// Package requests carries out the requests of clients. It proposes what they ask for, waits until that is
-// committed and visible, and reads what is committed.
+// Package requests carries out the requests of clients. It proposes them to Raft, waits until they are committed and
+// visible (the local broker has them), and reads what is committed. For a Produce, see produce.go.
 package requests
 
 import (
@@ -39,11 +39,11 @@ type Config struct {
 	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
 	// nil: changes do not wait for it.
 	AccessApplied *watch.Index
-	// SealUsers is aclsync.Enforcer.Seal.
+	// SealUsers encrypts SCRAM credentials: see aclsync.Enforcer.
 	SealUsers func(context.Context, []kafkawire.UserChange) ([]fsm.SealedUser, []*aclsync.Refusal, error)
 
-	// Acknowledged is throttle.Throttle.Acknowledged. It may be nil.
-	Acknowledged func(waited time.Duration, answers int, cost int64)
+	// Acknowledged tells the replication throttle how long producers waited. It may be nil.
+	Acknowledged func(waited time.Duration, responses int, cost int64)
 
 	Logger hclog.Logger
 
@@ -72,14 +72,13 @@ type View interface {
 type TopicChecker interface {
 	// CheckName refuses a name under which a broker holds a topic, or may hold one.
 	CheckName(ctx context.Context, name string) *proxy.KafkaError
-	// AdoptEmpty adopts a broker's empty topic whose name CheckName leaves free, and reports whether it did.
+	// AdoptEmpty adopts a broker's empty topic whose name CheckName allows, and reports whether it did.
 	AdoptEmpty(ctx context.Context, name string) (bool, error)
 	// Obstacle returns why a broker permanently refuses a topic, nil if none does.
 	Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError
 }
 
-// Requests carries out the requests of clients: it proposes them, waits until they are committed
-// and visible, and reads what is committed.
+// Requests proposes the requests of clients, and waits for their outcomes.
 type Requests struct {
 	cfg     Config
 	log     hclog.Logger
@@ -111,8 +110,7 @@ const (
 // errClosing is returned while the node stops.
 var errClosing = errors.New("the node is stopping")
 
-// New returns Requests that answer nothing until Open. It registers its peer calls, so
-// the node must not be open yet.
+// New returns Requests that serve nothing until Open. It registers its peer calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *Requests {
 	log := cfg.Logger.Named("cluster")
 	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
@@ -132,14 +130,14 @@ func (c *Requests) Open() {
 		b := newSharedCheck()
 		c.leaderChecks[g.ID] = b
 		c.wg.Go(func() { b.run(c.ctx, func(ctx context.Context) error { return c.confirmLeader(ctx, g) }) })
-		c.wg.Go(func() { c.watchStranded(c.ctx, g) })
+		c.wg.Go(func() { c.watchRemote(c.ctx, g) })
 	}
 	c.wg.Go(func() { c.catalogCheck.run(c.ctx, c.followCatalog) })
 	c.wg.Go(func() { c.offsetsLoop(c.ctx) })
 	c.wg.Go(func() { c.manageGroups(c.ctx) })
 }
 
-// Close answers what still waits, and returns when all goroutines have ended.
+// Close fails the requests that still wait, and returns when all goroutines have ended.
 func (c *Requests) Close() {
 	c.cancel()
 	c.wg.Wait()

@@ -20,9 +20,8 @@ const readIndexTimeout = 5 * time.Second
 // errNoReadIndex is returned when no leader could be asked.
 var errNoReadIndex = errors.New("the catalog has no leader that can be reached")
 
-// sharedCheck lets callers share a question to a majority (ReadIndex, Raft section 6.4). The
-// question must be asked after a caller arrives. So callers that arrive during a check wait for
-// the next one, which serves them all.
+// sharedCheck lets callers share one quorum check (ReadIndex, Raft section 6.4). The check must begin after a caller
+// arrives. So callers that arrive during one wait for the next, which serves them all.
 type sharedCheck struct {
 	wake chan struct{} // capacity 1
 
@@ -71,8 +70,8 @@ func (b *sharedCheck) run(ctx context.Context, round func(context.Context) error
 	}
 }
 
-// CatalogCurrent returns when this node's catalog has everything that any node acknowledged
-// before the call. Any goroutine.
+// CatalogCurrent returns when this node's catalog has everything that any node acknowledged before the call. Safe for
+// concurrent use.
 func (c *Requests) CatalogCurrent(ctx context.Context) error {
 	return c.catalogCheck.wait(ctx, c.ctx.Done())
 }
@@ -108,17 +107,17 @@ func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int3
 	case leader == 0 || leader == c.cfg.Self:
 		return 0, errNoReadIndex
 	}
-	// If the leader does not answer, there may be another one within the time of the check.
+	// If the leader does not respond, there may be another one within the time of the check.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	answer, err := c.node.Call(ctx, leader, transport.MethodReadIndex, nil)
+	response, err := c.node.Call(ctx, leader, transport.MethodReadIndex, nil)
 	if err != nil {
 		return 0, err
 	}
-	if len(answer) != 8 {
+	if len(response) != 8 {
 		return 0, errNoReadIndex
 	}
-	return binary.BigEndian.Uint64(answer), nil
+	return binary.BigEndian.Uint64(response), nil
 }
 
 // confirmedIndex returns this node's applied index in the catalog, once a majority has confirmed
@@ -136,7 +135,7 @@ func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint6
 	return index, nil
 }
 
-// handleReadIndex answers transport.MethodReadIndex.
+// handleReadIndex serves transport.MethodReadIndex.
 func (c *Requests) handleReadIndex(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
 	index, err := c.confirmedIndex(ctx, c.node.Catalog())
 	if err != nil {

@@ -176,8 +176,8 @@ func (c *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
 	}
 }
 
-// awaitOpened waits until this node has applied the opening of a partition, if it votes in its
-// group. A follower may hear of the topic in the catalog first.
+// awaitOpened waits until this node has applied the opening of a partition, if it votes in its group. A follower may
+// learn of the topic in the catalog first.
 func (c *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
 	for g != nil && slices.Contains(g.Voters(), c.cfg.Self) {

@@ -17,29 +17,29 @@ import (
 	"lockstep/transport"
 )
 
-// A partition's leader must know a batch's transaction before it proposes the batch. A yes may be old: the
-// partition refuses the number of a transaction that has ended, and the producer's next one begins only
-// after that. A no must be current, because clients abort or stop after it.
+// A partition's leader must verify a batch's transaction before it proposes the batch. A positive result may be stale:
+// the partition rejects the number of a transaction that has ended, and the producer's next one begins only after that.
+// A negative one must be current, because clients abort or stop after it.
 
-// verifyQuestion asks the coordinator for the transaction of a batch. It is a peer message.
-type verifyQuestion struct {
+// verifyRequest asks the coordinator for the transaction of a batch. It is a peer message.
+type verifyRequest struct {
 	ID       []byte `json:"id"`
 	Producer int64  `json:"producer"`
 	Epoch    int16  `json:"epoch"`
 	TP       fsm.TP `json:"tp"`
-	Current  bool   `json:"current,omitempty"` // a yes needs a majority too
+	Current  bool   `json:"current,omitempty"` // a positive result needs a quorum check too
 }
 
-// verifyAnswer names all partitions of the transaction, so that one question serves them all.
-type verifyAnswer struct {
+// verifyResponse names all partitions of the transaction, so that one request serves them all.
+type verifyResponse struct {
 	Code        int16               `json:"code,omitempty"`
 	Transaction partlog.Transaction `json:"transaction,omitzero"`
 	Partitions  []fsm.TP            `json:"partitions,omitempty"` // sorted
-	// Once says that the yes is for this batch only: see verifyUnasked.
+	// Once says that the result holds for this batch only: see verifyUnasked.
 	Once bool `json:"once,omitempty"`
 }
 
-// verified holds the coordinator's last yes for each transactional id. This node's catalog may learn of it
+// verified holds the coordinator's last positive result for each transactional id. This node's catalog may learn of it
 // only with the next entry, or after raft.commit_timeout. The zero value is ready.
 type verified struct {
 	mu   sync.Mutex
@@ -48,7 +48,7 @@ type verified struct {
 
 type verifiedID struct {
 	txnids.ProducerEpoch
-	verifyAnswer
+	verifyResponse
 }
 
 func (v *verified) get(id string, p txnids.ProducerEpoch, tp fsm.TP) (partlog.Transaction, bool) {
@@ -59,7 +59,7 @@ func (v *verified) get(id string, p txnids.ProducerEpoch, tp fsm.TP) (partlog.Tr
 	return known.Transaction, added && known.ProducerEpoch == p
 }
 
-func (v *verified) put(id string, p txnids.ProducerEpoch, a verifyAnswer) {
+func (v *verified) put(id string, p txnids.ProducerEpoch, a verifyResponse) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.byID == nil {
@@ -142,7 +142,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), submitTimeout))
 	defer cancel()
-	// Until this node has the level, the leader may run a build that does not know the question.
+	// Until this node has the level, the leader may run a build that does not know the request.
 	if !c.hasLevel() && c.requests.CatalogCurrent(ctx) != nil {
 		return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
 	}
@@ -150,8 +150,8 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 		if !c.hasLevel() {
 			break
 		}
-		a, err := leaderCall[verifyQuestion, verifyAnswer]{group: c.node.Catalog(), method: transport.MethodVerifyTransaction, here: c.verifyHere,
-			question: func() verifyQuestion { return verifyQuestion{[]byte(id), p.Producer, p.Epoch, tp, current} }}.ask(ctx, c)
+		a, err := leaderCall[verifyRequest, verifyResponse]{group: c.node.Catalog(), method: transport.MethodVerifyTransaction, here: c.verifyHere,
+			newRequest: func() verifyRequest { return verifyRequest{[]byte(id), p.Producer, p.Epoch, tp, current} }}.ask(ctx, c)
 		switch {
 		case err != nil:
 			return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
@@ -170,7 +170,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 }
 
 // lookUp reads this node's catalog.
-func (c *Transactions) lookUp(id string, p txnids.ProducerEpoch, tp fsm.TP) (a verifyAnswer) {
+func (c *Transactions) lookUp(id string, p txnids.ProducerEpoch, tp fsm.TP) (a verifyResponse) {
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		var t *txnids.TransactionalID
 		if t, a.Code = ts.Verify(id, p, tp); t != nil {
@@ -181,14 +181,14 @@ func (c *Transactions) lookUp(id string, p txnids.ProducerEpoch, tp fsm.TP) (a v
 	return a
 }
 
-// verifyHere answers transport.MethodVerifyTransaction.
-func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verifyAnswer, error) {
+// verifyHere serves transport.MethodVerifyTransaction.
+func (c *Transactions) verifyHere(ctx context.Context, q verifyRequest) (verifyResponse, error) {
 	id, p := string(q.ID), txnids.ProducerEpoch{Producer: q.Producer, Epoch: q.Epoch}
 	if a := c.lookUp(id, p, q.TP); a.Code == 0 && !q.Current && !a.Once {
 		return a, nil
 	}
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return verifyAnswer{}, err
+		return verifyResponse{}, err
 	}
 	a := c.lookUp(id, p, q.TP)
 	replaces := false
@@ -199,20 +199,20 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verify
 	return a, nil
 }
 
-// verifyUnasked adds the partition for a producer that adds nothing. Such a producer does not wait until
-// its last transaction has ended, so an old yes could put a batch into that one. It also adds the
-// partition of a topic that was created again.
-func (c *Transactions) verifyUnasked(ctx context.Context, id string, p txnids.ProducerEpoch, tp fsm.TP) (verifyAnswer, error) {
+// verifyUnasked adds the partition for a producer that sends no AddPartitionsToTxn (KIP-890). Such a producer does not
+// wait until its last transaction is completed, so a stale result could put a batch into that one. It also adds the
+// partition of a recreated topic.
+func (c *Transactions) verifyUnasked(ctx context.Context, id string, p txnids.ProducerEpoch, tp fsm.TP) (verifyResponse, error) {
 	added := make(chan int16, 1)
 	c.addUnasked(txnids.AddToTransaction{Requester: txnids.Requester{ID: id, ProducerEpoch: p}, Partitions: []fsm.TP{tp}}, func(again int16) { added <- again })
 	select {
 	case again := <-added:
 		if again != 0 {
-			return verifyAnswer{Code: kerr.NotEnoughReplicas.Code}, nil
+			return verifyResponse{Code: kerr.NotEnoughReplicas.Code}, nil
 		}
 		return c.lookUp(id, p, tp), nil
 	case <-ctx.Done():
-		return verifyAnswer{}, context.Cause(ctx)
+		return verifyResponse{}, context.Cause(ctx)
 	}
 }
 
@@ -221,8 +221,8 @@ func addsNothing(ts *txnids.Transactions, id string) bool {
 	return t != nil && t.Handover&txnids.AddsNothing != 0
 }
 
-// addUnasked adds what such a producer writes to. done gets a code only if the producer must try again.
-// Any other refusal shows when its batch or its offsets are judged.
+// addUnasked adds what such a producer writes to. done gets a code only if the producer must try again. Any other error
+// shows when its batch or its offsets are validated.
 func (c *Transactions) addUnasked(add txnids.AddToTransaction, done func(again int16)) {
 	add.Connection, add.NowMs = txnids.Unasked, time.Now().UnixMilli()
 	c.enqueue(add.ID, fsm.Binary(&add), func(r fsm.TransactionResult) {

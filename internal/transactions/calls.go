@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// callTimeout bounds one question to a leader. Another node may lead by then.
+	// callTimeout bounds one request to a leader. Another node may lead by then.
 	callTimeout = 2 * time.Second
 	// firstPause is the pause after the first failure. It doubles up to retryEvery.
 	firstPause = 5 * time.Millisecond
@@ -46,23 +46,23 @@ func (s *callSlots) of(node int32, repeat bool) chan struct{} {
 	return s.byNode[slotKey{node, repeat}]
 }
 
-// leaderCall is a question to the leader of a group, which may be this node.
+// leaderCall is a request to the leader of a group, which may be this node.
 type leaderCall[Q, A any] struct {
-	group    *raftnode.Group
-	method   uint8
-	here     func(context.Context, Q) (A, error)
-	question func() Q    // for each try
-	failed   func(error) // may be nil
+	group      *raftnode.Group
+	method     uint8
+	here       func(context.Context, Q) (A, error)
+	newRequest func() Q    // for each try
+	failed     func(error) // may be nil
 }
 
-// ask repeats the question until it is answered, or the context ends.
+// ask repeats the request until it succeeds, or the context ends.
 func (l leaderCall[Q, A]) ask(ctx context.Context, c *Transactions) (A, error) {
 	for pause := firstPause; ; pause = min(2*pause, retryEvery) {
 		leader, leaderChanged := l.group.Leader.Changed()
 		_, leadingChanged := l.group.Leading.Changed()
-		answer, err := l.try(ctx, c, leader, pause > firstPause)
+		response, err := l.try(ctx, c, leader, pause > firstPause)
 		if err == nil {
-			return answer, nil
+			return response, nil
 		}
 		if l.failed != nil {
 			l.failed(err)
@@ -72,14 +72,14 @@ func (l leaderCall[Q, A]) ask(ctx context.Context, c *Transactions) (A, error) {
 		case <-leadingChanged:
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return answer, err
+			return response, err
 		}
 	}
 }
 
-func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32, repeat bool) (answer A, err error) {
+func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32, repeat bool) (response A, err error) {
 	if leader == 0 {
-		return answer, fmt.Errorf("Raft group %d has no leader", l.group.ID)
+		return response, fmt.Errorf("Raft group %d has no leader", l.group.ID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -88,10 +88,10 @@ func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return answer, fmt.Errorf("node %d has not answered earlier questions yet", leader)
+		return response, fmt.Errorf("node %d has not answered earlier questions yet", leader)
 	}
 	if leader == c.cfg.Self {
-		return l.here(ctx, l.question())
+		return l.here(ctx, l.newRequest())
 	}
-	return peercall.Ask[A](ctx, c.node, leader, l.method, l.question())
+	return peercall.Ask[A](ctx, c.node, leader, l.method, l.newRequest())
 }

@@ -15,8 +15,8 @@ import (
 	"lockstep/proxy"
 )
 
-// CatalogIndex implements proxy.Transactions. It reads the state machine, whose index is never behind an
-// answer that was given.
+// CatalogIndex implements proxy.Transactions. It reads the state machine, whose index is never behind a response that
+// was sent.
 func (c *Transactions) CatalogIndex() (index uint64) {
 	c.read(func(g *fsm.Group, _ *txnids.Transactions) { index = g.Index })
 	return index
@@ -109,7 +109,7 @@ func (c *Transactions) AddConsumerGroup(p proxy.TransactionalProducer, group str
 	c.add(&add, done)
 }
 
-// add has a producer ask again while the catalog is full. The ends of open transactions make room.
+// add makes a producer retry while the catalog is full. Transactions that complete make room.
 func (c *Transactions) add(a *txnids.AddToTransaction, done func(int16)) {
 	if groups := c.requests.GroupCoordinator(); groups != nil && groups.CatalogFull() {
 		go done(kerr.CoordinatorLoadInProgress.Code)
@@ -118,14 +118,14 @@ func (c *Transactions) add(a *txnids.AddToTransaction, done func(int16)) {
 	c.enqueue(a.ID, fsm.Binary(a), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
-// EndTransaction implements proxy.Transactions. As Kafka, it answers when the decision is committed: the
-// outcome is certain then. The producer's next transaction waits for the markers.
+// EndTransaction implements proxy.Transactions. Like Kafka, it responds when the decision is committed: the outcome is
+// certain then. The producer's next transaction waits for the markers.
 func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool, done func(int16)) {
 	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
 	c.enqueue(p.ID, fsm.Binary(&decide), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
-// EndAndRaise implements proxy.Transactions. Without a takeover no producer speaks the second protocol.
+// EndAndRaise implements proxy.Transactions. Without a takeover no producer uses protocol V2 (KIP-890).
 func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalProducer, commit bool, done func(int64, int16, int16)) {
 	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
 	code := c.unavailable() // first: only the leader's catalog is sure to have the takeover

@@ -42,8 +42,8 @@ func stateOf(t *txnids.TransactionalID, partitions bool) proxy.TransactionState 
 	return s
 }
 
-// ListTransactions implements proxy.Transactions. While no coordinator is known it fails: clients ask every
-// node, and would take empty answers for a complete list.
+// ListTransactions implements proxy.Transactions. While no coordinator is known it fails: clients ask every node, and
+// would take empty responses for a complete list.
 func (c *Transactions) ListTransactions(ctx context.Context) (all []proxy.TransactionState, err error) {
 	g := c.node.Catalog()
 	leads := g.Leading.Get() != nil
@@ -112,7 +112,7 @@ func (c *Transactions) Producers(tp proxy.TopicPartition) (all []proxy.ProducerS
 	return all, nil
 }
 
-// OpenTransactions returns the transactions that are open or ending, the oldest first. Any node answers.
+// OpenTransactions returns the transactions that are open or prepared, the oldest first. Any node may call it.
 func (c *Transactions) OpenTransactions(ctx context.Context) (open []proxy.TransactionState, err error) {
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("read the open transactions: %w", err)
@@ -125,8 +125,8 @@ func (c *Transactions) OpenTransactions(ctx context.Context) (open []proxy.Trans
 	return open, nil
 }
 
-// AbortAll aborts the open transactions and fences their producers. It returns when these, and those that
-// were ending, have their markers on the brokers of their partitions' leaders. Any node may call it.
+// AbortAll aborts the open transactions and fences their producers. It returns when these, and those that were
+// prepared, have their markers on the brokers of their partitions' leaders. Any node may call it.
 func (c *Transactions) AbortAll(ctx context.Context) error {
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("read the open transactions: %w", err)
@@ -144,9 +144,9 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 	}
 	for len(numbers) > 0 {
 		_, applied := c.node.Catalog().Log().Applied().Changed()
-		var endedBelow uint64
-		c.read(func(g *fsm.Group, _ *txnids.Transactions) { endedBelow = g.EndedBelow() })
-		if endedBelow > numbers[len(numbers)-1] {
+		var completedBelow uint64
+		c.read(func(g *fsm.Group, _ *txnids.Transactions) { completedBelow = g.EndedBelow() })
+		if completedBelow > numbers[len(numbers)-1] {
 			break
 		}
 		select {

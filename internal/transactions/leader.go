@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// The catalog's leader compares what it does for an id with the catalog: after each of its requests, and
-// for all ids when it begins to lead and every second. So the next leader goes on where this one stopped.
+// The coordinator reconciles an id's timer and marker writes with the catalog: after each of its requests, and for all
+// ids when it begins to lead and every second. So the next leader continues where this one stopped.
 
 const (
 	// compareEvery matters only for what others propose: no request waits for it.
@@ -33,7 +33,7 @@ func (c *Transactions) followLeadership() {
 			c.mu.Unlock()
 			c.followAll()
 			duties.Go(func() { c.every(ctx, retryEvery, c.setSwitch) })
-			duties.Go(func() { c.every(ctx, retryEvery, c.settleRecovery) })
+			duties.Go(func() { c.every(ctx, retryEvery, c.finishRecovery) })
 			duties.Go(func() { c.every(ctx, compareEvery, func(context.Context) { c.followAll() }) })
 			duties.Go(func() { c.every(ctx, min(forgetEvery, c.forgetAfter()), c.forgetIdle) })
 		}
@@ -50,7 +50,7 @@ func (c *Transactions) followLeadership() {
 	}
 }
 
-// every repeats a duty until the context ends. Below the feature level there are none.
+// every repeats a task until the context ends. It does nothing below fsm.TransactionLevel.
 func (c *Transactions) every(ctx context.Context, pause time.Duration, duty func(context.Context)) {
 	for ok := true; ok; ok = watch.Pause(ctx, pause) {
 		if c.hasLevel() {
@@ -75,9 +75,9 @@ func (c *Transactions) followAll() {
 	}
 }
 
-// follow starts and stops an id's timeout and its end as the catalog says. c.mu is held.
+// follow starts and stops an id's timeout and its marker writes as the catalog says. c.mu is held.
 func (c *Transactions) follow(t *tracked) {
-	var now txnids.TransactionalID // stays zero without an unended transaction
+	var now txnids.TransactionalID // stays zero without an uncompleted transaction
 	if c.leading != nil {
 		c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 			if known := ts.Named(t.id); known != nil && known.Unended() {
@@ -90,14 +90,14 @@ func (c *Transactions) follow(t *tracked) {
 		t.timeout = nil
 	}
 	if now.Current.Number != t.number {
-		t.number, t.ending = now.Current.Number, nil
+		t.number, t.prepared = now.Current.Number, nil
 	}
 	switch ctx := c.leading; {
 	case now.State == txnids.TransactionOpen && t.timeout == nil:
 		c.startTimeout(t, time.Duration(now.TimeoutMs)*time.Millisecond)
-	case now.State == txnids.TransactionEnding && t.ending == nil:
-		e := &ending{id: t.id, since: time.Now(), decided: fsm.EndTransaction{Transaction: now.Current, Outcome: now.Outcome, Partitions: now.Partitions}}
-		t.ending = e
+	case now.State == txnids.TransactionEnding && t.prepared == nil:
+		e := &prepared{id: t.id, since: time.Now(), decided: fsm.EndTransaction{Transaction: now.Current, Outcome: now.Outcome, Partitions: now.Partitions}}
+		t.prepared = e
 		c.wg.Go(func() { c.end(ctx, e) })
 	}
 }
@@ -111,7 +111,7 @@ func (c *Transactions) followID(id string) {
 	c.advance(t)
 }
 
-// setSwitch lets transactions begin if every member's broker can hold them, and stops that if one cannot.
+// setSwitch lets transactions begin if every member's broker supports them, and stops that if one cannot.
 func (c *Transactions) setSwitch(ctx context.Context) {
 	able, known, why := c.view.TransactionSupport()
 	want, same := txnids.SwitchTransactions{On: able}, false

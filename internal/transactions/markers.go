@@ -15,13 +15,13 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// The coordinator asks about an end until it is answered, which lasts as long as a broker is down. So a
-// group's leader proposes an end once, and waits once for each marker. Later questions join these waits.
+// The coordinator retries a request to end a transaction for as long as a broker is down. So a group's leader proposes
+// each end once, and waits once for each marker. Retries join these waits.
 
-// keepEndFor is how long an end is kept after the last question: another leader may have answered it.
+// keepEndFor is how long an end is kept after the last request: another leader may have served it.
 const keepEndFor = time.Minute
 
-// proposedEnds holds the ends that this node has proposed and not answered. The zero value is ready.
+// proposedEnds holds the ends that this node has proposed and not yet responded to. The zero value is ready.
 type proposedEnds struct {
 	mu    sync.Mutex // guards the map, and asked and visible of its ends
 	byKey map[endKey]*proposedEnd
@@ -69,8 +69,8 @@ func (p *pending) wait(ctx context.Context, late error) error {
 	}
 }
 
-// join returns the end for a question, and whether the caller must propose it. The partitions of a
-// question change when a topic is deleted.
+// join returns the end for a request, and whether the caller must propose it. The partitions of a request change when a
+// topic is deleted.
 func (s *proposedEnds) join(key endKey, partitions []fsm.TP) (e *proposedEnd, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,14 +121,14 @@ func mayBeRemoved(err error) bool {
 	return errors.Is(err, apply.ErrTruncated) || errors.Is(err, apply.ErrSkipped)
 }
 
-// endHere answers transport.MethodEndTransaction.
-func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAnswer, err error) {
+// endHere serves transport.MethodEndTransaction.
+func (c *Transactions) endHere(ctx context.Context, q endRequest) (response endResponse, err error) {
 	if len(q.End.Partitions) == 0 { // their topics were deleted
-		return answer, nil
+		return response, nil
 	}
 	g, leading, err := c.ledHere(q.Group)
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	key := endKey{leading, q.End.Number}
 	e, first := c.ends.join(key, q.End.Partitions)
@@ -137,17 +137,17 @@ func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAn
 	}
 	result, err := e.committed.Wait(ctx)
 	if err != nil {
-		return answer, c.inGroup(q.Group, err)
+		return response, c.inGroup(q.Group, err)
 	}
 	for _, m := range result.Transaction.Markers {
 		if m.Outcome != q.End.Outcome {
-			answer.Differing = append(answer.Differing, m.TP)
+			response.Differing = append(response.Differing, m.TP)
 		}
 	}
 	if err = c.awaitMarkers(ctx, e, &result); err == nil || mayBeRemoved(err) {
 		c.ends.drop(key, e)
 	}
-	return answer, err
+	return response, err
 }
 
 // awaitMarkers returns nil when this node's broker has the markers of a committed end.

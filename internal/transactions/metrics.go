@@ -91,13 +91,13 @@ func (a *ages) of(group uint32) time.Duration {
 	return 0
 }
 
-// slowestEnd returns a copy of the end that has taken longest so far, and how long; 0 if there is none.
-func (c *Transactions) slowestEnd() (slowest ending, took time.Duration) {
+// slowestEnd returns a copy of the transaction that has been prepared longest, and for how long; 0 if there is none.
+func (c *Transactions) slowestEnd() (slowest prepared, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.tracked {
-		if t.ending != nil && time.Since(t.ending.since) > took {
-			slowest, took = *t.ending, time.Since(t.ending.since)
+		if t.prepared != nil && time.Since(t.prepared.since) > took {
+			slowest, took = *t.prepared, time.Since(t.prepared.since)
 		}
 	}
 	return slowest, took

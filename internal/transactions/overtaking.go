@@ -9,9 +9,9 @@ import (
 	"lockstep/fsm/txnids"
 )
 
-// A partition that may have forgotten a producer takes any sequence from it. If its first batch is put
-// off and the second is appended, the first is out of order for ever. So later batches are put off too,
-// until the first comes again.
+// A partition that may have forgotten a producer accepts any sequence from it. If its first batch gets a retriable
+// error and the second is appended, the first is out of order for ever. So later batches are put off with such an error
+// too, until the first is retried.
 
 // putOffFor is how long that lasts if it never does. It is above clients' delivery timeouts.
 const putOffFor = 5 * time.Minute
@@ -23,7 +23,7 @@ const maxPutOff = 100_000
 type putOff struct {
 	mu         sync.Mutex
 	lowest     map[sender]putOffBatch
-	overflowed time.Time // when one was last not noted: any first batch may be put off then
+	overflowed time.Time // when a sender last did not fit: any first batch may be put off then
 }
 
 type sender struct {
@@ -50,8 +50,8 @@ func (o *putOff) note(s sender, sequence int32) {
 	}
 }
 
-// overtakes reports whether a batch that is about to be proposed must wait for an earlier one. known says
-// whether the partition can judge that itself.
+// overtakes reports whether a batch that is about to be proposed must wait for an earlier one. known says whether the
+// partition can check that itself.
 func (o *putOff) overtakes(s sender, sequence int32, known func() bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -10,25 +10,24 @@ import (
 	"lockstep/fsm/txnids"
 )
 
-// The requests of a transactional id are proposed one at a time. While its transaction is ending, those
-// that would get CONCURRENT_TRANSACTIONS wait: a client would pause much longer than the end takes.
+// The requests of a transactional id are proposed one at a time. While its transaction is prepared, those that would
+// get CONCURRENT_TRANSACTIONS wait: a client would pause much longer than the markers take.
 
-// tracked is a transactional id with a request, or with a transaction that has not ended. Transactions.mu
-// guards it.
+// tracked is a transactional id with a request, or with a transaction that is not completed. Transactions.mu guards it.
 type tracked struct {
 	id       string
 	queue    []*request
-	proposed bool        // the first of queue
-	patience *time.Timer // ends the wait of the first of queue
+	proposed bool        // the head of the queue is proposed
+	patience *time.Timer // ends the wait of the head of the queue
 
-	number  uint64      // of the transaction that timeout or ending is for; 0: none
-	timeout *time.Timer // while it is open
-	ending  *ending     // while it is ending
+	number   uint64      // of the transaction that timeout or prepared is for; 0: none
+	timeout  *time.Timer // while it is open
+	prepared *prepared   // while it is prepared
 }
 
 type request struct {
 	cmd      fsm.Command
-	deadline time.Time // of its wait for an end
+	deadline time.Time // of its wait for the last transaction to complete
 	done     func(fsm.TransactionResult)
 }
 
@@ -81,18 +80,18 @@ func (c *Transactions) advance(t *tracked) {
 	}
 	t.proposed = true
 	c.node.Catalog().Propose(next.cmd, func(r fsm.Result, err error) {
-		answer := fsm.TransactionResult{Result: txnids.Result{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)}} // also if the outcome is unknown
+		result := fsm.TransactionResult{Result: txnids.Result{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)}} // also if the outcome is unknown
 		if err == nil && r.Transaction != nil {
-			answer = *r.Transaction
+			result = *r.Transaction
 		}
-		if c.answered(t, answer.Code) {
-			next.done(answer)
+		if c.handleResult(t, result.Code) {
+			next.done(result)
 		}
 	})
 }
 
-// answered follows up the first request of an id, and reports whether its answer is final.
-func (c *Transactions) answered(t *tracked, code int16) bool {
+// handleResult handles the result of an id's first request, and reports whether it is final.
+func (c *Transactions) handleResult(t *tracked, code int16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t.proposed = false
@@ -105,4 +104,4 @@ func (c *Transactions) answered(t *tracked, code int16) bool {
 	return final
 }
 
-func (t *tracked) awaitsMarkers() bool { return t.ending != nil && !t.ending.marked }
+func (t *tracked) awaitsMarkers() bool { return t.prepared != nil && !t.prepared.marked }

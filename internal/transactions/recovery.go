@@ -13,12 +13,12 @@ import (
 	"lockstep/transport"
 )
 
-// A recovery keeps a part of each group's log. So a partition may have an open transaction that the
-// catalog has lost, or takes for ended. Brokers would never time it out. When all transactions of the
-// catalog have ended, every group aborts what is open below the catalog's oldest transaction. Until then none begins.
+// A recovery keeps a part of each group's log. So a partition may have an open transaction that the catalog has lost,
+// or considers completed. Brokers would never time it out. When all transactions of the catalog are completed, every
+// group aborts what is open below the catalog's oldest transaction. Until then none begins.
 
-// endBelowQuestion asks a group's leader to end the transactions below a number. It is a peer message.
-type endBelowQuestion struct {
+// endBelowRequest asks a group's leader to end the transactions below a number. It is a peer message.
+type endBelowRequest struct {
 	Group      uint32 `json:"group"`
 	EndedBelow uint64 `json:"floor"`
 }
@@ -29,22 +29,22 @@ type leftOpen struct {
 	Number uint64 `json:"number"`
 }
 
-// settleRecovery has every group end its older transactions, if a recovery has made that necessary.
-func (c *Transactions) settleRecovery(ctx context.Context) {
+// finishRecovery has every group end its older transactions, if a recovery has made that necessary.
+func (c *Transactions) finishRecovery(ctx context.Context) {
 	var settle txnids.SettleTransactions
-	var endedBelow uint64
+	var completedBelow uint64
 	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
 		if _, unended := ts.Count(); ts.Settled < g.Recovery && unended == 0 {
-			settle.Recovery, endedBelow = g.Recovery, g.EndedBelow()
+			settle.Recovery, completedBelow = g.Recovery, g.EndedBelow()
 		}
 	})
-	if endedBelow == 0 {
+	if completedBelow == 0 {
 		return
 	}
 	var aborted []leftOpen
 	for _, g := range c.node.Groups() {
-		more, err := leaderCall[endBelowQuestion, []leftOpen]{group: g, method: transport.MethodEndTransactionsBelow, here: c.endBelowHere,
-			question: func() endBelowQuestion { return endBelowQuestion{g.ID, endedBelow} }}.ask(ctx, c)
+		more, err := leaderCall[endBelowRequest, []leftOpen]{group: g, method: transport.MethodEndTransactionsBelow, here: c.endBelowHere,
+			newRequest: func() endBelowRequest { return endBelowRequest{g.ID, completedBelow} }}.ask(ctx, c)
 		if err != nil {
 			return
 		}
@@ -85,8 +85,8 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 	return found
 }
 
-// endBelowHere answers transport.MethodEndTransactionsBelow.
-func (c *Transactions) endBelowHere(ctx context.Context, q endBelowQuestion) (aborted []leftOpen, err error) {
+// endBelowHere serves transport.MethodEndTransactionsBelow.
+func (c *Transactions) endBelowHere(ctx context.Context, q endBelowRequest) (aborted []leftOpen, err error) {
 	// A leader has applied all earlier entries. If this node is none, it must not become one in between.
 	g, _, err := c.ledHere(q.Group)
 	if err != nil {

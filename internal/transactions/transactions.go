@@ -84,9 +84,9 @@ type Transactions struct {
 var _ proxy.Transactions = (*Transactions)(nil)
 
 const (
-	// endWait is how long a request waits for the end of its id's last transaction.
+	// endWait is how long a request waits for its id's last transaction to complete.
 	endWait = time.Second
-	// stuckAfter is how long an end may take before the status names it.
+	// stuckAfter is how long a transaction may stay prepared before the status reports it.
 	stuckAfter = 30 * time.Second
 	// forgetAfter is Kafka's default of transactional.id.expiration.ms.
 	forgetAfter = 7 * 24 * time.Hour

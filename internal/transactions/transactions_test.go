@@ -67,8 +67,8 @@ func TestCommitAndAbort(t *testing.T) {
 	})
 }
 
-// The decision is answered at once. The next transaction, and whoever asks for stable offsets, waits until
-// the leaders' brokers have the markers.
+// EndTxn gets its response at once. The next transaction, and whoever asks for stable offsets, waits until the leaders'
+// brokers have the markers.
 func TestEndWaitsForTheBrokers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -11,8 +11,9 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// Members of the classic protocol in an epochGroup. JoinGroup reports what a member owns, and is answered at once,
-// with its epoch and without a leader. SyncGroup returns its assignment. Heartbeat says when to do both again.
+// Members of the classic protocol in a group of the consumer protocol. JoinGroup reports what a member owns, and gets
+// its response at once, with its epoch and without a leader. SyncGroup returns its assignment. Heartbeat says when to
+// do both again.
 
 func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
 	e, offered := g.epochs, j.offered()
@@ -43,7 +44,7 @@ func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
 }
 
 // joining returns the member that joins or is replaced, nil for a new one.
-func (e *epochGroup) joining(j *joinRequest) (*epochMember, int16) {
+func (e *modernGroup) joining(j *joinRequest) (*epochMember, int16) {
 	switch {
 	case j.InstanceID == nil && e.members[j.MemberID] == nil:
 		return nil, codeNone
@@ -53,12 +54,12 @@ func (e *epochGroup) joining(j *joinRequest) (*epochMember, int16) {
 	return e.findClassic(j.MemberID, j.InstanceID)
 }
 
-// asHeartbeat says what a JoinGroup says.
-func (j *joinRequest) asHeartbeat(e *epochGroup, id string, s *kmsg.ConsumerMemberMetadata) *EpochHeartbeat {
+// asHeartbeat converts a JoinGroup to a ConsumerGroupHeartbeat.
+func (j *joinRequest) asHeartbeat(e *modernGroup, id string, s *kmsg.ConsumerMemberMetadata) *EpochHeartbeat {
 	req := &kmsg.ConsumerGroupHeartbeatRequest{Group: j.Group, MemberID: id, InstanceID: j.InstanceID, RackID: s.Rack, RebalanceTimeoutMillis: j.rebalanceMs(),
 		SubscribedTopicNames: append([]string{}, s.Topics...), SubscribedTopicRegex: new(""), ServerAssignor: new("")}
 	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, kind: consumerType{}, classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
-	h.Answer = func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
+	h.Respond = func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
 		if resp.ErrorCode != codeNone {
 			j.refuse(resp.ErrorCode, j.MemberID)
 			return
@@ -68,14 +69,14 @@ func (j *joinRequest) asHeartbeat(e *epochGroup, id string, s *kmsg.ConsumerMemb
 		}
 		r := kmsg.NewPtrJoinGroupResponse()
 		r.Generation, r.MemberID, r.ProtocolType, r.Protocol = resp.MemberEpoch, id, new(consumerProtocol), &h.classic.Protocols[0].Name
-		j.answer(r)
+		j.respond(r)
 	}
 	return h
 }
 
 // commonProtocol returns the first of some protocols that every classic member supports. They need one to have
 // a generation again.
-func (e *epochGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
+func (e *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
 	for _, p := range offered {
 		if e.supporters[p.Name] == e.classic {
 			return p.Name, true
@@ -85,14 +86,14 @@ func (e *epochGroup) commonProtocol(offered []consumers.OfferedProtocol) (string
 }
 
 // countClassic adds a member n times to the classic ones, if it is one.
-func (e *epochGroup) countClassic(m *epochMember, n int) {
+func (e *modernGroup) countClassic(m *epochMember, n int) {
 	if m.Classic != nil {
 		e.classic += n
 		countSupport(e.supporters, m.Classic.Protocols, n)
 	}
 }
 
-func (e *epochGroup) findClassic(id string, instance *string) (*epochMember, int16) {
+func (e *modernGroup) findClassic(id string, instance *string) (*epochMember, int16) {
 	if code := fenced(e.static, id, instance); code != codeNone {
 		return nil, code
 	}
@@ -103,7 +104,7 @@ func (e *epochGroup) findClassic(id string, instance *string) (*epochMember, int
 }
 
 // inEpoch is findClassic for a request that names a generation. It extends the member's session.
-func (e *epochGroup) inEpoch(id string, instance *string, generation int32) (*epochMember, int16) {
+func (e *modernGroup) inEpoch(id string, instance *string, generation int32) (*epochMember, int16) {
 	m, code := e.findClassic(id, instance)
 	switch {
 	case code != codeNone:
@@ -137,9 +138,9 @@ func (c *Coordinator) heartbeatInEpochs(g *group, req *kmsg.HeartbeatRequest) in
 	return codeNone
 }
 
-// syncInEpochs answers from memory. First it asks a majority, because a replaced coordinator would return an
-// outdated assignment.
-func (c *Coordinator) syncInEpochs(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGroupResponse)) {
+// syncInEpochs responds from memory. First it asks a majority, because a replaced coordinator would return an outdated
+// assignment.
+func (c *Coordinator) syncInEpochs(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
 	c.log.Confirm(func(err error) {
 		r := kmsg.NewPtrSyncGroupResponse()
 		r.ErrorCode = kerr.NotCoordinator.Code
@@ -147,8 +148,8 @@ func (c *Coordinator) syncInEpochs(req *kmsg.SyncGroupRequest, answer func(*kmsg
 			if err == nil {
 				r.ErrorCode = c.fillAssignment(g, req, r)
 			}
-			answer(r)
-		}, func() { answer(r) })
+			respond(r)
+		}, func() { respond(r) })
 	})
 }
 
@@ -172,8 +173,8 @@ func (c *Coordinator) fillAssignment(g *group, req *kmsg.SyncGroupRequest, r *km
 	return codeNone
 }
 
-// leaveEpochGroup removes classic members that leave, and static members that an administrator names.
-func (c *Coordinator) leaveEpochGroup(g *group, req *kmsg.LeaveGroupRequest, answer func(*kmsg.LeaveGroupResponse), ended func()) {
+// leaveModernGroup removes classic members that leave, and static members that an administrator names.
+func (c *Coordinator) leaveModernGroup(g *group, req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse), ended func()) {
 	e, r := g.epochs, kmsg.NewPtrLeaveGroupResponse()
 	var ids []string
 	leave := func(id string, instance *string) (code int16) {
@@ -194,5 +195,5 @@ func (c *Coordinator) leaveEpochGroup(g *group, req *kmsg.LeaveGroupRequest, ans
 	for _, m := range req.Members {
 		r.Members = append(r.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: leave(m.MemberID, m.InstanceID)})
 	}
-	c.removeEpochMembers(g, ids, func() { answer(r) }, ended)
+	c.removeEpochMembers(g, ids, func() { respond(r) }, ended)
 }

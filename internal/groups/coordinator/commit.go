@@ -15,7 +15,7 @@ import (
 type Committer struct {
 	MemberID   string // "" for tools, and for consumers that choose their partitions themselves
 	Instance   *string
-	Generation int32 // negative for those
+	Generation int32 // negative for those clients
 	Version    int16 // of OffsetCommit
 }
 
@@ -111,7 +111,7 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 			return
 		}
 		if g == nil && c.isUnknown(name) {
-			c.answerUnknown(done)
+			c.respondUnknown(done)
 			return
 		}
 		cmd := fsm.Control(fsm.KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)})
@@ -122,17 +122,17 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 			}, func() { done(kerr.NotCoordinator.Code) })
 			return
 		}
-		answer := done
+		respond := done
 		if g != nil { // a member that joins from now on joins after the deletion
 			c.forget(g)
-			answer = func(code int16) {
+			respond = func(code int16) {
 				if code == kerr.GroupIDNotFound.Code { // no member had joined, so nothing was committed
 					code = codeNone
 				}
 				done(code)
 			}
 		}
-		c.commitDeletion(cmd, answer)
+		c.commitDeletion(cmd, respond)
 	}, func() { done(kerr.NotCoordinator.Code) })
 }
 
@@ -222,7 +222,7 @@ func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.
 // consumerProtocol is the protocol type whose metadata contain the members' subscriptions.
 const consumerProtocol = "consumer"
 
-// namesItsTopics says whether it is known which offsets a group's members need.
+// namesItsTopics reports whether the subscriptions of a group's members are known.
 func (g *group) namesItsTopics() bool {
 	return g.protocolType == consumerProtocol || g.typeName() == streamsProtocol
 }

@@ -1,9 +1,9 @@
-// Package coordinator manages the members of all consumer groups on the catalog's leader.
-// It decides about a member's request, has the decision committed, and answers then. The
-// next leader continues from what was committed, and no member notices the change.
+// Package coordinator manages the members of all consumer groups on the catalog's leader. It decides about a member's
+// request, has the decision committed, and then responds. The next leader continues from what was committed, and no
+// member notices the change.
 //
-// A Coordinator lives for one leadership. It calls the callbacks for answers with its lock
-// held: they must neither block nor call the coordinator.
+// A Coordinator lives for one leadership. It calls the response callbacks with its lock held: they must neither block
+// nor call the coordinator.
 package coordinator
 
 import (
@@ -75,7 +75,7 @@ type Coordinator struct {
 	groups  map[string]*group
 	topics  *Topics // as last read
 	recent  recentIDs
-	unknown []func(code int16) // deletions that wait in answerUnknown
+	unknown []func(code int16) // deletions that wait in respondUnknown
 	closed  bool
 }
 
@@ -109,7 +109,7 @@ func New(term uint64, committed map[string]Committed, settings func() Settings, 
 // because a proposal failed.
 func (c *Coordinator) Ended() <-chan struct{} { return c.ended }
 
-// Close answers all waiting requests with NOT_COORDINATOR.
+// Close fails all waiting requests with NOT_COORDINATOR.
 func (c *Coordinator) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,14 +148,14 @@ func (c *Coordinator) whenIdle(name string, f func(g *group), ended func()) {
 	}
 }
 
-// propose commits a change of a consumer group and then calls then. If the coordinator
-// ends, g.end answers the waiting members.
+// propose commits a change of a consumer group and then calls then. If the coordinator ends, g.end responds to the
+// waiting members.
 func (c *Coordinator) propose(g *group, cmd fsm.Command, then func()) {
 	c.proposeFor(g, cmd, func(fsm.Result) { then() }, func() {})
 }
 
-// proposeFor is propose for a request that one of the functions answers: ended is called if
-// the coordinator has ended.
+// proposeFor is propose for a request that one of the callbacks responds to: ended is called if the coordinator has
+// ended.
 func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result), ended func()) {
 	g.proposing = true
 	c.log.Propose(cmd, func(r fsm.Result, err error) {

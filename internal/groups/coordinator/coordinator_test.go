@@ -72,7 +72,7 @@ func TestCoordinatorLostWhileAssigning(t *testing.T) {
 	})
 }
 
-// The log holds proposals back, and no member gets an answer.
+// The log holds proposals back, and no member gets a response.
 func TestAnswersWaitForTheCommit(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.consumer("")
@@ -257,7 +257,7 @@ func TestUnreadOffsetsExpire(t *testing.T) {
 	})
 }
 
-// An answer does not change while it is being sent, though the consumer group does.
+// A response does not change while it is being sent, though the consumer group does.
 func TestAnswersAreNotModified(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.consumer("")

@@ -27,7 +27,7 @@ type epochClient struct {
 	has      []fsm.TP
 }
 
-// beat sends a heartbeat and handles its answer. full sends all fields.
+// beat sends a heartbeat and handles its response. full sends all fields.
 func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.w.t.Helper()
 	seed := m.w.catalog.Catalog.TopicSeed
@@ -47,7 +47,7 @@ func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 		req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: seed.ID(tp.Topic), Partitions: []int32{tp.Partition}})
 	}
 	answers := make(chan *kmsg.ConsumerGroupHeartbeatResponse, 1)
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) { answers <- r }}
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) { answers <- r }}
 	c := m.w.coordinator()
 	if c.Match(h) {
 		if h.Matches != nil { // as the proxy does

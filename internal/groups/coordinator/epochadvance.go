@@ -42,29 +42,29 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 		h.refuse(r)
 		return
 	}
-	if h.classic != nil || changed && g.isShare() { // the answer has the assignment
+	if h.classic != nil || changed && g.isShare() { // the response has the assignment
 		t.interval = 0
 	}
 	full := e.kind.wantsAssignment(h, &before, owned)
 	c.updateTargets(e, &next, u, changed, t.interval)
 	e.reconcile(&next, u.Epochs.Target, c.topics, changed, owned)
-	answer := func() {
+	respond := func() {
 		if h.Matches != nil {
 			stored := e.members[next.ID]
 			stored.matched, stored.matchedAt = h.Matches.version, time.Now()
 		}
-		e.kind.answer(c, g, h, t, &next, full || !slices.Equal(next.Assigned, before.Assigned))
+		e.kind.respond(c, g, h, t, &next, full || !slices.Equal(next.Assigned, before.Assigned))
 	}
 	if changed || !withoutNames(next).Equal(withoutNames(before)) {
 		u.Changed = append(u.Changed, next)
 	}
 	switch {
 	case u.Epochs != e.Epochs || len(u.Changed) > 0:
-		c.update(g, u, answer, h.refuseNotCoordinator)
+		c.update(g, u, respond, h.refuseNotCoordinator)
 	case full:
-		c.answerConfirmed(next.ID, h)
+		c.respondConfirmed(next.ID, h)
 	default:
-		answer()
+		respond()
 	}
 }
 
@@ -81,7 +81,7 @@ func withoutNames(m consumers.EpochMember) *consumers.EpochMember {
 
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
-func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) {
+func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) {
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
 	due := func() bool {
@@ -110,9 +110,9 @@ func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, 
 	}
 }
 
-// answerConfirmed answers a heartbeat with the member's assignment from memory. First it asks
-// a majority, because a replaced coordinator would return an outdated assignment.
-func (c *Coordinator) answerConfirmed(member string, h *EpochHeartbeat) {
+// respondConfirmed responds to a heartbeat with the member's assignment from memory. First it asks a majority, because a
+// replaced coordinator would return an outdated assignment.
+func (c *Coordinator) respondConfirmed(member string, h *EpochHeartbeat) {
 	c.log.Confirm(func(err error) {
 		if err != nil {
 			h.refuseNotCoordinator()
@@ -123,7 +123,7 @@ func (c *Coordinator) answerConfirmed(member string, h *EpochHeartbeat) {
 				h.refuse(refused(kerr.UnknownMemberID, "Member %s is not a member of group %s.", member, h.Group))
 				return
 			}
-			g.epochs.kind.answer(c, g, h, c.timingOf(g), &g.epochs.members[member].EpochMember, true)
+			g.epochs.kind.respond(c, g, h, c.timingOf(g), &g.epochs.members[member].EpochMember, true)
 		}, h.refuseNotCoordinator)
 	})
 }
@@ -131,11 +131,11 @@ func (c *Coordinator) answerConfirmed(member string, h *EpochHeartbeat) {
 // describe stores what the member reports about itself. Missing fields have not changed.
 func (h *EpochHeartbeat) describe(m *consumers.EpochMember) {
 	for _, field := range []struct {
-		to   *string
-		said *string
+		to       *string
+		reported *string
 	}{{&m.Instance, h.InstanceID}, {&m.Rack, h.RackID}, {&m.Assignor, h.ServerAssignor}, {&m.Pattern, h.SubscribedTopicRegex}} {
-		if field.said != nil {
-			*field.to = *field.said
+		if field.reported != nil {
+			*field.to = *field.reported
 		}
 	}
 	if h.RebalanceTimeoutMillis != -1 {
@@ -157,7 +157,7 @@ func (h *EpochHeartbeat) describe(m *consumers.EpochMember) {
 
 // membersAfter returns copies of all members after an update: with next, and without the
 // removed ones.
-func (e *epochGroup) membersAfter(next *consumers.EpochMember, removed []string) []*consumers.EpochMember {
+func (e *modernGroup) membersAfter(next *consumers.EpochMember, removed []string) []*consumers.EpochMember {
 	all := []*consumers.EpochMember{next}
 	for _, id := range slices.Sorted(maps.Keys(e.members)) {
 		if id != next.ID && !slices.Contains(removed, id) {

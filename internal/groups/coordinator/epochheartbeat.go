@@ -22,7 +22,7 @@ const (
 	epochReturns = -2 // a static member leaves and will return
 )
 
-// refusal is an error answer.
+// refusal is an error response.
 type refusal struct {
 	code    int16
 	message string
@@ -32,33 +32,33 @@ func refused(err *kerr.Error, format string, args ...any) *refusal {
 	return &refusal{err.Code, fmt.Sprintf(format, args...)}
 }
 
-// EpochHeartbeat is a request with what is needed to answer it.
+// EpochHeartbeat is a heartbeat of the consumer protocol, a share group or a streams group, with its context.
 type EpochHeartbeat struct {
 	*kmsg.ConsumerGroupHeartbeatRequest
 	Client  Client
 	Matches *Matches // from Match, without topics that the member may not read
-	Answer  func(*kmsg.ConsumerGroupHeartbeatResponse)
+	Respond func(*kmsg.ConsumerGroupHeartbeatResponse)
 
-	kind    groupType          // that the group must have, or gets
-	classic *consumers.Classic // it stands for a JoinGroup
+	kind    groupType          // the type that the group must have, or gets
+	classic *consumers.Classic // set if it was converted from a JoinGroup
 
-	// If it stands for a StreamsGroupHeartbeat.
-	streams       *streams.Heartbeat
-	shutdown      bool
-	answerStreams func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
+	// Set if it was converted from a StreamsGroupHeartbeat.
+	streams        *streams.Heartbeat
+	shutdown       bool
+	respondStreams func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
 }
 
 func (h *EpochHeartbeat) refuse(r *refusal) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.ErrorCode, resp.ErrorMessage = r.code, kmsg.StringPtr(r.message)
-	h.Answer(resp)
+	h.Respond(resp)
 }
 
 func (h *EpochHeartbeat) refuseNotCoordinator() {
 	h.refuse(&refusal{kerr.NotCoordinator.Code, "Another node coordinates."})
 }
 
-// shownID is how much of its id is kept of a member that asks for a shutdown.
+// shownID is how much of a member's id is kept when it asks for a shutdown.
 const shownID = 200
 
 // askShutdown notes the first member that asks all others to stop.
@@ -96,8 +96,7 @@ func (h *EpochHeartbeat) invalid() *refusal {
 	return nil
 }
 
-// EpochHeartbeat answers a heartbeat. If the heartbeat changes something, the change is
-// committed first.
+// EpochHeartbeat handles a heartbeat. If the heartbeat changes something, the change is committed first.
 func (c *Coordinator) EpochHeartbeat(h *EpochHeartbeat) {
 	if r := h.invalid(); r != nil {
 		h.refuse(r)
@@ -153,7 +152,7 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 }
 
 // find returns the member that sent a heartbeat, nil for a new one.
-func (e *epochGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *refusal) {
+func (e *modernGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *refusal) {
 	m := e.members[h.MemberID]
 	if h.InstanceID != nil {
 		now := e.members[e.static[*h.InstanceID]]
@@ -173,7 +172,7 @@ func (e *epochGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *ref
 	if h.MemberEpoch <= epochJoins || h.MemberEpoch == m.Epoch && !m.Away {
 		return m, nil
 	}
-	// The member may have missed the answer with the newer epoch.
+	// The member may have missed the response with the newer epoch.
 	if !m.Away && h.MemberEpoch == m.Previous && h.MemberEpoch < m.Epoch && owned != nil && len(without(owned, m.Assigned)) == 0 {
 		return m, nil
 	}
@@ -183,19 +182,19 @@ func (e *epochGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *ref
 
 // leaveEpochs removes a member that leaves. A static member that will return stays.
 func (c *Coordinator) leaveEpochs(g *group, m *epochMember, h *EpochHeartbeat) {
-	answer := func() {
+	respond := func() {
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 		resp.MemberID, resp.MemberEpoch = &h.MemberID, h.MemberEpoch
-		h.Answer(resp)
+		h.Respond(resp)
 	}
 	if h.MemberEpoch == epochLeaves {
 		h.askShutdown(&g.epochs.Epochs) // the removal commits it
-		c.removeEpochMembers(g, []string{m.ID}, answer, h.refuseNotCoordinator)
+		c.removeEpochMembers(g, []string{m.ID}, respond, h.refuseNotCoordinator)
 		return
 	}
 	away := m.EpochMember
 	away.Away, away.Revoking, away.SinceEpoch = true, nil, away.SinceEpoch[:len(away.Assigned)]
-	c.update(g, &consumers.UpdateMembers{Epochs: g.epochs.Epochs, Changed: []consumers.EpochMember{away}}, answer, h.refuseNotCoordinator)
+	c.update(g, &consumers.UpdateMembers{Epochs: g.epochs.Epochs, Changed: []consumers.EpochMember{away}}, respond, h.refuseNotCoordinator)
 }
 
 // update commits a change of members and applies it.

@@ -18,7 +18,7 @@ import (
 
 // FuzzRequests sends well-formed requests with unusual values. All consumer groups share the
 // coordinator and the log. So no request may end the coordinator, or lead to a command or a
-// snapshot that a node cannot read. Every request is answered once.
+// snapshot that a node cannot read. Every request gets one response.
 func FuzzRequests(f *testing.F) {
 	for seed := range byte(100) {
 		choices := make([]byte, 1500)
@@ -128,7 +128,7 @@ func (s *oddClient) group(usual string) string {
 
 func (s *oddClient) instance() *string { return oneOf(s, nil, nil, kmsg.StringPtr(s.text("static"))) }
 
-// member picks the sender of a request. answered notes the answer, and the identity in it.
+// member picks the sender of a request. answered notes the response, and the identity in it.
 func (s *oddClient) member() (m identity, answered func(identity)) {
 	i := oneOf(s, 0, 1, 2)
 	s.unanswered.Add(1)
@@ -170,7 +170,7 @@ func (s *oddClient) beat() {
 		InstanceID: s.instance(), RebalanceTimeoutMillis: s.number(3_000), SubscribedTopicNames: []string{s.text("orders"), string(s.bytes())},
 		SubscribedTopicRegex: mostly(s, nil, kmsg.StringPtr(".*"), kmsg.StringPtr(""), kmsg.StringPtr("(")),
 		Topics:               oneOf(s, []kmsg.ConsumerGroupHeartbeatRequestTopic{}, nil)}
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: r, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: r, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		if r.MemberID != nil {
 			m.id = *r.MemberID
 		}

@@ -26,8 +26,7 @@ func (s state) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
-// group is a consumer group. Everything but joining members and pending ids is committed
-// before a member hears of it.
+// group is a consumer group. Everything but joining members and pending ids is committed before a member learns of it.
 type group struct {
 	name         string
 	state        state
@@ -42,7 +41,7 @@ type group struct {
 	sums       *memberSums
 	pendingIDs map[string]*alarm // ids that were handed out and not used yet
 
-	epochs *epochGroup // members of the consumer protocol; nil if the classic one is used
+	epochs *modernGroup // members of the consumer protocol; nil if the classic one is used
 
 	joinTimer    *alarm        // ends the join phase
 	wasEmpty     bool          // the group was empty before this join phase
@@ -67,7 +66,7 @@ type member struct {
 	assignment []byte
 	session    *alarm
 	sums       *memberSums // of its consumer group
-	removed    bool        // closeRanks has yet to take it out of the order
+	removed    bool        // closeRanks has yet to take it out of group.order
 	isNew      bool        // it does not know its id yet, and sends no heartbeats
 	unsynced   bool        // it has not fetched its assignment of this generation
 
@@ -140,7 +139,7 @@ func nullable(s string) *string {
 	return &s
 }
 
-// end answers all waiting requests, because the coordinator has ended.
+// end fails all waiting requests, because the coordinator has ended.
 func (g *group) end() {
 	g.joinTimer.stop()
 	g.syncTimer.stop()
@@ -152,8 +151,8 @@ func (g *group) end() {
 	}
 	for _, m := range g.order {
 		m.session.stop()
-		m.answerJoin(kerr.NotCoordinator.Code)
-		m.answerSync(kerr.NotCoordinator.Code)
+		m.respondToJoin(kerr.NotCoordinator.Code)
+		m.respondToSync(kerr.NotCoordinator.Code)
 	}
 	waiting := g.waiting
 	g.waiting = nil
@@ -196,12 +195,12 @@ func countSupport(supporters map[string]int, protocols []consumers.OfferedProtoc
 	}
 }
 
-// remove removes a member. If the member still exists, the answer to its waiting request
-// makes it join again. closeRanks must follow.
+// remove removes a member. If the member still exists, the response to its waiting request makes it join again.
+// closeRanks must follow.
 func (g *group) remove(m *member) {
 	m.session.stop()
-	m.answerJoin(kerr.UnknownMemberID.Code)
-	m.answerSync(kerr.UnknownMemberID.Code)
+	m.respondToJoin(kerr.UnknownMemberID.Code)
+	m.respondToSync(kerr.UnknownMemberID.Code)
 	m.removed = true
 	delete(g.members, m.ID)
 	g.count(m, -1)
@@ -224,7 +223,7 @@ func (g *group) closeRanks() {
 	}
 }
 
-// find returns the member that a request names, or the error code of the answer.
+// find returns the member that a request names, or the error code of the response.
 func (g *group) find(id string, instance *string) (*member, int16) {
 	if code := fenced(g.static, id, instance); code != codeNone {
 		return nil, code
@@ -294,7 +293,7 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-func (m *member) answerJoin(code int16) {
+func (m *member) respondToJoin(code int16) {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.ErrorCode, r.Generation = code, -1
 	if code != kerr.UnknownMemberID.Code {
@@ -311,7 +310,7 @@ func (m *member) joined(r *kmsg.JoinGroupResponse) {
 	}
 }
 
-func (m *member) answerSync(code int16) {
+func (m *member) respondToSync(code int16) {
 	r := kmsg.NewPtrSyncGroupResponse()
 	r.ErrorCode = code
 	m.synced(r)

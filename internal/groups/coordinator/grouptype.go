@@ -15,17 +15,17 @@ type groupType interface {
 	// name is Kafka's, also for the protocol type and the prefix of the configs.
 	name() string
 	// mark says in an update what type of group it changes.
-	mark(e *epochGroup, u *consumers.UpdateMembers)
+	mark(e *modernGroup, u *consumers.UpdateMembers)
 	// state returns the state of a group with members in Kafka's tools, "" if their epochs decide it.
 	state(t *Topics) string
 
 	// owned returns the partitions that a heartbeat reports, sorted; nil if it reports none.
 	owned(t *Topics, h *EpochHeartbeat) []fsm.TP
-	// admit may refuse a heartbeat after which a member would be next. changed says that its subscriptions have.
+	// admit may reject a heartbeat that would turn a member into next. changed says that its subscriptions differ.
 	admit(c *Coordinator, g *group, h *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal
 	// wantsAssignment says whether the response has the assignment although it has not changed.
 	wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool
-	answer(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool)
+	respond(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool)
 
 	// hash covers what the targets depend on, beside the members.
 	hash(t *Topics, members []*consumers.EpochMember) uint64
@@ -39,7 +39,7 @@ type groupType interface {
 	// assignedAs returns what the member has that reads a partition, and false if none can.
 	assignedAs(t *Topics, tp fsm.TP) (fsm.TP, bool)
 	// subscriptions calls note with the topics whose offsets the members need.
-	subscriptions(e *epochGroup, note func(topics []string))
+	subscriptions(e *modernGroup, note func(topics []string))
 }
 
 // claim is something that one member has at a time: a partition, or its place in one process.
@@ -72,9 +72,9 @@ func (g *group) typeName() string {
 // consumerType is that of the consumer protocol (KIP-848). The other types take from it what they have in common.
 type consumerType struct{}
 
-func (consumerType) name() string                               { return consumerProtocol }
-func (consumerType) mark(*epochGroup, *consumers.UpdateMembers) {}
-func (consumerType) state(*Topics) string                       { return "" }
+func (consumerType) name() string                                { return consumerProtocol }
+func (consumerType) mark(*modernGroup, *consumers.UpdateMembers) {}
+func (consumerType) state(*Topics) string                        { return "" }
 
 func (consumerType) owned(t *Topics, h *EpochHeartbeat) []fsm.TP {
 	if h.Topics == nil {
@@ -100,7 +100,7 @@ func (consumerType) wantsAssignment(h *EpochHeartbeat, _ *consumers.EpochMember,
 		(h.SubscribedTopicNames != nil || h.SubscribedTopicRegex != nil)
 }
 
-func (consumerType) answer(c *Coordinator, _ *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool) {
+func (consumerType) respond(c *Coordinator, _ *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
 	resp.HeartbeatIntervalMillis = int32(t.heartbeat.Milliseconds())
@@ -115,7 +115,7 @@ func (consumerType) answer(c *Coordinator, _ *group, h *EpochHeartbeat, t timing
 		}
 		resp.Assignment = &a
 	}
-	h.Answer(resp)
+	h.Respond(resp)
 }
 
 func (consumerType) hash(t *Topics, members []*consumers.EpochMember) uint64 {
@@ -141,7 +141,7 @@ func (consumerType) claims(_ *consumers.EpochMember, tp fsm.TP) []claim { return
 
 func (consumerType) assignedAs(_ *Topics, tp fsm.TP) (fsm.TP, bool) { return tp, true }
 
-func (consumerType) subscriptions(e *epochGroup, note func([]string)) {
+func (consumerType) subscriptions(e *modernGroup, note func([]string)) {
 	for _, m := range e.members {
 		note(m.Topics)
 		note(m.Matches)

@@ -5,8 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Heartbeat extends a member's session and returns the error code of the answer. It does not
-// wait for proposals.
+// Heartbeat extends a member's session and returns the error code of the response. It does not wait for proposals.
 func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,11 +38,11 @@ func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 
 // Leave removes members from a consumer group. They ask for it themselves, or an
 // administrator does.
-func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.LeaveGroupResponse)) {
+func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse)) {
 	refuse := func(code int16) {
 		r := kmsg.NewPtrLeaveGroupResponse()
 		r.ErrorCode = code
-		answer(r)
+		respond(r)
 	}
 	if req.Group == "" {
 		refuse(kerr.InvalidGroupID.Code)
@@ -54,7 +53,7 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.Leave
 			g = c.newGroup(req.Group)
 		}
 		if g.epochs.size() > 0 {
-			c.leaveEpochGroup(g, req, answer, func() { refuse(kerr.NotCoordinator.Code) })
+			c.leaveModernGroup(g, req, respond, func() { refuse(kerr.NotCoordinator.Code) })
 			return
 		}
 		r := kmsg.NewPtrLeaveGroupResponse()
@@ -70,7 +69,7 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.Leave
 			r.Members = append(r.Members, one)
 		}
 		g.closeRanks()
-		answer(r)
+		respond(r)
 		if left && g.state != empty {
 			c.rebalance(g)
 		}

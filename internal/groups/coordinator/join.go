@@ -19,17 +19,17 @@ type Client struct {
 	Host string
 }
 
-// joinRequest is a JoinGroup with what is needed to answer it.
+// joinRequest is a JoinGroup with its client and response callback.
 type joinRequest struct {
 	*kmsg.JoinGroupRequest
-	client Client
-	answer func(*kmsg.JoinGroupResponse)
+	client  Client
+	respond func(*kmsg.JoinGroupResponse)
 }
 
 func (j *joinRequest) refuse(code int16, memberID string) {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.ErrorCode, r.MemberID, r.Generation = code, memberID, -1
-	j.answer(r)
+	j.respond(r)
 }
 
 // idPrefix returns how the id of a new member begins.
@@ -56,9 +56,9 @@ func (j *joinRequest) offered() []consumers.OfferedProtocol {
 	return all
 }
 
-// Join answers a JoinGroup. That may take as long as the member's rebalance timeout.
-func (c *Coordinator) Join(req *kmsg.JoinGroupRequest, client Client, answer func(*kmsg.JoinGroupResponse)) {
-	j := &joinRequest{req, client, answer}
+// Join handles a JoinGroup. That may take as long as the member's rebalance timeout.
+func (c *Coordinator) Join(req *kmsg.JoinGroupRequest, client Client, respond func(*kmsg.JoinGroupResponse)) {
+	j := &joinRequest{req, client, respond}
 	session := ms(req.SessionTimeoutMillis)
 	switch {
 	case !validGroup(req.Group):
@@ -186,8 +186,8 @@ func (c *Coordinator) joinKnown(g *group, j *joinRequest) {
 		// The assigning member joins again when a topic's partitions have changed.
 		g.update(m, j)
 		c.rebalance(g)
-	default: // it missed the answer, or nothing changed
-		j.answer(g.answerTo(m))
+	default: // it missed the response, or nothing changed
+		j.respond(g.joinResponse(m))
 	}
 }
 
@@ -219,15 +219,15 @@ func (g *group) update(m *member, j *joinRequest) {
 	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.rebalanceMs()
 	m.Protocols = j.offered()
 	g.count(m, 1)
-	m.answerJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
-	m.join = j.answer
+	m.respondToJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
+	m.join = j.respond
 	g.sums.joined++
 }
 
 // replace replaces a static member by its next process.
 func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) {
-	old.answerJoin(kerr.FencedInstanceID.Code)
-	old.answerSync(kerr.FencedInstanceID.Code)
+	old.respondToJoin(kerr.FencedInstanceID.Code)
+	old.respondToSync(kerr.FencedInstanceID.Code)
 	next := &member{GroupMember: old.GroupMember, assignment: old.assignment, sums: g.sums}
 	next.ID = id
 	g.swap(c, old, next)
@@ -239,7 +239,7 @@ func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) 
 	}
 	cmd := consumers.ReplaceMember{Term: c.term, Group: g.name, Number: g.generation, Old: old.ID, Member: next.GroupMember}
 	c.propose(g, fsm.Binary(&cmd), func() {
-		r := g.answerTo(next)
+		r := g.joinResponse(next)
 		r.SkipAssignment = j.Version >= 9 && g.leader == id
 		if j.Version < 9 && g.leader == id {
 			// As the leader it would assign again without need.
@@ -263,8 +263,8 @@ func (g *group) swap(c *Coordinator, old, next *member) {
 	}
 }
 
-// answerTo returns the answer to JoinGroup for a member of the current generation.
-func (g *group) answerTo(m *member) *kmsg.JoinGroupResponse {
+// joinResponse returns the JoinGroup response for a member of the current generation.
+func (g *group) joinResponse(m *member) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.Generation, r.ProtocolType, r.Protocol = g.generation, kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol)
 	r.LeaderID, r.MemberID = g.leader, m.ID

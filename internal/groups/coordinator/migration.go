@@ -16,7 +16,7 @@ import (
 // the generation becomes the epoch, and each member keeps all that it may own. classicmembers.go serves them
 // from then on. When only they are left, and have their targets, the epoch becomes a generation again.
 
-// convert commits the members of the classic protocol as an epochGroup, and then serves the heartbeat.
+// convert commits the members of the classic protocol as an modernGroup, and then serves the heartbeat.
 func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 	refuse := func(why string) *refusal {
 		return refused(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to a consumer group, because %s. Stop its members first.", g.name, why)
@@ -29,7 +29,7 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 	case len(g.order) > most || len(g.order) == most && (h.InstanceID == nil || g.static[*h.InstanceID] == ""):
 		return refuse("it would have more members than group.consumer.max.size")
 	}
-	u := &consumers.UpdateMembers{Term: c.term, Group: g.name, Of: consumers.FromClassic, Epochs: newEpochGroup(g.generation).Epochs}
+	u := &consumers.UpdateMembers{Term: c.term, Group: g.name, Of: consumers.FromClassic, Epochs: newModernGroup(g.generation).Epochs}
 	var ok bool
 	if u.Changed, ok = g.asEpochMembers(c.latestTopics(), u.Epochs.Group); !ok {
 		return refuse("a custom assignor is in use")
@@ -103,8 +103,8 @@ func (g *group) dropClassic() {
 		g.dropID(id)
 	}
 	for _, m := range g.order {
-		m.answerJoin(kerr.RebalanceInProgress.Code)
-		m.answerSync(kerr.RebalanceInProgress.Code)
+		m.respondToJoin(kerr.RebalanceInProgress.Code)
+		m.respondToSync(kerr.RebalanceInProgress.Code)
 		g.remove(m)
 	}
 	g.closeRanks()

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// matchAgainAfter is how long a member keeps its matches while no topic changes. They
-	// depend on its rights, and nothing tells the coordinator when those change.
+	// matchAgainAfter is how long a member keeps its matches while no topic changes. They depend on its permissions,
+	// and nothing tells the coordinator when those change.
 	matchAgainAfter = 10 * time.Second
 	// rememberedPatterns is for how many patterns the matches are kept.
 	rememberedPatterns = 128
@@ -25,8 +25,8 @@ type Matches struct {
 	version uint64   // of the catalog's topics
 }
 
-// Match finds the topics that the member's pattern matches, if that is necessary. If the
-// pattern is invalid, it answers the heartbeat and returns false.
+// Match finds the topics that the member's pattern matches, if that is necessary. If the pattern is invalid, it
+// responds with an error and returns false.
 func (c *Coordinator) Match(h *EpochHeartbeat) bool {
 	topics, pattern := c.patternToMatch(h)
 	if pattern == "" {

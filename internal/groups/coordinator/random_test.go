@@ -105,7 +105,7 @@ func (p *process) is(stable bool) {
 	p.stable, p.seen = stable, p.generation
 }
 
-// run joins, syncs and sends heartbeats, and reacts to the answers as clients do.
+// run joins, syncs and sends heartbeats, and reacts to the responses as clients do.
 func (p *process) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		p.is(false)

@@ -28,7 +28,7 @@ func (c *Coordinator) startJoining(g *group) {
 			m.assignment = nil
 		}
 		if m.sync != nil {
-			m.answerSync(kerr.RebalanceInProgress.Code)
+			m.respondToSync(kerr.RebalanceInProgress.Code)
 			m.session.set(ms(m.SessionMs))
 		}
 	}
@@ -80,7 +80,7 @@ func (c *Coordinator) endJoinPhase(g *group) {
 		g.joinTimer.set(g.rebalanceTimeout()) // until the static members' sessions expire
 		return
 	}
-	if g.generation == math.MaxInt32 { // nobody could join, and no generation can say so
+	if g.generation == math.MaxInt32 { // the generation would overflow, and nobody could join
 		g.state = empty
 		return
 	}
@@ -118,7 +118,7 @@ func (c *Coordinator) generationBegan(g *group) {
 	}
 	g.state = assigning
 	for _, m := range g.order {
-		m.joined(g.answerTo(m))
+		m.joined(g.joinResponse(m))
 		m.session.set(ms(m.SessionMs))
 		m.isNew, m.unsynced = false, true
 	}

@@ -9,7 +9,7 @@ import (
 
 // reconcile moves a member towards its target, and notes in which epoch it got each
 // partition.
-func (e *epochGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+func (e *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	before := *m
 	e.moveMember(m, target, topics, changed, owned)
 	m.SinceEpoch = nil
@@ -25,7 +25,7 @@ func (e *epochGroup) reconcile(m *consumers.EpochMember, target int32, topics *T
 // moveMember moves a member towards its target. First the member gives up partitions that
 // it shall not keep; until then it stays in its epoch. Then it gets those that no other
 // member has. owned is what the member reports; nil if it reports nothing.
-func (e *epochGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+func (e *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	reads := func(tp fsm.TP) bool { return e.kind.reads(topics, m, tp) }
 	released := func(partitions []fsm.TP) bool {
 		return len(partitions) == 0 || owned != nil && !overlap(owned, partitions)

@@ -11,8 +11,8 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// A share group (KIP-932) is an epochGroup whose members share partitions. So nobody gives one up, or waits
-// for one. A name belongs to one type of group, until that group is deleted.
+// A share group (KIP-932) has member epochs, but its members share partitions. So nobody revokes one, or waits for one.
+// A name belongs to one type of group, until that group is deleted.
 
 // shareProtocol is the protocol type of share groups, and the name of their type.
 const shareProtocol = "share"
@@ -23,15 +23,15 @@ func (g *group) isShare() bool { return g.typeName() == shareProtocol }
 type shareType struct{ consumerType }
 
 func (shareType) name() string                                       { return shareProtocol }
-func (shareType) mark(_ *epochGroup, u *consumers.UpdateMembers)     { u.Of = consumers.OfShareGroup }
+func (shareType) mark(_ *modernGroup, u *consumers.UpdateMembers)    { u.Of = consumers.OfShareGroup }
 func (shareType) state(*Topics) string                               { return "Stable" }
 func (shareType) assign(t *Topics, members []*consumers.EpochMember) { t.assign(members, assignShared) }
 func (shareType) claims(*consumers.EpochMember, fsm.TP) []claim      { return nil }
-func (shareType) subscriptions(*epochGroup, func([]string))          {}
+func (shareType) subscriptions(*modernGroup, func([]string))         {}
 
 func (shareType) admit(c *Coordinator, g *group, _ *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal {
 	if changed || g.epochs.topics != c.topics.Version {
-		return c.tooManyQueues(g.name, c.topics.subscribed(next))
+		return c.tooManySharePartitions(g.name, c.topics.subscribed(next))
 	}
 	return nil
 }
@@ -66,10 +66,10 @@ func (c *Coordinator) lookUpShareGroups() {
 }
 
 // ShareHeartbeat is EpochHeartbeat for a share group.
-func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Client, answer func(*kmsg.ShareGroupHeartbeatResponse)) {
+func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Client, respond func(*kmsg.ShareGroupHeartbeatResponse)) {
 	as := &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.GroupID, MemberID: req.MemberID, MemberEpoch: req.MemberEpoch, RackID: req.RackID,
 		SubscribedTopicNames: req.SubscribedTopicNames, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: as, Client: from, kind: shareType{}, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: as, Client: from, kind: shareType{}, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		resp := &kmsg.ShareGroupHeartbeatResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, MemberID: r.MemberID,
 			MemberEpoch: r.MemberEpoch, HeartbeatIntervalMillis: r.HeartbeatIntervalMillis}
 		if r.Assignment != nil {
@@ -78,7 +78,7 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from 
 				resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions, kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition(t))
 			}
 		}
-		answer(resp)
+		respond(resp)
 	}}
 	if req.MemberEpoch == epochJoins && len(req.SubscribedTopicNames) == 0 {
 		h.refuse(refused(kerr.InvalidRequest, "SubscribedTopicNames must be set in first request."))
@@ -87,8 +87,8 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from 
 	c.EpochHeartbeat(h)
 }
 
-// tooManyQueues refuses topics, each named once, that the catalog has no room for.
-func (c *Coordinator) tooManyQueues(name string, topics []uint64) (r *refusal) {
+// tooManySharePartitions refuses topics, each named once, that the catalog has no room for.
+func (c *Coordinator) tooManySharePartitions(name string, topics []uint64) (r *refusal) {
 	c.log.Read(func(s *fsm.Group) {
 		if !s.Catalog.Consumers.QueuesFit(s.Catalog, name, topics) {
 			r = refused(kerr.GroupMaxSizeReached, "Share groups would read more than %d partitions together: delete unused share groups.", consumers.MaxQueues)
@@ -105,7 +105,7 @@ func (c *Coordinator) AlterQueues(a consumers.AlterQueues, done func(code int16,
 		topics[at.TP.Topic] = true
 	}
 	c.withGroup(name, func(g *group) {
-		r := c.tooManyQueues(name, slices.Collect(maps.Keys(topics)))
+		r := c.tooManySharePartitions(name, slices.Collect(maps.Keys(topics)))
 		switch {
 		case !validGroup(name):
 			r = refused(kerr.InvalidGroupID, "GroupId can't be empty, or longer than %d bytes.", consumers.MaxGroupID)

@@ -43,7 +43,7 @@ func (w *world) shareBeat(id string, epoch int32, want string) {
 	}
 }
 
-func (w *world) resetQueue() int16 {
+func (w *world) resetSharePartition() int16 {
 	done := make(chan int16, 1)
 	w.coordinator().AlterQueues(consumers.AlterQueues{Group: []byte("g"), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 1}, Offset: 7}}},
 		func(code int16, _ string) { done <- code })
@@ -61,7 +61,7 @@ func TestShareGroupMembers(t *testing.T) {
 		w.shareBeat("a", 2, "epoch 4 has 2")
 		w.shareBeat("a", 2, "epoch 4 has 2") // it has missed the answer
 		w.shareBeat("a", 9, "FENCED_MEMBER_EPOCH")
-		if code := w.resetQueue(); code != kerr.NonEmptyGroup.Code || w.catalog.Catalog.Consumers.Shared("g")[1] == nil {
+		if code := w.resetSharePartition(); code != kerr.NonEmptyGroup.Code || w.catalog.Catalog.Consumers.Shared("g")[1] == nil {
 			t.Errorf("a reset beside members: code %d", code)
 		}
 		pass(50 * time.Second)
@@ -81,11 +81,11 @@ func TestNameBelongsToOneType(t *testing.T) {
 			w.coordinator().Delete("g", func(code int16) { done <- code })
 			return <-done
 		}
-		if code := w.resetQueue(); code != 0 || w.coordinator().List()[0].GroupType != "share" {
+		if code := w.resetSharePartition(); code != 0 || w.coordinator().List()[0].GroupType != "share" {
 			t.Fatalf("code %d, %v", code, w.coordinator().List())
 		}
 		classic.join()
-		got := []int16{classic.joined(), (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetQueue()}
+		got := []int16{classic.joined(), (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetSharePartition()}
 		if want := []int16{kerr.InconsistentGroupProtocol.Code, notFound, notFound, 0, 0, notFound}; !slices.Equal(got, want) {
 			t.Errorf("codes %v, want %v", got, want)
 		}
@@ -112,7 +112,7 @@ func TestLimitOfQueues(t *testing.T) {
 			w.apply(fsm.Control(fsm.KindAlterQueues, consumers.AlterQueues{Term: w.term, Group: fmt.Append(nil, i), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 2}}}}))
 		}
 		w.shareBeat("a", 0, "GROUP_MAX_SIZE_REACHED")
-		if code := w.resetQueue(); code != kerr.GroupMaxSizeReached.Code {
+		if code := w.resetSharePartition(); code != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("a reset: code %d", code)
 		}
 	})

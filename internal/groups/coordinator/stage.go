@@ -71,7 +71,7 @@ func (c *Coordinator) mayStage(g *group, by Committer, offsets []consumers.Offse
 
 // mayStage takes an older epoch if the member has had all the partitions since. Producers do not know
 // STALE_MEMBER_EPOCH.
-func (e *epochGroup) mayStage(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
+func (e *modernGroup) mayStage(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
 	m := e.members[by.MemberID]
 	switch {
 	case m == nil:

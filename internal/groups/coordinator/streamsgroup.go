@@ -14,7 +14,8 @@ import (
 // streamsProtocol is the protocol type of streams groups, and the name of their type.
 const streamsProtocol = "streams"
 
-// streamsType makes an epochGroup a streams group (KIP-1071), by the rules of package streams. Each group has its own.
+// streamsType is the groupType of a streams group (KIP-1071), with the rules of package streams. Each group has its
+// own.
 type streamsType struct {
 	topology *streams.Topology
 	standbys int
@@ -29,21 +30,21 @@ func loadStreams(encoded []byte) (groupType, error) {
 	return &streamsType{topology: t}, err
 }
 
-// StreamsHeartbeat is EpochHeartbeat for a streams group. answer also gets the internal topics that are missing,
-// which it must not modify.
+// StreamsHeartbeat is EpochHeartbeat for a streams group. respond also gets the internal topics that are missing, which
+// it must not modify.
 func (c *Coordinator) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from Client,
-	answer func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)) {
-	h := &EpochHeartbeat{Client: from, answerStreams: answer, shutdown: req.ShutdownApplication,
+	respond func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)) {
+	h := &EpochHeartbeat{Client: from, respondStreams: respond, shutdown: req.ShutdownApplication,
 		ConsumerGroupHeartbeatRequest: &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.Group, MemberID: req.MemberID,
 			MemberEpoch: req.MemberEpoch, RackID: req.RackID, RebalanceTimeoutMillis: req.RebalanceTimeoutMillis,
 			SubscribedTopicNames: []string{}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}}
-	h.Answer = func(r *kmsg.ConsumerGroupHeartbeatResponse) { // refusals, and members that have left
+	h.Respond = func(r *kmsg.ConsumerGroupHeartbeatResponse) { // refusals, and members that have left
 		resp := &kmsg.StreamsGroupHeartbeatResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, MemberEpoch: r.MemberEpoch,
 			Status: []kmsg.StreamsGroupHeartbeatResponseStatus{}}
 		if r.MemberID != nil {
 			resp.MemberID = *r.MemberID
 		}
-		answer(resp, nil)
+		respond(resp, nil)
 	}
 	read, p := streams.Read(req)
 	if p != nil {
@@ -81,7 +82,7 @@ func (s *streamsType) planFor(t *Topics) *streams.Plan {
 func (*streamsType) name() string { return streamsProtocol }
 
 // mark repeats the topology for each first member: the catalog drops a group without members and offsets.
-func (s *streamsType) mark(e *epochGroup, u *consumers.UpdateMembers) {
+func (s *streamsType) mark(e *modernGroup, u *consumers.UpdateMembers) {
 	if u.Of, s.endpoints = consumers.OfStreamsGroup, nil; e.size() == 0 {
 		u.Topology = s.topology.Encoded
 	}
@@ -117,7 +118,7 @@ func (*streamsType) wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember,
 	return h.MemberEpoch == epochJoins || h.MemberEpoch != m.Epoch || owned != nil && !slices.Equal(owned, m.Assigned)
 }
 
-func (s *streamsType) answer(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool) {
+func (s *streamsType) respond(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool) {
 	e, plan := g.epochs, s.planFor(c.topics)
 	if s.endpoints == nil {
 		s.endpoints = plan.Endpoints(e.sorted())
@@ -130,7 +131,7 @@ func (s *streamsType) answer(c *Coordinator, g *group, h *EpochHeartbeat, t timi
 	}
 	resp := plan.Response(h.streams, news)
 	resp.HeartbeatIntervalMillis = int32(t.heartbeat.Milliseconds())
-	h.answerStreams(resp, plan.Missing)
+	h.respondStreams(resp, plan.Missing)
 }
 
 func (s *streamsType) hash(t *Topics, _ []*consumers.EpochMember) uint64 {
@@ -156,7 +157,7 @@ func (s *streamsType) assignedAs(t *Topics, tp fsm.TP) (fsm.TP, bool) {
 	return s.topology.TaskOf(t.names[tp.Topic], tp.Partition)
 }
 
-func (s *streamsType) subscriptions(e *epochGroup, note func([]string)) {
+func (s *streamsType) subscriptions(e *modernGroup, note func([]string)) {
 	if e.size() > 0 {
 		note(s.topology.Inputs())
 	}

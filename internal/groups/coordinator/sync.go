@@ -10,12 +10,12 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// Sync answers a SyncGroup when the assignments are committed.
-func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGroupResponse)) {
+// Sync responds to a SyncGroup when the assignments are committed.
+func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
 	refuse := func(code int16) {
 		r := kmsg.NewPtrSyncGroupResponse()
 		r.ErrorCode = code
-		answer(r)
+		respond(r)
 	}
 	if req.Group == "" {
 		refuse(kerr.InvalidGroupID.Code)
@@ -27,7 +27,7 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGro
 	}
 	c.withGroup(req.Group, func(g *group) {
 		if g != nil && g.epochs.size() > 0 {
-			c.syncInEpochs(req, answer)
+			c.syncInEpochs(req, respond)
 			return
 		}
 		if g == nil || g.state == empty {
@@ -45,8 +45,8 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGro
 		case g.state == joining:
 			refuse(kerr.RebalanceInProgress.Code)
 		default:
-			m.answerSync(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
-			m.sync, m.unsynced = answer, false
+			m.respondToSync(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
+			m.sync, m.unsynced = respond, false
 			c.sync(g, m, req)
 		}
 	}, func() { refuse(kerr.NotCoordinator.Code) })
@@ -65,15 +65,15 @@ func (c *Coordinator) sync(g *group, m *member, req *kmsg.SyncGroupRequest) {
 	}
 }
 
-// confirm answers from memory. First it asks a majority, because a replaced coordinator
-// would return outdated assignments.
+// confirm responds from memory. First it asks a majority, because a replaced coordinator would return outdated
+// assignments.
 func (c *Coordinator) confirm(g *group, m *member) {
 	generation := g.generation
 	c.log.Confirm(func(err error) {
 		c.withGroup(g.name, func(g *group) {
 			switch {
 			case err != nil:
-				m.answerSync(kerr.NotCoordinator.Code)
+				m.respondToSync(kerr.NotCoordinator.Code)
 			case g != nil && g.generation == generation && g.state == stable:
 				m.synced(g.assignmentOf(m))
 				m.session.set(ms(m.SessionMs))
@@ -95,7 +95,7 @@ func (c *Coordinator) assign(g *group, req *kmsg.SyncGroupRequest) {
 	cmd := fsm.Binary(&next)
 	if !c.fits(cmd) || c.CatalogFull() && cmd.Size() > bytesWhenFull { // as in Kafka
 		leader := g.members[g.leader]
-		leader.answerSync(kerr.UnknownServerError.Code)
+		leader.respondToSync(kerr.UnknownServerError.Code)
 		leader.session.set(ms(leader.SessionMs))
 		c.startJoining(g)
 		return

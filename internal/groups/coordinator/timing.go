@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/kafkaconfig/groupconfig"
 )
 
-// timing is what holds for the members of an epochGroup.
+// timing has the timeouts and intervals of a group whose members have epochs.
 type timing struct {
 	session, heartbeat time.Duration
 	interval           time.Duration // between two computations of the targets

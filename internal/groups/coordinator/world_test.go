@@ -209,7 +209,7 @@ func (m *consumer) request() *kmsg.JoinGroupRequest {
 	return r
 }
 
-// join sends a JoinGroup; joined awaits the answer.
+// join sends a JoinGroup; joined awaits the response.
 func (m *consumer) join() {
 	m.joins = make(chan *kmsg.JoinGroupResponse, 1)
 	answers := m.joins

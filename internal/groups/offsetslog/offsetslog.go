@@ -1,10 +1,10 @@
 // Package offsetslog shows the catalog's committed offsets as the records of __consumer_offsets, for monitors such
 // as Burrow and kminion.
 //
-// The coordinator numbers them in its memory, from an offset that grows with its term. A later commit or deletion
-// takes the next number, and replaces its key's record. So a reader sees a compacted log, and a new coordinator is a
-// hole, after which everything comes again, with the deletions that the catalog remembers. Nothing is done
-// while nobody reads.
+// The coordinator numbers them in its memory, from an offset that grows with its term. A later commit or deletion takes
+// the next number, and replaces its key's record. So a reader sees a compacted log, and a new coordinator is an offset
+// gap, after which everything comes again, with the deletions that the catalog remembers. Nothing is done while nobody
+// reads.
 package offsetslog
 
 import (
@@ -26,11 +26,12 @@ import (
 const (
 	// termBits leave a term room for 10,000 commits a second over two months.
 	termBits = 36
-	// A look at all offsets is followed by a pause of leastPause, or of pauseFactor times what it took.
+	// A scan of all offsets is followed by a pause of leastPause, or of pauseFactor times what it took.
 	leastPause    = 100 * time.Millisecond
 	pauseFactor   = 50
 	tombstonesFor = consumers.DeletionsKeptMs * time.Millisecond
-	// tombstonesBytes bounds those of earlier looks. It is above the catalog's bound, or they would come again.
+	// tombstonesBytes bounds the tombstones of earlier scans. It is above the catalog's bound, or they would come
+	// again.
 	tombstonesBytes = 8 * consumers.MaxDeletionsBytes
 )
 
@@ -52,8 +53,8 @@ type Log struct {
 	records []*record // by offset
 	byKey   map[key]*record
 	next    int64
-	index   uint64    // of the catalog, at the last look
-	due     time.Time // of the next look
+	index   uint64    // of the catalog, at the last scan
+	due     time.Time // of the next scan
 }
 
 type key = consumers.OffsetKey
@@ -64,7 +65,7 @@ type record struct {
 	deleted     bool
 	offset      int64
 	timestampMs int64
-	seen        uint64 // the index of the last look that found it
+	seen        uint64 // the index of the last scan that found it
 }
 
 // New returns the log of a term.
@@ -72,7 +73,7 @@ func New(term uint64, c Catalog) *Log {
 	return &Log{Term: term, catalog: c, byKey: make(map[key]*record), next: int64(term << termBits)}
 }
 
-// refresh appends what has changed in the catalog, if a look is due. l.mu is held.
+// refresh appends what has changed in the catalog, if a scan is due. l.mu is held.
 func (l *Log) refresh() {
 	now := time.Now()
 	if now.Before(l.due) {
@@ -117,7 +118,7 @@ func (l *Log) wallMs(s *fsm.Group, replicatedMs int64) int64 {
 	return l.catalog.ChangedAt().UnixMilli() - (s.ClockMs - replicatedMs)
 }
 
-// recall adds the deletions that this log has not seen: those of whole groups, and those before its first look.
+// recall adds the deletions that this log has not seen: those of whole groups, and those before its first scan.
 func (l *Log) recall(news []*record, s *fsm.Group) []*record {
 	for k, at := range s.Catalog.Consumers.Deleted {
 		exists := false

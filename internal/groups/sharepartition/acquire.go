@@ -19,7 +19,7 @@ func (q *served) dispatch() {
 	}
 }
 
-// acquisition is what one request takes from one queue.
+// acquisition is what one request takes from one share-partition.
 type acquisition struct {
 	q        *served
 	f        *fetch
@@ -28,13 +28,13 @@ type acquisition struct {
 	taken    int64
 	last     *stored // the batch of the last record
 	delivery proxy.Delivery
-	passed   settlement // what is no record, or past its limit
+	passed   stateUpdate // offsets without a record, or past the delivery limit
 
 	outOfTurn bool // see hasTurn
 }
 
-// acquire locks the lowest available records for a request, as far as they are read, and reports whether there
-// were any. It has the next ones read.
+// acquire locks the lowest available records for a request, as far as they were read ahead, and reports whether there
+// were any. It starts the next read.
 func (q *served) acquire(f *fetch, most int64) bool {
 	a := acquisition{q: q, f: f, most: min(most, f.records), room: q.rules.maxLocks - q.undone.inFlight()}
 	for i := range q.undone {
@@ -42,13 +42,13 @@ func (q *served) acquire(f *fetch, most int64) bool {
 			break
 		}
 	}
-	q.settle(a.passed, nil)
+	q.writeState(a.passed, nil)
 	if a.taken == 0 {
 		return false
 	}
 	got, until := a.delivery.Acquired, time.Now().Add(q.rules.lock)
 	q.undone.edit(len(got), func(i int) offsets { return got[i].Offsets }, func(i int, part *stretch) {
-		part.state = state{count: got[i].Count, together: a.taken, holder: f.session, until: until}
+		part.state = state{count: got[i].Count, together: a.taken, acquiredBy: f.session, until: until}
 	})
 	q.expireAt(until)
 	q.m.metrics.delivered.Add(float64(a.taken))
@@ -60,13 +60,13 @@ func (q *served) acquire(f *fetch, most int64) bool {
 
 // takeFrom reports whether the request may have more after this stretch.
 //
-// From half the delivery limit on, a record comes only with its like, in half as many each time, and on its
-// last attempt alone. So one that makes its consumer fail does not use up its neighbours' attempts.
-// turns.go keeps the last attempts of different nodes apart.
+// From half the delivery limit on, a record is delivered only with records of its delivery count, in batches that halve
+// each time, and on its last attempt alone. So one that makes its consumer fail does not use up its neighbours'
+// attempts. turns.go keeps the last attempts of different nodes apart.
 func (a *acquisition) takeFrom(s *stretch) bool {
 	limit := a.q.rules.limit
 	switch {
-	case s.count >= limit: // it was lowered
+	case s.count >= limit: // the limit was lowered
 		a.passed.release(s, limit)
 		return true
 	case s.count == 0:
@@ -93,8 +93,8 @@ func (a *acquisition) takeFrom(s *stretch) bool {
 	return a.most > 0
 }
 
-// take takes up to most records from the beginning of a stretch, and returns how many. It settles what is no
-// record on its way. If it must stop for another reason, it ends the acquisition: records come in order.
+// take takes up to most records from the beginning of a stretch, and returns how many. It marks offsets without a
+// record as done. If it must stop for another reason, it ends the acquisition: records come in order.
 func (a *acquisition) take(s *stretch, most int64) (n int64) {
 	for at := s.First; at < s.End; {
 		b, end, known := a.q.of.at(at, a.q.rules.committed)
@@ -120,8 +120,8 @@ func (a *acquisition) take(s *stretch, most int64) (n int64) {
 	return n
 }
 
-// fitting returns how many of n records of a batch fit into the answer, and counts their bytes. The first
-// record always fits. A compressed batch may have to go whole.
+// fitting returns how many of n records of a batch fit into the response, and counts their bytes. The first record
+// always fits. A compressed batch may have to go whole.
 func (a *acquisition) fitting(b *stored, n int64) int64 {
 	once, each := len(b.Batch), 0
 	if b.Codec() == 0 {
@@ -148,8 +148,8 @@ func (a *acquisition) add(b *stored, o offsets, count int16) {
 	} else {
 		d.Acquired = append(d.Acquired, proxy.Acquired{Offsets: o, Count: count})
 	}
-	// Two reads may have the same batch, and an answer must have it once. The earlier read has all that
-	// compaction has left of it.
+	// Two reads may have the same batch, and a response must have it once. The earlier read has all that compaction has
+	// left of it.
 	if a.last == nil || a.last.BaseOffset() != b.BaseOffset() {
 		d.Batches = append(d.Batches, proxy.Selection{Batch: b.Batch})
 	}

@@ -12,14 +12,14 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// Some clients ask one node after the other. While one waits here, its records wait elsewhere. So each node
-// announces the queues that have records to deliver, and the others do not keep their members waiting.
+// Some clients ask one node after the other. While one waits here, its records wait elsewhere. So each node announces
+// the share-partitions that have records to deliver, and the others do not keep their members waiting.
 
 const (
 	// lookEvery is how often a request that waits looks at the announcements.
 	lookEvery = 125 * time.Millisecond
-	// freeRounds is how often a member is sent on at once although its queues have not moved. This node
-	// learns of an acknowledgement later than the member does.
+	// freeRounds is how often a member gets an empty response at once although its share-partitions have not advanced.
+	// This node learns of an acknowledgement later than the member does.
 	freeRounds = 4
 )
 
@@ -29,7 +29,8 @@ func groupHash(name string) uint32 {
 	return h.Sum32()
 }
 
-// backlogs returns the queues in which a request would get a record. If there are too many, each call has others.
+// backlogs returns the share-partitions in which a request would get a record. If there are too many, each call has
+// others.
 func (m *Queues) backlogs() (all []monitor.Backlog) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -72,8 +73,8 @@ func (s *session) elsewhere() (all []fsm.TP) {
 	})
 }
 
-// patience returns how long a request should wait here, and false if its member has no backlog elsewhere. That
-// doubles while those queues do not move: the member may be unable to take from them, and must not spin.
+// patience returns how long a request should wait here, and false if its member has no backlog elsewhere. That doubles
+// while those share-partitions do not advance: the member may be unable to take from them, and must not spin.
 func (s *session) patience() (time.Duration, bool) {
 	partitions, progress := s.elsewhere(), int64(0)
 	for _, tp := range partitions {

@@ -16,7 +16,7 @@ type metrics struct {
 	delivered, expired prometheus.Counter
 	acknowledged       [proxy.AckRenew + 1]prometheus.Counter
 	atLimit, deleted   prometheus.Counter
-	settle             prometheus.Histogram
+	stateWrite         prometheus.Histogram
 	all                []prometheus.Collector
 }
 
@@ -34,9 +34,9 @@ func newMetrics() (m metrics) {
 	}
 	dropped := counters("lockstep_share_dropped_records_total", "Records that no member accepted or rejected, and that are not delivered again.", "reason")
 	m.atLimit, m.deleted = dropped.WithLabelValues("delivery_limit"), dropped.WithLabelValues("deleted")
-	m.settle = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "lockstep_share_settle_seconds",
+	m.stateWrite = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "lockstep_share_settle_seconds",
 		Help: "Time from an acknowledgement or a release to its commit.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)})
-	m.all = append(m.all, m.settle)
+	m.all = append(m.all, m.stateWrite)
 	return m
 }
 

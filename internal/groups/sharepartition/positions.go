@@ -18,23 +18,24 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// ordered is a queue as the catalog has it.
-type ordered struct {
+// catalogEntry is a share-partition as the catalog has it.
+type catalogEntry struct {
 	topic string
 	group uint32
 	start consumers.Start
 }
 
-// catalogQueues returns the queues of a share group, or of all if the name is nil, and the catalog's stamp.
-func (m *Queues) catalogQueues(name *string) (all map[sharestate.Key]ordered, at sharestate.Stamp) {
-	all = make(map[sharestate.Key]ordered)
+// catalogEntries returns the share-partitions of a share group, or of all if the name is nil, and the catalog's position
+// as a state epoch.
+func (m *Queues) catalogEntries(name *string) (all map[sharestate.Key]catalogEntry, at sharestate.Stamp) {
+	all = make(map[sharestate.Key]catalogEntry)
 	m.node.Catalog().Read(func(s *fsm.Group) {
 		at = s.Stamp()
 		add := func(name string, topics consumers.SharedTopics) {
 			for id, shared := range topics {
 				t := s.Catalog.Topics[id]
 				for n := range t.Opened {
-					all[sharestate.Key{Group: name, TP: fsm.TP{Topic: id, Partition: n}}] = ordered{t.Name, t.Groups[n], shared.StartOf(n)}
+					all[sharestate.Key{Group: name, TP: fsm.TP{Topic: id, Partition: n}}] = catalogEntry{t.Name, t.Groups[n], shared.StartOf(n)}
 				}
 			}
 		}
@@ -49,11 +50,11 @@ func (m *Queues) catalogQueues(name *string) (all map[sharestate.Key]ordered, at
 	return all, at
 }
 
-// positionsIn returns the positions of those queues that lie in a Raft group.
-func positionsIn(g *raftnode.Group, queues map[sharestate.Key]ordered) map[sharestate.Key]proxy.QueuePosition {
+// positionsIn returns the positions of those share-partitions that are in a Raft group.
+func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map[sharestate.Key]proxy.QueuePosition {
 	all := make(map[sharestate.Key]proxy.QueuePosition)
 	g.Read(func(s *fsm.Group) {
-		for k, o := range queues {
+		for k, o := range entries {
 			log, open := s.LogOf(k.TP)
 			if !open {
 				continue
@@ -81,17 +82,17 @@ func (m *Queues) LedPositions(ctx context.Context, group uint32, name *string) (
 	if err := m.requests.CatalogCurrent(ctx); err != nil {
 		return nil, err
 	}
-	queues, _ := m.catalogQueues(name)
-	return positionsIn(m.node.Group(group), queues), nil
+	entries, _ := m.catalogEntries(name)
+	return positionsIn(m.node.Group(group), entries), nil
 }
 
-// positionsQuestion is that of transport.MethodQueuePositions.
-type positionsQuestion struct {
+// positionsRequest is the request of transport.MethodQueuePositions.
+type positionsRequest struct {
 	RaftGroup  uint32 `json:"raft_group"`
 	ShareGroup []byte `json:"share_group"`
 }
 
-// position is a part of its answer.
+// position is a part of its response.
 type position struct {
 	Topic     string `json:"t"`
 	Partition int32  `json:"p"`
@@ -100,34 +101,34 @@ type position struct {
 	Done      int64  `json:"d"`
 }
 
-func (m *Queues) answerPositions(ctx context.Context, q positionsQuestion) (answer []position, err error) {
+func (m *Queues) handlePositions(ctx context.Context, q positionsRequest) (response []position, err error) {
 	all, err := m.LedPositions(ctx, q.RaftGroup, new(string(q.ShareGroup)))
 	for _, p := range all {
-		answer = append(answer, position(p))
+		response = append(response, position(p))
 	}
-	return answer, err
+	return response, err
 }
 
 // QueuePositions implements proxy.ShareGroups. It asks each Raft group's leader once.
 func (m *Queues) QueuePositions(ctx context.Context, name string) (all []proxy.QueuePosition, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	queues, _ := m.catalogQueues(&name)
+	entries, _ := m.catalogEntries(&name)
 	groups := make(map[int32]bool)
-	for _, o := range queues {
+	for _, o := range entries {
 		groups[int32(o.group)] = true
 	}
-	type answer struct {
+	type response struct {
 		positions []position
 		err       error
 	}
 	published, _ := m.view.Published()
-	for group, a := range watch.Gather(slices.Collect(maps.Keys(groups)), func(group int32) (a answer) {
-		switch leader, q := published.Leaders[group], (positionsQuestion{uint32(group), []byte(name)}); {
+	for group, a := range watch.Gather(slices.Collect(maps.Keys(groups)), func(group int32) (a response) {
+		switch leader, q := published.Leaders[group], (positionsRequest{uint32(group), []byte(name)}); {
 		case leader <= 0:
 			a.err = errors.New("it has no leader")
 		case leader == m.cfg.Self:
-			a.positions, a.err = m.answerPositions(ctx, q)
+			a.positions, a.err = m.handlePositions(ctx, q)
 		default:
 			a.positions, a.err = peercall.Ask[[]position](ctx, m.node, leader, transport.MethodQueuePositions, q)
 		}

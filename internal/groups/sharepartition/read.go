@@ -11,9 +11,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Nothing is passed over on the broker's word alone. A hole counts only below a batch that the broker
-// returned, in a topic that may be compacted, and if the applier has vouched for the broker's copy all the
-// while. An empty answer, and a log that starts too late, are asked about again.
+// No offset is skipped only because the broker lacks it. An offset gap counts only below a batch that the broker
+// returned, in a topic that may be compacted, and if the applier considered the replica valid throughout. After an
+// empty response, or a log that starts too late, the read is retried.
 
 var (
 	errNotServed = errors.New("the broker's copy is not ready")
@@ -36,7 +36,7 @@ func (p *partition) committedLog(committed bool) (log committedLog) {
 	return log
 }
 
-// arrival is a wait for the broker. The applier takes none back, so all reads of an idle partition share one.
+// arrival is a wait for the broker. The applier cannot cancel one, so all reads of an idle partition share one.
 type arrival struct {
 	done chan struct{}
 	err  error
@@ -97,9 +97,9 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 	}
 	var raw []byte
 	var start int64
-	fates := broker.Fates{Decided: true}
+	statuses := broker.Fates{Decided: true}
 	if had, _ := applier.Transactions(p.tp); had { // a broker without transactions may name no stable offset
-		raw, start, fates, err = p.m.cfg.Broker.RangeWithFates(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
+		raw, start, statuses, err = p.m.cfg.Broker.RangeWithFates(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
 	} else {
 		raw, start, err = p.m.cfg.Broker.Range(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
 	}
@@ -108,11 +108,11 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 		return nil, 0, err
 	case !after:
 		return nil, 0, errNotServed
-	case w.committed && !fates.Decided:
+	case w.committed && !statuses.Decided:
 		return nil, 0, errUndecided
 	}
-	holes := applier.Compacted(p.tp.Topic) && start <= w.from && applier.Changes().Get() == changes
-	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &fates, holes); err == nil && mutant.On(mutant.ShortReadIsHole) {
+	gaps := applier.Compacted(p.tp.Topic) && start <= w.from && applier.Changes().Get() == changes
+	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gaps); err == nil && mutant.On(mutant.ShortReadIsHole) {
 		c.End = end
 	}
 	return c, end, err
@@ -122,19 +122,19 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 const pieceBytes = 64
 
 // chunkOf reads batches up to the first that cannot be trusted.
-func chunkOf(raw []byte, asked offsets, fates *broker.Fates, holes bool) (*chunk, error) {
-	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: fates.Decided, bytes: cap(raw)}
+func chunkOf(raw []byte, asked offsets, statuses *broker.Fates, gaps bool) (*chunk, error) {
+	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: cap(raw)}
 	for {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		if err != nil || !b.ChecksumOK() || b.Count() < 0 {
 			break
 		}
 		o := b.Offsets()
-		if o.End <= c.End || o.End > asked.End || o.First > c.End && !holes || o.First < c.End && c.End > c.First {
+		if o.End <= c.End || o.End > asked.End || o.First > c.End && !gaps || o.First < c.End && c.End > c.First {
 			break
 		}
 		if !b.IsControl() && !b.IsFiller() {
-			batch := &stored{b, fates.Of(b) == broker.Aborted}
+			batch := &stored{b, statuses.Of(b) == broker.Aborted}
 			for _, records := range b.Occupied() {
 				c.pieces, c.bytes = append(c.pieces, piece{records, batch}), c.bytes+pieceBytes
 			}

@@ -13,15 +13,15 @@ import (
 	"lockstep/kafkawire"
 )
 
-// partition has what was read for the queues of one partition. They share it.
+// partition has what was read ahead in one partition. Its share-partitions share it.
 type partition struct {
 	m      *Queues
 	tp     fsm.TP
 	group  *raftnode.Group
-	ctx    context.Context // ends with its last queue
+	ctx    context.Context // ends with its last share-partition
 	cancel context.CancelFunc
 
-	queues  map[string]*served
+	shares  map[string]*served
 	chunks  []*chunk // the oldest first
 	reading map[wanted]bool
 	visible int64 // the broker has the log up to here, at least
@@ -34,7 +34,7 @@ type stuck struct {
 	since, last time.Time
 }
 
-// wanted is a read.
+// wanted is a read that is needed.
 type wanted struct {
 	from      int64
 	committed bool
@@ -50,7 +50,7 @@ type chunk struct {
 	place   *list.Element
 }
 
-// piece is records that follow each other in one batch.
+// piece is consecutive records of one batch.
 type piece struct {
 	offsets
 	batch *stored
@@ -63,14 +63,14 @@ type stored struct {
 
 const (
 	leastRead, mostRead = 16 << 10, 1 << 20
-	chunksPerQueue      = 8
+	chunksPerShare      = 8
 	// retryPause follows a read that failed.
 	retryPause = 100 * time.Millisecond
 )
 
 func (m *Queues) partition(tp fsm.TP, g *raftnode.Group) *partition {
 	if m.partitions[tp] == nil {
-		p := &partition{m: m, tp: tp, group: g, queues: make(map[string]*served), reading: make(map[wanted]bool)}
+		p := &partition{m: m, tp: tp, group: g, shares: make(map[string]*served), reading: make(map[wanted]bool)}
 		p.ctx, p.cancel = context.WithCancel(m.ctx)
 		m.partitions[tp] = p
 	}
@@ -78,7 +78,7 @@ func (m *Queues) partition(tp fsm.TP, g *raftnode.Group) *partition {
 }
 
 func (p *partition) closeIfUnused() {
-	if len(p.queues) > 0 {
+	if len(p.shares) > 0 {
 		return
 	}
 	p.cancel()
@@ -97,8 +97,8 @@ func (p *partition) find(w wanted) *chunk {
 	return nil
 }
 
-// at returns the batch with the record at an offset, nil if there is no record for this isolation level, and
-// up to where that holds. If that is not known, it has the offset read.
+// at returns the batch with the record at an offset, nil if there is no record for this isolation level, and up to
+// where that holds. If that is not known, it starts a read.
 func (p *partition) at(offset int64, committed bool) (b *stored, end int64, known bool) {
 	c := p.find(wanted{offset, committed})
 	if c == nil {
@@ -121,7 +121,7 @@ func (p *partition) at(offset int64, committed bool) (b *stored, end int64, know
 	}
 }
 
-// awaitsRead reports whether committed records are being read for the queue.
+// awaitsRead reports whether committed records are being read for the share-partition.
 func (q *served) awaitsRead() bool {
 	log := q.of.committedLog(q.rules.committed)
 	for w := range q.of.reading {
@@ -162,11 +162,11 @@ func (p *partition) noteRead(c *chunk, visible int64, err error) {
 		c.of, c.place = p, m.chunks.PushBack(c)
 		p.chunks, p.visible, m.chunkBytes = append(p.chunks, c), visible, m.chunkBytes+c.bytes
 	}
-	for _, q := range p.queues {
+	for _, q := range p.shares {
 		q.dispatch()
 	}
 	for _, c := range slices.Clone(p.chunks) {
-		if len(p.chunks) > chunksPerQueue*len(p.queues) || !p.needs(c) {
+		if len(p.chunks) > chunksPerShare*len(p.shares) || !p.needs(c) {
 			c.drop()
 		}
 	}
@@ -176,7 +176,7 @@ func (p *partition) noteRead(c *chunk, visible int64, err error) {
 }
 
 func (p *partition) needs(c *chunk) bool {
-	for _, q := range p.queues {
+	for _, q := range p.shares {
 		if rest := q.undone.from(c.First); len(rest) > 0 && rest[0].First < c.End {
 			return true
 		}

@@ -16,10 +16,10 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// notLeader is the answer to all that is unknown. Java's client throws at codes that it does not expect.
+// notLeader is the error for every unknown outcome. Java's client throws at codes that it does not expect.
 var notLeader = kerr.NotLeaderForPartition.Code
 
-// rules are the configs that a queue obeys.
+// rules are the configs that a share-partition follows.
 type rules struct {
 	lock      time.Duration
 	limit     int16 // of deliveries
@@ -35,7 +35,7 @@ func rulesOf(c groupconfig.Config) rules {
 		renewable: c.Value(groupconfig.Renewal) == "true", reset: c.Value(groupconfig.OffsetReset)}
 }
 
-// served is a queue in the leader's memory, for one term and stamp.
+// served is a share-partition in the leader's memory, for one Raft term and state epoch.
 type served struct {
 	sharestate.Head
 	m      *Queues
@@ -54,10 +54,10 @@ type served struct {
 	ended    bool
 }
 
-// serve returns a queue, and begins to load it if necessary. It returns nil if this node cannot serve it now.
+// serve returns a share-partition, and begins to load it if necessary. It returns nil if this node cannot serve it now.
 func (m *Queues) serve(k sharestate.Key, start consumers.Start, r rules) *served {
-	if p := m.partitions[k.TP]; p != nil && p.queues[k.Group] != nil {
-		q := p.queues[k.Group]
+	if p := m.partitions[k.TP]; p != nil && p.shares[k.Group] != nil {
+		q := p.shares[k.Group]
 		if !q.ended && q.inTerm() && !q.Stamp.Before(start.Stamp) {
 			q.rules = r
 			return q
@@ -71,13 +71,13 @@ func (m *Queues) serve(k sharestate.Key, start consumers.Start, r rules) *served
 		return nil
 	}
 	q := &served{Head: sharestate.Head{Key: k, Stamp: start.Stamp, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
-	q.of.queues[k.Group] = q
+	q.of.shares[k.Group] = q
 	open := &sharestate.Open{Head: q.Head, Start: start.Offset}
 	m.wg.Go(func() { q.load(open, r.reset) })
 	return q
 }
 
-// load commits open also if the queue exists: every earlier command is then decided.
+// load commits an Open even if the share-partition exists, as a barrier: every earlier command is then decided.
 func (q *served) load(open *sharestate.Open, reset string) {
 	defer close(q.loaded)
 	ctx, cancel := context.WithTimeout(q.m.ctx, askTimeout)
@@ -105,7 +105,7 @@ func (q *served) load(open *sharestate.Open, reset string) {
 }
 
 // firstOffset obeys share.auto.offset.reset.
-func (q *served) firstOffset(ctx context.Context, stamp sharestate.Stamp, reset string) (int64, error) {
+func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.Stamp, reset string) (int64, error) {
 	back, byTime := groupconfig.Lookback(reset)
 	if reset == "earliest" {
 		return 0, nil
@@ -114,7 +114,7 @@ func (q *served) firstOffset(ctx context.Context, stamp sharestate.Stamp, reset 
 	}
 	var log timesearch.Log
 	q.of.group.Read(func(s *fsm.Group) {
-		if p, stored := s.Partitions[q.TP], s.Queues.Get(q.Key); p != nil && (stored == nil || stored.Stamp.Before(stamp)) {
+		if p, stored := s.Partitions[q.TP], s.Queues.Get(q.Key); p != nil && (stored == nil || stored.Stamp.Before(stateEpoch)) {
 			log = timesearch.LogOf(p.Name, p, false)
 		}
 	})
@@ -126,7 +126,7 @@ func (q *served) firstOffset(ctx context.Context, stamp sharestate.Stamp, reset 
 	}
 	ms := max(q.m.view.NowMs()-back, 0)
 	found, err := log.First(ctx, q.m.cfg.Broker, ms)
-	if err == nil && found.Partial { // what was not read must not be passed over
+	if err == nil && found.Partial { // what was not read must not be skipped
 		found.Offset, err = q.searchAll(ctx, log, ms)
 	}
 	if found.Offset < 0 {
@@ -135,7 +135,7 @@ func (q *served) firstOffset(ctx context.Context, stamp sharestate.Stamp, reset 
 	return found.Offset, err
 }
 
-// searchTimeout bounds searchAll. It leaves time for the command that opens the queue.
+// searchTimeout bounds searchAll. It leaves time for the command that opens the share-partition.
 const searchTimeout = askTimeout / 2
 
 // searchAll reads every part of a log that may have a record from a time on. If that takes too long, it returns
@@ -164,7 +164,7 @@ func (q *served) inTerm() bool {
 	return q.Term == termOf(q.of.group)
 }
 
-// current applies what other commands have done to the queue, and reports whether it is still served.
+// current applies what other commands have done to the share-partition, and reports whether it is still served.
 func (q *served) current() bool {
 	if q.undone == nil {
 		return false
@@ -183,7 +183,7 @@ func (q *served) current() bool {
 	return same
 }
 
-// end forgets the locks, and answers the requests that wait. It may be called again.
+// end forgets the locks, and responds to the requests that wait. It may be called again.
 func (q *served) end() {
 	q.ended, q.undone = true, nil
 	if q.expiry != nil {
@@ -194,13 +194,13 @@ func (q *served) end() {
 		f.fail(q.TP, notLeader)
 		f.finish()
 	}
-	if q.commands == 0 && q.of.queues[q.Group] == q {
-		delete(q.of.queues, q.Group)
+	if q.commands == 0 && q.of.shares[q.Group] == q {
+		delete(q.of.shares, q.Group)
 		q.of.closeIfUnused()
 	}
 }
 
-// endIfUnused frees a queue that nobody needs.
+// endIfUnused frees a share-partition that nobody needs.
 func (q *served) endIfUnused() {
 	if q.commands == 0 && (q.ended || q.users == 0) {
 		q.end()

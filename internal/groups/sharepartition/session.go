@@ -21,7 +21,7 @@ type session struct {
 	m       *Queues
 	group   string
 	member  string
-	queues  map[fsm.TP]*served // in which it may hold locks; nil once it is closed
+	shares  map[fsm.TP]*served // in which it may hold locks; nil once it is closed
 	entered map[fsm.TP]bool    // the catalog was current when the partition came
 	waiting *fetch
 
@@ -39,7 +39,7 @@ func (m *Queues) OpenShareSession(group, member string) proxy.ShareSession {
 		return nil
 	}
 	m.sessions++
-	return &session{m: m, group: group, member: member, queues: make(map[fsm.TP]*served), entered: make(map[fsm.TP]bool)}
+	return &session{m: m, group: group, member: member, shares: make(map[fsm.TP]*served), entered: make(map[fsm.TP]bool)}
 }
 
 func (s *session) LockDuration() time.Duration {
@@ -55,35 +55,35 @@ func (s *session) Forget(partition proxy.TopicPartition) {
 func (s *session) Close() {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	if s.queues == nil {
+	if s.shares == nil {
 		return
 	}
 	if s.waiting != nil {
 		s.waiting.finish()
 	}
-	for _, q := range s.queues {
-		q.releaseIf(func(part *stretch) bool { return part.holder == s })
+	for _, q := range s.shares {
+		q.releaseIf(func(part *stretch) bool { return part.acquiredBy == s })
 		q.users--
 		q.endIfUnused()
 	}
-	s.queues = nil
+	s.shares = nil
 	s.m.sessions--
 }
 
 func (s *session) Acknowledge(partition proxy.TopicPartition, acks []proxy.Acknowledgement) <-chan int16 {
-	answer, r := make(chan int16, 1), rulesOf(s.m.requests.GroupConfig(s.group))
+	response, r := make(chan int16, 1), rulesOf(s.m.requests.GroupConfig(s.group))
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	switch q := s.queues[fsm.TP(partition)]; {
+	switch q := s.shares[fsm.TP(partition)]; {
 	case q == nil:
-		answer <- kerr.InvalidRecordState.Code
+		response <- kerr.InvalidRecordState.Code
 	case !q.current():
-		answer <- notLeader
+		response <- notLeader
 	default:
 		q.rules = r
-		q.acknowledge(s, acks, func(code int16) { answer <- code })
+		q.acknowledge(s, acks, func(code int16) { response <- code })
 	}
-	return answer
+	return response
 }
 
 // fetch is one ShareFetch.
@@ -91,7 +91,7 @@ type fetch struct {
 	session *session
 	records int64 // that it may still get, like bytes
 	bytes   int
-	queues  []*served
+	shares  []*served
 	oneNode bool // see proxy.ShareFetch
 	done    chan struct{}
 	timer   *time.Timer
@@ -106,7 +106,7 @@ func (f *fetch) fail(tp fsm.TP, code int16) {
 	f.failures = append(f.failures, proxy.Delivery{Partition: proxy.TopicPartition(tp), Code: code})
 }
 
-// endIn makes sure that the wait ends by then. The lock of Queues is held.
+// endIn makes sure that the wait ends by then. The Manager's lock is held.
 func (f *fetch) endIn(d time.Duration) {
 	if at := time.Now().Add(d); f.due.IsZero() || at.Before(f.due) {
 		f.due = at
@@ -119,22 +119,22 @@ func (f *fetch) finish() {
 	if f.session.waiting != f {
 		return
 	}
-	for _, q := range f.queues {
+	for _, q := range f.shares {
 		q.waiting = slices.DeleteFunc(q.waiting, func(o *fetch) bool { return o == f })
 	}
 	f.session.waiting = nil
 	close(f.done)
 }
 
-// readWait is how long a request without a wait of its own waits for records that the broker has. Kafka would
-// read them before it answers.
+// readWait is how long a request without a wait of its own waits for records that the broker has. Kafka would read them
+// before it responds.
 const readWait = 250 * time.Millisecond
 
 func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Delivery {
 	f := &fetch{session: s, records: req.MaxRecords, bytes: req.MaxBytes, oneNode: req.OneNode, done: make(chan struct{}), timer: time.NewTimer(math.MaxInt64)}
 	defer f.timer.Stop()
 	s.enter(ctx, f, req.Partitions)
-	for _, q := range f.queues { // a queue's start is committed before its first answer
+	for _, q := range f.shares { // the start offset is committed before the first response
 		select {
 		case <-q.loaded:
 		case <-ctx.Done():
@@ -153,8 +153,8 @@ func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Deliv
 	return append(f.deliveries, f.failures...)
 }
 
-// enter finds the queues of a request. Before a partition enters the session the catalog is made current,
-// so that a reset or a config is in force once it was answered.
+// enter finds the share-partitions of a request. Before a partition enters the session the catalog is made current, so
+// that a reset or a config is in force once it was acknowledged.
 func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicPartition) {
 	m := s.m
 	m.mu.Lock()
@@ -171,34 +171,34 @@ func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicP
 	entered := make(map[fsm.TP]bool, len(partitions))
 	for _, partition := range partitions {
 		tp, code := fsm.TP(partition), notLeader
-		if s.queues != nil && (current || s.has(tp)) {
-			code = s.attach(sharestate.Key{Group: s.group, TP: tp}, r)
+		if s.shares != nil && (current || s.has(tp)) {
+			code = s.join(sharestate.Key{Group: s.group, TP: tp}, r)
 		}
 		if entered[tp] = code == 0; code != 0 {
 			f.fail(tp, code)
 			continue
 		}
-		f.queues = append(f.queues, s.queues[tp])
+		f.shares = append(f.shares, s.shares[tp])
 	}
 	s.entered = entered
 	s.leaveUnused()
 }
 
-// leaveUnused lets go of the queues that the session no longer reads and has no locks in. Its memory is counted
-// by the partitions that it reads.
+// leaveUnused drops the share-partitions that the session no longer reads and has no locks in. Its memory is counted by
+// the partitions that it reads.
 func (s *session) leaveUnused() {
-	for tp, q := range s.queues {
-		if _, reads := s.entered[tp]; !reads && !slices.ContainsFunc(q.undone, func(part stretch) bool { return part.holder == s }) {
-			delete(s.queues, tp)
+	for tp, q := range s.shares {
+		if _, reads := s.entered[tp]; !reads && !slices.ContainsFunc(q.undone, func(part stretch) bool { return part.acquiredBy == s }) {
+			delete(s.shares, tp)
 			q.users--
 			q.endIfUnused()
 		}
 	}
 }
 
-func (s *session) has(tp fsm.TP) bool { return s.entered[tp] && s.queues != nil && !s.queues[tp].ended }
+func (s *session) has(tp fsm.TP) bool { return s.entered[tp] && s.shares != nil && !s.shares[tp].ended }
 
-func (s *session) attach(k sharestate.Key, r rules) (code int16) {
+func (s *session) join(k sharestate.Key, r rules) (code int16) {
 	var start consumers.Start
 	var known bool
 	if s.m.node.Catalog().Read(func(g *fsm.Group) { start, known = g.Catalog.Consumers.StartOf(k) }); !known {
@@ -208,8 +208,8 @@ func (s *session) attach(k sharestate.Key, r rules) (code int16) {
 	if q == nil {
 		return notLeader
 	}
-	if s.queues[k.TP] != q { // the one before has ended
-		s.queues[k.TP] = q
+	if s.shares[k.TP] != q { // the one before has ended
+		s.shares[k.TP] = q
 		q.users++
 	}
 	return 0
@@ -219,8 +219,8 @@ func (s *session) attach(k sharestate.Key, r rules) (code int16) {
 func (s *session) takeOrWait(f *fetch, wait time.Duration) bool {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	f.queues = slices.DeleteFunc(f.queues, func(q *served) bool {
-		lost := s.queues == nil || !q.current()
+	f.shares = slices.DeleteFunc(f.shares, func(q *served) bool {
+		lost := s.shares == nil || !q.current()
 		if lost {
 			f.fail(q.TP, notLeader)
 		} else if f.records > 0 {
@@ -231,7 +231,7 @@ func (s *session) takeOrWait(f *fetch, wait time.Duration) bool {
 	if len(f.deliveries) > 0 || f.records <= 0 {
 		return false
 	}
-	if wait < readWait && slices.ContainsFunc(f.queues, (*served).awaitsRead) {
+	if wait < readWait && slices.ContainsFunc(f.shares, (*served).awaitsRead) {
 		wait = readWait
 	}
 	if len(f.failures) > 0 {
@@ -240,7 +240,7 @@ func (s *session) takeOrWait(f *fetch, wait time.Duration) bool {
 	if wait > 0 {
 		s.waiting = f
 		f.endIn(wait)
-		for _, q := range f.queues {
+		for _, q := range f.shares {
 			q.waiting = append(q.waiting, f)
 		}
 	}
@@ -272,7 +272,7 @@ func (s *session) sendOn(f *fetch) {
 	if wait, elsewhere := s.patience(); elsewhere {
 		s.m.mu.Lock()
 		defer s.m.mu.Unlock()
-		if !slices.ContainsFunc(f.queues, (*served).awaitsRead) {
+		if !slices.ContainsFunc(f.shares, (*served).awaitsRead) {
 			f.endIn(wait)
 		}
 	}

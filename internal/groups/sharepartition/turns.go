@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Java's consumer asks all nodes at once, and asks no more when one has answered with records. If each node
-// gave it a last attempt, the record that crashes it would take the others along. So the nodes take turns by
-// the clock, and give a last attempt only to a request that has just come: one that has waited may be from a
-// consumer that is already at work.
+// Java's consumer asks all nodes at once, and asks no more when one has responded with records. If each node gave it a
+// record's last delivery attempt, the record that crashes it would take the others along. So the nodes take turns by
+// the clock, and give a last attempt only to a request that has just come: one that has waited may be from a consumer
+// that is already at work.
 const (
 	turnLength = 500 * time.Millisecond
 	// turnOpen leaves the rest of a turn for clocks that differ, and for requests on their way.
@@ -38,7 +38,7 @@ const (
 	longestMiss = 10 * time.Second
 )
 
-// missed counts the requests that have not got a queue's last attempts, since one has.
+// missed counts the requests that have not got a share-partition's last attempts, since one has.
 type missed struct {
 	count int
 	since time.Time

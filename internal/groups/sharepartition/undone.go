@@ -12,18 +12,18 @@ import (
 
 type offsets = kafkawire.Offsets
 
-// state is what a leader knows of records that are not done. Without a holder and a command they are available.
+// state is what a leader knows of records that are not done. They are available unless acquired or being written.
 type state struct {
-	count    int16 // of deliveries
-	together int64 // how many records the last delivery had; 0: unknown
-	holder   *session
-	until    time.Time // of the holder's lock
-	settling bool      // a command about them is under way
+	count      int16 // of deliveries
+	together   int64 // how many records the last delivery had; 0: unknown
+	acquiredBy *session
+	until      time.Time // when the acquisition lock expires
+	writing    bool      // a state update for them is in flight
 }
 
-func (s *state) available() bool { return s.holder == nil && !s.settling }
+func (s *state) available() bool { return s.acquiredBy == nil && !s.writing }
 
-// stretch is neighbouring offsets with the same state.
+// stretch is consecutive offsets with the same state.
 type stretch struct {
 	offsets
 	state
@@ -31,7 +31,7 @@ type stretch struct {
 
 func size(o offsets) int64 { return o.End - o.First }
 
-// undone are all offsets of a queue that are not done, in order. The last stretch has no end.
+// undone are all offsets of a share-partition that are not done, in order. The last stretch has no end.
 type undone []stretch
 
 func undoneOf(q *sharestate.Queue) undone {
@@ -45,10 +45,10 @@ func (u undone) from(offset int64) undone {
 	return u[sort.Search(len(u), func(i int) bool { return u[i].End > offset }):]
 }
 
-// heldBy reports whether a session holds all of the offsets.
-func (u undone) heldBy(s *session, o offsets) bool {
+// allAcquiredBy reports whether a session has acquired all of the offsets.
+func (u undone) allAcquiredBy(s *session, o offsets) bool {
 	for _, st := range u.from(o.First) {
-		if st.First > o.First || st.holder != s {
+		if st.First > o.First || st.acquiredBy != s {
 			return false
 		}
 		if o.First = st.End; o.First >= o.End {
@@ -117,10 +117,10 @@ func (u *undone) editRuns(runs []sharestate.Run, change func(i int, part *stretc
 
 // commit applies runs that the Raft group has.
 func (u *undone) commit(runs []sharestate.Run) {
-	u.editRuns(runs, func(i int, part *stretch) { part.count, part.settling = runs[i].Count, false })
+	u.editRuns(runs, func(i int, part *stretch) { part.count, part.writing = runs[i].Count, false })
 }
 
-// dropBelow forgets the available offsets below a queue's start. A holder may still acknowledge its records.
+// dropBelow forgets the available offsets below the start offset. A member may still acknowledge what it has acquired.
 func (u *undone) dropBelow(start int64) {
 	if (*u)[0].First >= start {
 		return

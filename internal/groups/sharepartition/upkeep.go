@@ -21,22 +21,22 @@ const (
 	stuckAfter = 30 * time.Second
 )
 
-// report is what upkeep has last seen of the queues that this node leads.
+// report is what upkeep has last seen of the share-partitions that this node leads.
 type report struct {
 	groups   []monitor.ShareGroupReport // sorted
 	problems []string
 }
 
-// losses are a queue's records that no member has acknowledged, and that are never delivered again.
+// losses are a share-partition's records that no member has acknowledged, and that are never delivered again.
 type losses struct {
-	stamp   sharestate.Stamp
-	deleted int64 // sharestate.Queue.Deleted, as far as it is counted
-	dropped int64 // at the delivery limit, and not logged yet
+	stateEpoch sharestate.Stamp
+	deleted    int64 // SharePartition.Deleted, as far as it is counted
+	dropped    int64 // at the delivery limit, and not logged yet
 }
 
 func (m *Queues) lossesOf(k sharestate.Key, q *sharestate.Queue) *losses {
-	if l := m.losses[k]; l == nil || l.stamp != q.Stamp {
-		m.losses[k] = &losses{stamp: q.Stamp, deleted: q.Deleted}
+	if l := m.losses[k]; l == nil || l.stateEpoch != q.Stamp {
+		m.losses[k] = &losses{stateEpoch: q.Stamp, deleted: q.Deleted}
 	}
 	return m.losses[k]
 }
@@ -48,30 +48,30 @@ func (m *Queues) noteDropped(k sharestate.Key, n int64) {
 	}
 }
 
-// upkeep drops the queues that the catalog no longer has, and reports on the others.
+// upkeep drops the share-partitions that the catalog no longer has, and reports on the others.
 func (m *Queues) upkeep() {
 	for watch.Pause(m.ctx, upkeepEvery); m.ctx.Err() == nil; watch.Pause(m.ctx, upkeepEvery) {
-		queues, at := m.catalogQueues(nil)
+		entries, at := m.catalogEntries(nil)
 		lag := make(map[string]int64)
 		for _, g := range m.node.Groups() {
-			m.logLosses(g, queues)
+			m.logLosses(g, entries)
 			if termOf(g) == 0 {
 				continue
 			}
 			m.dropOutdated(g, at)
-			for k, p := range positionsIn(g, queues) {
+			for k, p := range positionsIn(g, entries) {
 				lag[monitor.ShownGroup(k.Group)] += max(p.Lag, 0)
 			}
 		}
 		m.mu.Lock()
-		maps.DeleteFunc(m.losses, func(k sharestate.Key, l *losses) bool { return queues[k].topic == "" && !at.Before(l.stamp) })
+		maps.DeleteFunc(m.losses, func(k sharestate.Key, l *losses) bool { return entries[k].topic == "" && !at.Before(l.stateEpoch) })
 		m.report.Set(m.newReport(lag))
 		m.mu.Unlock()
 	}
 }
 
-// dropOutdated drops a queue only if this node's catalog had reached its stamp at some time before the call.
-// A catalog that lags knows nothing of a new share group.
+// dropOutdated drops a share-partition only if this node's catalog had reached its state epoch at some time before the
+// call. A catalog that lags knows nothing of a new share group.
 func (m *Queues) dropOutdated(g *raftnode.Group, reached sharestate.Stamp) {
 	var heads []sharestate.Head
 	term := termOf(g)
@@ -92,7 +92,7 @@ func (m *Queues) dropOutdated(g *raftnode.Group, reached sharestate.Stamp) {
 }
 
 // logLosses follows the deletions on every node, so that a new leader does not report old ones.
-func (m *Queues) logLosses(g *raftnode.Group, queues map[sharestate.Key]ordered) {
+func (m *Queues) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) {
 	news, leads := make(map[sharestate.Key]losses), termOf(g) != 0
 	m.mu.Lock()
 	g.Read(func(s *fsm.Group) {
@@ -105,7 +105,7 @@ func (m *Queues) logLosses(g *raftnode.Group, queues map[sharestate.Key]ordered)
 	})
 	m.mu.Unlock()
 	for k, l := range news {
-		log := m.log.With("share-group", hclog.Quote(monitor.ShownGroup(k.Group)), "topic", queues[k].topic, "partition", k.TP.Partition)
+		log := m.log.With("share-group", hclog.Quote(monitor.ShownGroup(k.Group)), "topic", entries[k].topic, "partition", k.TP.Partition)
 		if l.dropped > 0 {
 			log.Warn("records reached share.delivery.count.limit, and are not delivered again", "records", l.dropped,
 				"next", "find out why consumers release them or lose their locks; they are still in the topic")
@@ -123,7 +123,7 @@ func (m *Queues) newReport(lag map[string]int64) (r report) {
 	m.eachServed(func(q *served) {
 		name := monitor.ShownGroup(q.Group)
 		for i := range q.undone {
-			if q.undone[i].holder != nil {
+			if q.undone[i].acquiredBy != nil {
 				locks[name] += size(q.undone[i].offsets)
 			}
 		}

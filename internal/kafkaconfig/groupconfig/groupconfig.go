@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The configs of queues.
+// The configs of share groups.
 const (
 	OffsetReset    = "share.auto.offset.reset"
 	DeliveryLimit  = "share.delivery.count.limit"
@@ -40,7 +40,7 @@ const (
 // maxSessions is a limit that only brokers' settings have.
 const maxSessions = "group.share.max.share.sessions"
 
-// maxMembers has Kafka's default of another, by the type of group.
+// maxMembers has Kafka's default of group.TYPE.max.size, by type.
 var maxMembers = map[string]int{"share": 200, "streams": math.MaxInt32}
 
 func maxMembersSetting(kind string) string { return "group." + kind + ".max.size" }
@@ -64,8 +64,8 @@ var numbers = map[string]struct{ usual, least, most int }{
 	Standbys:              {0, 0, 2},
 }
 
-// words has the values of the other configs, the default first.
-var words = map[string][]string{
+// choices has the allowed values of the other configs, the default first.
+var choices = map[string][]string{
 	OffsetReset:    {"latest", "earliest"},
 	IsolationLevel: {"read_uncommitted", "read_committed"},
 	Renewal:        {"true", "false"},
@@ -73,7 +73,7 @@ var words = map[string][]string{
 
 // Names returns all configs, sorted.
 func Names() []string {
-	return slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(numbers)), maps.Keys(words))))
+	return slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(numbers)), maps.Keys(choices))))
 }
 
 // Type returns a config's type, 0 if there is no such config.
@@ -83,7 +83,7 @@ func Type(name string) kmsg.ConfigType {
 		return kmsg.ConfigTypeInt
 	case name == Renewal:
 		return kmsg.ConfigTypeBoolean
-	case words[name] != nil:
+	case choices[name] != nil:
 		return kmsg.ConfigTypeString
 	}
 	return 0
@@ -146,7 +146,7 @@ func (c Config) Value(name string) string {
 	if value, set := c.Own[name]; set {
 		return value
 	}
-	if values := words[name]; values != nil {
+	if values := choices[name]; values != nil {
 		return values[0]
 	}
 	return strconv.Itoa(c.Number(name))
@@ -171,10 +171,10 @@ func (c Config) Read(name, value string) (string, error) {
 	case kmsg.ConfigTypeBoolean:
 		value = strings.ToLower(value)
 	}
-	if _, ok := Lookback(value); ok && name == OffsetReset || slices.Contains(words[name], value) {
+	if _, ok := Lookback(value); ok && name == OffsetReset || slices.Contains(choices[name], value) {
 		return value, nil
 	}
-	allowed := strings.Join(words[name], " or ")
+	allowed := strings.Join(choices[name], " or ")
 	if name == OffsetReset {
 		allowed += ", or by_duration:PnDTnHnMn.nS"
 	}

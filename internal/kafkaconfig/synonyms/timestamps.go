@@ -34,10 +34,11 @@ func SplitTimestampDifference(settings map[string]string, prefix string) bool {
 
 // Some entries among a broker's defaults of topics are no settings. They say where its values come from.
 const (
-	// BeforeKafka4 is there if the broker knows kafkaconfig.TimestampDifferenceMaxMs, or is no Kafka and so lacks the hour.
+	// BeforeKafka4 is there if the broker knows kafkaconfig.TimestampDifferenceMaxMs, or is not Kafka and so lacks the
+	// one-hour limit.
 	BeforeKafka4 = "lockstep.before.kafka4"
 	// Unset lists the limits of another broker that nobody has set.
 	Unset = "lockstep.unset"
-	// RetentionUnknown is there if the broker does not say how long it keeps records, or is not believed.
+	// RetentionUnknown is there if the broker does not say how long it keeps records, or is not trusted.
 	RetentionUnknown = "lockstep.retention.unknown"
 )

@@ -57,14 +57,14 @@ func orKafkas(set map[string]string, name string) string {
 	return definitions[name].fallback
 }
 
-// DefaultsKnown reports whether this node's broker has said what it gives topics. Until
-// then Kafka's defaults may be wrong, and clients are told to ask again.
+// DefaultsKnown reports whether this node's broker has reported its topic defaults. Until then Kafka's defaults may be
+// wrong, and clients get a retriable error.
 func (e *Effective) DefaultsKnown() bool {
 	_, own := e.Brokers.TopicDefaults()
 	return own != nil
 }
 
-// Number is Get for a whole number. A value that is none counts as not set.
+// Number is Get for a whole number. A value that is not one counts as not set.
 func (e *Effective) Number(t *proxy.Topic, name string) int64 {
 	for _, value := range []string{e.Get(t, name), e.Default(name), definitions[name].fallback} {
 		if n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64); err == nil {
@@ -79,19 +79,19 @@ func (e *Effective) Compacts(t *proxy.Topic) bool {
 	return strings.Contains(e.Get(t, kafkaconfig.CleanupPolicy), "compact")
 }
 
-// MayHaveFillers reports whether this node's copy of a topic may hold batches that stand
-// for offsets without a record. Copies of compacted logs do.
+// MayHaveFillers reports whether this node's copy of a topic may hold empty batches that fill offset gaps. Copies of
+// compacted logs do.
 func (e *Effective) MayHaveFillers(t *proxy.Topic) bool {
 	return e.Compacts(t) || e.Brokers.Compacted(t.ID)
 }
 
-// LeaderStamps reports whether the leader gives records the time of their append.
+// LeaderStamps reports whether the topic has LogAppendTime, which the leader sets.
 func (e *Effective) LeaderStamps(t *proxy.Topic) bool {
 	return e.Get(t, kafkaconfig.TimestampType) == "LogAppendTime"
 }
 
-// DefaultPartitions is how many partitions a topic has whose creator names no number. It reports
-// false while no broker has said its num.partitions.
+// DefaultPartitions is how many partitions a topic has whose creator names no number. It reports false while no broker
+// has reported its num.partitions.
 func (e *Effective) DefaultPartitions() (n int32, known bool) {
 	if e.NumPartitions > 0 {
 		return e.NumPartitions, true
@@ -114,8 +114,8 @@ func (e *Effective) DefaultReplicas(v *proxy.View) int32 {
 	return int32(min(n, int64(v.MaxReplicas())))
 }
 
-// MaxTransactionTimeout is the largest of the brokers' transaction.max.timeout.ms. It reports false
-// while no broker has said its settings.
+// MaxTransactionTimeout is the largest of the brokers' transaction.max.timeout.ms. It reports false while no broker has
+// reported its settings.
 func (e *Effective) MaxTransactionTimeout() (most time.Duration, known bool) {
 	all, own := e.Brokers.TopicDefaults()
 	if n, err := strconv.ParseInt(all["transaction.max.timeout.ms"], 10, 32); err == nil && n > 0 {

@@ -2,7 +2,7 @@ package topicsettings
 
 import "strconv"
 
-// Met returns the size limit that a producer meets where a topic or a broker has this one.
+// Met returns the size limit in effect for a producer, given a topic's or a broker's limit.
 func (e *Effective) Met(limit string) string {
 	if e.exceeds(limit) {
 		return strconv.Itoa(e.LargestBatch)

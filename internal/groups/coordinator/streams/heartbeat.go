@@ -20,7 +20,7 @@ type Heartbeat struct {
 	Runs *Topology // nil unless the member joins
 }
 
-// Read checks what only a StreamsGroupHeartbeat has. It refuses what Kafka 4.3 refuses, in its words.
+// Read checks what only a StreamsGroupHeartbeat has. It rejects what Kafka 4.3 rejects, with the same messages.
 func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *proxy.KafkaError) {
 	if problem := cmp.Or(unsupported(req), malformed(req)); problem != "" {
 		return nil, proxy.Errorf(kerr.InvalidRequest, "%s", problem)

@@ -18,7 +18,7 @@ type status = kmsg.StreamsGroupHeartbeatResponseStatus
 // Plan is what a topology makes of the topics that exist. It is never modified.
 type Plan struct {
 	*Topology
-	// Invalid refuses all heartbeats but those that leave.
+	// Invalid is the error for all heartbeats but those that leave.
 	Invalid *proxy.KafkaError
 	// Missing are the internal topics to create.
 	Missing []kmsg.CreateTopicsRequestTopic

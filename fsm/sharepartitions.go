@@ -13,7 +13,7 @@ const ShareLevel = kafkawire.ShareLevel
 
 const sharesStateVersion = placesStateVersion + ShareLevel
 
-// Stamp returns the stamp of the last entry that was applied.
+// Stamp returns the position of the last applied entry, as a state epoch.
 func (g *Group) Stamp() sharestate.Stamp {
 	return sharestate.Stamp{Recovery: g.Recovery, Index: g.Index}
 }
@@ -28,8 +28,8 @@ func (g *Group) LogOf(tp TP) (sharestate.Log, bool) {
 
 func (p *Partition) log() sharestate.Log { return sharestate.Log{Start: p.LogStart, End: p.NextOffset} }
 
-// applyQueue refuses every command where only the partitions' logs are followed: entries have no term there.
-func (g *Group) applyQueue(term uint64, c sharestate.Command) Result {
+// applySharePartition rejects every command in a state machine that follows only the partitions' logs: it has no terms.
+func (g *Group) applySharePartition(term uint64, c sharestate.Command) Result {
 	log, open := g.LogOf(c.Header().TP)
 	if !open || term == 0 {
 		return g.notOpen(c.Header().TP)

@@ -54,7 +54,7 @@ func TestRandomProducerIsNotLockstep(t *testing.T) {
 			t.Fatalf("producer %d is taken for an applier or a copier", producer)
 		}
 	}
-	for _, producer := range []int64{ProducerID(maxTopic), copierID(maxTopic)} {
+	for _, producer := range []int64{ProducerID(maxTopic), copyProducerID(maxTopic)} {
 		if topic, ours := TopicOf(kafkawire.AppendFiller(nil, 1, producer, 0, 0)); !ours || topic != maxTopic {
 			t.Errorf("producer %d is of topic %d: %t", producer, topic, ours)
 		}
@@ -76,7 +76,7 @@ func TestAdoptedTransactionIsNotForeign(t *testing.T) {
 func TestEarlierApplierIsInTheWay(t *testing.T) {
 	for s, want := range map[Sender]bool{
 		{ProducerID(7), 0, 9}: false, {ProducerID(7), 0, 6}: true, {ProducerID(7), 1, 9}: true,
-		{copierID(7), 0, 9}: true, {ProducerID(8), 0, 6}: false,
+		{copyProducerID(7), 0, 9}: true, {ProducerID(8), 0, 6}: false,
 	} {
 		if s.InTheWay(7, 10) != want {
 			t.Errorf("%+v, want %t", s, want)

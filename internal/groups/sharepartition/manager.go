@@ -25,7 +25,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Config are the settings of Queues. A witness serves no queue, and has neither Broker nor Applier.
+// Config are the settings of a Manager. A witness serves no share-partition, and has neither Broker nor Applier.
 type Config struct {
 	Self    int32
 	Broker  Broker
@@ -68,7 +68,7 @@ type Requests interface {
 	GroupConfig(group string) groupconfig.Config
 }
 
-// Queues serves the queues of the partitions that this node leads. Any goroutine may call its methods.
+// Queues serves the share-partitions whose partitions this node leads. It is safe for concurrent use.
 type Queues struct {
 	cfg      Config
 	log      hclog.Logger
@@ -83,7 +83,7 @@ type Queues struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	// mu guards what follows, and all sessions, queues and partitions. Nothing waits under it. It is taken
+	// mu guards what follows, and all sessions, share-partitions and partitions. Nothing waits under it. It is taken
 	// before a state machine's lock.
 	mu         sync.Mutex
 	partitions map[fsm.TP]*partition
@@ -93,16 +93,15 @@ type Queues struct {
 	losses     map[sharestate.Key]*losses
 }
 
-// askTimeout bounds a question to other nodes. It outlasts an election, and ends before clients' timeouts.
+// askTimeout bounds a request to other nodes. It outlasts an election, and ends before clients' timeouts.
 const askTimeout = 4 * time.Second
 
-// New returns Queues that serve nothing until Open. It registers its peer call, so the node must not be
-// open yet.
+// New returns a Manager that serves nothing until Open. It registers its peer call, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, v View, r Requests) *Queues {
 	m := &Queues{cfg: cfg, log: cfg.Logger.Named("queues"), node: n, view: v, requests: r, metrics: newMetrics(),
 		partitions: make(map[fsm.TP]*partition), losses: make(map[sharestate.Key]*losses)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodQueuePositions, peercall.Handler("a question about queues", m.answerPositions))
+	n.Handle(transport.MethodQueuePositions, peercall.Handler("a question about queues", m.handlePositions))
 	return m
 }
 
@@ -123,7 +122,7 @@ func (m *Queues) Close() {
 	m.wg.Wait()
 }
 
-// followLeadership ends the queues of a term that is over.
+// followLeadership unloads the share-partitions of a term that is over.
 func (m *Queues) followLeadership(g *raftnode.Group) {
 	for {
 		_, changed := g.Leading.Changed()
@@ -144,7 +143,7 @@ func (m *Queues) followLeadership(g *raftnode.Group) {
 
 func (m *Queues) eachServed(f func(*served)) {
 	for _, p := range m.partitions {
-		for _, q := range p.queues {
+		for _, q := range p.shares {
 			f(q)
 		}
 	}

@@ -20,7 +20,7 @@ func read(raw []byte, log Log) (Queues, error) {
 	})
 }
 
-// Runs say what a count for each offset would say, through settles, deletions, truncations and snapshots.
+// Runs say what a count for each offset would say, through state updates, deletions, truncations and snapshots.
 func TestQueueEqualsCountsOfEachOffset(t *testing.T) {
 	for seed := range uint64(100) {
 		rnd, qs, log := rand.New(rand.NewPCG(seed, 0)), make(Queues), Log{}
@@ -82,16 +82,16 @@ func TestStampsAndTerms(t *testing.T) {
 		err   error
 		start int64 // -1: no queue
 	}{
-		{&Settle{head, done}, errOtherStamp, -1},
+		{&Settle{head, done}, errOtherStateEpoch, -1},
 		{&Open{head, 0}, nil, 10},
 		{&Open{head, 50}, nil, 10},
 		{&Open{older, 50}, nil, 10},
-		{&Settle{older, done}, errOtherStamp, 10},
+		{&Settle{older, done}, errOtherStateEpoch, 10},
 		{&Settle{otherTerm, done}, errOtherTerm, 10},
 		{&Settle{head, []Run{{10, 101, Done}}}, errBeyondLog, 10},
 		{&Settle{head, done}, nil, 30},
 		{&Open{recovered, 1000}, nil, 100},
-		{&Drop{head}, errOtherStamp, 100},
+		{&Drop{head}, errOtherStateEpoch, 100},
 		{&Drop{recovered}, nil, -1},
 	} {
 		err, start := qs.Apply(2, Log{10, 100}, step.c), int64(-1)

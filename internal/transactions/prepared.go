@@ -15,8 +15,8 @@ import (
 	"lockstep/transport"
 )
 
-// ending is a decided transaction on its way to the partitions.
-type ending struct {
+// prepared is a transaction in PrepareCommit or PrepareAbort, whose markers are being written.
+type prepared struct {
 	id      string
 	decided fsm.EndTransaction // with the partitions of all groups
 	since   time.Time
@@ -26,20 +26,20 @@ type ending struct {
 	obstacle string // the last failure
 }
 
-// endQuestion asks a group's leader to end a transaction. It is a peer message.
-type endQuestion struct {
+// endRequest asks a group's leader to end a transaction. It is a peer message.
+type endRequest struct {
 	Group uint32             `json:"group"`
 	End   fsm.EndTransaction `json:"end"`
 }
 
-// endAnswer is given when the leader's broker has every marker. No truncation removes them then.
-type endAnswer struct {
+// endResponse is sent when the leader's broker has every marker. No truncation removes them then.
+type endResponse struct {
 	Differing []fsm.TP `json:"differing,omitempty"` // have the other outcome; only after a recovery
 }
 
 // end brings an outcome to all groups at once, and then tells the catalog. It returns when that is done or
 // the leadership has ended.
-func (c *Transactions) end(ctx context.Context, e *ending) {
+func (c *Transactions) end(ctx context.Context, e *prepared) {
 	failpoint.Hit(failpoint.TransactionDecided)
 	var groups []uint32
 	c.read(func(g *fsm.Group, _ *txnids.Transactions) {
@@ -49,13 +49,13 @@ func (c *Transactions) end(ctx context.Context, e *ending) {
 			}
 		}
 	})
-	answers := watch.Gather(groups, func(group uint32) endAnswer { return c.endIn(ctx, group, e) })
+	responses := watch.Gather(groups, func(group uint32) endResponse { return c.endIn(ctx, group, e) })
 	if ctx.Err() != nil {
 		return
 	}
 	complete := txnids.CompleteTransaction{Number: e.decided.Number}
 	for _, group := range groups {
-		for _, tp := range answers[group].Differing {
+		for _, tp := range responses[group].Differing {
 			complete.Differences = append(complete.Differences, c.difference(e.id, tp, e.decided.Outcome))
 		}
 	}
@@ -73,12 +73,12 @@ func groupOf(c *fsm.Catalog, tp fsm.TP) (group uint32, exists bool) {
 	return t.Groups[tp.Partition], true
 }
 
-// endIn asks a group's leaders until one answers, or the context ends.
-func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAnswer {
-	question := func() endQuestion {
-		q := endQuestion{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
+// endIn asks a group's leaders until one succeeds, or the context ends.
+func (c *Transactions) endIn(ctx context.Context, group uint32, e *prepared) endResponse {
+	newRequest := func() endRequest {
+		q := endRequest{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
 		c.read(func(g *fsm.Group, ts *txnids.Transactions) {
-			if ts.Settled == g.Recovery { // until then only settleRecovery aborts what is older: it names what it aborts
+			if ts.Settled == g.Recovery { // until then only finishRecovery aborts what is older: it names what it aborts
 				q.End.EndedBelow = min(g.EndedBelow(), q.End.Number)
 			}
 			for _, tp := range e.decided.Partitions {
@@ -94,16 +94,16 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAn
 		defer c.mu.Unlock()
 		e.obstacle = err.Error()
 	}
-	answer, err := leaderCall[endQuestion, endAnswer]{c.node.Group(group), transport.MethodEndTransaction, c.endHere, question, failed}.ask(ctx, c)
+	response, err := leaderCall[endRequest, endResponse]{c.node.Group(group), transport.MethodEndTransaction, c.endHere, newRequest, failed}.ask(ctx, c)
 	if err == nil {
 		failpoint.Hit(failpoint.TransactionGroupEnded)
 	}
-	return answer
+	return response
 }
 
-// complete tells the catalog that a transaction has ended. A request that has waited for that is queued
-// right behind, so that both can share an entry.
-func (c *Transactions) complete(ctx context.Context, e *ending, complete txnids.CompleteTransaction) bool {
+// complete tells the catalog that a transaction is completed. A request that has waited for that is queued right
+// behind, so that both can share an entry.
+func (c *Transactions) complete(ctx context.Context, e *prepared, complete txnids.CompleteTransaction) bool {
 	completed := proposer.NewFuture()
 	cmd := fsm.Control(fsm.KindCompleteTransaction, complete)
 	c.mu.Lock()

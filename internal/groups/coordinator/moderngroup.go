@@ -13,12 +13,12 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// The members of a group that uses the consumer protocol (KIP-848), or one like it: see groupType. Each member
-// reports its subscriptions and its partitions. The coordinator computes the targets, and
-// sends each member its assignment in the answer to the next heartbeat.
+// The members of a group that uses the consumer protocol (KIP-848), or one like it: see groupType. Each member reports
+// its subscriptions and its partitions. The coordinator computes the targets, and sends each member its assignment in
+// the response to the next heartbeat.
 
-// epochGroup holds the committed members of such a consumer group.
-type epochGroup struct {
+// modernGroup holds the committed members of a consumer-protocol, share or streams group (in Kafka ModernGroup).
+type modernGroup struct {
 	consumers.Epochs
 	kind    groupType
 	members map[string]*epochMember
@@ -45,7 +45,7 @@ type epochMember struct {
 }
 
 // size returns the number of members; e may be nil.
-func (e *epochGroup) size() int {
+func (e *modernGroup) size() int {
 	if e == nil {
 		return 0
 	}
@@ -55,11 +55,11 @@ func (e *epochGroup) size() int {
 // hasMembers says whether a consumer group has members, or members are joining it.
 func (g *group) hasMembers() bool { return g.state != empty || g.epochs.size() > 0 }
 
-// newEpochGroup continues from a generation of the classic protocol. As in Kafka the first
+// newModernGroup continues from a generation of the classic protocol. As in Kafka the first
 // members join in epoch 2.
-func newEpochGroup(generation int32) *epochGroup {
+func newModernGroup(generation int32) *modernGroup {
 	epoch := max(generation, 1)
-	return &epochGroup{
+	return &modernGroup{
 		Epochs:     consumers.Epochs{Group: epoch, Target: epoch},
 		members:    make(map[string]*epochMember),
 		static:     make(map[string]string),
@@ -70,7 +70,7 @@ func newEpochGroup(generation int32) *epochGroup {
 
 // useEpochs gives a group without members a type.
 func (g *group) useEpochs(kind groupType) {
-	g.epochs = newEpochGroup(g.generation)
+	g.epochs = newModernGroup(g.generation)
 	g.epochs.kind = kind
 }
 
@@ -148,7 +148,7 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 }
 
 // release removes the member's ownership of its partitions, and its protocols.
-func (e *epochGroup) release(m *epochMember) {
+func (e *modernGroup) release(m *epochMember) {
 	e.countClassic(m, -1)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		for _, one := range e.kind.claims(&m.EpochMember, tp) {
@@ -160,12 +160,12 @@ func (e *epochGroup) release(m *epochMember) {
 }
 
 // isFree says whether no other member keeps one from having a partition.
-func (e *epochGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
+func (e *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
 	return !slices.ContainsFunc(e.kind.claims(m, tp), func(one claim) bool { return e.owners[one] != "" && e.owners[one] != m.ID })
 }
 
 // sorted returns the members in the order of their ids.
-func (e *epochGroup) sorted() (all []*consumers.EpochMember) {
+func (e *modernGroup) sorted() (all []*consumers.EpochMember) {
 	for _, id := range slices.Sorted(maps.Keys(e.members)) {
 		all = append(all, &e.members[id].EpochMember)
 	}
@@ -178,7 +178,7 @@ func (m *epochMember) stopAlarms() {
 	m.step.stop()
 }
 
-func (e *epochGroup) drop(m *epochMember) {
+func (e *modernGroup) drop(m *epochMember) {
 	m.stopAlarms()
 	e.release(m)
 	delete(e.members, m.ID)
@@ -187,7 +187,7 @@ func (e *epochGroup) drop(m *epochMember) {
 	}
 }
 
-func (e *epochGroup) end() {
+func (e *modernGroup) end() {
 	for _, m := range e.members {
 		m.stopAlarms()
 	}
@@ -214,7 +214,7 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 }
 
 // state returns the state's name in Kafka's tools.
-func (e *epochGroup) state(t *Topics) string {
+func (e *modernGroup) state(t *Topics) string {
 	switch {
 	case len(e.members) == 0:
 		return "Empty"
@@ -259,7 +259,7 @@ func (g *group) toClassic() {
 }
 
 // mayCommit decides whether a member of the consumer protocol may commit offsets.
-func (e *epochGroup) mayCommit(by Committer) int16 {
+func (e *modernGroup) mayCommit(by Committer) int16 {
 	m := e.members[by.MemberID]
 	switch {
 	case m == nil:
@@ -288,7 +288,7 @@ func (g *group) olderEpoch(by Committer) *epochMember {
 }
 
 // hasHad says whether a member has had a partition since an epoch.
-func (e *epochGroup) hasHad(m *epochMember, t *Topics, tp fsm.TP, epoch int32) bool {
+func (e *modernGroup) hasHad(m *epochMember, t *Topics, tp fsm.TP, epoch int32) bool {
 	tp, read := e.kind.assignedAs(t, tp)
 	since, has := m.Holds(tp)
 	return read && has && since <= epoch

@@ -1,5 +1,5 @@
-// Package sharestate is the replicated progress of share groups. A queue is one share group's progress in one
-// partition, and lies in that partition's Raft group. It is as pure as package fsm.
+// Package sharestate is the replicated state of share-partitions (KIP-932): one share group's progress in one
+// partition. It is kept in that partition's Raft group. The package is as pure as package fsm.
 package sharestate
 
 import (
@@ -8,30 +8,31 @@ import (
 	"slices"
 )
 
-// Stamp is the place in the catalog's log at which a queue was ordered. A later one replaces the queue.
+// Stamp is the position in the catalog's log at which a share-partition was created or reset. A later one replaces the
+// share-partition's state.
 type Stamp struct {
 	Recovery int16
 	Index    uint64
 }
 
-// Before says whether s is the older stamp.
+// Before says whether s is the older state epoch.
 func (s Stamp) Before(o Stamp) bool {
 	return cmp.Or(cmp.Compare(s.Recovery, o.Recovery), cmp.Compare(s.Index, o.Index)) < 0
 }
 
-// Done is the Count of offsets that are never delivered again. It is the highest, so it stays.
+// Done is the Count of offsets that are never delivered again (acknowledged or archived). No count is higher.
 const Done = math.MaxInt16
 
-// Run says how often the offsets from First up to End, which is left out, were delivered.
+// Run is the delivery count of the offsets [First, End).
 type Run struct {
 	First, End int64
 	Count      int16
 }
 
-// Queue is modified in place.
+// Queue is a share-partition's state. It is modified in place.
 type Queue struct {
 	Stamp Stamp
-	Start int64 // all below is done
+	Start int64 // the share-partition start offset: all below is done
 	// Runs lie at or above Start, in order. Neighbours differ in their Count, and none has 0.
 	Runs []Run
 	// Deleted counts the offsets that left the log before they were done.

@@ -6,33 +6,33 @@ import (
 	"lockstep/kafkawire"
 )
 
-// In a log with transactions the applier's sequence does not follow from offsets, so a copy cannot
-// know it where its source has a gap. It writes what it makes itself as a producer of its own, the
-// copier: epoch 0, and the offset as sequence. A copier's items are the beginning of a broker's log,
-// its flat part. So the broker knows no other producer yet, and takes any sequence from each.
+// In a log with transactions the applier's sequence does not follow from offsets, so a replica that is copied from a
+// peer cannot know it where the source has a gap. It writes its own batches as the copy producer: epoch 0, and the
+// offset as sequence. These are the beginning of a broker's log, its flat part: committed records without their
+// transactions. So the broker knows no other producer yet, and accepts any sequence from each.
 
-// copierDistance separates a topic's copier from its applier. Topic ids never reach it.
-const copierDistance = int64(1) << 60
+// copyProducerDistance separates a topic's copy producer id from its applier's. Topic ids never reach it.
+const copyProducerDistance = int64(1) << 60
 
-func copierID(topic uint64) int64 { return ProducerID(topic) + copierDistance }
+func copyProducerID(topic uint64) int64 { return ProducerID(topic) + copyProducerDistance }
 
-func isCopier(producer int64) bool {
-	return producer >= copierID(0) && producer <= copierID(maxTopic)
+func isCopyProducer(producer int64) bool {
+	return producer >= copyProducerID(0) && producer <= copyProducerID(maxTopic)
 }
 
 // ByCopier reports whether the item is in the flat part of a copy.
-func (h Header) ByCopier() bool { return isCopier(h.Producer) }
+func (h Header) ByCopier() bool { return isCopyProducer(h.Producer) }
 
 // maker returns the identity of an item that is made here.
 func (p Position) maker(topic uint64) (producer int64, s Stamp) {
 	if p.Flat {
-		return copierID(topic), Adopted(p.Offset)
+		return copyProducerID(topic), Adopted(p.Offset)
 	}
 	return ProducerID(topic), p.Next
 }
 
-// Flattened returns a broker's batch of records as the copier's, outside any transaction. ok is false
-// if a broker would not take it as it is.
+// Flattened returns a broker's batch of records as the copy producer's, outside any transaction. ok is false if a
+// broker would not take it as it is.
 func (it Item) Flattened(topic uint64) (_ Item, ok bool) {
 	if b := it.Batch; !IsComplete(b) || b.TimesMoved() || b.TimestampTypeAppend() {
 		return Item{}, false
@@ -52,7 +52,7 @@ func (it Item) standsFor(other Item, compacted bool) bool {
 
 // NeedsFlatCopy reports whether a log with this batch can only be adopted by flat copies: it has
 // transactions, or is a flat copy itself.
-func NeedsFlatCopy(b kafkawire.Batch) bool { return OfTransaction(b) || isCopier(b.ProducerID()) }
+func NeedsFlatCopy(b kafkawire.Batch) bool { return OfTransaction(b) || isCopyProducer(b.ProducerID()) }
 
 // Sender is what a broker remembers of a producer in a partition.
 type Sender struct {
@@ -66,13 +66,13 @@ func SenderOf(b kafkawire.Batch) Sender {
 	return Sender{b.ProducerID(), b.ProducerEpoch(), Stamp{Sequence: b.BaseSequence()}.after(int64(b.LastOffsetDelta())).Sequence}
 }
 
-// Of reports whether the sender is the applier or the copier of a topic id.
+// Of reports whether the sender is the applier or the copy producer of a topic id.
 func (s Sender) Of(topic uint64) bool {
-	return s.Producer == ProducerID(topic) || s.Producer == copierID(topic)
+	return s.Producer == ProducerID(topic) || s.Producer == copyProducerID(topic)
 }
 
 // InTheWay reports whether a log that ends at an offset must not be adopted under a topic id: an earlier
 // cluster wrote it under that id, and the broker would refuse the new applier's first batch.
 func (s Sender) InTheWay(topic uint64, end int64) bool {
-	return s.Of(topic) && (isCopier(s.Producer) || Stamp{s.Epoch, s.Last, true}.after(1) != Adopted(end))
+	return s.Of(topic) && (isCopyProducer(s.Producer) || Stamp{s.Epoch, s.Last, true}.after(1) != Adopted(end))
 }

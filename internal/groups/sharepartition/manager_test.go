@@ -213,7 +213,8 @@ func TestWhereAQueueBegins(t *testing.T) {
 	})
 }
 
-// A queue whose stamp lies ahead of the leader's catalog belongs to a share group that it has not heard of.
+// A share-partition whose state epoch is ahead of the leader's catalog belongs to a share group that it does not know
+// yet.
 func TestLaggingCatalogDropsNoQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g, key := w.Members[2].Node.Group(1), sharestate.Key{Group: "new", TP: fsm.TP(w.topic.At(1))}

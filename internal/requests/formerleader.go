@@ -15,18 +15,17 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A committed batch is stranded if this node's broker lacks it, and either this node no longer
-// leads or its copy of the partition is of no use. Any error would make a plain producer store
-// the batch twice. So the node asks the new leader, and acknowledges the batch when that node's
-// broker has it.
+// A batch may be committed but not on this node's broker, while this node no longer leads or its replica is unusable.
+// Any error would make a non-idempotent producer write the batch twice. So the node asks the new leader, and
+// acknowledges the batch once that node's broker has it.
 
 const (
-	askStrandedEvery   = 50 * time.Millisecond
-	askStrandedTimeout = time.Second
-	maxAsked           = 4096 // batches in one question
+	askLeaderEvery   = 50 * time.Millisecond
+	askLeaderTimeout = time.Second
+	maxAsked         = 4096 // batches in one peer request
 
-	// leadingTimeout is how long a stranded batch waits for this node to hand over. If no other
-	// node is better off, it never does, and later answers on the connection wait too.
+	// leadingTimeout is how long a batch that the local broker will not get waits for this node to give up leadership.
+	// If no other node is fitter it never does, and later responses on the connection wait too.
 	leadingTimeout = 5 * time.Second
 )
 
@@ -37,21 +36,21 @@ type committedBatch struct {
 	At  fsm.LogPosition `json:"at"`
 }
 
-// brokerWaiter is a committed batch that waits for a broker.
+// brokerWaiter is a committed batch that waits until a broker has it.
 type brokerWaiter struct {
-	appends []*pendingAppend // its parts
-	alone   bool             // it is one producer's, as it came
+	appends []*pendingAppend // the producers' batches in it
+	alone   bool             // it is one producer's batch, not merged
 	batch   committedBatch
-	since   time.Time // it was committed
+	since   time.Time // when it was committed
 
 	// guarded by the mu of brokerWaiters
-	notHere  bool      // this node's broker will not report it
-	stranded time.Time // since when; zero if it is not
+	notHere     bool      // this node's broker will not report it
+	remoteSince time.Time // since when it depends on another node's broker; zero if it does not
 }
 
 // brokerWaiters holds the batches of one group that wait for a broker.
 type brokerWaiters struct {
-	wake chan struct{} // a batch may be stranded; capacity 1
+	wake chan struct{} // a batch may need another node's broker; capacity 1
 
 	mu      sync.Mutex
 	waiting map[*brokerWaiter]struct{}
@@ -61,8 +60,8 @@ func newBrokerWaiters() *brokerWaiters {
 	return &brokerWaiters{wake: make(chan struct{}, 1), waiting: make(map[*brokerWaiter]struct{})}
 }
 
-func (w *brokerWaiter) answered() bool {
-	return !slices.ContainsFunc(w.appends, func(a *pendingAppend) bool { return !a.answered.Load() })
+func (w *brokerWaiter) responded() bool {
+	return !slices.ContainsFunc(w.appends, func(a *pendingAppend) bool { return !a.responded.Load() })
 }
 
 func (ws *brokerWaiters) add(w *brokerWaiter) {
@@ -77,34 +76,34 @@ func (ws *brokerWaiters) remove(w *brokerWaiter) {
 	delete(ws.waiting, w)
 }
 
-// strand notes that only another node's broker can report a batch.
-func (ws *brokerWaiters) strand(w *brokerWaiter) {
+// markNotHere notes that only another node's broker can report a batch.
+func (ws *brokerWaiters) markNotHere(w *brokerWaiter) {
 	ws.mu.Lock()
 	w.notHere = true
 	ws.mu.Unlock()
 	watch.Signal(ws.wake)
 }
 
-// stranded returns the stranded batches that go on waiting, and the parts that have waited
-// long enough. It drops those that have their answer.
-func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting []*brokerWaiter, overdue []*pendingAppend) {
+// remote returns the batches that wait for another node's broker, and the appends that have waited too long. It drops
+// those that have their response.
+func (ws *brokerWaiters) remote(leading bool, now time.Time) (waiting []*brokerWaiter, overdue []*pendingAppend) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for w := range ws.waiting {
-		if w.answered() {
+		if w.responded() {
 			delete(ws.waiting, w)
 			continue
 		}
 		if leading && !w.notHere {
-			w.stranded = time.Time{}
+			w.remoteSince = time.Time{}
 			continue
 		}
-		if w.stranded.IsZero() {
-			w.stranded = now
+		if w.remoteSince.IsZero() {
+			w.remoteSince = now
 		}
 		waiting = append(waiting, w)
 		for _, a := range w.appends {
-			if waited := now.Sub(w.stranded); a.idempotent && waited > idempotentTimeout || leading && waited > leadingTimeout {
+			if waited := now.Sub(w.remoteSince); a.idempotent && waited > idempotentTimeout || leading && waited > leadingTimeout {
 				overdue = append(overdue, a)
 			}
 		}
@@ -112,12 +111,12 @@ func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting []*broke
 	return waiting, overdue
 }
 
-// watchStranded answers the stranded batches of a group until the context ends.
-func (c *Requests) watchStranded(ctx context.Context, g *raftnode.Group) {
+// watchRemote responds for a group's batches that depend on another node's broker, until the context ends.
+func (c *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
 	ws := c.appends[g.ID].waiters
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
-		waiting, overdue := ws.stranded(leading != nil, time.Now())
+		waiting, overdue := ws.remote(leading != nil, time.Now())
 		for _, a := range overdue {
 			a.unknown("committed, but no leader's broker has reported the batch yet")
 		}
@@ -126,7 +125,7 @@ func (c *Requests) watchStranded(ctx context.Context, g *raftnode.Group) {
 			if leading == nil {
 				c.askLeader(ctx, g, waiting[:min(len(waiting), maxAsked)])
 			}
-			if !watch.Pause(ctx, askStrandedEvery) {
+			if !watch.Pause(ctx, askLeaderEvery) {
 				return
 			}
 			continue
@@ -176,7 +175,7 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 
 // visibleAt asks a node which of the batches its broker has.
 func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committedBatch) (visible []bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askStrandedTimeout)
+	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
 	defer cancel()
 	visible, err = peercall.Ask[[]bool](ctx, c.node, node, transport.MethodVisible, batches)
 	if err == nil && len(visible) != len(batches) {
@@ -185,7 +184,7 @@ func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committe
 	return visible, err
 }
 
-// handleVisible answers transport.MethodVisible. It does not wait for the broker.
+// handleVisible serves transport.MethodVisible. It does not wait for the broker.
 func (c *Requests) handleVisible(_ context.Context, batches []committedBatch) ([]bool, error) {
 	visible := make([]bool, len(batches))
 	for i, b := range batches {

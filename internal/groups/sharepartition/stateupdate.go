@@ -11,15 +11,15 @@ import (
 	"lockstep/proxy"
 )
 
-// settlement is what one command will say.
-type settlement struct {
+// stateUpdate is one write of a share-partition's state.
+type stateUpdate struct {
 	runs    []sharestate.Run
 	dropped int64 // records that reach their delivery limit
 }
 
-func (s *settlement) done(o offsets) { s.runs = addRun(s.runs, o, sharestate.Done) }
+func (s *stateUpdate) done(o offsets) { s.runs = addRun(s.runs, o, sharestate.Done) }
 
-func (s *settlement) release(part *stretch, limit int16) {
+func (s *stateUpdate) release(part *stretch, limit int16) {
 	if part.count < limit {
 		s.runs = addRun(s.runs, part.offsets, part.count)
 		return
@@ -28,19 +28,19 @@ func (s *settlement) release(part *stretch, limit int16) {
 	s.done(part.offsets)
 }
 
-// settle commits a settlement. Until then its records are neither held nor available. answer may be nil.
-func (q *served) settle(s settlement, answer func(code int16)) {
-	if answer == nil {
-		answer = func(int16) {}
+// writeState commits a state update. Until then its records are neither acquired nor available. respond may be nil.
+func (q *served) writeState(s stateUpdate, respond func(code int16)) {
+	if respond == nil {
+		respond = func(int16) {}
 	}
 	if len(s.runs) == 0 {
-		answer(0)
+		respond(0)
 		return
 	}
-	q.undone.editRuns(s.runs, func(_ int, part *stretch) { part.holder, part.until, part.settling = nil, time.Time{}, true })
+	q.undone.editRuns(s.runs, func(_ int, part *stretch) { part.acquiredBy, part.until, part.writing = nil, time.Time{}, true })
 	if mutant.On(mutant.AcceptBeforeCommit) {
-		answer(0)
-		answer = func(int16) {}
+		respond(0)
+		respond = func(int16) {}
 	}
 	q.commands++
 	began := time.Now()
@@ -49,12 +49,12 @@ func (q *served) settle(s settlement, answer func(code int16)) {
 		defer q.m.mu.Unlock()
 		q.commands--
 		if err != nil || r.Verdict != fsm.Done { // the memory may differ from the log now
-			answer(notLeader)
+			respond(notLeader)
 			q.end()
 			return
 		}
-		answer(0)
-		q.m.metrics.settle.Observe(time.Since(began).Seconds())
+		respond(0)
+		q.m.metrics.stateWrite.Observe(time.Since(began).Seconds())
 		q.m.noteDropped(q.Key, s.dropped)
 		if !q.ended {
 			q.undone.commit(s.runs)
@@ -65,18 +65,18 @@ func (q *served) settle(s settlement, answer func(code int16)) {
 }
 
 // acknowledge applies all of acks or none.
-func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, answer func(code int16)) {
+func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, respond func(code int16)) {
 	for _, a := range acks {
 		if delivered := q.undone[len(q.undone)-1].First; a.End > delivered && delivered > q.start { // as Kafka tells them apart
-			answer(kerr.InvalidRequest.Code)
+			respond(kerr.InvalidRequest.Code)
 			return
 		}
-		if !q.undone.heldBy(by, a.Offsets) || a.Type == proxy.AckRenew && !q.rules.renewable {
-			answer(kerr.InvalidRecordState.Code)
+		if !q.undone.allAcquiredBy(by, a.Offsets) || a.Type == proxy.AckRenew && !q.rules.renewable {
+			respond(kerr.InvalidRecordState.Code)
 			return
 		}
 	}
-	var s settlement
+	var s stateUpdate
 	until := time.Now().Add(q.rules.lock)
 	q.undone.edit(len(acks), func(i int) offsets { return acks[i].Offsets }, func(i int, part *stretch) {
 		switch acks[i].Type {
@@ -89,8 +89,8 @@ func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, answer f
 			s.done(part.offsets)
 		}
 	})
-	q.settle(s, func(code int16) {
-		if answer(code); code == 0 {
+	q.writeState(s, func(code int16) {
+		if respond(code); code == 0 {
 			q.m.metrics.noteAcknowledged(acks)
 		}
 	})
@@ -98,18 +98,18 @@ func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, answer f
 
 // releaseIf releases the locks that match, and counts their records.
 func (q *served) releaseIf(match func(*stretch) bool) (n int64) {
-	var s settlement
+	var s stateUpdate
 	for i := range q.undone {
-		if part := &q.undone[i]; part.holder != nil && match(part) {
+		if part := &q.undone[i]; part.acquiredBy != nil && match(part) {
 			n += size(part.offsets)
 			s.release(part, q.rules.limit)
 		}
 	}
-	q.settle(s, nil)
+	q.writeState(s, nil)
 	return n
 }
 
-// expireAt makes sure that locks are looked at by then.
+// expireAt makes sure that locks are checked by then.
 func (q *served) expireAt(at time.Time) {
 	switch {
 	case q.expiry == nil:
@@ -127,7 +127,7 @@ func (q *served) expire() {
 	now := time.Now()
 	q.m.metrics.expired.Add(float64(q.releaseIf(func(s *stretch) bool { return !s.until.After(now) })))
 	for i := range q.undone {
-		if s := &q.undone[i]; s.holder != nil {
+		if s := &q.undone[i]; s.acquiredBy != nil {
 			q.expireAt(s.until)
 		}
 	}

@@ -16,17 +16,17 @@ import (
 	"lockstep/proxy"
 )
 
-// stranding is a committed batch at offset 1 that no broker has yet.
-type stranding struct {
+// unwrittenBatch is a committed batch at offset 1 that no broker has yet.
+type unwrittenBatch struct {
 	*clustertest.Rig
 	topic *proxy.Topic
 	lead  *clustertest.Member
 	got   chan proxy.AppendResult
 }
 
-func strand(t *testing.T, idempotent bool) *stranding {
+func strand(t *testing.T, idempotent bool) *unwrittenBatch {
 	r := clustertest.Running(t, nil)
-	s := &stranding{Rig: r, topic: r.Create(r.Members[1], "t", 1), got: make(chan proxy.AppendResult, 2)}
+	s := &unwrittenBatch{Rig: r, topic: r.Create(r.Members[1], "t", 1), got: make(chan proxy.AppendResult, 2)}
 	s.lead = r.LeaderOf(clustertest.TopicGroup(s.topic, 0))
 	pid := int64(-1)
 	if idempotent {
@@ -44,14 +44,14 @@ func strand(t *testing.T, idempotent bool) *stranding {
 	return s
 }
 
-func (s *stranding) brokersEndAt(end int64) {
+func (s *unwrittenBatch) brokersEndAt(end int64) {
 	for _, m := range s.Members {
 		m.Applier.Edit(func() { m.Applier.Ends = map[fsm.TP]int64{{Topic: s.topic.ID}: end} })
 	}
 }
 
 // handOver stops the leader's broker, and returns when another node leads.
-func (s *stranding) handOver() {
+func (s *unwrittenBatch) handOver() {
 	s.lead.Broker.Set(monitor.BrokerReport{Error: "connection refused"})
 	s.Sees(s.lead, "another leader", func(p *monitor.Published) bool {
 		id := p.Leaders[clustertest.TopicGroup(s.topic, 0)]
@@ -59,7 +59,7 @@ func (s *stranding) handOver() {
 	})
 }
 
-func (s *stranding) answer() proxy.AppendResult {
+func (s *unwrittenBatch) answer() proxy.AppendResult {
 	s.T.Helper()
 	select {
 	case a := <-s.got:
@@ -103,11 +103,11 @@ func TestStrandedBatchIsAcknowledged(t *testing.T) {
 // one that leaves the outcome open.
 func TestUnknownIsNeverCalledNotWritten(t *testing.T) {
 	t.Parallel()
-	for name, happen := range map[string]func(*stranding){
-		"no broker gets it":          (*stranding).handOver,
-		"quarantine, no hand-over":   func(s *stranding) { s.lead.Applier.Release(apply.ErrQuarantined) },
-		"the node gave up the group": func(s *stranding) { s.lead.Applier.Release(apply.ErrNotOpen) },
-		"the majority goes before the commit": func(s *stranding) {
+	for name, happen := range map[string]func(*unwrittenBatch){
+		"no broker gets it":          (*unwrittenBatch).handOver,
+		"quarantine, no hand-over":   func(s *unwrittenBatch) { s.lead.Applier.Release(apply.ErrQuarantined) },
+		"the node gave up the group": func(s *unwrittenBatch) { s.lead.Applier.Release(apply.ErrNotOpen) },
+		"the majority goes before the commit": func(s *unwrittenBatch) {
 			s.Stop(raftnode.Without([]int32{1, 2, 3}, s.lead.ID)[0])
 			s.lead.Applier.Release(nil)
 			s.answer()
