@@ -26,7 +26,7 @@ const (
 // longestBar is the largest ratio that is drawn to scale. One outlier must not shrink the rest.
 const longestBar = 4
 
-// Chart draws each ratio to the native cluster as a bar, with a mark at its goal.
+// Chart draws each ratio to the native cluster as a bar.
 func (r *Run) Chart() string {
 	var rates, times []result
 	top := 2.0
@@ -45,7 +45,7 @@ func (r *Run) Chart() string {
 	c.panel("Throughput over a native cluster's: longer is better", rates)
 	c.panel("Time over a native cluster's: shorter is better", times)
 	c.y += lineHeight
-	c.text(barsFrom, "", "dashed line: the native cluster   ◆ goal")
+	c.text(barsFrom, "", "dashed line: the native cluster")
 	height := c.y + 14
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img" font-family="sans-serif" font-size="13" fill="%s">
 <title>Lockstep's figures as multiples of a native cluster's</title>
@@ -80,9 +80,6 @@ func (c *chart) panel(title string, results []result) {
 		}
 		c.text(barsFrom-10, ` text-anchor="end"`, x.Short)
 		fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%.0f\" height=\"16\" fill=\"%s\"/>\n", barsFrom, c.y-12, min(x.ratio*c.scale, barsWidth), colour)
-		if goal := max(x.AtLeast, x.AtMost); goal > 0 && !x.InUnit {
-			fmt.Fprintf(&c.body, "<path d=\"M%.0f %dl6 6-6 6-6-6z\" stroke=\"%s\"/>\n", barsFrom+goal*c.scale, c.y-10, paper)
-		}
 		c.text(chartWidth-14, ` text-anchor="end"`, ratio(x.ratio)+"×")
 	}
 	fmt.Fprintf(&c.body, "<path d=\"M%.0f %dV%d\" stroke=\"%s\" stroke-dasharray=\"3 3\"/>\n", barsFrom+c.scale, from, c.y+8, ink)

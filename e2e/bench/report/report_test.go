@@ -58,21 +58,32 @@ func TestMedian(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	hasLines(t, example().Table(),
-		"| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio | Goal | Met |",
-		"| 64 producers, 100 B, 64 records under way each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 | ≥ 3 | **no** |",
-		// Rounding meets no goal, and an extra row does not count for the median.
-		"| 8 producers, 1 KiB, 2,048 under way each | – | MiB/s | 79.9 | 100 | 79.9 | – | 0.80 | ≥ 0.8 | **no** |",
-		"| Median of these rows, against `flush.messages=1` | – |  | – | – | – | – | 3.50 | ≥ 2 | yes |",
-		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 | ≤ 1.5 | **no** |",
-		"| 1,000 single records a second: p99 | – | ms | 90.0 | 10.0 | – | – | 9.00 | ≤ 1 | **no** |",
-		"| The same, over that without a far machine | – | ms | 7.00 | – | – | – | 1.75 | ≤ 1.5 | **no** |",
-		"| A consumer of 600 idle partitions: traffic for each record | – | B | 300 | – | – | 200 | 1.50 | ≤ 2 | yes |",
-		"| A node that was away for 60 s under half of the first row's load catches up | – | s | 16.0 | – | – | – | – | ≤ 15 s | **no** |",
-		"| Most memory of a node in any row; the goal is `limits.memory_budget` | – | MiB | 1100 | – | – | – | – | ≤ 1024 MiB | **no** |")
+		"| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio |",
+		"| 64 producers, 100 B, 64 records in flight each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 |",
+		"| 8 producers, 1 KiB, 2,048 in flight each | – | MiB/s | 79.9 | 100 | 79.9 | – | 0.80 |",
+		// An extra row does not count for the median.
+		"| Median of these rows, against `flush.messages=1` | – |  | – | – | – | – | 3.50 |",
+		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 |",
+		"| 1,000 single records a second: p99 | – | ms | 90.0 | 10.0 | – | – | 9.00 |",
+		"| The same, over that without a far machine | – | ms | 7.00 | – | – | – | 1.75 |",
+		"| A consumer of 600 idle partitions: traffic for each record | – | B | 300 | – | – | 200 | 1.50 |",
+		"| A node that was away for 60 s under half of the first row's load catches up | – | s | 16.0 | – | – | – | – |",
+		"| Most memory of a node in any row | – | MiB | 1100 | – | – | – | – |")
 	hasLines(t, example().Sizing(), "| Small (the first row) | 900 | 20.0 | 15.0 | 50.0 | 35.0 |")
 	if details := example().Details(); !strings.Contains(details, "| window64 | Lockstep | 3 | 10.0 to 90.0 MiB/s | – | 900 |") {
 		t.Errorf("no range of the first row in\n%s", details)
 	}
+}
+
+func TestGoals(t *testing.T) {
+	hasLines(t, example().Goals(),
+		"| window64 | mib_per_second | ≥ 3 | **no** |",
+		"| large | mib_per_second | ≥ 0.8 | **no** |", // rounding meets no goal
+		"| median over flushed | mib_per_second | ≥ 2 | yes |",
+		"| far | p50_ms over apart200 | ≤ 1.5 | **no** |",
+		"| sessions | bytes_per_record | ≤ 2 | yes |",
+		"| catch-up | wait_seconds | ≤ 15 s | **no** |",
+		"| any | peak_mib | ≤ 1024 MiB | **no** |")
 }
 
 func TestTableBesideAnOlderBuild(t *testing.T) {
@@ -81,8 +92,8 @@ func TestTableBesideAnOlderBuild(t *testing.T) {
 		r.Add(smallestRow, Lockstep, Sample{MiB: round[0]})
 		r.Add(smallestRow, Older, Sample{MiB: round[1]})
 	}
-	hasLines(t, r.Table(), "| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older (middle half) | Ratio | Goal | Met |",
-		"| The same with 4 under way | – | MiB/s | 6.00 | 2.00 | 3.00 (2.00 to 4.00) | – | ≥ 2 | – |")
+	hasLines(t, r.Table(), "| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older (middle half) | Ratio |",
+		"| The same with 4 in flight | – | MiB/s | 6.00 | 2.00 | 3.00 (2.00 to 4.00) | – |")
 }
 
 func TestChart(t *testing.T) {
@@ -139,11 +150,14 @@ func TestPublish(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	manual, err := os.ReadFile("../../../docs/reference/performance.md")
-	must(err)
-	page := filepath.Join(docs, "reference", "performance.md")
-	must(os.Mkdir(filepath.Dir(page), 0o755))
-	must(os.WriteFile(page, manual, 0o644))
+	manual := map[string]string{}
+	for _, page := range []string{figuresPage, goalsPage} {
+		text, err := os.ReadFile(filepath.Join("../../../docs", page))
+		must(err)
+		manual[page] = string(text)
+		must(os.Mkdir(filepath.Join(docs, filepath.Dir(page)), 0o755))
+		must(os.WriteFile(filepath.Join(docs, page), text, 0o644))
+	}
 	must(os.Mkdir(filepath.Join(docs, "images"), 0o755))
 	r := example()
 	r.Samples[FirstRow][Lockstep][0].Set(Parts, math.NaN()) // JSON has no such number
@@ -160,12 +174,14 @@ func TestPublish(t *testing.T) {
 	must(err)
 	must(newest.Publish(docs))
 	must(newest.Publish(docs))
-	got, err := os.ReadFile(page)
-	must(err)
-	before, _, _ := strings.Cut(string(manual), pageBegin)
-	_, after, _ := strings.Cut(string(manual), pageEnd)
-	if text := string(got); strings.Count(text, r.Table()) != 1 || !strings.HasPrefix(text, before) || !strings.HasSuffix(text, after) {
-		t.Errorf("the page is now\n%s", text)
+	for page, table := range map[string]string{figuresPage: r.Table(), goalsPage: r.Goals()} {
+		got, err := os.ReadFile(filepath.Join(docs, page))
+		must(err)
+		before, _, _ := strings.Cut(manual[page], pageBegin)
+		_, after, _ := strings.Cut(manual[page], pageEnd)
+		if text := string(got); strings.Count(text, table) != 1 || !strings.HasPrefix(text, before) || !strings.HasSuffix(text, after) {
+			t.Errorf("%s is now\n%s", page, text)
+		}
 	}
 	if chart, err := os.ReadFile(filepath.Join(docs, "images", chartFile)); string(chart) != r.Chart() {
 		t.Errorf("the chart is %q, %v", chart, err)

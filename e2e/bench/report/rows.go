@@ -53,7 +53,7 @@ type Load struct {
 	Partitions int
 	Producers  int
 	Record     int     // bytes of a value
-	Window     int     // records that one producer has under way
+	Window     int     // records that one producer has in flight
 	Codec      string  // empty for none
 	Rate       float64 // records a second of all producers; 0: as many as are acknowledged
 	// Transaction is how long a producer sends before it commits; 0: there are none. With it, Rate
@@ -132,12 +132,12 @@ func throughputRows() []Row {
 	perf := row("perf-test", "Kafka's `producer-perf-test`, 1 KiB, defaults", "producer-perf-test, 1 KiB", 1, Load{Partitions: 6, Record: 1024})
 	perf.Kind = PerfTest
 	return []Row{
-		row(FirstRow, "64 producers, 100 B, 64 records under way each", "64 producers, 100 B, 64 under way", 3, FirstLoad),
-		row(smallestRow, "The same with 4 under way", "with 4 under way", 2, few),
+		row(FirstRow, "64 producers, 100 B, 64 records in flight each", "64 producers, 100 B, 64 in flight", 3, FirstLoad),
+		row(smallestRow, "The same with 4 in flight", "with 4 in flight", 2, few),
 		row("partitions48", "The first row with 48 partitions", "with 48 partitions", 1.5, wide),
 		row("snappy", "The first row with snappy", "with snappy", 1.2, snappy),
 		perf,
-		row(largeRow, "8 producers, 1 KiB, 2,048 under way each", "8 producers, 1 KiB, large batches", 0.8, LargeLoad),
+		row(largeRow, "8 producers, 1 KiB, 2,048 in flight each", "8 producers, 1 KiB, large batches", 0.8, LargeLoad),
 		extra("large-one", 1, 1, 1024, ""),
 		extra("large-100b", 6, 1, 100, ""),
 		extra("large-lz4", 6, 8, 1024, "lz4"),

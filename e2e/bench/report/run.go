@@ -99,6 +99,8 @@ func Median(vs []float64) float64 {
 const (
 	samplesFile = "samples.json"
 	chartFile   = "performance.svg"
+	figuresPage = "reference/performance.md"
+	goalsPage   = "internals/benchmark.md"
 	// What a run writes into the manual stands between these lines.
 	pageBegin = "<!-- make bench writes from here -->"
 	pageEnd   = "<!-- to here -->"
@@ -138,7 +140,13 @@ func (r *Run) Publish(docs string) error {
 	if !r.Whole {
 		return errors.New("the run is partial or failed, so the manual stays as it is")
 	}
-	path := filepath.Join(docs, "reference", "performance.md")
+	figures := "![Lockstep's figures as multiples of a native cluster's](../images/" + chartFile + ")\n\n" + r.Table() + r.Sizing()
+	return errors.Join(writeSection(filepath.Join(docs, figuresPage), figures), writeSection(filepath.Join(docs, goalsPage), r.Goals()),
+		os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644))
+}
+
+// writeSection replaces what stands between pageBegin and pageEnd.
+func writeSection(path, text string) error {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -148,7 +156,5 @@ func (r *Run) Publish(docs string) error {
 	if !ok {
 		return fmt.Errorf("%s lacks the lines %q and %q: put them back", path, pageBegin, pageEnd)
 	}
-	text := "![Lockstep's figures as multiples of a native cluster's](../images/" + chartFile + ")\n\n" + r.Table() + r.Sizing()
-	return errors.Join(os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644),
-		os.WriteFile(path, []byte(before+pageBegin+"\n\n"+text+"\n"+pageEnd+after), 0o644))
+	return os.WriteFile(path, []byte(before+pageBegin+"\n\n"+text+"\n"+pageEnd+after), 0o644)
 }

@@ -13,6 +13,7 @@ const none = "–"
 // result is a line with its figures. What is missing is NaN.
 type result struct {
 	Line
+	row   string             // its id; a line that sums rows up has a short name
 	of    map[string]float64 // by side
 	batch [2]float64         // bytes, at Lockstep and at the side that it is compared with
 	ratio float64
@@ -25,15 +26,15 @@ func (r *Run) results() (all []result) {
 	for _, row := range Rows(r.Span) {
 		produces := row.Kind == Throughput || row.Kind == PerfTest
 		if !produces && len(overFlushed) > 0 {
-			all = append(all, result{ratio: Median(overFlushed), batch: [2]float64{math.NaN(), math.NaN()},
-				Line: Line{Title: "Median of these rows, against `flush.messages=1`", Against: Flushed, AtLeast: 2}})
+			all = append(all, result{row: "median over flushed", ratio: Median(overFlushed), batch: [2]float64{math.NaN(), math.NaN()},
+				Line: Line{Title: "Median of these rows, against `flush.messages=1`", Figure: MiB, Against: Flushed, AtLeast: 2}})
 			overFlushed = nil
 		}
 		if r.Samples[row.ID] == nil {
 			continue
 		}
 		for _, line := range row.Lines {
-			x := result{Line: line, of: map[string]float64{}, batch: [2]float64{r.Median(row.ID, Lockstep, Batch), r.Median(row.ID, line.Against, Batch)}}
+			x := result{Line: line, row: row.ID, of: map[string]float64{}, batch: [2]float64{r.Median(row.ID, Lockstep, Batch), r.Median(row.ID, line.Against, Batch)}}
 			for side := range r.Samples[row.ID] {
 				x.of[side] = r.Median(row.ID, side, line.Figure)
 			}
@@ -49,8 +50,8 @@ func (r *Run) results() (all []result) {
 		}
 	}
 	if peaks := r.peaks(); len(peaks) > 0 {
-		all = append(all, result{of: peaks, ratio: math.NaN(), batch: [2]float64{math.NaN(), math.NaN()},
-			Line: Line{Title: "Most memory of a node in any row; the goal is `limits.memory_budget`", Unit: "MiB", AtMost: BudgetMiB}})
+		all = append(all, result{row: "any", of: peaks, ratio: math.NaN(), batch: [2]float64{math.NaN(), math.NaN()},
+			Line: Line{Title: "Most memory of a node in any row", Figure: Peak, Unit: "MiB", AtMost: BudgetMiB}})
 	}
 	return all
 }
@@ -124,10 +125,10 @@ func (r *Run) Text() string {
 	if r.Older != "" {
 		builds += ", beside " + r.Older
 	}
-	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing()
+	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing() + "\n" + r.Goals()
 }
 
-// Table has a line for each figure, with its goal. Sides without samples have no column.
+// Table has a line for each figure. Sides without samples have no column.
 func (r *Run) Table() string {
 	results := r.results()
 	shown := slices.DeleteFunc(slices.Clone(sides), func(side string) bool {
@@ -141,7 +142,7 @@ func (r *Run) Table() string {
 	if older {
 		head = append(head, "Ratio to older (middle half)")
 	}
-	lines := [][]string{append(head, "Ratio", "Goal", "Met")}
+	lines := [][]string{append(head, "Ratio")}
 	for _, x := range results {
 		batch := number(x.batch[0])
 		if !math.IsNaN(x.batch[1]) {
@@ -154,17 +155,31 @@ func (r *Run) Table() string {
 		if older {
 			cells = append(cells, x.toOlder())
 		}
-		goal, met := x.goal()
-		lines = append(lines, append(cells, ratio(x.ratio), goal, met))
+		lines = append(lines, append(cells, ratio(x.ratio)))
 	}
 	return fmt.Sprintf("%s. Medians of %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's; or over what the row names.\n\n%s",
 		r.Machine, r.Rounds, r.Span, markdown(lines))
 }
 
+// Goals has a line for each figure that has a goal. It is for developers, so it names rows by id.
+func (r *Run) Goals() string {
+	lines := [][]string{{"Row", "Figure", "Goal", "Met"}}
+	for _, x := range r.results() {
+		figure := x.Figure
+		if x.Over != "" {
+			figure += " over " + x.Over
+		}
+		if goal, met := x.goal(); goal != none {
+			lines = append(lines, []string{x.row, figure, goal, met})
+		}
+	}
+	return markdown(lines)
+}
+
 // Sizing is the CPU that one of three machines needs for each MiB/s that clients write.
 func (r *Run) Sizing() string {
 	lines := [][]string{{"Batches", "Bytes of a batch", "Node and broker", "Of that, the node", "MiB/s for each core", "A native broker"}}
-	for _, row := range [][2]string{{smallestRow, "Smallest (4 records under way)"}, {FirstRow, "Small (the first row)"}, {largeRow, "Large"}} {
+	for _, row := range [][2]string{{smallestRow, "Smallest (4 records in flight)"}, {FirstRow, "Small (the first row)"}, {largeRow, "Large"}} {
 		if cost := r.Median(row[0], Lockstep, NodeCost); !math.IsNaN(cost) {
 			lines = append(lines, []string{row[1], number(r.Median(row[0], Lockstep, Batch)), number(cost),
 				number(r.Median(row[0], Lockstep, ProxyCost)), number(1000 / cost), number(r.Median(row[0], Native, NodeCost))})
