@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Call sends a request to a node and waits for its handler's answer. All calls to a node share
+// Call sends a request to a node and waits for its handler's response. All calls to a node share
 // one connection, which the first call makes. Call never sends a request twice. Do not change
 // the payload before Call returns. Errors:
 //
@@ -27,12 +27,12 @@ func (t *Transport) Call(ctx context.Context, node int32, method uint8, payload 
 	if err != nil {
 		return nil, fmt.Errorf("call node %d: %w: %w", node, ErrNotSent, err)
 	}
-	answer, err := cc.call(ctx, method, payload)
+	response, err := cc.call(ctx, method, payload)
 	var remote *RemoteError
 	if err != nil && !errors.As(err, &remote) {
 		err = fmt.Errorf("call node %d: %w", node, err)
 	}
-	return answer, err
+	return response, err
 }
 
 // link is the call connection to one peer. Several calls may wait for its dial.
@@ -109,7 +109,7 @@ type callConn struct {
 
 	mu      sync.Mutex
 	nextID  uint64
-	pending map[uint64]chan message // by request id; each has room for its answer
+	pending map[uint64]chan message // by request id; each has room for its response
 }
 
 func newCallConn(t *Transport, c *conn, peer Hello) *callConn {
@@ -143,9 +143,9 @@ func (cc *callConn) run() {
 	}
 }
 
-// read delivers answers to the waiting calls.
+// read delivers responses to the waiting calls.
 func (cc *callConn) read() error {
-	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.answerTo(cc.t.cfg.Self)}
+	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.responseLimit(cc.t.cfg.Self)}
 	for {
 		m, err := fr.next()
 		if err != nil {
@@ -153,7 +153,7 @@ func (cc *callConn) read() error {
 		}
 		switch m.kind {
 		case framePong:
-		case frameAnswer, frameError, frameBusy, frameNoMethod:
+		case frameResponse, frameError, frameBusy, frameNoMethod:
 			cc.mu.Lock()
 			ch := cc.pending[m.id]
 			delete(cc.pending, m.id)
@@ -167,7 +167,7 @@ func (cc *callConn) read() error {
 	}
 }
 
-// call sends one request on this connection and waits for its answer.
+// call sends one request on this connection and waits for its response.
 func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]byte, error) {
 	ch := make(chan message, 1)
 	cc.mu.Lock()
@@ -207,10 +207,10 @@ func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]b
 	return nil, fmt.Errorf("%w: %w: %w", ErrOutcomeUnknown, ErrConnLost, cc.err)
 }
 
-// result turns an answer into what Call returns.
+// result turns a response into what Call returns.
 func (cc *callConn) result(m message) ([]byte, error) {
 	switch m.kind {
-	case frameAnswer:
+	case frameResponse:
 		return m.payload, nil
 	case frameBusy:
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, ErrBusy)

@@ -49,7 +49,7 @@ func TestCallErrorOfHandler(t *testing.T) {
 	}
 }
 
-// Each call gets its own answer, whatever the order in which handlers return.
+// Each call gets its own response, whatever the order in which handlers return.
 func TestCallsManyAtOnce(t *testing.T) {
 	const callers, each = 16, 20
 	a, b := pair(t)
@@ -318,7 +318,7 @@ func TestCallProtocolViolations(t *testing.T) {
 		"length of 4 GiB":     "\xff\xff\xff\xff\x00\x00",
 		"length of nothing":   "\x00\x00\x00\x00",
 		"above a chunk":       "\x00\x01\x00\x0b" + strings.Repeat("\x00", 100),
-		"answer from dialler": frameBytes(1, frameAnswer, 0, ""),
+		"answer from dialler": frameBytes(1, frameResponse, 0, ""),
 		"unknown kind":        frameBytes(1, 77, 0, ""),
 		"two in parts":        part(1) + part(2),
 		"abort of nothing":    frameBytes(1, frameAbort, 0, ""),

@@ -126,7 +126,7 @@ func TestCloseDespiteStalledPeer(t *testing.T) {
 	c := dialAs(t, b, helloOf(1), kindCalls, 0)
 	mustWrite(t, c, []byte(frameBytes(1, frameRequest, methodEcho, "")+frameBytes(2, frameRequest, methodEcho, "")))
 	var one [1]byte
-	if _, err := c.Read(one[:]); err != nil { // the answer is being written, and the rest is not read
+	if _, err := c.Read(one[:]); err != nil { // the response is being written, and the rest is not read
 		t.Fatal(err)
 	}
 	closed := make(chan error, 1)

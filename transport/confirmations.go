@@ -8,7 +8,7 @@ import (
 )
 
 // confirmations remembers the newest AppendEntries that each follower accepted. hashicorp/raft
-// knows only when an answer arrived, and by then the follower may have voted for another leader.
+// knows only when a response arrived, and by then the follower may have voted for another leader.
 type confirmations struct {
 	mu     sync.Mutex
 	newest map[int32]confirmation
@@ -20,7 +20,7 @@ type confirmation struct {
 	until time.Time // the follower helps to elect nobody before
 }
 
-// note must be called before Raft gets the answer. lease is that of the connection, because a node
+// note must be called before Raft gets the response. lease is the read lease of the connection, because a node
 // may have another after a restart.
 func (c *confirmations) note(node int32, asked time.Time, lease time.Duration, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	if !resp.Success {
@@ -31,7 +31,7 @@ func (c *confirmations) note(node int32, asked time.Time, lease time.Duration, r
 	if c.newest == nil {
 		c.newest = make(map[int32]confirmation)
 	}
-	if !asked.Before(c.newest[node].asked) { // answers on different connections overtake each other
+	if !asked.Before(c.newest[node].asked) { // responses on different connections overtake each other
 		c.newest[node] = confirmation{req.Term, asked, asked.Add(lease)}
 	}
 }
@@ -45,8 +45,8 @@ func (g *GroupTransport) Followed(node int32, term uint64, since time.Time) bool
 	return newest.term == term && !newest.asked.Before(since)
 }
 
-// LeasedUntil returns until when a node helps to elect no successor of a term's leader. A node that does
-// not tell its read lease may have any, so it grants none.
+// LeasedUntil returns until when a node helps to elect no successor of a term's leader. A node that does not
+// report its read lease may have any, so it grants none.
 func (g *GroupTransport) LeasedUntil(node int32, term uint64) time.Time {
 	c := &g.confirmed
 	c.mu.Lock()

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An answer counts from when its request was sent, in its term, and only if it is a yes.
+// A response counts from when its request was sent, in its term, and only if it is a yes.
 func TestFollowed(t *testing.T) {
 	from, to, at := raftPair(t)
 	p, err := from.AppendEntriesPipeline("2", at)

@@ -11,12 +11,12 @@ var (
 	// caller may try again.
 	ErrNotSent = errors.New("request not sent")
 
-	// ErrOutcomeUnknown is returned by Call when the request was sent and no answer came. It
+	// ErrOutcomeUnknown is returned by Call when the request was sent and no response came. It
 	// may have been executed, or may be later. It is not a failure.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 
 	// ErrConnLost is returned, together with ErrOutcomeUnknown, when the connection ended
-	// between request and answer.
+	// between request and response.
 	ErrConnLost = errors.New("connection lost")
 
 	// ErrUnknownMethod is returned, together with ErrNotSent, when the peer has no handler for

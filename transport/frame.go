@@ -26,14 +26,14 @@ const (
 // The kinds of frames.
 const (
 	frameRequest  = 1 // dialler: a call
-	frameAnswer   = 2 // acceptor: the handler's answer
+	frameResponse = 2 // acceptor: the handler's response
 	frameError    = 3 // acceptor: the text of the handler's error
 	frameBusy     = 4 // acceptor: not executed, too much is running
 	frameNoMethod = 5 // acceptor: not executed, there is no handler
 	frameCancel   = 6 // dialler: the caller gave up
 	frameAbort    = 7 // either: the rest of a payload in parts will not come
 	framePing     = 8 // dialler: keeps an idle connection open
-	framePong     = 9 // acceptor: answers a ping
+	framePong     = 9 // acceptor: the response to a ping
 )
 
 // message is one frame, or all frames of one payload.
@@ -98,7 +98,7 @@ func (f *frameReader) frame() (message, bool, error) {
 		m = *f.part
 	}
 	if more && !continues {
-		// The answers of a copy are all about as large. Growing each would cost more than reading it.
+		// The responses of a copy are all about as large. Growing each would cost more than reading it.
 		m.payload = make([]byte, 0, min(f.last+f.last/8, f.max))
 	}
 	if n > 0 {

@@ -134,7 +134,7 @@ func TestFrameReaderAbort(t *testing.T) {
 func FuzzFrameReader(f *testing.F) {
 	f.Add([]byte(frameBytes(1, frameRequest, 2, "abc") + frameBytes(0, framePing, 0, "")))
 	f.Add([]byte(frameBytes(1, frameRequest|moreFollows, 2, "abc") + frameBytes(9, frameCancel, 0, "") + frameBytes(1, frameRequest, 2, "def")))
-	f.Add([]byte(frameBytes(1, frameAnswer|moreFollows, 2, "abc") + frameBytes(1, frameAbort, 0, "")))
+	f.Add([]byte(frameBytes(1, frameResponse|moreFollows, 2, "abc") + frameBytes(1, frameAbort, 0, "")))
 	f.Add([]byte("\xff\xff\xff\xff\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		const limit = 1000
@@ -157,10 +157,10 @@ func FuzzFrameReader(f *testing.F) {
 	})
 }
 
-// The answers of a copy are read like this.
+// The responses of a copy are read like this.
 func BenchmarkPayloadsInParts(b *testing.B) {
 	var stream []byte
-	o, buf := &outgoing{message: message{id: 1, kind: frameAnswer, payload: make([]byte, 3<<20)}}, make([]byte, frameHeader+maxChunk)
+	o, buf := &outgoing{message: message{id: 1, kind: frameResponse, payload: make([]byte, 3<<20)}}, make([]byte, frameHeader+maxChunk)
 	for more := true; more; {
 		var part []byte
 		part, more = o.take(buf)

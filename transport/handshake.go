@@ -43,7 +43,7 @@ func (t *Transport) acceptLoop(ln net.Listener) {
 func (t *Transport) startHandshake(raw net.Conn) {
 	if t.reg.count(func(c *conn) bool { return c.incoming && c.node == noNode }) >= maxHandshakes {
 		_ = raw.Close()
-		t.logStranger(raw.RemoteAddr(), errors.New("too many connections in their handshake"))
+		t.logUnknownPeer(raw.RemoteAddr(), errors.New("too many connections in their handshake"))
 		return
 	}
 	c, ok := t.reg.add(raw, true)
@@ -104,7 +104,7 @@ func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 	if err := t.checkOpening(c, o, secured); err != nil {
 		return o, refusal{err}
 	}
-	hello, err := appendAnswer(nil, answer{protocol: protocolVersion, hello: t.self()})
+	hello, err := appendResponse(nil, response{protocol: protocolVersion, hello: t.self()})
 	if err != nil {
 		return o, err
 	}
@@ -150,7 +150,7 @@ func (t *Transport) checkOpening(c *conn, o opening, secured *tls.Conn) error {
 // the handshake's deadline passes. If it closed with unread bytes, TCP would reset the
 // connection and the reason would be lost.
 func (t *Transport) sendRefusal(c *conn, cause error) {
-	b, err := appendAnswer(nil, answer{protocol: protocolVersion, refused: true, reason: cause.Error()})
+	b, err := appendResponse(nil, response{protocol: protocolVersion, refused: true, reason: cause.Error()})
 	if err == nil {
 		_, err = c.Write(b)
 	}
@@ -258,21 +258,21 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 	if _, err := c.Write(b); err != nil {
 		return Hello{}, fmt.Errorf("send hello: %w", err)
 	}
-	a, err := readAnswer(c)
+	a, err := readResponse(c)
 	if errors.Is(err, io.EOF) {
 		return Hello{}, fmt.Errorf("peer closed without a response, something else may listen there: %w", err)
 	}
 	if err != nil {
 		return Hello{}, err
 	}
-	if err := t.checkAnswer(a, node, kind); err != nil {
+	if err := t.checkResponse(a, node, kind); err != nil {
 		return Hello{}, err
 	}
 	return a.hello, c.raw.SetDeadline(time.Time{})
 }
 
-// checkAnswer returns why the dialling side refuses a peer, or was refused.
-func (t *Transport) checkAnswer(a answer, node int32, kind streamKind) error {
+// checkResponse returns why the dialling side refuses a peer, or was refused.
+func (t *Transport) checkResponse(a response, node int32, kind streamKind) error {
 	if a.refused {
 		return &RefusedError{Node: node, Reason: a.reason, ByPeer: true}
 	}
@@ -289,8 +289,8 @@ func (t *Transport) checkAnswer(a answer, node int32, kind streamKind) error {
 	return nil
 }
 
-// logAcceptError logs a failed handshake of an incoming connection. A known node is logged by
-// its id, any other peer as a stranger.
+// logAcceptError logs a failed handshake of an incoming connection. A known node is logged by its id, any other
+// peer as unknown.
 func (t *Transport) logAcceptError(from net.Addr, o opening, err error) {
 	if t.ctx.Err() != nil {
 		return
@@ -300,11 +300,11 @@ func (t *Transport) logAcceptError(from net.Addr, o opening, err error) {
 			t.log.Debug("connection ended before a hello", "remote-address", from, "error", err)
 			return // a health check, or a peer that gave up
 		}
-		t.logStranger(from, err)
+		t.logUnknownPeer(from, err)
 		return
 	}
 	if _, known := t.peerAddr(o.hello.NodeID); known != nil {
-		t.logStranger(from, err)
+		t.logUnknownPeer(from, err)
 		return
 	}
 	key := warningKey{o.hello.NodeID, o.kind, o.group, true}
@@ -313,8 +313,8 @@ func (t *Transport) logAcceptError(from net.Addr, o opening, err error) {
 	}
 }
 
-func (t *Transport) logStranger(from net.Addr, err error) {
-	if tell, withheld := t.warnings.stranger(time.Now()); tell {
+func (t *Transport) logUnknownPeer(from net.Addr, err error) {
+	if tell, withheld := t.warnings.unknownPeer(time.Now()); tell {
 		t.log.Warn("closed connection of an unknown peer", "remote-address", from, "reason", err, "not-told-of", withheld)
 	}
 }

@@ -106,9 +106,9 @@ func TestGateKeepsRaftFromStranger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// a whole RequestVote, sent without waiting for the answer
+	// a whole RequestVote, sent without waiting for the response
 	mustWrite(t, c, append(open, "\x01\x84\xa4Term\x05"...))
-	a, err := readAnswer(c)
+	a, err := readResponse(c)
 	if err != nil || !a.refused || !strings.Contains(a.reason, "unknown incarnation") {
 		t.Fatalf("got answer %+v, %v", a, err)
 	}
@@ -170,7 +170,7 @@ func TestUnknownProtocolVersionGetsReason(t *testing.T) {
 	serveAll(t, b)
 	c := dialRaw(t, b)
 	mustWrite(t, c, append([]byte(magic+"\x09"), make([]byte, 100)...))
-	a, err := readAnswer(c)
+	a, err := readResponse(c)
 	if err != nil || !a.refused || !strings.Contains(a.reason, "version 9 is not known") {
 		t.Fatalf("got %+v, %v", a, err)
 	}
@@ -255,11 +255,11 @@ func FuzzReadOpening(f *testing.F) {
 }
 
 func FuzzReadAnswer(f *testing.F) {
-	for _, a := range []answer{
+	for _, a := range []response{
 		{protocol: protocolVersion, hello: helloOf(1)},
 		{protocol: protocolVersion, refused: true, reason: "no"},
 	} {
-		b, err := appendAnswer(nil, a)
+		b, err := appendResponse(nil, a)
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -267,7 +267,7 @@ func FuzzReadAnswer(f *testing.F) {
 	}
 	f.Add([]byte(magic + "\x01\x01\xff\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a, err := readAnswer(strings.NewReader(string(b)))
+		a, err := readResponse(strings.NewReader(string(b)))
 		if err != nil {
 			return
 		}

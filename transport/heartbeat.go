@@ -2,21 +2,21 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// Heartbeats are answered while Raft's main loop waits for the disk. Otherwise a leader would
+// Heartbeats get a response while Raft's main loop waits for the disk. Otherwise a leader would
 // count followers with a slow disk as lost, and step down.
 //
 // hashicorp/raft 1.8.0 has a handler for that, but it may raise the term while the main loop
 // writes. A deposed leader then stores its own entry with its successor's term. So this package
-// answers heartbeats itself, without changing Raft's state: only if this node already follows
+// responds to heartbeats itself, without changing Raft's state: only if this node already follows
 // that leader in that term. The main loop receives the heartbeat when it has time.
 
 // FollowsFunc reports whether a group's Raft follows a leader in a term. Any goroutine may call
 // it.
 type FollowsFunc func(leader raft.ServerID, term uint64) bool
 
-// AnswerHeartbeats turns on immediate answers to the heartbeats of a leader for which follows
+// RespondToHeartbeats turns on immediate responses to the heartbeats of a leader for which follows
 // is true. All other heartbeats wait for Raft's main loop.
-func (g *GroupTransport) AnswerHeartbeats(follows FollowsFunc) {
+func (g *GroupTransport) RespondToHeartbeats(follows FollowsFunc) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.follows = follows
@@ -25,9 +25,9 @@ func (g *GroupTransport) AnswerHeartbeats(follows FollowsFunc) {
 // SetHeartbeatHandler implements raft.Transport. The handler is not used, see above.
 func (g *GroupTransport) SetHeartbeatHandler(handler func(raft.RPC)) { g.heartbeatMutant.set(handler) }
 
-// answerHeartbeat returns the answer to a heartbeat of the followed leader, nil for any other
+// heartbeatResponse returns the response to a heartbeat of the followed leader, nil for any other
 // request.
-func (g *GroupTransport) answerHeartbeat(req any) *raft.AppendEntriesResponse {
+func (g *GroupTransport) heartbeatResponse(req any) *raft.AppendEntriesResponse {
 	a, ok := req.(*raft.AppendEntriesRequest)
 	if !ok || !isHeartbeat(a) {
 		return nil

@@ -14,9 +14,9 @@ import (
 // Layout of a handshake, all numbers big-endian:
 //
 //	opening  magic 4 | protocol 1 | kind 1 | group 4 | length 2 | Hello (JSON)
-//	answer   magic 4 | protocol 1 | status 1        | length 2 | Hello (JSON), or the reason of the refusal
+//	response magic 4 | protocol 1 | status 1        | length 2 | Hello (JSON), or the reason of the refusal
 //
-// The answer has the same layout in every protocol version. So a node that is refused for its
+// The response has the same layout in every protocol version. So a node that is refused for its
 // version can read the reason.
 const (
 	magic           = "\xf1LKS" // the first byte is neither ASCII (HTTP) nor a TLS record type
@@ -26,8 +26,8 @@ const (
 	maxReason = 1024 // bytes of a refusal's reason
 	maxName   = 256  // bytes of each string in a Hello
 
-	openingHeader = 12
-	answerHeader  = 8
+	openingHeader  = 12
+	responseHeader = 8
 
 	statusWelcome = 0
 	statusRefused = 1
@@ -62,13 +62,13 @@ type Hello struct {
 
 	// Recovery is the node's recovery number; checked by the Gate.
 	Recovery int16 `json:"recovery,omitempty"`
-	// LargeAnswers says that the node reads answers of up to MaxAnswer. Others would close the connection.
-	LargeAnswers bool `json:"large_answers,omitempty"`
+	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
+	LargeResponses bool `json:"large_answers,omitempty"`
 
-	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not tell.
+	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not report it.
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout,omitempty"`
-	// ReadLease is how long the node helps to elect nobody after it has accepted a leader's request, and
-	// the longest lease that it takes as a leader. It is 0 if its build does not tell. See hearing.go.
+	// ReadLease is how long the node votes for no other leader after it has accepted a leader's request, and
+	// the longest lease that it takes as a leader. It is 0 if its build does not report it. See readlease.go.
 	ReadLease time.Duration `json:"read_lease,omitempty"`
 }
 
@@ -140,15 +140,15 @@ func readOpening(r io.Reader) (opening, error) {
 	return o, err
 }
 
-// answer is the message of the accepting side: its Hello, or a refusal.
-type answer struct {
+// response is the message of the accepting side: its Hello, or a refusal.
+type response struct {
 	protocol uint8
 	refused  bool
 	reason   string // only if refused
 	hello    Hello  // only if not refused
 }
 
-func appendAnswer(b []byte, a answer) ([]byte, error) {
+func appendResponse(b []byte, a response) ([]byte, error) {
 	status, body := byte(statusRefused), []byte(a.reason[:min(len(a.reason), maxReason)])
 	if !a.refused {
 		var err error
@@ -163,24 +163,24 @@ func appendAnswer(b []byte, a answer) ([]byte, error) {
 	return append(b, body...), nil
 }
 
-func readAnswer(r io.Reader) (answer, error) {
-	var head [answerHeader]byte
+func readResponse(r io.Reader) (response, error) {
+	var head [responseHeader]byte
 	if err := readMagic(r); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if _, err := io.ReadFull(r, head[4:]); err != nil {
-		return answer{}, fmt.Errorf("read response: %w", noEOF(err))
+		return response{}, fmt.Errorf("read response: %w", noEOF(err))
 	}
-	a := answer{protocol: head[4]}
+	a := response{protocol: head[4]}
 	n := int(binary.BigEndian.Uint16(head[6:8]))
 	switch head[5] {
 	case statusRefused:
 		if n > maxReason {
-			return answer{}, fmt.Errorf("%w: reason of %d bytes", errNotLockstep, n)
+			return response{}, fmt.Errorf("%w: reason of %d bytes", errNotLockstep, n)
 		}
 		reason := make([]byte, n)
 		if _, err := io.ReadFull(r, reason); err != nil {
-			return answer{}, fmt.Errorf("read reason: %w", noEOF(err))
+			return response{}, fmt.Errorf("read reason: %w", noEOF(err))
 		}
 		a.refused, a.reason = true, string(bytes.ToValidUTF8(reason, []byte("?")))
 		return a, nil
@@ -189,7 +189,7 @@ func readAnswer(r io.Reader) (answer, error) {
 		a.hello, err = readHello(r, n)
 		return a, err
 	default:
-		return answer{}, fmt.Errorf("%w: status %d", errNotLockstep, head[5])
+		return response{}, fmt.Errorf("%w: status %d", errNotLockstep, head[5])
 	}
 }
 

@@ -185,7 +185,7 @@ func dialAs(t *testing.T, n *testNode, h Hello, kind streamKind, group uint32) n
 		t.Fatalf("encode opening: %v", err)
 	}
 	mustWrite(t, c, b)
-	a, err := readAnswer(c)
+	a, err := readResponse(c)
 	if err != nil || a.refused || a.hello != n.cfg.Self {
 		t.Fatalf("answer %+v, %v; want a welcome by %+v", a, err, n.cfg.Self)
 	}
@@ -228,7 +228,7 @@ func fakePeer(t *testing.T, on Network, h Hello) (addr string, conns <-chan net.
 				t.Errorf("fake peer: %v", err)
 				return
 			}
-			b, err := appendAnswer(nil, answer{protocol: protocolVersion, hello: h})
+			b, err := appendResponse(nil, response{protocol: protocolVersion, hello: h})
 			if err == nil {
 				_, err = c.Write(b)
 			}

@@ -3,7 +3,7 @@ package transport
 // Methods of peer calls. The numbers are a wire format: nodes of different builds
 // call each other, so a number keeps its meaning for ever.
 const (
-	MethodJoin         uint8 = 1 // a node asks to enter the cluster; strangers may call it
+	MethodJoin         uint8 = 1 // a node asks to enter the cluster; non-members may call it
 	MethodSubmit       uint8 = 2 // propose a control command on a group's leader
 	MethodTransferNote uint8 = 3 // a leader says why it hands over
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
@@ -18,7 +18,7 @@ const (
 	MethodScanTopic      uint8 = 37 // one of these topics, read through
 	MethodCheckTopic     uint8 = 38 // whether a node's broker would create a topic
 	MethodTransfer       uint8 = 40 // hand over the leadership of a group
-	MethodReplace        uint8 = 41 // an empty node asks for the place of the member with its id; strangers may call it
+	MethodReplace        uint8 = 41 // an empty node asks for the place of the member with its id; non-members may call it
 	MethodVisible        uint8 = 45 // which committed batches a node's broker has
 	MethodReach          uint8 = 56 // whether a node can connect to the caller
 	MethodLeave          uint8 = 57 // write committed offsets to the broker before the proxies stop for good
@@ -26,7 +26,7 @@ const (
 	MethodHoldings       uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
 	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
 	MethodLogEnds        uint8 = 80 // the committed logs of a group, from its confirmed leader
-	MethodBackupNow      uint8 = 81 // the uploader takes a point
+	MethodBackupNow      uint8 = 81 // the uploader writes a backup point
 	MethodQueuePositions uint8 = 82 // where a share group stands in a group's partitions, from its confirmed leader
 
 	// From feature level 7 on.

@@ -28,10 +28,10 @@ func (p *heartbeatMutant) heartbeat(req any) *raft.AppendEntriesResponse {
 	if handler == nil || !ok || !isHeartbeat(a) {
 		return nil
 	}
-	answer := make(chan raft.RPCResponse, 1)
-	(*handler)(raft.RPC{Command: a, RespChan: answer})
+	response := make(chan raft.RPCResponse, 1)
+	(*handler)(raft.RPC{Command: a, RespChan: response})
 	select {
-	case r := <-answer:
+	case r := <-response:
 		resp, _ := r.Response.(*raft.AppendEntriesResponse)
 		return resp
 	case <-time.After(time.Second): // Raft has ended

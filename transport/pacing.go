@@ -13,10 +13,10 @@ import (
 // Raft sends heartbeats by the leader's own timeout, and cannot lower that below the leader's lease
 // timeout while it runs. So this package sends more of them to a follower with a shorter timeout.
 
-// untoldTimeout stands for the heartbeat timeout of a node that does not tell it. It is the default,
-// and its pace also suits a fifth of that. If the real one is shorter still, that node only calls
-// elections: no lease rests on it.
-const untoldTimeout = 500 * time.Millisecond
+// assumedTimeout stands for the heartbeat timeout of a node that does not report it. It is the default, and its
+// pace also suits a fifth of that. If the real one is shorter still, that node only calls elections: no lease
+// rests on it.
+const assumedTimeout = 500 * time.Millisecond
 
 // pacing is what a leader knows of its followers' timeouts.
 type pacing struct {
@@ -30,7 +30,7 @@ type pacedFollower struct {
 	timeout time.Duration // as of the newest connection
 	running bool          // sendHeartbeats
 
-	// Of Raft's last request that was answered.
+	// Of Raft's last request that got a response.
 	id      raft.ServerID
 	address raft.ServerAddress
 	beat    *raft.AppendEntriesRequest
@@ -51,10 +51,10 @@ func (p *pacing) noteTimeout(node int32, timeout time.Duration) {
 	if p.followers[node] == nil {
 		p.followers[node] = new(pacedFollower)
 	}
-	p.followers[node].timeout = cmp.Or(timeout, untoldTimeout)
+	p.followers[node].timeout = cmp.Or(timeout, assumedTimeout)
 }
 
-// keepPace is called when a follower has answered a request of Raft.
+// keepPace is called when a follower has responded to a request of Raft.
 func (g *GroupTransport) keepPace(id raft.ServerID, address raft.ServerAddress, req *raft.AppendEntriesRequest) {
 	p := &g.pacing
 	p.mu.Lock()
@@ -81,7 +81,7 @@ func (g *GroupTransport) sendHeartbeats(follower *pacedFollower) {
 		if !f.running {
 			return
 		}
-		_ = g.call(f.id, f.address, f.beat, new(raft.AppendEntriesResponse)) // Raft's own requests meet the same fate
+		_ = g.call(f.id, f.address, f.beat, new(raft.AppendEntriesResponse)) // Raft's own requests fail in the same way
 		pause = max(f.timeout/10, time.Millisecond)
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	raftTimeout = 10 * time.Second // of one Raft request with its answer
+	raftTimeout = 10 * time.Second // of one Raft request with its response
 	raftMaxPool = 3                // idle connections to one peer
 )
 

@@ -13,7 +13,7 @@ import (
 // Layout of Raft's messages on a stream, numbers big-endian:
 //
 //	request  kind 1 | length 4 | head | body
-//	answer   status 1 | length 4 | head, or the text of an error
+//	response status 1 | length 4 | head, or the text of an error
 //
 // The head of AppendEntries has the lengths of its entries. Their data follows as the body, so
 // no message needs a copy of it. The head of InstallSnapshot has the size of the snapshot,
@@ -27,8 +27,8 @@ const (
 	raftInstallSnapshot = 4
 	raftTimeoutNow      = 5
 
-	raftAnswerOK    = 0
-	raftAnswerError = 1
+	raftResponseOK    = 0
+	raftResponseError = 1
 
 	raftPrefix     = 5
 	maxRaftHead    = 4 << 20  // enough for 10,000 servers or 100,000 entries
@@ -136,15 +136,15 @@ func nanos(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// answer encodes an answer, or the error failed in its place.
-func (h *raftEncoder) answer(resp any, failed error) error {
+// response encodes a response, or the error failed in its place.
+func (h *raftEncoder) response(resp any, failed error) error {
 	if failed != nil {
-		h.begin(raftAnswerError)
+		h.begin(raftResponseError)
 		text := failed.Error()
 		*h = append(*h, text[:min(len(text), 1<<10)]...)
 		return h.end()
 	}
-	h.begin(raftAnswerOK)
+	h.begin(raftResponseOK)
 	switch a := resp.(type) {
 	case *raft.AppendEntriesResponse:
 		h.header(a.RPCHeader)
@@ -353,17 +353,17 @@ func readRaftEntries(r io.Reader, entries []*raft.Log, sizes [][2]uint32) (err e
 	return nil
 }
 
-// readRaftAnswer reads an answer into resp. If the peer answered with an error, it returns a
+// readRaftResponse reads a response into resp. If the peer responded with an error, it returns a
 // *RemoteError, and the stream can still be used.
-func readRaftAnswer(r *bufio.Reader, resp any) error {
+func readRaftResponse(r *bufio.Reader, resp any) error {
 	status, head, err := readRaftHead(r)
 	if err != nil {
 		return err
 	}
-	if status == raftAnswerError {
+	if status == raftResponseError {
 		return &RemoteError{Node: noNode, Message: string(head)}
 	}
-	if status != raftAnswerOK {
+	if status != raftResponseOK {
 		return fmt.Errorf("%w: raft response of status %d", errProtocol, status)
 	}
 	f := &raftDecoder{b: head}

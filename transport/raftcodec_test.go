@@ -58,7 +58,7 @@ func wire(t testing.TB, req any) []byte {
 	return b.Bytes()
 }
 
-// Requests and answers on one stream arrive as they were sent.
+// Requests and responses on one stream arrive as they were sent.
 func TestRaftMessagesArriveWhole(t *testing.T) {
 	var stream bytes.Buffer
 	for _, req := range raftRequests() {
@@ -79,11 +79,11 @@ func TestRaftMessagesArriveWhole(t *testing.T) {
 	}
 	for _, want := range raftAnswers() {
 		var h raftEncoder
-		if err := h.answer(want, nil); err != nil {
+		if err := h.response(want, nil); err != nil {
 			t.Fatal(err)
 		}
 		got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
-		if err := readRaftAnswer(bufio.NewReader(bytes.NewReader(h)), got); err != nil || !reflect.DeepEqual(got, want) {
+		if err := readRaftResponse(bufio.NewReader(bytes.NewReader(h)), got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v, want %+v", got, err, want)
 		}
 	}
@@ -92,11 +92,11 @@ func TestRaftMessagesArriveWhole(t *testing.T) {
 // If Raft returns an error, the caller gets its text.
 func TestRaftErrorArrives(t *testing.T) {
 	var h raftEncoder
-	if err := h.answer(nil, errors.New("not now")); err != nil {
+	if err := h.response(nil, errors.New("not now")); err != nil {
 		t.Fatal(err)
 	}
 	var remote *RemoteError
-	err := readRaftAnswer(bufio.NewReader(bytes.NewReader(h)), &raft.TimeoutNowResponse{})
+	err := readRaftResponse(bufio.NewReader(bytes.NewReader(h)), &raft.TimeoutNowResponse{})
 	if !errors.As(err, &remote) || remote.Message != "not now" {
 		t.Errorf("got %v", err)
 	}
@@ -156,11 +156,11 @@ func FuzzRaftRequest(f *testing.F) {
 	})
 }
 
-// FuzzRaftAnswer: no panic, and an answer that was read is encoded to the same bytes.
+// FuzzRaftAnswer: no panic, and a response that was read is encoded to the same bytes.
 func FuzzRaftAnswer(f *testing.F) {
 	for i, resp := range raftAnswers() {
 		var h raftEncoder
-		if err := h.answer(resp, nil); err != nil {
+		if err := h.response(resp, nil); err != nil {
 			f.Fatal(err)
 		}
 		f.Add(uint8(i), []byte(h))
@@ -170,11 +170,11 @@ func FuzzRaftAnswer(f *testing.F) {
 		resp := reflect.New(reflect.TypeOf(kinds[int(kind)%len(kinds)]).Elem()).Interface()
 		in := bytes.NewReader(b)
 		r := bufio.NewReaderSize(in, 16)
-		if err := readRaftAnswer(r, resp); err != nil {
+		if err := readRaftResponse(r, resp); err != nil {
 			return
 		}
 		var h raftEncoder
-		if err := h.answer(resp, nil); err != nil {
+		if err := h.response(resp, nil); err != nil {
 			t.Fatal(err)
 		}
 		if used := len(b) - in.Len() - r.Buffered(); !bytes.Equal(h, b[:used]) {

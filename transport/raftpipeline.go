@@ -10,7 +10,7 @@ import (
 	"lockstep/transport/pipeline"
 )
 
-// UsePipelines lets Raft send entries without waiting for earlier answers. Call it before Raft starts.
+// UsePipelines lets Raft send entries without waiting for earlier responses. Call it before Raft starts.
 func (g *GroupTransport) UsePipelines(cfg pipeline.Config) { g.pipelines = pipeline.NewLeader(cfg) }
 
 // SendAhead is pipeline.Leader.SendAhead. It needs UsePipelines.
@@ -51,7 +51,7 @@ func (s appendStream) Receive(req *raft.AppendEntriesRequest, asked time.Time, r
 	if err := s.SetReadDeadline(time.Now().Add(raftTimeout)); err != nil {
 		return err
 	}
-	if err := readRaftAnswer(s.r, resp); err != nil {
+	if err := readRaftResponse(s.r, resp); err != nil {
 		return err
 	}
 	s.g.confirmed.note(s.target.node, asked, s.lease, req, resp)

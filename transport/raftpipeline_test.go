@@ -37,7 +37,7 @@ func entryAfter(index uint64) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: index, PrevLogTerm: 1, Entries: []*raft.Log{{Index: index + 1, Term: 1}}}
 }
 
-// Entries arrive once and in order, and so do the answers.
+// Entries arrive once and in order, and so do the responses.
 func TestRaftPipelineKeepsItsOrder(t *testing.T) {
 	from, to, at := raftPair(t)
 	const n = 2000
@@ -96,7 +96,7 @@ func TestRaftPipelineEnds(t *testing.T) {
 				}
 			}()
 			first := within(t, futures, "the first request to be sent")
-			rpc := within(t, to.Consumer(), "the first request to arrive") // it is not answered
+			rpc := within(t, to.Consumer(), "the first request to arrive") // it gets no response
 			if rpc.Command.(*raft.AppendEntriesRequest).PrevLogEntry != 1 {
 				t.Error("another request arrived")
 			}
@@ -123,7 +123,7 @@ func TestRaftPipelineEnds(t *testing.T) {
 	}
 }
 
-// If a follower rejects entries, the pipeline ends: Raft reads no further answers, and a
+// If a follower rejects entries, the pipeline ends: Raft reads no further responses, and a
 // sender that waits for room would wait for ever.
 func TestRaftPipelineEndsAtBadAnswer(t *testing.T) {
 	from, to, at := raftPair(t)
@@ -156,7 +156,7 @@ func TestRaftPipelineEndsAtBadAnswer(t *testing.T) {
 	}
 	for within(t, p.Consumer(), "the bad answer").Response().Success {
 	}
-	_ = within(t, ended, "the sender to be set free") // answers are not read now
+	_ = within(t, ended, "the sender to be set free") // responses are not read now
 }
 
 // The receiver may read less of a snapshot than was sent. The rest is not taken for the next
@@ -195,12 +195,12 @@ func TestRaftSnapshotIsStreamed(t *testing.T) {
 	}
 }
 
-// A heartbeat of the followed leader is answered while Raft's main loop waits for the disk. The
+// A heartbeat of the followed leader gets a response while Raft's main loop waits for the disk. The
 // main loop receives it later. A heartbeat of a new term must wait, because only the main loop
 // may change the term.
 func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 	from, to, at := raftPair(t)
-	to.AnswerHeartbeats(func(leader raft.ServerID, term uint64) bool { return leader == "1" && term == 9 })
+	to.RespondToHeartbeats(func(leader raft.ServerID, term uint64) bool { return leader == "1" && term == 9 })
 	beat := func(term, lastLog uint64) <-chan error {
 		answered := make(chan error, 1)
 		go func() {
@@ -219,7 +219,7 @@ func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	const ofMainLoop = 77 // an immediate answer names no last entry
+	const ofMainLoop = 77 // an immediate response names no last entry
 	newer := beat(10, ofMainLoop)
 	for seen := map[uint64]bool{}; !seen[9] || !seen[10]; { // in either order
 		rpc := within(t, to.Consumer(), "a heartbeat in the main loop")

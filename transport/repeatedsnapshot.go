@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// If a leader misses the answer to its snapshot, it sends the snapshot again. hashicorp/raft
+// If a leader misses the response to its snapshot, it sends the snapshot again. hashicorp/raft
 // 1.8.0 installs it a second time. That sets the state machine back and deletes acknowledged
 // entries after the snapshot. So Raft does not get a snapshot if this node already has
 // everything in it.

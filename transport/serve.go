@@ -26,11 +26,11 @@ type server struct {
 
 	mu      sync.Mutex
 	running map[uint64]context.CancelFunc // by request id
-	unsent  int                           // answers that the writer has not taken yet
-	bytes   int                           // of the running requests and the unsent answers
+	unsent  int                           // responses that the writer has not taken yet
+	bytes   int                           // of the running requests and the unsent responses
 }
 
-// serveCalls answers the calls of a connection until it ends. It returns when all handlers have
+// serveCalls handles the calls of a connection until it ends. It returns when all handlers have
 // returned.
 func (t *Transport) serveCalls(c *conn, from Hello) {
 	ctx, cancel := context.WithCancel(t.ctx)
@@ -82,7 +82,7 @@ func (s *server) read(c *conn) error {
 	}
 }
 
-// start runs the handler of a request, or answers why it does not.
+// start runs the handler of a request, or responds with why it does not.
 func (s *server) start(m message) error {
 	s.t.mu.Lock()
 	h := s.t.handlers[m.method]
@@ -110,33 +110,33 @@ func (s *server) start(m message) error {
 	return nil
 }
 
-// handle runs one handler and sends its answer.
+// handle runs one handler and sends its response.
 func (s *server) handle(ctx context.Context, cancel context.CancelFunc, h Handler, m message) {
 	size := len(m.payload)
 	defer cancel()
 	payload, err := h(ctx, s.from, m.payload)
-	reply := message{id: m.id, kind: frameAnswer, payload: payload}
-	if most := s.t.limits.answerTo(s.from); err == nil && len(payload) > most {
+	reply := message{id: m.id, kind: frameResponse, payload: payload}
+	if most := s.t.limits.responseLimit(s.from); err == nil && len(payload) > most {
 		err = fmt.Errorf("response of %d bytes, at most %d are allowed", len(payload), most)
 	}
 	if err != nil {
 		text := err.Error()
 		reply.kind, reply.payload = frameError, []byte(text[:min(len(text), maxErrorText)])
 	}
-	// A request stops counting before its answer is sent. So a caller that keeps to the limit
-	// never gets ErrBusy. Unsent answers have a limit of their own: a peer that does not read
+	// A request stops counting before its response is sent. So a caller that keeps to the limit
+	// never gets ErrBusy. Unsent responses have a limit of their own: a peer that does not read
 	// them gets no more handlers.
-	answered := len(reply.payload)
+	replyBytes := len(reply.payload)
 	s.mu.Lock()
 	delete(s.running, m.id)
 	s.unsent++
-	s.bytes += answered - size
+	s.bytes += replyBytes - size
 	s.mu.Unlock()
 	s.queue(&outgoing{message: reply, taken: func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.unsent--
-		s.bytes -= answered
+		s.bytes -= replyBytes
 	}})
 }
 

@@ -34,7 +34,7 @@ func (g *GroupTransport) SetStandsStill(still bool) {
 	}
 }
 
-// StandsStill returns what SetStandsStill was last told.
+// StandsStill returns what SetStandsStill last set.
 func (g *GroupTransport) StandsStill() bool { return g.standstill.over.Load() != nil }
 
 func (g *GroupTransport) awaitMainLoop() {

@@ -2,8 +2,8 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// StoredFunc is told that a follower's log has this leader's entries up to an index. It is called
-// before Raft learns of it, and must not block.
+// StoredFunc is called when a follower's log has this leader's entries up to an index. It is called before Raft
+// learns of it, and must not block.
 type StoredFunc func(node int32, index uint64)
 
 // ReportStored sets the StoredFunc: hashicorp/raft keeps its match indexes to itself. Call it

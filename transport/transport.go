@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// MaxMessage is the largest payload of a call in bytes, and of an answer that every node reads.
+// MaxMessage is the largest payload of a call in bytes, and of a response that every node reads.
 const MaxMessage = 24 << 20
 
-// MaxAnswer is the largest answer to a node with Hello.LargeAnswers. It has room for the largest batch.
+// MaxAnswer is the largest response to a node with Hello.LargeResponses. It has room for the largest batch.
 const MaxAnswer = 32 << 20
 
 // Config describes the internode port of one node.
@@ -50,7 +50,7 @@ type limits struct {
 	idle      time.Duration // a call connection that is silent for longer is closed
 	write     time.Duration // a connection is closed if one write takes longer
 	message   int           // bytes of the largest payload
-	answer    int           // the same for an answer to a node with LargeAnswers
+	response  int           // the same for a response to a node with LargeResponses
 
 	// handlers that may run for one connection. Further calls are refused with ErrBusy,
 	// never queued: two nodes that call each other would wait for each other.
@@ -59,13 +59,13 @@ type limits struct {
 
 func defaultLimits() limits {
 	return limits{handshake: 5 * time.Second, ping: 3 * time.Second, idle: 10 * time.Second, write: 10 * time.Second,
-		message: MaxMessage, answer: MaxAnswer, handlers: 256}
+		message: MaxMessage, response: MaxAnswer, handlers: 256}
 }
 
-// answerTo returns the largest answer that a node reads.
-func (l limits) answerTo(h Hello) int {
-	if h.LargeAnswers {
-		return l.answer
+// responseLimit returns the largest response that a node reads.
+func (l limits) responseLimit(h Hello) int {
+	if h.LargeResponses {
+		return l.response
 	}
 	return l.message
 }
@@ -78,9 +78,9 @@ type Gate interface {
 	Admit(peer Hello, raftStream bool) error
 }
 
-// Handler answers one call in its own goroutine. ctx ends when the caller gives up, the
+// Handler serves one call in its own goroutine. ctx ends when the caller gives up, the
 // connection ends or the transport closes. The handler must return soon after, because Close
-// waits for it. It owns the payload, and must not change its answer later. The caller
+// waits for it. It owns the payload, and must not change its response later. The caller
 // receives the text of an error in a *RemoteError.
 type Handler func(ctx context.Context, from Hello, payload []byte) ([]byte, error)
 
@@ -197,7 +197,7 @@ func (t *Transport) Close() error {
 		_ = ln.Close()
 	}
 	// Connections close before contexts end. Otherwise a handler could still send the
-	// error that the end of its context caused as an answer.
+	// error that the end of its context caused as a response.
 	t.reg.closeAll()
 	t.cancel()
 	t.wg.Wait()

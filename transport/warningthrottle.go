@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// strangerEvery is the shortest time between two log lines about strangers.
-const strangerEvery = 10 * time.Second
+// unknownPeerEvery is the shortest time between two log lines about unknown peers.
+const unknownPeerEvery = 10 * time.Second
 
 // warningKey is one kind of stream with one peer.
 type warningKey struct {
@@ -21,10 +21,10 @@ type warningKey struct {
 // warningThrottle decides what to log. Peers reconnect many times a second, so the transport
 // logs a problem only when it begins, changes or ends.
 type warningThrottle struct {
-	mu           sync.Mutex
-	last         map[warningKey]string
-	lastStranger time.Time // when the last one was logged
-	withheld     int       // strangers that were not logged since then
+	mu              sync.Mutex
+	last            map[warningKey]string
+	lastUnknownPeer time.Time // when the last one was logged
+	withheld        int       // unknown peers that were not logged since then
 }
 
 func newWarningThrottle() *warningThrottle {
@@ -51,16 +51,16 @@ func (q *warningThrottle) recovered(key warningKey) bool {
 	return hadProblem
 }
 
-// stranger reports whether to log a stranger, and how many were not logged before it.
-func (q *warningThrottle) stranger(now time.Time) (bool, int) {
+// unknownPeer reports whether to log an unknown peer, and how many were not logged before it.
+func (q *warningThrottle) unknownPeer(now time.Time) (bool, int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.lastStranger.IsZero() && now.Sub(q.lastStranger) < strangerEvery {
+	if !q.lastUnknownPeer.IsZero() && now.Sub(q.lastUnknownPeer) < unknownPeerEvery {
 		q.withheld++
 		return false, 0
 	}
 	n := q.withheld
-	q.lastStranger, q.withheld = now, 0
+	q.lastUnknownPeer, q.withheld = now, 0
 	return true, n
 }
 

@@ -68,7 +68,7 @@ func (o *outgoing) take(b []byte) ([]byte, bool) {
 // ones.
 type writer struct {
 	small, large chan *outgoing
-	pong         chan struct{}    // full while a ping is unanswered
+	pong         chan struct{}    // full while a ping awaits its pong
 	ping         <-chan time.Time // nil on the accepting side
 	stop         <-chan struct{}  // closed when the connection ended
 

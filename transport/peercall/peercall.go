@@ -1,4 +1,4 @@
-// Package peercall makes and answers the calls between nodes whose question and answer are JSON.
+// Package peercall makes and serves the calls between nodes whose request and response are JSON.
 package peercall
 
 import (
@@ -14,39 +14,39 @@ type Caller interface {
 	Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error)
 }
 
-// None is a question or an answer without content. No bytes are sent for it, and none are read.
+// None is a request or a response without content. No bytes are sent for it, and none are read.
 type None struct{}
 
 // Ask calls a peer once. It passes on the errors of transport.Transport.Call, which tell whether the
 // handler may have run.
-func Ask[A any](ctx context.Context, c Caller, node int32, method uint8, question any) (answer A, err error) {
-	raw, err := encode(question)
+func Ask[A any](ctx context.Context, c Caller, node int32, method uint8, request any) (response A, err error) {
+	raw, err := encode(request)
 	if err == nil {
 		raw, err = c.Call(ctx, node, method, raw)
 	}
 	if err == nil {
-		err = decode(raw, &answer)
+		err = decode(raw, &response)
 	}
-	return answer, err
+	return response, err
 }
 
-// Handler answers calls with f. what names the question in the error if it cannot be read.
+// Handler serves calls with f. what names the request in the error if it cannot be read.
 func Handler[Q, A any](what string, f func(context.Context, Q) (A, error)) transport.Handler {
-	return HandlerFrom(what, func(ctx context.Context, _ transport.Hello, question Q) (A, error) { return f(ctx, question) })
+	return HandlerFrom(what, func(ctx context.Context, _ transport.Hello, request Q) (A, error) { return f(ctx, request) })
 }
 
-// HandlerFrom is Handler for an answer that depends on who asks.
+// HandlerFrom is Handler for a response that depends on who asks.
 func HandlerFrom[Q, A any](what string, f func(context.Context, transport.Hello, Q) (A, error)) transport.Handler {
 	return func(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-		var question Q
-		if err := decode(payload, &question); err != nil {
+		var request Q
+		if err := decode(payload, &request); err != nil {
 			return nil, fmt.Errorf("read %s: %w", what, err)
 		}
-		answer, err := f(ctx, from, question)
+		response, err := f(ctx, from, request)
 		if err != nil {
 			return nil, err
 		}
-		return encode(answer)
+		return encode(response)
 	}
 }
 

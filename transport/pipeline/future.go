@@ -10,7 +10,7 @@ import (
 type future struct {
 	start time.Time
 	req   *raft.AppendEntriesRequest
-	after uint64 // only the answer to a later request than this one counts
+	after uint64 // only the response to a later request than this one counts
 	resp  *raft.AppendEntriesResponse
 	err   error
 	done  chan struct{}
@@ -28,7 +28,7 @@ func (f *future) bytes() (n int) {
 	return n
 }
 
-// Error implements raft.Future: it waits for the answer.
+// Error implements raft.Future: it waits for the response.
 func (f *future) Error() error {
 	<-f.done
 	return f.err

@@ -3,7 +3,7 @@
 // long as the fastest majority.
 //
 // Raft asks for an entry to be sent only after its own fsync. By then the follower has mostly stored
-// it, and Raft gets that answer. So Raft counts no copy before it is on disk, the leader's included
+// it, and Raft gets that response. So Raft counts no copy before it is on disk, the leader's included
 // (Ongaro's dissertation, section 10.2.1). If the leader crashes between sending and writing, its
 // followers have an entry that it lacks. That is no harm: it never leads in that term again.
 package pipeline
@@ -66,7 +66,7 @@ func (l *Leader) NoteFailure(node int32) {
 	defer l.mu.Unlock()
 	for _, p := range l.open {
 		if p.node == node {
-			p.toldCommit = 0
+			p.sentCommit = 0
 		}
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Stream is a connection to a follower. One goroutine sends, and another receives the answers in the
+// Stream is a connection to a follower. One goroutine sends, and another receives the responses in the
 // same order. Close ends both.
 type Stream interface {
 	Send(req *raft.AppendEntriesRequest) error
-	// Receive reads the answer to req, which was sent after asked.
+	// Receive reads the response to req, which was sent after asked.
 	Receive(req *raft.AppendEntriesRequest, asked time.Time, resp *raft.AppendEntriesResponse) error
 	Close() error
 }
 
 const (
-	// freshFor is how long an answer may be kept for Raft, which takes it for a contact with the follower
+	// freshFor is how long a response may be kept for Raft, which takes it for a contact with the follower
 	// at that moment.
 	freshFor = 50 * time.Millisecond
 	// fullBytes make a request worth its fsync. A follower for which as much is queued gets nothing ahead.
@@ -29,27 +29,27 @@ const (
 // Pipeline implements raft.AppendPipeline. Two requests are on their way at most, as with
 // raft.DefaultMaxRPCsInFlight. The memory budget counts on that.
 //
-// In hashicorp/raft 1.8.0 the goroutine that reads answers ends at the first bad one, while the sender
-// may wait for room in the pipeline. So the pipeline closes itself at a bad answer: otherwise the sender
+// In hashicorp/raft 1.8.0 the goroutine that reads responses ends at the first bad one, while the sender
+// may wait for room in the pipeline. So the pipeline closes itself at a bad response: otherwise the sender
 // would wait for ever, and the follower would get no more entries.
 type Pipeline struct {
-	leader   *Leader
-	node     int32
-	stream   Stream
-	wake     chan struct{} // of write
-	room     chan struct{} // of AppendEntries
-	sent     chan request  // from write to read; no buffer
-	answered chan raft.AppendFuture
-	done     chan struct{}
+	leader    *Leader
+	node      int32
+	stream    Stream
+	wake      chan struct{} // of write
+	room      chan struct{} // of AppendEntries
+	sent      chan request  // from write to read; no buffer
+	responded chan raft.AppendFuture
+	done      chan struct{}
 
 	// Guarded by leader.mu.
 	next        raft.AppendEntriesRequest // what is queued; its Term is 0 before Raft's first request
 	queuedBytes int
-	due         bool   // next is sent even without entries
-	taken       uint64 // requests, from the queue
-	toldCommit  uint64 // by the last of them; 0: the follower may have forgotten it
-	reported    uint64 // Raft knows that the follower has the log up to here
-	answer      answer // the newest
+	due         bool     // next is sent even without entries
+	taken       uint64   // requests, from the queue
+	sentCommit  uint64   // by the last of them; 0: the follower may have forgotten it
+	reported    uint64   // Raft knows that the follower has the log up to here
+	response    response // the newest
 	waiting     []*future
 }
 
@@ -60,7 +60,7 @@ type request struct {
 	at     time.Time
 }
 
-type answer struct {
+type response struct {
 	raft.AppendEntriesResponse
 	number uint64 // of the request
 	stored uint64 // with Success: the follower has the log up to here
@@ -69,7 +69,7 @@ type answer struct {
 
 func newPipeline(l *Leader, node int32, s Stream) *Pipeline {
 	return &Pipeline{leader: l, node: node, stream: s, wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
-		sent: make(chan request), answered: make(chan raft.AppendFuture, 64+4*l.cfg.MaxEntries), done: make(chan struct{})}
+		sent: make(chan request), responded: make(chan raft.AppendFuture, 64+4*l.cfg.MaxEntries), done: make(chan struct{})}
 }
 
 func lastIndex(req *raft.AppendEntriesRequest) uint64 {
@@ -109,7 +109,7 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	return f, nil
 }
 
-// accept queues what was not sent ahead, and answers at once if it can.
+// accept queues what was not sent ahead, and responds at once if it can.
 func (p *Pipeline) accept(f *future) {
 	req := f.req
 	if p.next.Term == 0 {
@@ -117,11 +117,11 @@ func (p *Pipeline) accept(f *future) {
 		p.next.Entries = nil
 	}
 	// Raft repeats the commit index after each raft.commit_timeout, also if the follower has it.
-	if len(req.Entries) == 0 && len(p.waiting) == 0 && p.toldCommit > 0 && p.toldCommit >= req.LeaderCommitIndex {
-		f.finish(p.answer.AppendEntriesResponse, nil)
+	if len(req.Entries) == 0 && len(p.waiting) == 0 && p.sentCommit > 0 && p.sentCommit >= req.LeaderCommitIndex {
+		f.finish(p.response.AppendEntriesResponse, nil)
 		return
 	}
-	if len(req.Entries) == 0 || p.answer.stored >= lastIndex(req) && f.start.Sub(p.answer.at) > freshFor {
+	if len(req.Entries) == 0 || p.response.stored >= lastIndex(req) && f.start.Sub(p.response.at) > freshFor {
 		f.after, p.due = p.taken, true
 		watch.Signal(p.wake)
 	}
@@ -153,23 +153,23 @@ func (p *Pipeline) crowded() bool {
 	return entries > p.leader.cfg.MaxEntries || bytes >= 4*fullBytes
 }
 
-// report answers the requests of Raft that the follower's newest answer covers.
+// report completes the requests of Raft that the follower's newest response covers.
 func (p *Pipeline) report() {
 	for len(p.waiting) > 0 {
 		f := p.waiting[0]
-		if p.answer.number == 0 || p.answer.Success && (p.answer.stored < lastIndex(f.req) || p.answer.number <= f.after) {
+		if p.response.number == 0 || p.response.Success && (p.response.stored < lastIndex(f.req) || p.response.number <= f.after) {
 			return
 		}
 		p.waiting[0], p.waiting = nil, p.waiting[1:]
 		p.reported = lastIndex(f.req)
-		f.finish(p.answer.AppendEntriesResponse, nil)
+		f.finish(p.response.AppendEntriesResponse, nil)
 		watch.Signal(p.room)
 		select {
-		case p.answered <- f:
+		case p.responded <- f:
 		default: // Raft reads no more
 			p.end()
 		}
-		if !p.answer.Success {
+		if !p.response.Success {
 			return
 		}
 	}
@@ -214,11 +214,11 @@ func (p *Pipeline) take() (r request, ok bool) {
 		p.next.PrevLogEntry, p.next.PrevLogTerm, p.queuedBytes = e.Index, e.Term, p.queuedBytes-len(e.Data)
 	}
 	p.due = p.due && len(p.next.Entries) > 0
-	p.taken, p.toldCommit = p.taken+1, req.LeaderCommitIndex
+	p.taken, p.sentCommit = p.taken+1, req.LeaderCommitIndex
 	return request{&req, p.taken, time.Now()}, true
 }
 
-// read receives the follower's answers.
+// read receives the follower's responses.
 func (p *Pipeline) read() {
 	defer func() { _ = p.Close() }()
 	for {
@@ -228,7 +228,7 @@ func (p *Pipeline) read() {
 			if p.stream.Receive(r.AppendEntriesRequest, r.at, &resp) != nil {
 				return
 			}
-			if p.noteAnswer(r, resp); !resp.Success {
+			if p.noteResponse(r, resp); !resp.Success {
 				return
 			}
 		case <-p.done:
@@ -237,18 +237,18 @@ func (p *Pipeline) read() {
 	}
 }
 
-func (p *Pipeline) noteAnswer(r request, resp raft.AppendEntriesResponse) {
+func (p *Pipeline) noteResponse(r request, resp raft.AppendEntriesResponse) {
 	p.leader.mu.Lock()
 	defer p.leader.mu.Unlock()
-	p.answer = answer{resp, r.number, lastIndex(r.AppendEntriesRequest), time.Now()}
+	p.response = response{resp, r.number, lastIndex(r.AppendEntriesRequest), time.Now()}
 	if p.report(); !resp.Success {
 		p.end()
 	}
 }
 
-// Consumer implements raft.AppendPipeline. Raft counts every answer that it gets as a contact with the
+// Consumer implements raft.AppendPipeline. Raft counts every response that it gets as a contact with the
 // follower, so it gets none that never came.
-func (p *Pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
+func (p *Pipeline) Consumer() <-chan raft.AppendFuture { return p.responded }
 
 // Close implements raft.AppendPipeline. It is idempotent.
 func (p *Pipeline) Close() error {

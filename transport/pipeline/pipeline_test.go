@@ -16,7 +16,7 @@ const (
 	maxEntries = 4
 )
 
-// follower is the other end of a pipeline. It answers while it is not stalled.
+// follower is the other end of a pipeline. It responds while it is not stalled.
 type follower struct {
 	*Pipeline
 	t      *testing.T
@@ -150,7 +150,7 @@ func TestEntriesAreSentWhileTheLeaderWrites(t *testing.T) {
 	})
 }
 
-// Raft takes an answer for a contact, and so renews its lease by it.
+// Raft takes a response for a contact, and so renews its lease by it.
 func TestOldAnswerIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, all := followers(t, 1)

@@ -14,9 +14,9 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader hands over when its broker is down or slow, when its clock is off, when its node stops or
-// is drained, and when the group's preferred leader is healthy and current again. The preferred leader of
-// group g is the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
+// A leader transfers leadership when its broker is down or slow, when its clock is off, when its node stops or
+// is drained, and when the group's preferred leader is healthy and current again. The preferred leader of group
+// g is the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
 
 const (
 	balanceEvery = 250 * time.Millisecond
@@ -108,9 +108,9 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	}
 	if own.Up && s.own.Incomplete > 0 {
 		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
-			return s.best(fitness.Sounder), self + " quarantines " + quarantined[0]
+			return s.best(fitness.MoreCompleteReplicas), self + " quarantines " + quarantined[0]
 		}
-		return s.best(fitness.Sounder), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete)
+		return s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete)
 	}
 	if place := c.node.Placements()[g.ID]; !place.Includes(c.cfg.Self) {
 		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"

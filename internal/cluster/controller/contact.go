@@ -14,11 +14,11 @@ import (
 // hand over to a node that is in contact with more nodes, and never to a preferred leader that is
 // in contact with fewer.
 
-// contacts compares the other nodes' contacts with this node's. It belongs to balanceLoop.
+// contacts compares how many peers each node is in contact with. It belongs to balanceLoop.
 type contacts struct {
 	count       map[int32]int
 	betterSince map[int32]time.Time // of the nodes that have more now
-	worseAt     map[int32]time.Time // when a node that was heard of last had fewer
+	worseAt     map[int32]time.Time // when a live node last had fewer
 }
 
 func (k *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {

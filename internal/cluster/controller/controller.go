@@ -24,8 +24,8 @@ import (
 type Config struct {
 	Self int32
 
-	// AutoRebuild rebuilds topics with quarantined partitions without an order
-	// (recovery.rebuild: auto).
+	// AutoRebuild rebuilds topics with quarantined partitions without an admin request (recovery.rebuild:
+	// auto).
 	AutoRebuild bool
 	// ReplicationFactor is on how many nodes a rebalance places each group.
 	ReplicationFactor int
@@ -63,7 +63,7 @@ type Proposer interface {
 	CatalogCurrent(ctx context.Context) error
 }
 
-// Applier is the part of the applier that the Controller reads and gives orders.
+// Applier is the part of the applier that the Controller reads and controls.
 type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 
@@ -80,7 +80,7 @@ type Applier interface {
 	Unpledge(tp fsm.TP, to int32)
 }
 
-// links are what every part of the controller works with.
+// links are the dependencies that all parts of the controller share.
 type links struct {
 	cfg      Config
 	log      hclog.Logger
@@ -98,8 +98,7 @@ func (c *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
 	return err
 }
 
-// Controller brings topics, members and leaders to what the catalog says. Each part compares the
-// catalog with reality and makes the next change.
+// Controller runs the reconciliation loops of one node.
 type Controller struct {
 	links
 
@@ -131,7 +130,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 	return c
 }
 
-// peerHandlers answer the calls of members, by method.
+// peerHandlers serve the calls of members, by method.
 func (c *Controller) peerHandlers() map[uint8]transport.Handler {
 	return map[uint8]transport.Handler{
 		transport.MethodBatchStatus: peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),

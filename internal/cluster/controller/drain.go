@@ -11,7 +11,7 @@ import (
 // Drain keeps a node free of leadership, or ends that. The balancers do the rest. It returns warnings
 // for the operator. Any goroutine, on any node.
 func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -19,7 +19,7 @@ func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warning
 	if err := c.checkLevel(fsm.MajorityLevel, "a drained node"); err != nil {
 		return nil, err
 	}
-	if err := c.proposeOrder(ctx, fsm.KindDrainNode, fsm.DrainNode{ID: id, Drained: drained}); err != nil || !drained {
+	if err := c.proposeRequest(ctx, fsm.KindDrainNode, fsm.DrainNode{ID: id, Drained: drained}); err != nil || !drained {
 		return nil, err
 	}
 	// A node is drained in order to be stopped.

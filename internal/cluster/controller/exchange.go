@@ -16,29 +16,29 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// An exchange takes every replica of a broker away at once. So the other brokers prove theirs first,
-// as they do before a rebuild. Package exchange has the steps.
+// A broker exchange replaces all of a broker's replicas at once. So the other brokers verify theirs first, as
+// they do before a rebuild. Package exchange has the steps.
 
-// catchUpFor is how long the other brokers get for what was applied when the question was asked.
+// catchUpFor is how long the other brokers get to store what was applied when the check began.
 const catchUpFor = 3 * time.Second
 
 // LogEnd asks the local broker where a log starts and ends.
 type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 
-// Standing is this node's place in the cluster.
+// Standing is this node's membership, as far as a broker exchange depends on it.
 type Standing struct {
 	Drained bool
 	// Brokers are the other members with a broker, and DrainedOthers those of them that are drained.
 	Brokers, DrainedOthers []int32
 	// Quarantined names topics of which this node's broker has a replica that is not served.
 	Quarantined string
-	// Unsettled says why the members are about to change, or why this node is none.
+	// Unsettled says why the members are about to change, or why this node is no member.
 	Unsettled string
 }
 
 // Standing asks the catalog's leader first, so it is not out of date. Any goroutine.
 func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return s, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -126,8 +126,8 @@ func (c *Controller) othersProve(ctx context.Context, topic uint64, local []loca
 	return starts, nil
 }
 
-// compareStarts fails if another broker has lost first records that this one still has, and that are not deleted.
-// A proof does not show that: it may be older than the loss.
+// compareStarts fails if another broker has lost first records that this one still has, and that are not
+// deleted. Its verification does not show that: it may be older than the loss.
 func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, starts map[int32]peerStart, logEnd LogEnd) error {
 	local, err := c.localPartitions(t.ID) // again, because retention has gone on
 	if err != nil {
@@ -181,7 +181,7 @@ func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 }
 
 // proveTopics calls prove with what this node holds of each topic. It gives up as soon as fit fails: a node
-// whose broker is down never answers.
+// whose broker is down never responds.
 func (c *Controller) proveTopics(ctx context.Context, fit func() error, prove func(context.Context, *fsm.CatalogTopic, []localPartition) error) error {
 	if err := fit(); err != nil {
 		return err

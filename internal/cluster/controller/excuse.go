@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// With a witness, the Raft logs wait for every broker, and at their limit so do the producers. An
-// excuse ends that wait for one node. The catalog's leader ends the excuse when the node's broker
+// With a witness, the Raft logs retain entries until every broker has them, and producers wait when a log is
+// full. Excusing a node ends that wait for its broker. The catalog's leader ends the excuse when that broker
 // has everything again.
 
 const (
@@ -36,7 +36,7 @@ func (c *Controller) AddWitness(ctx context.Context, id int32, address string) e
 // Excuse lets the Raft logs go on without a node's broker. It returns warnings for the operator. Any
 // goroutine, on any node.
 func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -48,17 +48,17 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	if err := c.checkExcuse(id, known); err != nil {
 		return nil, err
 	}
-	if err := c.proposeOrder(ctx, fsm.KindExcuseNode, fsm.ExcuseNode{ID: id}); err != nil {
+	if err := c.proposeRequest(ctx, fsm.KindExcuseNode, fsm.ExcuseNode{ID: id}); err != nil {
 		return nil, err
 	}
 	if monitor.UnhealthyReason(known[id]) == "" {
 		warnings = []string{fmt.Sprintf("node %d seems healthy: the excuse ends as soon as its broker has everything", id)}
 	}
-	return append(warnings, settledWarnings(known)...), nil
+	return append(warnings, writtenOffWarnings(known)...), nil
 }
 
-// checkExcuse refuses an excuse unless another broker takes everything. A quarantined partition holds
-// no checkpoint back, so its records may be in the logs alone. That matters unless it is settled.
+// checkExcuse refuses an excuse unless another broker gets every record. A quarantined partition holds no
+// checkpoint back, so its records may be in the logs alone. That matters unless it is written off.
 func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement) error {
 	_, nodes := c.node.CatalogNodes()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(other int32) bool {
@@ -67,13 +67,12 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement
 	})
 	n, bad := nodes[id], unhealthy(c.needing(others, known), known)
 	if n == nil || n.Witness || n.Excused || fsm.WitnessOf(nodes) == 0 || len(others) == 0 || len(bad) < len(others) {
-		return nil // or the catalog answers the order with the right reason
+		return nil // or the catalog rejects the request with the right reason
 	}
 	return fmt.Errorf("without node %d no broker would have all records: %w; %s", id, errors.Join(bad...), lossHint)
 }
 
-// excuses is what the catalog's leader remembers between two looks. It belongs to reconcileLoop's
-// goroutine.
+// excuses is what the catalog's leader remembers between two reviews. It belongs to reconcileLoop's goroutine.
 type excuses struct {
 	waitedFor    int32 // the node that producers wait for, 0: none
 	waitingSince time.Time
@@ -83,7 +82,7 @@ type excuses struct {
 	appliedAt time.Time
 }
 
-// reviewExcuses ends the excuses that are over, and gives the order of raft.excuse_at_limit. Only the
+// reviewExcuses ends the excuses that are over, and excuses a node as raft.excuse_at_limit says. Only the
 // catalog's leader calls it.
 func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 	_, nodes := c.node.CatalogNodes()

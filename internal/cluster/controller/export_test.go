@@ -18,8 +18,8 @@ const (
 )
 
 type (
-	BatchQuery    = batchQuery
-	TransferOrder = transferOrder
+	BatchQuery      = batchQuery
+	TransferRequest = transferRequest
 )
 
 // Handlers are the handlers of peer calls.

@@ -14,13 +14,13 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// lossHint ends the refusal of an order that would drop the last complete replica.
+// lossHint ends the error for an admin request that would drop the last complete replica.
 const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
 
 // AcceptLoss gives up the offsets of a partition from from to below to. They must be just those that
 // this node's broker lacks now, and no node that is up may have them. Any goroutine.
 func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -44,7 +44,7 @@ func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int
 	if err := c.checkLost(g, topic, loss.TP); err != nil {
 		return err
 	}
-	if err := c.proposeOrder(ctx, fsm.KindAcceptLoss, fsm.AcceptLoss(loss)); err != nil {
+	if err := c.proposeRequest(ctx, fsm.KindAcceptLoss, fsm.AcceptLoss(loss)); err != nil {
 		return err
 	}
 	c.log.Warn("an operator accepted the loss of records", "topic", topic, "partition", partition, "from", loss.From, "below", loss.To)
@@ -74,13 +74,13 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 	return c.requests.CatalogCurrent(ctx)
 }
 
-// errGivenUp stops a rebuild that no operator has ordered.
+// errGivenUp stops a rebuild that no operator has requested.
 var errGivenUp = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
 
-// spareGivenUp returns an error if a rebuild must wait for an operator, who gave up records in the belief
-// that they were gone. Of the replica that was left then, the operator has been told what it loses.
+// spareGivenUp returns an error if a rebuild must wait for an operator, who gave up records in the belief that
+// they were gone. The replica that was left then is exempt: the operator was told what it lacks.
 func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
-	if _, ordered := c.rebuilds.order(d.Topic); ordered || d.Begun {
+	if _, requested := c.rebuilds.request(d.Topic); requested || d.Begun {
 		return nil
 	}
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
@@ -97,7 +97,7 @@ func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
 	return errors.Join(errGivenUp, err)
 }
 
-// checkLost also counts the nodes that only others hear, and those whose broker is down.
+// checkLost also counts the nodes whose announcements are only relayed, and those whose broker is down.
 func (c *Controller) checkLost(g *raftnode.Group, topic string, tp fsm.TP) error {
 	known := c.view.Known()
 	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
@@ -126,27 +126,27 @@ func (c *rebuilder) endLosses(ctx context.Context) {
 	}
 }
 
-// needsNobody says whether a node's only trouble is partitions that another node's absence cannot make
-// worse: their loss is accepted, or their broker lacks nothing that was acknowledged.
+// needsNobody says whether a node's only problem is partitions that another node's absence cannot make worse
+// (written off): their loss is accepted, or their broker lacks nothing that was acknowledged.
 func (c *Controller) needsNobody(id int32, a *monitor.Announcement) bool {
-	if !a.OnlySettled() {
+	if !a.OnlyWrittenOff() {
 		return false
 	}
 	// Such partitions keep an excuse from ending, so the others are looked at here.
 	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool {
-		return len(rep.Troubled) > rep.Settled || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
+		return len(rep.Troubled) > rep.WrittenOff || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
 	})
 }
 
-// needing drops the nodes from ids that need nobody.
+// needing drops the nodes from ids for which needsNobody holds.
 func (c *Controller) needing(ids []int32, announced map[int32]*monitor.Announcement) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return c.needsNobody(id, announced[id]) })
 }
 
-// settledWarnings tells the operator of partitions that stay out of service after an order.
-func settledWarnings(announced map[int32]*monitor.Announcement) (warnings []string) {
+// writtenOffWarnings names the written-off partitions, which stay offline after an admin request.
+func writtenOffWarnings(announced map[int32]*monitor.Announcement) (warnings []string) {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
-		if announced[id].OnlySettled() {
+		if announced[id].OnlyWrittenOff() {
 			warnings = append(warnings, fmt.Sprintf("node %d has the last replica of partitions that are not served: lockstep accept-loss at that node lists them", id))
 		}
 	}

@@ -36,16 +36,16 @@ type memberReconciler struct {
 func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 	t := time.NewTicker(memberEvery)
 	defer t.Stop()
-	said := ""
+	report := ""
 	for {
 		_, changed := c.node.Catalog().CatalogChanged().Changed()
 		_, leadershipChanged := g.Leading.Changed()
 		if g.Leading.Get() == nil {
 			c.reconciled.reset(g.ID)
 		} else if err := c.reconcileMembers(ctx, g); err == nil {
-			said = ""
-		} else if text := err.Error(); text != said && ctx.Err() == nil {
-			said = text
+			report = ""
+		} else if text := err.Error(); text != report && ctx.Err() == nil {
+			report = text
 			c.log.Info("a Raft group's membership change is waiting", "group", g.ID, "reason", text)
 		}
 		select {

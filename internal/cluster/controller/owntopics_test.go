@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-// A dead node can be replaced, and the answer names what only its broker may have.
+// A dead node can be replaced, and the response names what only its broker may have.
 func TestReplacementNamesTheBrokersOwnTopics(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

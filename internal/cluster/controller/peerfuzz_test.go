@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/controller"
@@ -16,7 +17,7 @@ import (
 	"lockstep/transport"
 )
 
-// FuzzPeerCalls gives a node what another one may send it: calls, and announcements. The node answers or
+// FuzzPeerCalls gives a node what another one may send it: calls, and announcements. The node responds or
 // refuses it, and can work with what it takes.
 func FuzzPeerCalls(f *testing.F) {
 	seed := func(method byte, v any) {
@@ -27,10 +28,10 @@ func FuzzPeerCalls(f *testing.F) {
 		f.Add(method, raw)
 	}
 	b := apply.Batch{TP: fsm.TP{Topic: 3}, Offset: 7, Index: 9}
-	seed(0, controller.BatchQuery{Batch: b, Pledge: true, Refusal: &apply.Refusal{Group: 1, TP: b.TP, Offset: 7, Index: 9, Code: 87}})
+	seed(0, controller.BatchQuery{Batch: b, Vote: true, Refusal: &apply.Refusal{Group: 1, TP: b.TP, Offset: 7, Index: 9, Code: kerr.InvalidRecord.Code}})
 	seed(0, controller.BatchQuery{Batch: b, Release: true})
 	seed(1, uint64(3))
-	seed(2, controller.TransferOrder{Group: 1, To: 2})
+	seed(2, controller.TransferRequest{Group: 1, To: 2})
 	groups := []monitor.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
 		{Group: 1, Role: "follower", Troubled: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Incomplete: 1},
 		{Group: 2, Role: monitor.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
@@ -49,9 +50,9 @@ func FuzzPeerCalls(f *testing.F) {
 	cancel() // nothing is waited for
 	f.Fuzz(func(t *testing.T, method byte, payload []byte) {
 		if handlers := c.Handlers(); int(method) < len(handlers) {
-			answer, err := handlers[method](ctx, transport.Hello{NodeID: 2, Incarnation: "x"}, payload)
-			if err != nil && answer != nil {
-				t.Errorf("an answer and an error: %q, %v", answer, err)
+			response, err := handlers[method](ctx, transport.Hello{NodeID: 2, Incarnation: "x"}, payload)
+			if err != nil && response != nil {
+				t.Errorf("an answer and an error: %q, %v", response, err)
 			}
 		} else if a, err := monitor.ParseAnnouncement(payload, 2, clustertest.Groups); err == nil {
 			said[2] = a

@@ -28,7 +28,7 @@ type GroupPlacement struct {
 	Learns []int32 `json:"learns,omitempty"` // learners
 	// Ordered are the nodes that an operator placed the group on; empty if every node holds it.
 	Ordered []int32 `json:"ordered,omitempty"`
-	Since   uint64  `json:"since,omitempty"` // the catalog index of that order
+	Since   uint64  `json:"since,omitempty"` // the catalog index of that placement
 	Moving  bool    `json:"moving,omitempty"`
 	// Target is where a rebalance would place it.
 	Target []int32 `json:"target"`
@@ -73,10 +73,10 @@ func (c *Controller) Placement() PlacementReport {
 
 func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced map[int32]*monitor.Announcement) GroupPlacement {
 	r := GroupPlacement{Group: g.ID}
-	_, said := monitor.AnnouncedLeader(g.ID, announced)
-	if said != nil {
-		for _, id := range slices.Sorted(maps.Keys(said.Servers)) {
-			if said.Servers[id] {
+	_, report := monitor.AnnouncedLeader(g.ID, announced)
+	if report != nil {
+		for _, id := range slices.Sorted(maps.Keys(report.Servers)) {
+			if report.Servers[id] {
 				r.Votes = append(r.Votes, id)
 			} else {
 				r.Learns = append(r.Learns, id)
@@ -85,7 +85,7 @@ func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced 
 	}
 	if p != nil {
 		r.Ordered, r.Since = p.Nodes, p.ChangeIndex
-		r.Moving = said == nil || said.ReconciledIndex < p.ChangeIndex || len(r.Learns) > 0 || !slices.Equal(r.Votes, p.Nodes)
+		r.Moving = report == nil || report.ReconciledIndex < p.ChangeIndex || len(r.Learns) > 0 || !slices.Equal(r.Votes, p.Nodes)
 	}
 	return r
 }
@@ -169,15 +169,14 @@ func (p *plan) evenOut(groups []uint32) bool {
 	return false
 }
 
-// PlaceGroup orders a group to a set of nodes. since is the index of the placement that the
-// caller saw, 0 if there was none. It returns when the order is committed; the group moves
-// afterwards. The order is refused unless all of the nodes are healthy. Any goroutine, on any
-// node.
+// PlaceGroup places a group on a set of nodes. since is the index of the placement that the caller saw, 0 if
+// there was none. It returns when the placement is committed; the group moves afterwards. The request is
+// refused unless all of the nodes are healthy. Any goroutine, on any node.
 func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32, since uint64) error {
 	if c.node.Group(group) == nil {
 		return fmt.Errorf("there is no Raft group %d", group)
 	}
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -188,5 +187,5 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 	if bad := unhealthy(nodes, c.view.Announcements()); len(bad) > 0 {
 		return fmt.Errorf("Raft group %d cannot move there: %w; fix that first", group, errors.Join(bad...))
 	}
-	return c.proposeOrder(ctx, fsm.KindPlaceGroup, fsm.PlaceGroup{Group: group, Nodes: nodes, Factor: c.cfg.ReplicationFactor, SeenIndex: since})
+	return c.proposeRequest(ctx, fsm.KindPlaceGroup, fsm.PlaceGroup{Group: group, Nodes: nodes, Factor: c.cfg.ReplicationFactor, SeenIndex: since})
 }

@@ -35,8 +35,8 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 	return why
 }
 
-// askProofs asks each node about the partitions that it shares with this one. It does not wait for
-// a node that is not needed: one whose broker is down never answers.
+// askProofs asks each node how far it has verified the partitions that it shares with this one. It does not
+// wait for a node that is not needed: one whose broker is down never responds.
 func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 	shared := make(map[int32][]localPartition)
 	for _, p := range t.local {
@@ -62,8 +62,7 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 	wg.Wait()
 }
 
-// askProof asks a node until each of its copies is verified up to the given log end, or has a reason
-// that stays.
+// askProof asks a node until each of its copies is verified up to the given log end, or has failed for good.
 func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []localPartition) map[int32]peerCopy {
 	copies := make(map[int32]peerCopy)
 	for try := 0; ; try++ {
@@ -162,7 +161,7 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 	return local, nil
 }
 
-// handleVerified answers transport.MethodVerified.
+// handleVerified serves transport.MethodVerified.
 func (c *rebuilder) handleVerified(ctx context.Context, topic uint64) ([]repair.PartitionProof, error) {
 	return c.applier.Verified(ctx, topic), nil
 }

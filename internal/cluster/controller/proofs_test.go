@@ -62,7 +62,7 @@ func TestOutdatedReplicasAreRebuilt(t *testing.T) {
 	})
 }
 
-// A node whose broker is down does not answer. A rebuild that does not need it does not wait.
+// A node whose broker is down does not respond. A rebuild that does not need it does not wait.
 func TestRebuildDoesNotWaitForMoreThanItNeeds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,14 +13,14 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// If no node has heard of a member for raft.reap_after, the catalog's leader removes it, by the
-// same order that an operator would give.
+// If no node has had an announcement from a member for raft.reap_after, the catalog's leader removes it, with
+// the same checks as for an admin request.
 
 const (
-	// reapStep bounds what one count adds to a node's silence: a suspended process has not
-	// listened.
+	// reapStep bounds what one count adds to a node's silence: while this process is suspended, it receives
+	// nothing.
 	reapStep = 4 * retryEvery
-	// reapPause is the pause before a refused removal is ordered again.
+	// reapPause is the pause before a refused removal is tried again.
 	reapPause = 5 * time.Second
 )
 
@@ -31,7 +31,7 @@ type reaper struct {
 	lastCount time.Time
 	silent    map[int32]time.Duration
 	lastOrder time.Time
-	logged    string // why the last removal was not ordered
+	logged    string // why the last removal was not proposed
 
 	markedNode      int32             // the node that requiredIndexes are for, 0: none
 	requiredIndexes map[uint32]uint64 // by group: what was applied when the node had been silent for too long
@@ -47,7 +47,7 @@ func (r *reaper) reset() {
 	r.lastCount, r.markedNode, r.logged = time.Time{}, 0, ""
 }
 
-// noteHeard ends a member's silence.
+// noteHeard resets a member's silence.
 func (r *reaper) noteHeard(id int32) {
 	delete(r.silent, id)
 	if r.markedNode == id {

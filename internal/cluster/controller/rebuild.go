@@ -45,17 +45,17 @@ type rebuilder struct {
 	rebuilds rebuilds
 }
 
-// rebuilds holds the orders and the progress of this node's rebuilds.
+// rebuilds holds the admin requests and the progress of this node's rebuilds.
 type rebuilds struct {
 	wake chan struct{} // capacity 1
 
-	mu     sync.Mutex      // guards the fields below
-	orders map[uint64]bool // topics that an operator wants rebuilt; true: by force
-	stages map[uint64]monitor.RebuildStatus
+	mu        sync.Mutex      // guards the fields below
+	requested map[uint64]bool // topics that an operator wants rebuilt; true: by force
+	stages    map[uint64]monitor.RebuildStatus
 }
 
 func newRebuilds() rebuilds {
-	return rebuilds{wake: make(chan struct{}, 1), orders: make(map[uint64]bool), stages: make(map[uint64]monitor.RebuildStatus)}
+	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]bool), stages: make(map[uint64]monitor.RebuildStatus)}
 }
 
 // set stores a stage. It returns whether the stage has changed.
@@ -74,8 +74,8 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 	return old.Stage != stage
 }
 
-// noteVerifying stores that the other copies are being verified. A frozen rebuild stays frozen
-// until an answer changes.
+// noteVerifying stores that the other copies are being verified. A frozen rebuild (too few complete copies)
+// stays so until a peer's response changes.
 func (r *rebuilds) noteVerifying(topic uint64, name string) {
 	r.mu.Lock()
 	frozen := r.stages[topic].Stage == monitor.StageFrozen
@@ -89,14 +89,14 @@ func (r *rebuilds) forget(topic uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.stages, topic)
-	delete(r.orders, topic)
+	delete(r.requested, topic)
 }
 
-func (r *rebuilds) order(topic uint64) (force, ordered bool) {
+func (r *rebuilds) request(topic uint64) (force, requested bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	force, ordered = r.orders[topic]
-	return force, ordered
+	force, requested = r.requested[topic]
+	return force, requested
 }
 
 // Rebuilds reports on the topics that this node rebuilds, or has to. Any goroutine.
@@ -106,17 +106,16 @@ func (c *rebuilder) Rebuilds() []monitor.RebuildStatus {
 	return slices.SortedFunc(maps.Values(c.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
 }
 
-// Rebuild orders the rebuild of a topic with quarantined partitions on this node, whatever
-// recovery.rebuild says. It returns at once; Rebuilds shows the progress. With force one
-// complete copy on another node is enough, and a topic with records that Lockstep did not write
-// may be deleted. Any goroutine.
+// Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild
+// says. It returns at once; Rebuilds shows the progress. With force one complete copy on another node is
+// enough, and a topic with records that Lockstep did not write may be deleted. Any goroutine.
 func (c *rebuilder) Rebuild(topic string, force bool) error {
 	for _, d := range c.applier.Damaged() {
 		if d.Name != topic {
 			continue
 		}
 		c.rebuilds.mu.Lock()
-		c.rebuilds.orders[d.Topic] = force
+		c.rebuilds.requested[d.Topic] = force
 		c.rebuilds.mu.Unlock()
 		watch.Signal(c.rebuilds.wake)
 		return nil
@@ -178,8 +177,8 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 	}
 }
 
-// refillLoop ends the quarantines of replicas that are gone. That deletes nothing, so it needs no
-// lock, no other node and no order.
+// refillLoop ends the quarantines of replicas that are gone. That deletes nothing, so it needs no lock, no
+// other node and no admin request.
 func (c *rebuilder) refillLoop(ctx context.Context) {
 	for watch.Pause(ctx, refillEvery) {
 		c.endLosses(ctx)
@@ -267,8 +266,8 @@ func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 
 // rebuildDue says whether a damaged topic is to be tried now.
 func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force, due bool) {
-	force, ordered := c.rebuilds.order(d.Topic)
-	if !c.cfg.AutoRebuild && !ordered && !d.Begun {
+	force, requested := c.rebuilds.request(d.Topic)
+	if !c.cfg.AutoRebuild && !requested && !d.Begun {
 		if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, "recovery.rebuild is manual") {
 			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
@@ -283,7 +282,7 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 	if end.err == nil {
 		delete(retries, id)
 		c.rebuilds.mu.Lock()
-		delete(c.rebuilds.orders, id)
+		delete(c.rebuilds.requested, id)
 		c.rebuilds.mu.Unlock()
 		c.rebuilds.set(id, end.d.Name, monitor.StageCopying, "")
 		return
@@ -335,8 +334,8 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) err
 	return nil
 }
 
-// breakLock releases the lock of a node that is not heard of, by an operator's order. That node
-// may be in the middle of a rebuild and never come back. The next attempt takes the lock.
+// breakLock releases the lock of an unreachable node, at an operator's request. That node may be in the middle
+// of a rebuild and never come back. The next attempt takes the lock.
 func (c *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
 	var holder int32
 	c.node.Catalog().Read(func(g *fsm.Group) { holder = g.Catalog.Rebuilds[d.Topic] })

@@ -192,7 +192,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 func TestRebuildGoesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, topic := damagedRig(t, nil, func(r *clustertest.Rig, topic uint64) { // no rebuild without an order
+		r, topic := damagedRig(t, nil, func(r *clustertest.Rig, topic uint64) { // no rebuild without a request
 			r.Submit(r.Members[3].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 3})
 			for _, m := range r.Members {
 				m.Applier.Edit(func() { m.Applier.Proofs = nil })
@@ -205,7 +205,7 @@ func TestRebuildGoesOn(t *testing.T) {
 	})
 }
 
-// Without recovery.rebuild: auto an operator must order the rebuild.
+// Without recovery.rebuild: auto an operator must request the rebuild.
 func TestRebuildByOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -257,7 +257,7 @@ func TestRefusedByAllIsTruncated(t *testing.T) {
 }
 
 // If another broker holds the refused batch, the refusing node is at fault. If one node cannot
-// say, or gives no pledge, nothing is truncated.
+// say, or gives no truncation vote, nothing is truncated.
 func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 	t.Parallel()
 	all := map[int32]string{1: apply.BatchRefused, 2: apply.BatchRefused, 3: apply.BatchRefused}

@@ -133,7 +133,7 @@ func TestCreateAndDeleteAtOnce(t *testing.T) {
 					if err != nil && !errors.As(err, &ke) {
 						t.Errorf("node %d: %v", m.ID, err)
 					}
-					if ke != nil && ke.Code != kerr.UnknownTopicOrPartition.Code && ke.Code != 36 {
+					if ke != nil && ke.Code != kerr.UnknownTopicOrPartition.Code && ke.Code != kerr.TopicAlreadyExists.Code {
 						t.Errorf("node %d: %v", m.ID, err)
 					}
 				}

@@ -18,11 +18,11 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A refused batch blocks its partition. If any node's broker holds the batch, the refusing
-// broker is at fault, and its node quarantines the copy. If every broker refuses or lacks the
-// batch, no broker has anything behind it, and nothing from there on was acknowledged. The
-// group's leader then truncates the log. All nodes wait as long as one member does not answer.
-// A witness is not asked: it has served no batch.
+// A committed batch that a broker refuses blocks its partition. If any node's broker holds the batch, the
+// refusing broker is at fault, and its node quarantines the copy. If every broker refuses or lacks the batch,
+// no broker has anything behind it, and nothing from there on was acknowledged. The group's leader then
+// truncates the log. All nodes wait as long as one member does not respond. A witness is not asked: it has
+// served no batch.
 
 const (
 	refusalsEvery      = 500 * time.Millisecond
@@ -33,12 +33,12 @@ const (
 	peerRefusalTTL = 5 * time.Second
 )
 
-// batchQuery asks a node whether its broker has a batch. Pledge asks the node for a pledge,
-// Release gives the pledge back. Refusal is set if the asking node's broker refuses the batch:
-// a leader whose broker was never given it learns it from there.
+// batchQuery asks a node whether its broker has a batch. Vote asks for its truncation vote: a promise not to
+// append the batch while that is decided. Release frees it of the promise. Refusal is set if the asking node's
+// broker refuses the batch: a leader whose broker was never given it learns it from there.
 type batchQuery struct {
 	apply.Batch
-	Pledge  bool           `json:"pledge,omitempty"`
+	Vote    bool           `json:"pledge,omitempty"`
 	Release bool           `json:"release,omitempty"`
 	Refusal *apply.Refusal `json:"refusal,omitempty"`
 }
@@ -144,11 +144,11 @@ func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q
 	if g == nil || g.Leading.Get() == nil {
 		return // the leader resolves it
 	}
-	q.Pledge = true
+	q.Vote = true
 	if holder, all := c.askMembers(ctx, q); holder != 0 || !all {
-		// An earlier proposal may still be committed. It relies on the pledges.
+		// An earlier proposal may still be committed. It relies on the truncation votes.
 		if !c.refusals.truncationPending(q.Batch) {
-			q.Pledge, q.Release = false, true
+			q.Vote, q.Release = false, true
 			c.askMembers(ctx, q)
 		}
 		return
@@ -161,8 +161,8 @@ func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q
 		"topic", r.Topic, "partition", r.TP.Partition, "group", r.Group, "offset", r.Offset, "code", r.Code, "message", r.Message)
 }
 
-// proposeTruncation proposes to this node's own Raft only. Pledges expire, and a forwarded
-// proposal could arrive too late.
+// proposeTruncation proposes to this node's own Raft only. Truncation votes expire, and a forwarded proposal
+// could arrive too late.
 func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Group, r *apply.Refusal) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -182,27 +182,27 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 	return err
 }
 
-// allowsTruncation says whether a node's answer allows the truncation.
-func allowsTruncation(said string) bool {
-	return said == apply.BatchRefused || said == apply.BatchMissing
+// allowsTruncation says whether a node's response allows the truncation.
+func allowsTruncation(response string) bool {
+	return response == apply.BatchRefused || response == apply.BatchMissing
 }
 
 // askMembers asks all members with a broker, this node included. It returns a node whose broker
-// holds the batch, 0 if none does, and whether all answers allow the truncation.
+// holds the batch, 0 if none does, and whether all responses allow the truncation.
 func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
 	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
-	answers := watch.Gather(raftnode.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
-		said, err := peercall.Ask[string](ctx, c.node, id, transport.MethodBatchStatus, q)
+	responses := watch.Gather(raftnode.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
+		response, err := peercall.Ask[string](ctx, c.node, id, transport.MethodBatchStatus, q)
 		if err != nil {
 			return apply.BatchUnknown
 		}
-		return said
+		return response
 	})
-	for id, said := range answers {
-		all = all && allowsTruncation(said)
-		if said == apply.BatchPresent {
+	for id, response := range responses {
+		all = all && allowsTruncation(response)
+		if response == apply.BatchPresent {
 			holder = id
 		}
 	}
@@ -213,19 +213,19 @@ func (c *refusalResolver) batchStatus(asks int32, q batchQuery) string {
 	if q.Release {
 		c.applier.Unpledge(q.TP, asks)
 	}
-	if !q.Pledge {
+	if !q.Vote {
 		asks = 0
 	}
 	return c.applier.BatchStatus(q.Batch, asks)
 }
 
-// handleBatchStatus answers transport.MethodBatchStatus.
+// handleBatchStatus serves transport.MethodBatchStatus.
 func (c *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, q batchQuery) (string, error) {
-	said := c.batchStatus(from.NodeID, q)
-	if r := q.Refusal; r != nil && r.Index != 0 && r.Batch() == q.Batch && said == apply.BatchMissing {
+	response := c.batchStatus(from.NodeID, q)
+	if r := q.Refusal; r != nil && r.Index != 0 && r.Batch() == q.Batch && response == apply.BatchMissing {
 		c.refusals.notePeerRefusal(*r)
 	}
-	return said, nil
+	return response, nil
 }
 
 // replicaNodes returns the voters and learners of a partition's group.

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
@@ -54,8 +56,8 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 	}
 }
 
-// Pledges are kept while a truncation that relies on them may be on its way, even if a node
-// gives no pledge any more.
+// Votes are kept while a truncation that relies on them may be on its way, even if a node
+// gives no truncation vote any more.
 func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -153,13 +155,13 @@ func TestTruncationAfterANodeIsRemoved(t *testing.T) {
 	})
 }
 
-// A node forgets a refusal that no other node reports any more. Questions do not keep it alive.
+// A node forgets a refusal that no other node reports any more. Queries do not keep it alive.
 func TestPeerRefusalsExpire(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		tp, group, index := refusedBatch(t, r, map[int32]string{1: apply.BatchMissing, 2: apply.BatchMissing, 3: apply.BatchUnknown})
-		said := apply.Refusal{Group: group, TP: tp, Topic: "t", Index: index, Code: 87}
+		said := apply.Refusal{Group: group, TP: tp, Topic: "t", Index: index, Code: kerr.InvalidRecord.Code}
 		for id := int32(1); id <= 2; id++ {
 			r.Members[id].Cluster.NotePeerRefusal(said)
 		}

@@ -14,9 +14,9 @@ import (
 	"lockstep/transport"
 )
 
-// With recovery.replace: auto, a node that has neither state nor topics asks for the place of the
-// member with its id. The catalog's leader gives the order that an operator would give, but only if
-// nothing can be lost by it: the empty node may just have been started on the wrong disks.
+// With recovery.replace: auto, a node that has neither state nor topics asks for the place of the member with
+// its id. The catalog's leader replaces it as an operator would, but only if nothing can be lost by it: the
+// empty node may just have been started on the wrong disks.
 
 const (
 	askReplaceEvery = time.Second
@@ -27,7 +27,7 @@ const (
 
 // replacer is what the catalog's leader remembers of the node that asks.
 type replacer struct {
-	mu     sync.Mutex // held while a request is judged and its order given
+	mu     sync.Mutex // held while a request is checked and its replacement proposed
 	asker  string     // its incarnation
 	asked  time.Time
 	marks  reaper // what the others' brokers must have; see onlyCopy
@@ -45,9 +45,9 @@ func (c *Controller) askForReplacement(ctx context.Context) {
 	}
 }
 
-// askOnce returns why this node may not take a member's place, empty if there is no answer.
+// askOnce returns why this node may not take a member's place, empty if no peer gives a reason.
 func (c *Controller) askOnce(ctx context.Context) (why string) {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	witness := c.cfg.Broker().Witness
 	if !witness {
@@ -58,31 +58,31 @@ func (c *Controller) askOnce(ctx context.Context) (why string) {
 			return "data_dir is empty and the broker has topics; if this node has lost its data_dir, restore it. Otherwise " + advice.Replace
 		}
 	}
-	request := []byte(post(c.node.Address(c.cfg.Self), witness))
-	answers := make(chan string)
+	request := []byte(addressAndRole(c.node.Address(c.cfg.Self), witness))
+	responses := make(chan string)
 	peers := raftnode.Without(c.node.Peers(), c.cfg.Self)
 	for _, id := range peers {
 		go func() {
-			answer, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join reports a silent peer
-			answers <- string(answer)
+			response, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join reports a silent peer
+			responses <- string(response)
 		}()
 	}
 	for range peers {
-		why = max(why, <-answers) // only the catalog's leader gives a reason
+		why = max(why, <-responses) // only the catalog's leader gives a reason
 	}
 	return why
 }
 
-// post is what a new node must have in common with the old one.
-func post(address string, witness bool) string {
+// addressAndRole is what a new node must have in common with the old one.
+func addressAndRole(address string, witness bool) string {
 	if witness {
 		return "the witness at " + address
 	}
 	return "a node with a broker at " + address
 }
 
-// handleReplace answers transport.MethodReplace. The request is the caller's post. The
-// answer is why it must wait, and empty if it need not or if this node does not decide that.
+// handleReplace serves transport.MethodReplace. The request is the caller's addressAndRole. The response is why
+// it must wait, and empty if it need not or if this node does not decide that.
 func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, asker []byte) ([]byte, error) {
 	if c.node.Catalog().Leading.Get() == nil {
 		return nil, nil
@@ -90,7 +90,7 @@ func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, as
 	r := &c.replacer
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, err
@@ -119,15 +119,15 @@ func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, as
 	return []byte(err.Error()), nil
 }
 
-// checkReplace returns why a member must not be replaced by an empty node with that post. The
+// checkReplace returns why a member must not be replaced by an empty node with that address and role. The
 // caller holds c.replacer.mu.
 func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[int32]*fsm.CatalogNode) error {
 	announced := c.view.Announcements()
 	switch {
 	case !c.cfg.AutoReplace:
 		return fmt.Errorf("node %d leads the catalog, and has recovery.replace: manual", c.cfg.Self)
-	case asker != post(old.Raft, old.Witness):
-		return fmt.Errorf("node %d was %s, and the empty node is not", old.ID, post(old.Raft, old.Witness))
+	case asker != addressAndRole(old.Raft, old.Witness):
+		return fmt.Errorf("node %d was %s, and the empty node is not", old.ID, addressAndRole(old.Raft, old.Witness))
 	case heardBySome(announced)[old.ID]:
 		c.replacer.marks.markedNode = 0
 		return fmt.Errorf("the old node %d still runs", old.ID)

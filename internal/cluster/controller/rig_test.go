@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/monitor"
@@ -126,7 +128,7 @@ func setBatchStatus(m *clustertest.Member, group uint32, b apply.Batch, said str
 	m.Applier.Edit(func() {
 		m.Applier.Refused.BatchIs, m.Applier.Refused.Refused = said, nil
 		if said == apply.BatchRefused {
-			m.Applier.Refused.Refused = []apply.Refusal{{Group: group, TP: b.TP, Topic: "t", Index: b.Index, Offset: b.Offset, Code: 87}}
+			m.Applier.Refused.Refused = []apply.Refusal{{Group: group, TP: b.TP, Topic: "t", Index: b.Index, Offset: b.Offset, Code: kerr.InvalidRecord.Code}}
 		}
 	})
 }

@@ -25,8 +25,8 @@ func (c *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.An
 	return s
 }
 
-// best returns the successor for a motive, 0 if there is none.
-func (s succession) best(m fitness.Motive) int32 {
+// best returns the successor for a reason, 0 if there is none.
+func (s succession) best(m fitness.TransferReason) int32 {
 	return fitness.Successor(m, s.own, s.candidates, time.Now())
 }
 

@@ -27,7 +27,7 @@ func TestNodeIsLostWhileAnotherLeaves(t *testing.T) {
 		}
 		r.Stop(2)
 		awaitDown(r, r.Members[1], 2)
-		// As if it was ordered a moment before node 2 was lost.
+		// As if it was requested a moment before node 2 was lost.
 		r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
 		awaitMember(r, r.Members[1], 3, "leaving")
 		if _, err := order.RemoveNode(r.Ctx(), 2, true); err == nil {

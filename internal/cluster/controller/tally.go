@@ -12,7 +12,7 @@ import (
 
 // A rebuild deletes every partition of a topic on this broker, so each needs verified copies elsewhere:
 //
-//   - As a rule, on a majority of the other nodes. If two copies are wrong, the verdict may be what is
+//   - As a rule, on a majority of the other nodes. If two copies are wrong, the check itself may be what is
 //     wrong, and an operator decides.
 //   - A dispensable copy is outdated or holds no record. It contradicts nobody and never becomes
 //     complete by waiting. On another node it has no say, so the majority is one of the rest. On this
@@ -23,7 +23,7 @@ import (
 type copyState int
 
 const (
-	copyUnknown copyState = iota // the node has not answered, or lags
+	copyUnknown copyState = iota // the node has not responded, or lags
 	copyVerified
 	copyFilling // it is being copied
 	copyDispensable
@@ -34,7 +34,7 @@ const (
 // peerCopy is another node's copy of a partition.
 type peerCopy struct {
 	is  copyState
-	why error // it is not verified; nil before the node's answer
+	why error // it is not verified; nil before the node's response
 
 	start int64 // where a verified log starts
 }
@@ -42,13 +42,13 @@ type peerCopy struct {
 // errOnlyCopy is returned when no other node has a copy.
 var errOnlyCopy = errors.New("no other node with a broker votes in its Raft group: this is the only copy")
 
-var errNoAnswer = errors.New("it has not answered")
+var errNoResponse = errors.New("it has not responded")
 
 // tally decides whether this node may delete its copy of a topic.
 type tally struct {
 	local       []localPartition
 	quarantined map[int32]bool // partitions of this node
-	dispensable map[int32]bool // the same
+	dispensable map[int32]bool // of those, the dispensable ones
 	force       bool
 	copies      map[int32]map[int32]peerCopy // by node and partition
 }
@@ -81,11 +81,11 @@ func (t *tally) result() (why error, stuck bool) {
 		if n[copyVerified] >= need {
 			continue
 		}
-		sound, possible := !t.quarantined[p.number], n[copyVerified]+n[copyUnknown]
-		if sound || possible > 0 { // a copy is filled only from a sound one
+		complete, possible := !t.quarantined[p.number], n[copyVerified]+n[copyUnknown]
+		if complete || possible > 0 { // a copy is filled only from a complete one
 			possible += n[copyFilling]
 		}
-		if possible < need && (voices > 0 || !sound || !othersFirst) {
+		if possible < need && (voices > 0 || !complete || !othersFirst) {
 			return t.reasons(p), true
 		}
 		if why == nil {
@@ -121,7 +121,7 @@ func (t *tally) reasons(p localPartition) error {
 	var all []error
 	for _, id := range p.others {
 		if c := t.copies[id][p.number]; c.is != copyVerified {
-			all = append(all, fmt.Errorf("node %d: %w", id, cmp.Or(c.why, errNoAnswer)))
+			all = append(all, fmt.Errorf("node %d: %w", id, cmp.Or(c.why, errNoResponse)))
 		}
 	}
 	return errors.Join(all...)

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// The tests write a node's copy of a topic with a letter for each partition: sound, outdated or empty
+// The tests write a node's copy of a topic with a letter for each partition: complete, outdated or empty
 // (dispensable), wrong, being filled, or unknown.
 var proofByLetter = map[byte]repair.PartitionProof{
 	's': {Ready: true}, 'o': {Dispensable: true}, 'w': {}, 'f': {Filling: true}, '?': {Ready: true, Verified: -1},

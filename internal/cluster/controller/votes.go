@@ -100,21 +100,20 @@ func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 		if other.ID == fsm.CatalogGroup {
 			continue
 		}
-		_, said := monitor.AnnouncedLeader(other.ID, announced)
-		if said == nil {
+		_, report := monitor.AnnouncedLeader(other.ID, announced)
+		if report == nil {
 			return fmt.Errorf("remove node %d: no node announces that it leads Raft group %d, which may still have it", id, other.ID)
 		}
-		if _, in := said.Servers[id]; in {
+		if _, in := report.Servers[id]; in {
 			return fmt.Errorf("remove node %d: Raft group %d still has it", id, other.ID)
 		}
 	}
 	return nil
 }
 
-// checkVote refuses to make a node a voter before its broker has everything committed, because
-// records survive on a majority of copies. No partition may still be on its way. An
-// announcement of the node's previous incarnation does not count. A witness announces its log in
-// place of a broker.
+// checkVote refuses to make a node a voter before its broker has everything committed, because records survive
+// on a majority of copies. No partition may still be catching up. An announcement of the node's previous
+// incarnation does not count. A witness announces its log in place of a broker.
 func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := c.view.Announcements()
@@ -123,7 +122,7 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
 	}
 	switch r := a.Replica(g.ID); {
-	case r.Incomplete > 0 || r.Troubled > 0:
+	case r.Incomplete > 0 || r.Offline > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
 	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, g.Log().Applied().Get()):
 		return nil

@@ -49,7 +49,7 @@ func TestWitnessWinsAndHandsOver(t *testing.T) {
 	})
 }
 
-// The nodes with a broker take turns as preferred leaders, and no order makes the witness lead.
+// The nodes with a broker take turns as preferred leaders, and no admin request makes the witness lead.
 func TestWitnessIsGivenNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

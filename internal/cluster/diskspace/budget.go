@@ -17,7 +17,7 @@ const (
 	unmeasured = math.MinInt64
 )
 
-// budget is what copies may still write. They are faster than measurements, so it counts their bytes.
+// budget is what copies from peers may still write. They outrun the measurements, so it counts their bytes.
 type budget struct {
 	spare watch.Value[int64] // above the reserve, at the last measurement
 
@@ -27,7 +27,7 @@ type budget struct {
 	waiting       int // at the reserve
 }
 
-// measured is told when the measurement began.
+// measured takes the result of a measurement that began at the given time.
 func (b *budget) measured(at time.Time, spare int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,8 +55,8 @@ func (b *budget) wait(more int) (waiting int) {
 	return b.waiting
 }
 
-// Take returns when a copy or a restore may give the broker n bytes, and its disks still keep their reserve.
-// If the reserve is reached, show is told so, and "" afterwards. Any goroutine.
+// Take returns when a copy or a restore may give the broker n bytes, and its disks still keep their reserve. If
+// the reserve is reached, show is called with the reason, and with "" afterwards. Any goroutine.
 //
 // Only the broker's disks count. That of data_dir gets its room back when the copies end.
 func (g *Guard) Take(ctx context.Context, n int64, show func(why string)) error {

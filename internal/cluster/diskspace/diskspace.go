@@ -27,7 +27,7 @@ const (
 	nearEvery    = 100 * time.Millisecond
 	fallingBytes = 1 << 20
 	nearBytes    = 1 << 30
-	// askTimeout bounds a question to the broker. Its last answer counts for staleAfter.
+	// askTimeout bounds a request to the broker. Its last response counts for staleAfter.
 	askTimeout = 5 * time.Second
 	staleAfter = time.Minute
 
@@ -66,7 +66,7 @@ func (r *Report) Soon() bool { return r.FullIn > 0 && r.FullIn < WarnAhead.Secon
 
 func (r *Report) namesLargest() bool { return (r.Low || r.Soon() || r.CopiesWait) && !r.InDataDir }
 
-// BrokerSpare returns Spare, also of an older build, which tells only of its fullest disk.
+// BrokerSpare returns Spare, also of an older build, which reports only its fullest disk.
 func (r *Report) BrokerSpare() (bytes int64, known bool) {
 	if r.Spare != nil {
 		return *r.Spare, true
@@ -86,8 +86,8 @@ type Config struct {
 	Reserve, DataDirReserve func(total int64) int64
 
 	DataDir string
-	LogDirs []string // of the broker, for one that does not tell
-	// BrokerDisks returns none if the broker does not tell.
+	LogDirs []string // of the broker, for one that does not report its disks
+	// BrokerDisks returns none if the broker does not report its disks.
 	BrokerDisks func(context.Context) ([]Disk, error)
 	TopicSizes  func(context.Context) (map[string]int64, error)
 	// Lacked is what the broker has yet to get.
@@ -97,7 +97,7 @@ type Config struct {
 	stat func(dir string) (Disk, error)
 }
 
-// Guard measures. The leaders act on what all nodes announce.
+// Guard measures the free space. The leaders act on what all nodes announce.
 type Guard struct {
 	cfg    Config
 	report atomic.Pointer[Report]
@@ -105,12 +105,12 @@ type Guard struct {
 	stop   func()
 
 	// These belong to the goroutine.
-	ofBroker   []Disk
-	answeredAt time.Time
-	brokerDown bool
-	sizedAt    time.Time
-	fellAt     time.Time
-	trend      trend
+	ofBroker    []Disk
+	respondedAt time.Time
+	brokerDown  bool
+	sizedAt     time.Time
+	fellAt      time.Time
+	trend       trend
 }
 
 // New returns a Guard that knows nothing until Open.
@@ -215,9 +215,9 @@ func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
 	defer cancel()
 	told, err := g.cfg.BrokerDisks(ctx)
 	if g.brokerDown = errors.Is(err, ErrBrokerDown); err == nil {
-		g.ofBroker, g.answeredAt = told, time.Now()
+		g.ofBroker, g.respondedAt = told, time.Now()
 	}
-	if len(g.ofBroker) > 0 && time.Since(g.answeredAt) < staleAfter {
+	if len(g.ofBroker) > 0 && time.Since(g.respondedAt) < staleAfter {
 		return g.ofBroker
 	}
 	for _, dir := range g.cfg.LogDirs {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// MaxClockOff is how far two clocks may differ and still agree. It is far more than an announcement is
-// under way, and far less than a retention that anyone relies on.
+// MaxClockOff is how far two clocks may differ and still agree. It is far more than an announcement takes to
+// arrive, and far less than a retention that anyone relies on.
 const MaxClockOff = 30 * time.Second
 
 // latestMs is in the year 2248. Below it every difference of two clocks fits a time.Duration.
@@ -19,30 +19,30 @@ type Reading struct {
 	Confirmed bool
 }
 
-// Clock is a node's judgement of its own wall clock. The zero value stands before the first one.
+// Clock is a node's assessment of its own wall clock. The zero value means that there was none yet.
 //
 // The cluster's time is the latest that a majority of the voters has reached, if their clocks agree.
 // Without such a majority the node goes on counting with its monotonic clock, and follows no jump.
 type Clock struct {
 	// Offset is how far the wall clock is ahead of the cluster's time.
 	Offset time.Duration
-	// Agreed: the clocks of a majority agree now. One clock is no majority of opinions.
+	// Agreed: the clocks of a majority agree now. A single clock never counts as agreement.
 	Agreed bool
 	// Confirmed is what this node's Reading says.
 	Confirmed bool
 	// Spread is the difference between the voters' earliest and latest clock.
 	Spread time.Duration
 
-	at         time.Time // of the judgement, on the monotonic clock
-	wallMs     int64     // then
-	believedMs int64     // the cluster's time then
-	deleteByMs int64     // 0: too few clocks are known
-	stampMs    int64
-	everAgreed bool
+	at          time.Time // of the assessment, on the monotonic clock
+	wallMs      int64     // then
+	believedMs  int64     // the cluster's time then
+	deleteByMs  int64     // 0: too few clocks are known
+	timestampMs int64
+	everAgreed  bool
 }
 
-// Next judges a wall clock by the readings of the voters that are heard of, the node's own included if it
-// votes. now is on the monotonic clock.
+// Next assesses a wall clock by the readings of the live voters, the node's own included if it votes. now is on
+// the monotonic clock.
 func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time) Clock {
 	wallMs = bounded(wallMs)
 	next := Clock{at: now, wallMs: wallMs, believedMs: wallMs, everAgreed: c.everAgreed}
@@ -68,7 +68,7 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 	if !next.Wrong() {
 		next.believedMs, next.Confirmed = wallMs, next.everAgreed
 	}
-	next.stampMs = next.believedMs
+	next.timestampMs = next.believedMs
 	if len(times) > 0 {
 		next.Spread = milliseconds(times[len(times)-1] - times[0])
 	}
@@ -78,36 +78,36 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 	return next
 }
 
-// doubt settles the times that no majority vouches for. A record is deleted early if it is stamped early
-// or judged late. So the earliest time deletes, and the latest one stamps.
+// doubt chooses the times when no majority agrees. A record is deleted too soon if its timestamp is early, or
+// retention's clock is late. So retention uses the earliest time, and timestamps the latest.
 func (c *Clock) doubt(times []int64, majority int) {
 	if !c.Wrong() {
-		c.Offset = 0 // it has drifted since the last judgement, and is followed
+		c.Offset = 0 // it has drifted since the last assessment, and is accepted
 	}
-	c.deleteByMs, c.stampMs = 0, max(c.believedMs, c.wallMs)
+	c.deleteByMs, c.timestampMs = 0, max(c.believedMs, c.wallMs)
 	if len(times) >= majority {
 		c.deleteByMs = min(times[0], c.believedMs)
 	}
 	if !c.everAgreed && c.Spread > MaxClockOff {
-		c.stampMs = max(c.stampMs, times[len(times)-1])
+		c.timestampMs = max(c.timestampMs, times[len(times)-1])
 	}
 }
 
 // Wrong says whether the clock is too far off for its node to lead.
 func (c Clock) Wrong() bool { return c.Offset.Abs() > MaxClockOff }
 
-// Holds says whether the judgement is still about this wall clock: it has not jumped since.
+// Holds says whether the assessment is still valid: the wall clock has not jumped since.
 func (c Clock) Holds(wallMs int64, now time.Time) bool {
 	return !c.at.IsZero() && agree(bounded(wallMs), c.wallMs+now.Sub(c.at).Milliseconds())
 }
 
-// DeleteByMs returns the time by which records may expire, as it was at the judgement. It is not known
-// unless the clocks of a majority are.
+// DeleteByMs returns the time by which records may expire, as it was at the assessment. It is not known unless
+// the clocks of a majority are.
 func (c Clock) DeleteByMs() (ms int64, known bool) { return c.deleteByMs, c.deleteByMs != 0 }
 
-// StampMs returns the time that records get and are checked against, for a wall clock for which the
-// judgement Holds. That is the wall clock itself unless it is in doubt.
-func (c Clock) StampMs(wallMs int64) int64 { return bounded(wallMs) + c.stampMs - c.wallMs }
+// TimestampMs returns the time for LogAppendTime and for checking records' timestamps. Holds must be true for
+// wallMs. The result is wallMs itself unless the clock is in doubt.
+func (c Clock) TimestampMs(wallMs int64) int64 { return bounded(wallMs) + c.timestampMs - c.wallMs }
 
 func agree(aMs, bMs int64) bool { return milliseconds(aMs-bMs).Abs() <= MaxClockOff }
 

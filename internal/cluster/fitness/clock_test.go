@@ -63,7 +63,7 @@ func TestClock(t *testing.T) {
 			now = now.Add(h)
 			clock, wall = l.next(clock, c.voters, now), now.Add(l.own).UnixMilli()
 		}
-		deleteBy, stamp := unknown, time.UnixMilli(clock.StampMs(wall)).Sub(now)
+		deleteBy, stamp := unknown, time.UnixMilli(clock.TimestampMs(wall)).Sub(now)
 		if ms, known := clock.DeleteByMs(); known {
 			deleteBy = time.UnixMilli(ms).Sub(now)
 		}
@@ -77,7 +77,7 @@ func TestClock(t *testing.T) {
 }
 
 // The clocks of a minority jump to any value, while nodes restart and miss each other. No node ever deletes
-// by a time that has not come, and none that hears a majority's clocks stamps one that is over.
+// by a time that has not come, and none that hears a majority's clocks gives records one that is over.
 func TestAMinorityOfClocksDeletesNothing(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -105,7 +105,7 @@ func TestAMinorityOfClocksDeletesNothing(t *testing.T) {
 				continue
 			}
 			known++
-			if stamp := clocks[id].StampMs(wall); ms > now.UnixMilli() || stamp < now.UnixMilli() {
+			if stamp := clocks[id].TimestampMs(wall); ms > now.UnixMilli() || stamp < now.UnixMilli() {
 				t.Fatalf("seed %d: at %d node %d deletes by %d and stamps %d, by %v", seed, now.UnixMilli(), id, ms, stamp, readings)
 			}
 		}

@@ -48,8 +48,8 @@ func TestHowCloseABrokerMustBe(t *testing.T) {
 		"seconds behind":           {func(r *Replica) { r.Lag, r.RecentLag = 4*time.Second, 4*time.Second }, "c--vhd"},
 		"slow":                     {func(r *Replica) { r.Slow = true }, "c-svhd"},
 		"resting":                  {func(r *Replica) { r.BackingOff = true }, "c-svhd"},
-		"a partition attaches":     {func(r *Replica) { r.Troubled = 1 }, "cus---"},
-		"one is quarantined":       {func(r *Replica) { r.Troubled, r.Incomplete = 1, 1 }, "c-s---"},
+		"a partition attaches":     {func(r *Replica) { r.Offline = 1 }, "cus---"},
+		"one is quarantined":       {func(r *Replica) { r.Offline, r.Incomplete = 1, 1 }, "c-s---"},
 		"not on disk":              {func(r *Replica) { r.Checkpoint = 1 }, "cusvh-"},
 		"no follower":              {func(r *Replica) { r.Role = "candidate" }, "--s-hd"},
 	} {
@@ -80,13 +80,13 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// Node 2 would win each motive, with the fullest broker, the least lag and the most contacts.
+// Node 2 would win for each reason, with the fullest broker, the least lag and the most contacts.
 func TestSuccessor(t *testing.T) {
-	motives := []Motive{Yield, Leave, Move, Sounder, RightClock, Faster, BetterConnected, Preferred, Drain}
+	reasons := []TransferReason{Yield, Leave, Move, MoreCompleteReplicas, RightClock, Faster, BetterConnected, Preferred, Drain}
 	l := Leader{Replica{Applied: 1000, Incomplete: 1, Slow: true, Lag: 2 * time.Second}, 990}
 	for name, c := range map[string]struct {
 		spoil       func(*Candidate)
-		want, alone string // by motive: who leads, with node 3 and without it
+		want, alone string // by reason: who leads, with node 3 and without it
 	}{
 		"nothing":             {func(*Candidate) {}, "222222222", "222222222"},
 		"unreachable":         {func(c *Candidate) { c.Node = nil }, "333333333", "000000000"},
@@ -112,7 +112,7 @@ func TestSuccessor(t *testing.T) {
 		three := Candidate{3, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 999, RecentLag: time.Millisecond}, false, false, long, 4, long}
 		c.spoil(&two)
 		var got, alone []byte
-		for _, m := range motives {
+		for _, m := range reasons {
 			got = append(got, '0'+byte(Successor(m, l, []Candidate{three, two}, start)))
 			alone = append(alone, '0'+byte(Successor(m, l, []Candidate{two}, start)))
 		}

@@ -1,6 +1,6 @@
-// Package fitness says what a node is fit for, whether its broker has caught up, who leads next, and
-// which time a majority vouches for. It is pure: it judges what nodes have announced, at a time that the
-// caller gives.
+// Package fitness decides from the nodes' announcements (their periodic state reports) what each may do,
+// whether its broker has caught up, who leads next, and which time a majority agrees on. It is pure: the caller
+// gives the announcements and the time.
 package fitness
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Node is what a node announces of itself as a whole. A nil Node is one that is not heard of.
+// Node is what a node announces of itself as a whole. A nil Node is one without a valid announcement.
 type Node struct {
 	Stopping bool
 	Problem  string
@@ -27,9 +27,9 @@ type Level int
 
 const (
 	Unfit     Level = iota
-	Votes           // majorities count it
-	HasBroker       // copies count it
-	Leads           // it may be given a group
+	Votes           // it counts towards a Raft majority
+	HasBroker       // its broker counts as a replica
+	Leads           // it may be given leadership
 	Healthy         // it can take over anything
 )
 
@@ -60,7 +60,7 @@ func (n *Node) Is(least Level) bool {
 	return level >= least
 }
 
-// AheadOrBehind words the offset of a clock.
+// AheadOrBehind describes the offset of a clock for a message.
 func AheadOrBehind(off time.Duration) string {
 	const day = 24 * time.Hour
 	amount := off.Abs().Round(time.Second).String()

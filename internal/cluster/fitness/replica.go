@@ -22,7 +22,7 @@ const (
 	Late = 500 * time.Millisecond
 	// MaxRaftLag is how long after the leader a follower may apply an entry, and still keep up.
 	MaxRaftLag = time.Second
-	// maxFollowerLag is Kafka's replica.lag.time.max.ms. It is the lifetime of an announcement.
+	// maxFollowerLag corresponds to Kafka's replica.lag.time.max.ms. It equals the lifetime of an announcement.
 	maxFollowerLag = 1500 * time.Millisecond
 	// maxStandInLag is how old an entry may be that the broker lacks.
 	maxStandInLag = 3 * time.Second
@@ -42,11 +42,11 @@ type Replica struct {
 	Slow       bool
 	BackingOff bool // it led with a slow broker, and is not to lead again yet
 
-	Troubled   int // partitions that are not ready
-	Incomplete int // those of them that will not be soon
+	Offline    int // partitions that its broker cannot serve now
+	Incomplete int // those of them without a complete replica
 }
 
-// Leader is the node that compares others with itself.
+// Leader is the current leader, with which candidates are compared.
 type Leader struct {
 	Replica
 	// AppliedBefore is its applied index of MaxRaftLag ago.
@@ -65,8 +65,8 @@ func near(has, wanted uint64) bool { return has+FarBehind >= wanted }
 // entries that it has not received.
 func (r Replica) keepsUpWith(l Leader) bool { return r.Follows() && r.Applied >= l.AppliedBefore }
 
-// Current says whether a broker is so close behind that no client would notice if its node took the
-// group over. Few entries may be a long time.
+// Current says whether a broker is so close behind that no client would notice if its node took the group over.
+// Even a few entries may be old, so the lag in time counts too.
 func (r Replica) Current(l Leader) bool {
 	return r.CaughtUp(l.Applied) && r.keepsUpWith(l) && r.Incomplete == 0 && !r.Slow && !r.BackingOff && r.RecentLag < Late
 }
@@ -91,14 +91,14 @@ func (r Replica) StandIn(applied, leaderApplied uint64) error {
 func (r Replica) MayVote(mark, applied uint64) bool { return r.CaughtUp(applied) && r.Has(mark) }
 
 // Has says whether a broker has every entry up to index, in every partition.
-func (r Replica) Has(index uint64) bool { return r.Troubled == 0 && r.Broker >= index }
+func (r Replica) Has(index uint64) bool { return r.Offline == 0 && r.Broker >= index }
 
 // HasDurably is Has for a broker that also has on disk what its node's log no longer holds.
 func (r Replica) HasDurably(index uint64) bool { return r.Has(index) && r.Durable >= r.Checkpoint }
 
-// Progress is how closely another node's broker follows this node's state machine. Under constant load a
-// broker never has everything. It keeps up if it soon has what was applied a moment ago (Kafka:
-// Replica.lastCaughtUpTimeMs). The zero value stands before the first announcement.
+// Progress is how closely another node's broker follows this node's state machine. Under constant load a broker
+// never has everything. It keeps up if it soon has what was applied a moment ago (Kafka:
+// Replica.lastCaughtUpTimeMs). The zero value means that there was no announcement yet.
 type Progress struct {
 	applied  uint64 // by this node, when the last announcement arrived
 	at       time.Time

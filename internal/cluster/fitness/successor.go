@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// Motive is why a leader looks for a successor. The more urgent it is, the less it asks of one.
-type Motive int
+// TransferReason is why a leader looks for a successor. The more urgent the reason, the less is required of one.
+type TransferReason int
 
 const (
 	// Yield: the leader is a witness. Any other node is better: it coordinates even without its broker.
-	Yield Motive = iota
-	// Leave: the leader stops, leaves the cluster or has no broker, or an operator asks.
+	Yield TransferReason = iota
+	// Leave: the leader stops, leaves the cluster or has lost its broker, or an operator asks.
 	Leave
 	// Move: the group is placed on other nodes.
 	Move
-	// Sounder: the leader lacks complete copies of some partitions.
-	Sounder
+	// MoreCompleteReplicas: the leader lacks complete copies of some partitions.
+	MoreCompleteReplicas
 	// RightClock: the leader's clock is off.
 	RightClock
 	// Faster: the leader's broker is slow. Producers wait for that broker, and for no other.
@@ -51,15 +51,15 @@ type Candidate struct {
 	Replica Replica
 	Leaving bool      // it is leaving the cluster
 	Drained bool      // an operator wants it to lead nothing
-	UpSince time.Time // since when it has had its broker; zero if it has none
+	UpSince time.Time // since when its broker has been up; zero if it is down
 
 	Contacts          int
-	MoreContactsSince time.Time // than the leader; zero if it has not
+	MoreContactsSince time.Time // since when it reaches more peers than the leader; zero if it does not
 }
 
-// Successor returns the best of the candidates that the motive admits, 0 if there is none. Of equals it
-// returns the first.
-func Successor(m Motive, l Leader, candidates []Candidate, now time.Time) int32 {
+// Successor returns the best of the candidates that the reason admits, 0 if there is none. Of equals it returns
+// the first.
+func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time) int32 {
 	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c Candidate) bool { return !m.admits(c, l, now) })
 	if len(candidates) == 0 {
 		return 0
@@ -72,9 +72,9 @@ func Successor(m Motive, l Leader, candidates []Candidate, now time.Time) int32 
 }
 
 // admits lets a node whose clock is off lead only where partitions would otherwise not be served. No two
-// motives hand a group back and forth: none but the urgent ones goes to a node with more incomplete copies.
-// A drained node takes over only from a leader that Drain would not hand back to.
-func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
+// reasons hand a group back and forth: none but the urgent ones goes to a node with more incomplete copies. A
+// drained node takes over only from a leader that Drain would not hand back to.
+func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	if c.Drained && m > RightClock {
 		return false
 	}
@@ -87,7 +87,7 @@ func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
 		return c.Is(HasBroker) && r.Follows()
 	case Move:
 		return c.Is(HasBroker) && r.CaughtUp(l.Applied)
-	case Sounder:
+	case MoreCompleteReplicas:
 		return c.Is(HasBroker) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Incomplete < l.Incomplete
 	case RightClock, Drain:
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
@@ -104,8 +104,8 @@ func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
 	return false
 }
 
-// compare ranks by what the motive is about.
-func (m Motive) compare(a, b Candidate) int {
+// compare ranks two candidates by the measure that matters for the reason.
+func (m TransferReason) compare(a, b Candidate) int {
 	switch m {
 	case Faster:
 		return cmp.Compare(b.Replica.RecentLag, a.Replica.RecentLag)

@@ -87,8 +87,8 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	// Not the checkpoint's index: a leader's snapshot moves that beyond what the broker has.
 	rep.BrokerIndex, rep.DurableIndex = st.BrokerApplied, st.DurableIndex
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
-	rep.addTroubled(st.Troubled, c.cfg.Broker())
-	rep.Settled = c.countSettled(g, st.Troubled)
+	rep.addOffline(st.Troubled, c.cfg.Broker())
+	rep.WrittenOff = c.countWrittenOff(g, st.Troubled)
 	l := g.Leading.Get()
 	if delay := g.BrokerDelay(); l != nil && delay >= fitness.Late {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
@@ -209,7 +209,7 @@ func (c *Monitor) send(ctx context.Context, peer int32, mail <-chan []byte) {
 	}
 }
 
-// handleAnnouncement answers transport.MethodAnnounce.
+// handleAnnouncement serves transport.MethodAnnounce.
 func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 	a, err := ParseAnnouncement(payload, from.NodeID, len(c.node.Groups()))
 	if err != nil {

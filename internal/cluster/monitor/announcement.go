@@ -22,7 +22,7 @@ type BrokerReport struct {
 	Kind  string    `json:"kind,omitempty"`
 	// Witness: the node has no broker by design. It is never up.
 	Witness bool `json:"witness,omitempty"`
-	// Authorizer is what the broker last said of itself, nil if it has not.
+	// Authorizer says whether the broker has one, nil if that is not known yet.
 	Authorizer *bool `json:"authorizer,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
@@ -53,26 +53,26 @@ type GroupReport struct {
 	DurableIndex uint64 `json:"trusted"` // the broker holds every entry up to this one on disk
 	LagReport
 	Pace PaceReport     `json:"-"` // see wireGroupReport
-	Log  GroupLogReport `json:"-"` // the same
+	Log  GroupLogReport `json:"-"` // see wireGroupReport
 	// NotReady are the partitions that this leader cannot serve.
 	NotReady    []fsm.TP `json:"not_ready,omitempty"`
 	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
-	// QuarantinedCount is not bounded by maxTroubled. A node knows only its own.
+	// QuarantinedCount is not bounded by maxOffline. A node knows only its own.
 	QuarantinedCount int `json:"-"`
 	// Incomplete counts the partitions without a complete copy on the node's broker: quarantined,
 	// being rebuilt, or not completely copied.
 	Incomplete int `json:"unsound,omitempty"`
-	// Settled counts those of them whose loss is accepted, or that lack nothing that was acknowledged.
-	Settled int `json:"settled_partitions,omitempty"`
+	// WrittenOff counts the incomplete partitions whose loss is accepted, or that lack nothing that was acknowledged.
+	WrittenOff int `json:"settled_partitions,omitempty"`
 	// ReconciledIndex: when this leader had read the catalog up to this index, the group's
 	// configuration needed no change.
 	ReconciledIndex uint64 `json:"settled,omitempty"`
 	// Servers are the nodes in the group's configuration, as its leader reports them: true for
 	// a voter.
 	Servers map[int32]bool `json:"servers,omitempty"`
-	// Troubled are partitions that are not ready, at most maxTroubled.
+	// Troubled are partitions that the node's broker cannot serve now, at most maxOffline.
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
-	// Stuck is the first partition that keeps failing to open or to attach: "topic/partition: reason".
+	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
 }
 
@@ -88,12 +88,11 @@ type LagReport struct {
 	QueuedBatches int64 `json:"queued_batches"`
 }
 
-// maxTroubled bounds the partitions in trouble that an announcement lists: it is sent four
-// times a second.
-const maxTroubled = 32
+// maxOffline bounds the offline partitions that an announcement lists: it is sent four times a second.
+const maxOffline = 32
 
-// incomplete says that a partition in this state has no complete copy on its broker, and will not
-// have one soon. A partition that is attaching will, unless it is stuck.
+// incomplete says that a partition in this state has no complete copy on its broker, and will not have one
+// soon. A partition that is connecting will, unless it is stuck.
 func incomplete(s apply.State) bool {
 	return s == apply.StateQuarantined || s == apply.StateRebuilding || s == apply.StateCopying
 }
@@ -101,8 +100,8 @@ func incomplete(s apply.State) bool {
 // How long a partition may stay in these states while its broker is up. After that it counts as
 // incomplete, and leadership goes to another node.
 const (
-	maxOpening   = 10 * time.Second // the broker refuses the topic, such as for a colliding name
-	maxAttaching = 30 * time.Second // the broker answers probes, but other requests hang or fail
+	maxOpening    = 10 * time.Second // the broker refuses the topic, such as for a colliding name
+	maxConnecting = 30 * time.Second // the broker responds to health checks, but other requests hang or fail
 	// maxCreating replaces maxOpening while nothing has failed. A slow broker needs long for many
 	// partitions, and the group's other partitions gain nothing if leadership moves for that.
 	maxCreating = 2 * time.Minute
@@ -113,10 +112,10 @@ func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
 	if state == apply.StateOpening && p.Reason == "" {
 		return b.Up && waited > maxCreating
 	}
-	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxAttaching)
+	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxConnecting)
 }
 
-// Announcement is what a node regularly sends to all other nodes.
+// Announcement is the report on its state that a node sends to all others, four times a second.
 type Announcement struct {
 	Node int32 `json:"node"`
 	// Process is random for each process; Number counts its announcements. Of two announcements
@@ -194,8 +193,8 @@ func (a *Announcement) check(from int32, groups int) error {
 	return nil
 }
 
-// addTroubled adds the partitions in trouble, the worst first.
-func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport) {
+// addOffline adds the offline partitions, the worst first.
+func (rep *GroupReport) addOffline(all []apply.PartitionStatus, b BrokerReport) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b apply.PartitionStatus) int {
 		bad := func(s string) int {
@@ -218,7 +217,7 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 		if quarantined {
 			rep.QuarantinedCount++
 		}
-		if len(rep.Troubled) == maxTroubled {
+		if len(rep.Troubled) == maxOffline {
 			continue
 		}
 		rep.Troubled = append(rep.Troubled, *p)
@@ -228,7 +227,7 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 	}
 }
 
-// troubled says whether the report lists a partition as in trouble.
-func (rep *GroupReport) troubled(tp fsm.TP) bool {
+// offline says whether the report lists a partition as offline.
+func (rep *GroupReport) offline(tp fsm.TP) bool {
 	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
 }

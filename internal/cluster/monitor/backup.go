@@ -21,15 +21,15 @@ type BackupReport struct {
 	Problem   string `json:"problem,omitempty"`   // of the last point
 	Undeleted string `json:"undeleted,omitempty"` // why old generations stay
 
-	// Key names the key that encrypts. A build that announces none takes no turns.
+	// Key names the key that encrypts. A build that announces none never hands the upload over.
 	Key string `json:"key,omitempty"`
 	// Turn grows when the node gives up on the store. Unreached says why it could not upload now.
 	Turn      int64  `json:"turn,omitempty"`
 	Unreached string `json:"unreached,omitempty"`
-	// Point is the last complete one. Unsound says that the store has since lost some of it.
+	// Point is the last complete one. Incomplete says that the store has since lost some of it.
 	Point   string `json:"point,omitempty"`
 	Unsound bool   `json:"unsound,omitempty"`
-	// ProvenMs is when the newest point was last read back. Unproven says why that stands still.
+	// ProvenMs is when the newest point was last read back. Unverified says why verification makes no progress.
 	ProvenMs int64    `json:"proven_ms,omitempty"`
 	Unproven string   `json:"unproven,omitempty"`
 	Damage   []string `json:"damage,omitempty"`   // of each damaged generation
@@ -59,7 +59,7 @@ func (c *Monitor) BackupReports() map[int32]BackupReport {
 	return reports
 }
 
-// Uploader returns the node that takes the points, 0 if there is none: of those that gave up longest ago, the
+// Uploader returns the node that uploads the backup, 0 if there is none: of those that gave up longest ago, the
 // one with the lowest id. An older build looks only at the ids, so it never stands in for another node.
 func Uploader(reports map[int32]BackupReport) (uploader int32) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {

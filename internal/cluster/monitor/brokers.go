@@ -22,8 +22,8 @@ func metadataVersion(announced map[int32]*Announcement) (lowest int16) {
 	return lowest
 }
 
-// Authorizers reports whether the broker of any other node has an authorizer, and whether any has
-// none, by the nodes that are heard of.
+// Authorizers reports whether the broker of any other node has an authorizer, and whether any has none, by the
+// valid announcements.
 func (c *Monitor) Authorizers() (with, without bool) {
 	for id, a := range c.Announcements() {
 		if has := a.Broker.Authorizer; has != nil && id != c.cfg.Self {

@@ -34,8 +34,8 @@ func (r ClockReport) Off() time.Duration {
 }
 
 const (
-	// An older build tells its time only when it is asked whether it reaches this node. That makes it
-	// dial, so it is asked rarely, and this node counts on from its answer.
+	// An older build reports its time only in the response to transport.MethodReach. That makes it dial, so it
+	// is asked rarely, and this node extrapolates.
 	askClockEvery = 5 * time.Minute
 	askClockAgain = time.Second
 )
@@ -48,7 +48,7 @@ type clocks struct {
 	asked map[int32]askedClock
 }
 
-// askedClock is what the clock of an older build's process showed, at the latest, when its answer arrived.
+// askedClock is what the clock of an older build's process showed, at the latest, when its response arrived.
 type askedClock struct {
 	process string
 	wallMs  int64
@@ -137,9 +137,9 @@ func (c *Monitor) NowMs() int64 {
 	// A process that has just started may lead before its next announcement.
 	if _, known := judged.DeleteByMs(); !known || !judged.Holds(wallMs, time.Now()) {
 		again, wallMs := c.judgeClock()
-		return again.StampMs(wallMs)
+		return again.TimestampMs(wallMs)
 	}
-	return judged.StampMs(wallMs)
+	return judged.TimestampMs(wallMs)
 }
 
 // askClocks keeps the clocks of nodes that announce none, until the context ends.
@@ -152,13 +152,13 @@ func (c *Monitor) askClocks(ctx context.Context) {
 			if id == c.cfg.Self || a.Clock.WallMs != 0 || last.process == a.Process && time.Since(last.at) < askClockEvery {
 				continue
 			}
-			answer, err := c.askReach(ctx, id)
+			response, err := c.askReach(ctx, id)
 			if err != nil {
 				c.log.Debug("a node of an older version does not tell its time", "node", id, "error", err)
 				continue
 			}
 			c.clocks.mu.Lock()
-			c.clocks.asked[id] = askedClock{a.Process, time.Unix(0, answer.Sent).UnixMilli(), time.Now()}
+			c.clocks.asked[id] = askedClock{a.Process, time.Unix(0, response.Sent).UnixMilli(), time.Now()}
 			c.clocks.mu.Unlock()
 		}
 	}

@@ -29,7 +29,7 @@ func wrongClockOf(t *testing.T, node int32) (*clustertest.Rig, *atomic.Int64) {
 // isNow says whether a time is the right one, and not that of a clock that is hours off.
 func isNow(ms int64) bool { return time.Since(time.UnixMilli(ms)).Abs() < time.Hour }
 
-// A node whose clock jumps neither deletes nor stamps by it, hands over, and is named. It leads again when
+// A node whose clock jumps neither deletes nor sets timestamps by it, hands over, and is named. It leads again when
 // its clock is right.
 func TestANodeWhoseClockIsOff(t *testing.T) {
 	t.Parallel()

@@ -26,7 +26,7 @@ func (c *Monitor) hearsMajority(known map[int32]*Announcement) bool {
 	return 2*heard > len(voters)
 }
 
-// contact judges what this node can know. catalogLeader is the one that clients are told.
+// contact says how well this node is connected to the cluster. catalogLeader is the one that Metadata names.
 func (c *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) proxy.Contact {
 	switch {
 	case !c.hearsMajority(known):
@@ -57,17 +57,17 @@ func (c *Monitor) pointToOthers(nodes []proxy.Node, last, known map[int32]*Annou
 // formerLeader returns the node that led a group when this node last heard of it, -1 if that
 // node is known not to lead any more.
 func (c *Monitor) formerLeader(g *raftnode.Group, last, known map[int32]*Announcement) (int32, *GroupReport) {
-	leader, said := AnnouncedLeader(g.ID, last)
-	if leader < 0 || leader == c.cfg.Self || known[leader] != nil || c.Gone(leader) || outdatedTerm(g, said) {
+	leader, report := AnnouncedLeader(g.ID, last)
+	if leader < 0 || leader == c.cfg.Self || known[leader] != nil || c.Gone(leader) || outdatedTerm(g, report) {
 		return -1, nil
 	}
-	return leader, said
+	return leader, report
 }
 
 // outdatedTerm says whether this node has seen a later term than that of a report.
-func outdatedTerm(g *raftnode.Group, said *GroupReport) bool {
+func outdatedTerm(g *raftnode.Group, report *GroupReport) bool {
 	r := g.Raft()
-	return r != nil && r.CurrentTerm() > said.Term
+	return r != nil && r.CurrentTerm() > report.Term
 }
 
 // inSync returns those of ids that are in-sync replicas of a group: their broker is up, and the

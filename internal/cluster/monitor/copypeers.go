@@ -10,9 +10,8 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// Complete returns the other nodes that may have all of a partition: healthy, and not in
-// trouble with it. Followers come first, because they have less to do. Any goroutine. It
-// implements apply.Peers, with Call.
+// Complete returns the other nodes that may have all of a partition: healthy, and with the partition online.
+// Followers come first, because they have less to do. Any goroutine. It implements apply.Peers, with Call.
 func (c *Monitor) Complete(tp fsm.TP) []int32 {
 	g := c.GroupOf(tp.Topic, tp.Partition)
 	if g == nil {
@@ -22,7 +21,7 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 	var followers, leaders []int32
 	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
 		switch rep := &announced[id].Groups[g.ID]; {
-		case !HasBroker(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
+		case !HasBroker(announced[id]), rep.Role == RoleAway, rep.offline(tp), slices.Contains(rep.NotReady, tp):
 		case rep.Leading:
 			leaders = append(leaders, id)
 		default:
@@ -43,10 +42,10 @@ func (c *Monitor) BeingCopied(tp fsm.TP) bool {
 	return false
 }
 
-// mayCopy counts any copy if the report cannot name all partitions in trouble.
+// mayCopy counts any copy if the report cannot name all offline partitions.
 func (rep *GroupReport) mayCopy(tp fsm.TP) bool {
 	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
-		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Troubled) == maxTroubled)
+		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Troubled) == maxOffline)
 	})
 }
 

@@ -16,7 +16,7 @@ func TestSlowCreationIsNotIncomplete(t *testing.T) {
 	}{{40 * time.Second, "", 0}, {40 * time.Second, "refused", 1}, {time.Hour, "", 1}} {
 		var rep GroupReport
 		since := time.Now().Add(-c.waited)
-		rep.addTroubled([]apply.PartitionStatus{{State: string(apply.StateOpening), Reason: c.reason, Since: since}}, BrokerReport{Up: true, Since: since})
+		rep.addOffline([]apply.PartitionStatus{{State: string(apply.StateOpening), Reason: c.reason, Since: since}}, BrokerReport{Up: true, Since: since})
 		if rep.Incomplete != c.incomplete {
 			t.Errorf("%+v: %d incomplete", c, rep.Incomplete)
 		}

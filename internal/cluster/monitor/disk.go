@@ -3,7 +3,7 @@ package monitor
 import "lockstep/internal/cluster/diskspace"
 
 // disksFull reports whether at least half of a group's running brokers are low on space. One of three stops
-// nobody. A broker that does not tell counts as one with room, and that of a learner not at all.
+// nobody. A broker that does not report its space counts as one with room, and that of a learner not at all.
 func disksFull(group uint32, announced map[int32]*Announcement) bool {
 	var leader GroupReport
 	for _, a := range announced {

@@ -12,7 +12,7 @@ import (
 
 const (
 	AnnouncementTTL = announcementTTL
-	MaxTroubled     = maxTroubled
+	MaxOffline      = maxOffline
 	ReachTimeout    = reachTimeout
 )
 

@@ -77,8 +77,8 @@ func MajorityCoordinates(n *raftnode.Node, announced map[int32]*Announcement) bo
 	return 2*up > len(voters)
 }
 
-// outdatedForTransactions returns what clients are told below fsm.TransactionLevel: the node that holds the
-// level back. Without one it is about to rise, and clients shall try again.
+// outdatedForTransactions returns what clients get as the error below fsm.TransactionLevel: the node that holds
+// the level back. Without one it is about to rise, and clients shall try again.
 func outdatedForTransactions(announced map[int32]*Announcement) string {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if a := announced[id]; a.FeatureLevel < fsm.TransactionLevel {

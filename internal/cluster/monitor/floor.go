@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// In a cluster with a witness, nodes announce their checkpoints, and what they know of the others'.
-// So a node learns the floor from any peer, also while the node that holds it down is away.
+// In a cluster with a witness, no log is trimmed above the floor: the lowest checkpoint. Nodes announce all
+// checkpoints that they know, so a node learns the floor from any peer, also while the lowest node is away.
 
 // growthWindow is the time over which the growth of a log is averaged.
 const growthWindow = time.Minute
@@ -48,24 +48,24 @@ func (c *Monitor) moveFloors() {
 	_, leader := AnnouncedLeader(fsm.CatalogGroup, c.Known())
 	current := leader != nil && c.node.Catalog().Log().Applied().Get() >= leader.AppliedIndex
 	for _, g := range groups {
-		heard, limit := make(map[int32]uint64), g.OwnLogLimit()
+		reported, limit := make(map[int32]uint64), g.OwnLogLimit()
 		voters := g.Voters()
 		for id, a := range last {
 			rep := &a.Groups[g.ID]
-			heard[id] = max(heard[id], rep.DurableIndex) // all that an older build tells
+			reported[id] = max(reported[id], rep.DurableIndex) // all that an older build reports
 			f := rep.Log.Floor
 			if f == nil {
 				continue
 			}
-			heard[id] = max(heard[id], f.Checkpoint)
+			reported[id] = max(reported[id], f.Checkpoint)
 			for other, index := range f.Checkpoints {
-				heard[other] = max(heard[other], index)
+				reported[other] = max(reported[other], index)
 			}
 			if f.OwnLimitBytes > 0 && slices.Contains(voters, id) {
 				limit = min(limit, f.OwnLimitBytes)
 			}
 		}
-		g.NoteCheckpoints(heard, limit, current)
+		g.NoteCheckpoints(reported, limit, current)
 	}
 }
 

@@ -36,10 +36,10 @@ func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
 		return false
 	}
 	rep := &a.Groups[group]
-	if len(rep.Troubled) >= maxTroubled {
+	if len(rep.Troubled) >= maxOffline {
 		return false // the list is full, so the partition may be missing from it
 	}
-	return rep.Role != RoleAway && !rep.troubled(fsm.TP{Topic: p.Topic, Partition: p.Partition})
+	return rep.Role != RoleAway && !rep.offline(fsm.TP{Topic: p.Topic, Partition: p.Partition})
 }
 
 // appliedIndexes returns this node's applied index of every group.

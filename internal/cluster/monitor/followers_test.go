@@ -69,7 +69,7 @@ func TestOthersDurable(t *testing.T) {
 		"it stops":           func(a *Announcement) { a.Stopping = true },
 		"it has a problem":   func(a *Announcement) { a.Problem = "a wiped disk" },
 		"it lacks a partition": func(a *Announcement) {
-			a.Groups[1].addTroubled([]apply.PartitionStatus{{State: string(apply.StateCopying)}}, BrokerReport{Up: true})
+			a.Groups[1].addOffline([]apply.PartitionStatus{{State: string(apply.StateCopying)}}, BrokerReport{Up: true})
 		},
 	} {
 		if say(3, 100, edit); c.othersDurable([]int32{1, 2, 3}, 1, 50) {

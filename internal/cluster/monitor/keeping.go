@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Keeping are a node's settings by which the catalog's leader deletes state for all.
+// Keeping are a node's settings by which the catalog's leader expires consumer offsets and transactional ids.
 type Keeping struct {
 	Offsets          time.Duration `json:"offsets"`           // groups.offsets_retention
 	TransactionalIDs int32         `json:"transactional_ids"` // transactions.max_ids
@@ -15,8 +15,8 @@ type Keeping struct {
 // keepEverything stands for a node whose settings are not known. Sums with it do not overflow.
 var keepEverything = Keeping{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.MaxInt32}
 
-// Keeping returns this node's settings, raised to what a majority of the catalog's voters allows. So one
-// node's file deletes nothing early. Any goroutine.
+// Keeping returns this node's settings, raised to what a majority of the catalog's voters allows. So one node's
+// config file deletes nothing early. Any goroutine.
 func (c *Monitor) Keeping() Keeping {
 	announced := c.Announcements()
 	offsets, ids := []time.Duration{}, []int32{}

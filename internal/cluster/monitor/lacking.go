@@ -18,7 +18,7 @@ type lack struct {
 	tp    fsm.TP // zero: too many to list, so it may be any
 }
 
-// noteLacks reads them from the nodes' last announcements: one that goes away does not get well by that.
+// noteLacks reads them from the nodes' last announcements: a replica stays incomplete when its node goes away.
 func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 	copiesCount := f.witness || len(f.replicas) <= 2
 	for _, id := range f.replicas {
@@ -38,7 +38,7 @@ func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 					found = append(found, lack{id, uint32(g), fsm.TP{Topic: p.TopicID, Partition: p.Partition}})
 				}
 			}
-			if listed == maxTroubled && rep.Incomplete > listed && len(found) > 0 {
+			if listed == maxOffline && rep.Incomplete > listed && len(found) > 0 {
 				found = []lack{{node: id, group: uint32(g)}}
 			}
 			f.lacks = append(f.lacks, found...)

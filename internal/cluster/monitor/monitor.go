@@ -47,11 +47,11 @@ type Config struct {
 	Keeping  Keeping
 	Settings string
 
-	// Surveys says that the nodes ask their brokers for topics from before Lockstep.
+	// Surveys says that a new cluster lists the topics that its brokers had before Lockstep.
 	Surveys bool
 
-	// Lease is raft.leader_lease_timeout. If this process stood still for half of it, its
-	// leaderships must be confirmed before it serves them.
+	// Lease is raft.leader_lease_timeout. If this process was suspended for half of it, its leaderships must be
+	// confirmed before it serves them.
 	Lease time.Duration
 
 	// UnreachableAfter is how long a node's broker may be down before clients no longer see
@@ -81,8 +81,8 @@ type Changes interface {
 	ReconciledIndex(group uint32) uint64
 }
 
-// Monitor knows which nodes are up and which of them lead. It announces this node to the
-// others, collects their announcements, and publishes what clients are told.
+// Monitor knows which nodes are up and which of them lead. It announces this node to the others, collects their
+// announcements, and publishes the view from which clients get their Metadata.
 type Monitor struct {
 	cfg     Config
 	log     hclog.Logger

@@ -17,23 +17,23 @@ import (
 const upgradeWays = "either stop all nodes and start them all with the new build, " +
 	"or upgrade node by node to release 0.1.0 (build 5ecf3f4) first, and then to the new build"
 
-// outdatedNodes remembers which processes of such builds were told.
+// outdatedNodes remembers which processes of such builds were sent the reason.
 type outdatedNodes struct {
-	mu   sync.Mutex
-	told map[int32]string // the process, by node
+	mu       sync.Mutex
+	notified map[int32]string // the process, by node
 }
 
 // isNews says whether the process of an announcement is seen for the first time.
 func (o *outdatedNodes) isNews(a *Announcement) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if process, ok := o.told[a.Node]; ok && process == a.Process {
+	if process, ok := o.notified[a.Node]; ok && process == a.Process {
 		return false
 	}
-	if o.told == nil {
-		o.told = make(map[int32]string)
+	if o.notified == nil {
+		o.notified = make(map[int32]string)
 	}
-	o.told[a.Node] = a.Process
+	o.notified[a.Node] = a.Process
 	return true
 }
 

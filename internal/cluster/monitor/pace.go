@@ -31,7 +31,7 @@ type PaceReport struct {
 	Slow         bool    `json:"slow,omitempty"`
 	RecentlyLate bool    `json:"unsteady,omitempty"`
 	BackingOff   bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
-	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
+	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, decaying by peakHalfLife
 
 	// AppliedBefore is the node's applied index of fitness.MaxRaftLag ago. A node knows only its own.
 	AppliedBefore uint64 `json:"-"`
@@ -90,8 +90,8 @@ func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 	return out
 }
 
-// waitsForAPartition reports whether a partition in trouble may be the cause of a lag. One in
-// quarantine gets no batches.
+// waitsForAPartition reports whether an offline partition may be the cause of a lag. One in quarantine gets no
+// batches.
 func (rep *GroupReport) waitsForAPartition() bool {
 	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
 		return apply.State(p.State) != apply.StateQuarantined && apply.State(p.State) != apply.StateRebuilding

@@ -37,8 +37,8 @@ func FuzzAnnouncements(f *testing.F) {
 		Broker: func() monitor.BrokerReport { return monitor.BrokerReport{Up: true} }}, n, clustertest.NewApplier(n))
 	c.SetChanges(c.Controller)
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		if answer, err := c.HandleAnnouncement(t.Context(), transport.Hello{NodeID: 2, Incarnation: "x"}, payload); err != nil && answer != nil {
-			t.Errorf("an answer and an error: %q, %v", answer, err)
+		if response, err := c.HandleAnnouncement(t.Context(), transport.Hello{NodeID: 2, Incarnation: "x"}, payload); err != nil && response != nil {
+			t.Errorf("an answer and an error: %q, %v", response, err)
 		}
 		for id, a := range c.Announcements() {
 			if id != a.Node || id != 2 || len(a.Groups) != clustertest.Groups {

@@ -29,8 +29,8 @@ func (c *Monitor) awayFrom(g *raftnode.Group, announced map[int32]*Announcement)
 	if g.Leading.Get() != nil {
 		return false
 	}
-	if _, said := AnnouncedLeader(g.ID, announced); said != nil && len(said.Servers) > 0 {
-		_, in := said.Servers[c.cfg.Self]
+	if _, report := AnnouncedLeader(g.ID, announced); report != nil && len(report.Servers) > 0 {
+		_, in := report.Servers[c.cfg.Self]
 		return !in
 	}
 	return !slices.ContainsFunc(g.Servers(), func(s raftnode.Server) bool { return s.Node == c.cfg.Self })
@@ -38,25 +38,25 @@ func (c *Monitor) awayFrom(g *raftnode.Group, announced map[int32]*Announcement)
 
 // AnnouncedLeader returns the node that announces itself as leader with the highest term, -1 if
 // none does.
-func AnnouncedLeader(group uint32, announced map[int32]*Announcement) (leader int32, said *GroupReport) {
+func AnnouncedLeader(group uint32, announced map[int32]*Announcement) (leader int32, report *GroupReport) {
 	leader = -1
 	for id, a := range announced {
 		if a.Stopping || int(group) >= len(a.Groups) {
 			continue
 		}
-		if rep := &a.Groups[group]; rep.Leading && (said == nil || rep.Term > said.Term) {
-			leader, said = id, rep
+		if rep := &a.Groups[group]; rep.Leading && (report == nil || rep.Term > report.Term) {
+			leader, report = id, rep
 		}
 	}
-	return leader, said
+	return leader, report
 }
 
 // PlacedReplicas returns the nodes among shown that hold a group: the voters that its leader
 // reports or, without a report, the placed nodes.
-func PlacedReplicas(p *fsm.Placement, said *GroupReport, shown []int32) []int32 {
+func PlacedReplicas(p *fsm.Placement, report *GroupReport, shown []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(shown), func(id int32) bool {
-		if said != nil && len(said.Servers) > 0 {
-			return !said.Servers[id]
+		if report != nil && len(report.Servers) > 0 {
+			return !report.Servers[id]
 		}
 		return !p.Includes(id)
 	})

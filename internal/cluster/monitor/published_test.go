@@ -44,7 +44,7 @@ func TestCatalogMark(t *testing.T) {
 	at := func(term, applied uint64) *GroupReport { return &GroupReport{Term: term, AppliedIndex: applied} }
 	for i, step := range []struct {
 		leader  int32
-		said    *GroupReport
+		report  *GroupReport
 		applied uint64
 		want    bool
 	}{
@@ -57,7 +57,7 @@ func TestCatalogMark(t *testing.T) {
 		{-1, nil, 80, false},
 		{2, at(6, 90), 80, false}, // the announcements had expired, so the catalog may have changed
 	} {
-		if got := m.reached(step.leader, step.said, step.applied); got != step.want {
+		if got := m.reached(step.leader, step.report, step.applied); got != step.want {
 			t.Errorf("step %d: %v, want %v", i, got, step.want)
 		}
 	}

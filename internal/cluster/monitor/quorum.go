@@ -11,20 +11,20 @@ import (
 // Quorum implements proxy.Cluster. It is made from the nodes' announcements.
 func (c *Monitor) Quorum() proxy.Quorum {
 	announced := c.Announcements()
-	leader, said := AnnouncedLeader(fsm.CatalogGroup, announced)
+	leader, report := AnnouncedLeader(fsm.CatalogGroup, announced)
 	q := proxy.Quorum{Leader: leader}
-	if said == nil {
+	if report == nil {
 		return q
 	}
-	q.Term, q.Commit = said.Term, said.CommitIndex
+	q.Term, q.Commit = report.Term, report.CommitIndex
 	last := c.store.latest()
-	for _, id := range slices.Sorted(maps.Keys(said.Servers)) {
+	for _, id := range slices.Sorted(maps.Keys(report.Servers)) {
 		m := proxy.QuorumMember{Node: id}
 		if a := last[id]; a != nil && int(fsm.CatalogGroup) < len(a.Groups) {
 			m.Commit, m.Heard = a.Groups[fsm.CatalogGroup].CommitIndex, a.receivedAt
-			m.CaughtUp = m.Commit >= said.CommitIndex
+			m.CaughtUp = m.Commit >= report.CommitIndex
 		}
-		if said.Servers[id] {
+		if report.Servers[id] {
 			q.Voters = append(q.Voters, m)
 		} else {
 			q.Observers = append(q.Observers, m)

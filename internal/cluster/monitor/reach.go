@@ -18,17 +18,16 @@ const (
 	reachTimeout = 4 * time.Second
 )
 
-// reachAnswer is the answer to transport.MethodReach. A node only dials addresses that its own catalog
+// reachResponse is the response to transport.MethodReach. A node only dials addresses that its own catalog
 // has for the asking node: no peer can make it connect elsewhere.
-type reachAnswer struct {
+type reachResponse struct {
 	Dialed map[string]string `json:"dialed"` // by address: empty if reached, else the error
-	// Received and Sent are the times of the question and the answer, in nanoseconds since
-	// 1970.
+	// Received and Sent are the times of the request and the response, in nanoseconds since 1970.
 	Received int64 `json:"came"`
 	Sent     int64 `json:"went"`
 }
 
-// PeerReach is another node's answer about this one.
+// PeerReach is another node's response about this one.
 type PeerReach struct {
 	Error  string            `json:"error,omitempty"` // why the node could not be asked
 	Dialed map[string]string `json:"dialed,omitempty"`
@@ -59,15 +58,15 @@ func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 	return PeerReach{Dialed: a.Dialed, Clock: (came + went) / 2, Within: ((came - went) / 2).Abs()}
 }
 
-func (c *Monitor) askReach(ctx context.Context, id int32) (a reachAnswer, err error) {
+func (c *Monitor) askReach(ctx context.Context, id int32) (a reachResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	return peercall.Ask[reachAnswer](ctx, c.node, id, transport.MethodReach, peercall.None{})
+	return peercall.Ask[reachResponse](ctx, c.node, id, transport.MethodReach, peercall.None{})
 }
 
-// handleReach answers transport.MethodReach.
-func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachAnswer, error) {
-	a := reachAnswer{Received: c.suspension.now().UnixNano()}
+// handleReach serves transport.MethodReach.
+func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachResponse, error) {
+	a := reachResponse{Received: c.suspension.now().UnixNano()}
 	addrs := []string{c.node.Address(from.NodeID)}
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		if n := g.Catalog.Nodes[from.NodeID]; n != nil {

@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy"
 )
 
-// Consumers are sent to another node of their rack as long as its broker is up, has a sound
+// Consumers are sent to another node of their rack as long as its broker is up, has a complete
 // copy and keeps up.
 func TestReadReplicas(t *testing.T) {
 	t.Parallel()
@@ -80,7 +80,7 @@ func TestReadReplicas(t *testing.T) {
 		if !follower.Cluster.Follows(here[0]) || follower.Cluster.Follows(proxy.TopicPartition{Topic: topic.ID, Partition: 1}) {
 			t.Error("a follower serves the quarantined partition, or not the other")
 		}
-		many := make([]apply.PartitionStatus, monitor.MaxTroubled+1)
+		many := make([]apply.PartitionStatus, monitor.MaxOffline+1)
 		for i := range many {
 			many[i] = apply.PartitionStatus{TopicID: 1000, Partition: int32(i), State: string(apply.StateCopying)}
 		}

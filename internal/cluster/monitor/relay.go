@@ -33,8 +33,8 @@ func (c *Monitor) missedPeers(announced map[int32]*Announcement) []int32 {
 	})
 }
 
-// relay returns the response to an announcement. It has only what this node heard itself, so
-// nothing goes round in circles. That includes its own: the sender may take no connections.
+// relay returns the response to an announcement. It has only what this node received directly, so nothing goes
+// round in circles. That includes its own: the sender may take no connections.
 func (c *Monitor) relay(to *Announcement) ([]byte, error) {
 	var out []relayedAnnouncement
 	for id, a := range c.Announcements() {
@@ -51,8 +51,8 @@ func (c *Monitor) relay(to *Announcement) ([]byte, error) {
 // takeRelayed stores the announcements in a peer's response. Their age counts from the time of
 // asking, so that none outlives the original.
 func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
-	strangers := c.node.Strangers()
-	if len(response) == 0 || strangers[from] != "" {
+	rejectedPeers := c.node.Strangers()
+	if len(response) == 0 || rejectedPeers[from] != "" {
 		return nil
 	}
 	var all []relayedAnnouncement
@@ -62,7 +62,7 @@ func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) erro
 	others := raftnode.Without(c.node.Peers(), c.cfg.Self)
 	for _, r := range all {
 		a := r.Announcement
-		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || strangers[a.Node] != "" {
+		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || rejectedPeers[a.Node] != "" {
 			continue
 		}
 		if err := a.check(a.Node, len(c.node.Groups())); err != nil {

@@ -28,8 +28,8 @@ func (c *Monitor) LastReplicas() (all []LastReplica) {
 	return all
 }
 
-func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStatus) (all []LastReplica) {
-	for _, p := range troubled {
+func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatus) (all []LastReplica) {
+	for _, p := range offline {
 		left, tp := p.Salvage, fsm.TP{Topic: p.TopicID, Partition: p.Partition}
 		if left == nil {
 			continue
@@ -45,7 +45,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStat
 		}
 		l, accepted := c.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Node == r.Node && l.From <= r.From && l.To >= r.To
-		// A leader acknowledges only what its broker has, and its predecessors only what it inherited.
+		// A leader acknowledges only what its broker has, and earlier leaders only offsets below Required.
 		term := g.Leading.Get()
 		r.Unacknowledged = r.NeedsBroker && term != nil && term.Required[tp] <= r.From && !left.Short
 		all = append(all, r)
@@ -53,9 +53,9 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStat
 	return all
 }
 
-// countSettled counts the incomplete partitions that need nothing from another node or from the Raft log.
-func (c *Monitor) countSettled(g *raftnode.Group, troubled []apply.PartitionStatus) (n int) {
-	for _, r := range c.lastReplicas(g, troubled) {
+// countWrittenOff counts the incomplete partitions that need nothing from another node or from the Raft log.
+func (c *Monitor) countWrittenOff(g *raftnode.Group, offline []apply.PartitionStatus) (n int) {
+	for _, r := range c.lastReplicas(g, offline) {
 		if r.Accepted || r.Unacknowledged {
 			n++
 		}
@@ -63,19 +63,19 @@ func (c *Monitor) countSettled(g *raftnode.Group, troubled []apply.PartitionStat
 	return n
 }
 
-// OnlySettled says whether a node has incomplete partitions, and all of them are settled. a may be nil.
-func (a *Announcement) OnlySettled() bool {
+// OnlyWrittenOff says whether a node has incomplete partitions, and all of them are written off. a may be nil.
+func (a *Announcement) OnlyWrittenOff() bool {
 	if !HasBroker(a) {
 		return false
 	}
-	settled := 0
+	writtenOff := 0
 	for i := range a.Groups {
-		if a.Groups[i].Incomplete > a.Groups[i].Settled {
+		if a.Groups[i].Incomplete > a.Groups[i].WrittenOff {
 			return false
 		}
-		settled += a.Groups[i].Settled
+		writtenOff += a.Groups[i].WrittenOff
 	}
-	return settled > 0
+	return writtenOff > 0
 }
 
 // Lacks says whether a node announces that it has no complete replica of a partition of a group.
@@ -86,5 +86,5 @@ func (a *Announcement) Lacks(group uint32, tp fsm.TP) bool {
 			return incomplete(apply.State(p.State))
 		}
 	}
-	return a.IsWitness() || rep.Role == RoleAway || rep.Incomplete > maxTroubled
+	return a.IsWitness() || rep.Role == RoleAway || rep.Incomplete > maxOffline
 }

@@ -5,7 +5,7 @@ import "strings"
 // MaxShareGroups is how many share groups a node announces, and status shows: the first by name. Metrics have all.
 const MaxShareGroups = 20
 
-// ShareGroupReport is about a share group's queues in the partitions that a node leads.
+// ShareGroupReport is about a share group's share-partitions among the partitions that a node leads.
 type ShareGroupReport struct {
 	Name  string `json:"name"` // see ShownGroup
 	Lag   int64  `json:"lag"`
@@ -15,7 +15,7 @@ type ShareGroupReport struct {
 // MaxBacklogs is how many an announcement has.
 const MaxBacklogs = 256
 
-// Backlog is a queue with records that its leader could deliver now.
+// Backlog is a share-partition with records that its leader could deliver now.
 type Backlog struct {
 	Group     uint32 `json:"g"` // a hash of the share group's name
 	Topic     uint64 `json:"t"`

@@ -93,7 +93,7 @@ func (a *suspendGuard) run(ctx context.Context, confirm func(context.Context) er
 			continue
 		}
 		slept(suspended)
-		stop() // an earlier confirmation may rest on answers from before this suspension
+		stop() // an earlier confirmation may rest on responses from before this suspension
 		stop = a.confirmAfter(ctx, a.suspensions.Load(), confirm, shown)
 	}
 }

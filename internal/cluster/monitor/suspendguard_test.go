@@ -56,7 +56,7 @@ func TestLeadershipIsUnconfirmedAfterASuspension(t *testing.T) {
 	wantBelief(t, a, true, "confirmed and shown")
 }
 
-// A confirmation that was asked for before the last suspension does not count: the answers may
+// A confirmation that was asked for before the last suspension does not count: the responses may
 // have waited in a socket.
 func TestConfirmationFromBeforeASuspension(t *testing.T) {
 	t.Parallel()
@@ -70,9 +70,9 @@ func TestConfirmationFromBeforeASuspension(t *testing.T) {
 	go func() {
 		defer close(done)
 		a.run(ctx, func(ctx context.Context) error {
-			answer := make(chan struct{})
-			rounds <- answer
-			<-answer
+			response := make(chan struct{})
+			rounds <- response
+			<-response
 			return nil // even if ctx has ended
 		}, func(time.Duration) { suspended <- struct{}{} }, func() { shown <- struct{}{} })
 	}()

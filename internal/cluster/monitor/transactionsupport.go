@@ -7,7 +7,7 @@ import (
 )
 
 // TransactionSupport says whether the brokers of all members can hold transactions. If one has failed its
-// examination, or its node has them disabled, the answer is known and no. If one is only down or not
+// examination, or its node has them disabled, known is true and able false. If one is only down or not
 // examined, it is not known. why names that node. Any goroutine.
 func (c *Monitor) TransactionSupport() (able, known bool, why string) {
 	_, nodes := c.node.CatalogNodes()

@@ -16,13 +16,13 @@ import (
 	"lockstep/proxy"
 )
 
-// Published is one view for clients, with what the node needs to route requests.
+// Published is one view (the cluster as Metadata shows it), with what the node needs to route requests.
 type Published struct {
 	View    *proxy.View
 	topics  *publishedTopics
 	Leaders []int32   // by group: the leader that clients can trust, -1 if none
 	expires time.Time // when the first announcement that it was built from expires
-	heard   int       // valid announcements; those who wait for a view also read them
+	heard   int       // number of valid announcements; those who wait for a view also read them
 
 	unconfirmed func() *proxy.View // withoutOwnLeaders of View, built at the first call
 }
@@ -165,8 +165,8 @@ func (c *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.
 	return out, up
 }
 
-// controllerNode returns the catalog's leader. If clients do not see that node it returns
-// another one: every node answers administrative requests.
+// controllerNode returns the catalog's leader. If clients do not see that node it returns another one: every
+// node serves admin requests.
 func controllerNode(nodes []proxy.Node, leader int32) int32 {
 	first := int32(-1)
 	for _, n := range nodes {
@@ -223,16 +223,16 @@ func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[stri
 
 // notReadyIn lists the partitions of a group that its leader cannot serve: as the leader
 // announced them or, if this node leads the group, as they are now.
-func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, said *GroupReport) []fsm.TP {
+func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, report *GroupReport) []fsm.TP {
 	switch {
-	case said == nil:
+	case report == nil:
 		return nil
 	case leader == c.cfg.Self:
 		if l := g.Leading.Get(); l != nil {
 			return c.ownNotReady(g, l)
 		}
 	}
-	return said.NotReady
+	return report.NotReady
 }
 
 // catalogMark is the index that this node must have applied in the catalog before it may call a
@@ -244,13 +244,13 @@ type catalogMark struct {
 	applied uint64
 }
 
-func (m *catalogMark) reached(leader int32, said *GroupReport, applied uint64) bool {
-	if leader < 0 || said == nil {
+func (m *catalogMark) reached(leader int32, report *GroupReport, applied uint64) bool {
+	if leader < 0 || report == nil {
 		*m = catalogMark{}
 		return false
 	}
-	if m.leader != leader || m.term != said.Term {
-		*m = catalogMark{leader, said.Term, said.AppliedIndex}
+	if m.leader != leader || m.term != report.Term {
+		*m = catalogMark{leader, report.Term, report.AppliedIndex}
 	}
 	return applied >= m.applied
 }
@@ -301,9 +301,9 @@ func intersect(ids, replicas []int32) []int32 {
 // the group learns it nowhere else.
 func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
 	if p != nil && c.awayFrom(g, announced) {
-		leader, said := AnnouncedLeader(g.ID, announced)
+		leader, report := AnnouncedLeader(g.ID, announced)
 		g.NoteAnnouncedLeader(max(leader, 0)) // proposals are forwarded there
-		return leader, said
+		return leader, report
 	}
 	g.NoteAnnouncedLeader(0)
 	return c.localGroupLeader(g, announced)
@@ -313,21 +313,21 @@ func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map
 // nodes that announce themselves as the leader, the one with the highest term counts, and this
 // node's own Raft must agree. If that knows no leader, it is enough that another node hears one.
 func (c *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
-	leader, said := AnnouncedLeader(g.ID, announced)
+	leader, report := AnnouncedLeader(g.ID, announced)
 	if g.StandsStill() { // this node's Raft learns of no other leader
 		if leader == c.cfg.Self {
 			return -1, nil
 		}
-		return leader, said
+		return leader, report
 	}
 	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
 		own := g.Leading.Get() != nil
-		elsewhere := said != nil && announced[leader].noted.relayed && g.Leader.Get() == 0 && !outdatedTerm(g, said)
+		elsewhere := report != nil && announced[leader].noted.relayed && g.Leader.Get() == 0 && !outdatedTerm(g, report)
 		if (leader == c.cfg.Self) != own || g.Leader.Get() != leader && !elsewhere {
 			return -1, nil
 		}
 	}
-	return leader, said
+	return leader, report
 }
 
 func endpoints(listeners map[string]string) map[string]proxy.Endpoint {

@@ -12,7 +12,7 @@ func (c *Monitor) HasWhole(tp fsm.TP) bool {
 	return g != nil && hasWhole(c.Announcements(), g.ID, tp)
 }
 
-// hasWhole takes no silence for a yes: a node that is behind has not met the partition, and a full list may omit it.
+// hasWhole needs evidence: a node that is behind may not know the partition, and a full list may omit it.
 func hasWhole(announced map[int32]*Announcement, group uint32, tp fsm.TP) bool {
 	var leader GroupReport
 	for _, a := range announced {
@@ -22,8 +22,8 @@ func hasWhole(announced map[int32]*Announcement, group uint32, tp fsm.TP) bool {
 	}
 	for _, a := range announced {
 		switch rep := &a.Groups[group]; {
-		case !leader.Leading, !a.Broker.Up, rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
-		case rep.Leading && rep.Term == leader.Term, rep.BrokerIndex >= leader.AppliedIndex && len(rep.Troubled) < maxTroubled:
+		case !leader.Leading, !a.Broker.Up, rep.Role == RoleAway, rep.offline(tp), slices.Contains(rep.NotReady, tp):
+		case rep.Leading && rep.Term == leader.Term, rep.BrokerIndex >= leader.AppliedIndex && len(rep.Troubled) < maxOffline:
 			return true
 		}
 	}

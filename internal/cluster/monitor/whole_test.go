@@ -23,7 +23,7 @@ func TestWholeNeedsARunningBroker(t *testing.T) {
 		"copies too":         {node(true, GroupReport{BrokerIndex: 9, Troubled: copies}), false},
 		"has no broker":      {node(false, GroupReport{BrokerIndex: 9}), false},
 		"is behind":          {node(true, GroupReport{BrokerIndex: 3}), false},
-		"cannot list it all": {node(true, GroupReport{BrokerIndex: 9, Troubled: make([]apply.PartitionStatus, maxTroubled)}), false},
+		"cannot list it all": {node(true, GroupReport{BrokerIndex: 9, Troubled: make([]apply.PartitionStatus, maxOffline)}), false},
 	} {
 		if got := hasWhole(map[int32]*Announcement{1: leader, 2: c.other}, 0, tp); got != c.want {
 			t.Errorf("the other node %s: %v", name, got)

@@ -18,8 +18,8 @@ const OfBackup = "the backup "
 // lateAfter is how much older than backup.interval the last complete point may be.
 const lateAfter = 5 * time.Minute
 
-// unprovenAfter is the day between two readings, and a day for the reading.
-const unprovenAfter = 48 * time.Hour
+// unverifiedAfter is the day between two readings, and a day for the reading.
+const unverifiedAfter = 48 * time.Hour
 
 // Backup is the continuous backup.
 type Backup struct {
@@ -30,7 +30,7 @@ type Backup struct {
 	Copying bool      `json:"copying,omitempty"` // a full copy is under way
 	Problem string    `json:"problem,omitempty"`
 	// Proven is the time since all that the newest point needed was read back, in seconds. It is absent if that
-	// never happened, as it is in an older node's answer.
+	// never happened, as it is in an older node's response.
 	Proven *float64 `json:"proven_seconds,omitempty"`
 	// Damaged says that the store has lost some of the last complete point.
 	Damaged bool `json:"damaged,omitempty"`
@@ -65,7 +65,7 @@ func (b *Backup) String() string {
 	return fmt.Sprintf("%s (node %d)", text, b.Uploader)
 }
 
-// about writes seconds in the unit that suits them.
+// about formats seconds in the unit that suits them.
 func about(seconds float64) string {
 	switch {
 	case seconds < 120:
@@ -126,7 +126,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	switch {
 	case r.Unproven != "":
 		all = append(all, "cannot be read back: "+r.Unproven)
-	case b.Proven != nil && *b.Proven > unprovenAfter.Seconds():
+	case b.Proven != nil && *b.Proven > unverifiedAfter.Seconds():
 		all = append(all, "has not been read back for two days: raise backup.bytes_per_second, or run lockstep backup verify")
 	}
 	if r.Undeleted != "" {
@@ -141,7 +141,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	return append(all, r.OfStore...)
 }
 
-// ofNodes returns the warnings about single nodes. That one cannot reach the store is news only if another can.
+// ofNodes returns the warnings about single nodes. That one cannot reach the store matters only if another can.
 func ofNodes(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
 	var keys []string
 	distinct := make(map[string]bool)

@@ -38,10 +38,10 @@ func (c *Reporter) Members() []Member {
 			delete(announced, id) // a former incarnation
 		}
 	}
-	strangers := c.strangers(announced)
+	rejectedPeers := c.rejectedPeers(announced)
 	var out []Member
 	for _, id := range c.node.KnownNodes(nodes) {
-		m := Member{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: strangers[id]}
+		m := Member{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: rejectedPeers[id]}
 		if n := nodes[id]; n != nil {
 			m.Raft, m.Incarnation, m.Witness, m.Excused, m.Drained = n.Raft, n.Incarnation, n.Witness, n.Excused, n.Drained
 			if n.State != fsm.NodeMember {

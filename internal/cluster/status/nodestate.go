@@ -35,13 +35,13 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 }
 
 // addState adds what a node does not report itself.
-func (c *Reporter) addState(n *Node, said *monitor.Announcement, coordinator int32) {
+func (c *Reporter) addState(n *Node, report *monitor.Announcement, coordinator int32) {
 	now, heard := time.Now(), c.monitor.Heard(n.ID)
 	n.Silent = -1
 	if !heard.IsZero() {
 		n.Silent = now.Sub(heard).Round(time.Millisecond)
 	}
-	n.State = nodeState(n.Alive, said != nil && said.Stopping, heard, c.node.DiedAt(n.ID), now)
+	n.State = nodeState(n.Alive, report != nil && report.Stopping, heard, c.node.DiedAt(n.ID), now)
 	if n.ID == coordinator {
 		n.Coordinators = fsm.CoordinatorSlots
 	}

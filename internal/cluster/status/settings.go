@@ -11,23 +11,23 @@ import (
 // differentSettings names the settings that should be the same on all nodes, and are not. A node that
 // does not announce a setting is not compared.
 func differentSettings(announced map[int32]*monitor.Announcement) (warnings []string) {
-	told, first, differs := map[string][]string{}, map[string]string{}, map[string]bool{}
+	values, first, differs := map[string][]string{}, map[string]string{}, map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for line := range strings.SplitSeq(announced[id].Settings, "\n") {
 			key, value, ok := strings.Cut(line, "=")
 			if !ok {
 				continue
 			}
-			if told[key] == nil {
+			if values[key] == nil {
 				first[key] = value
 			} else if value != first[key] {
 				differs[key] = true
 			}
-			told[key] = append(told[key], value+" on node "+itoa(id))
+			values[key] = append(values[key], value+" on node "+itoa(id))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(differs)) {
-		warnings = append(warnings, key+" differs ("+strings.Join(told[key], ", ")+"): give every node the same value, and restart one at a time")
+		warnings = append(warnings, key+" differs ("+strings.Join(values[key], ", ")+"): give every node the same value, and restart one at a time")
 	}
 	return warnings
 }

@@ -85,7 +85,7 @@ type Node struct {
 	State       NodeState               `json:"state"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
-	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not tell.
+	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not report it.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
 	Coordinators int `json:"coordinator_slots"`
@@ -136,7 +136,7 @@ type Replica struct {
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
 
 	stuck     string        // as in monitor.GroupReport
-	recentLag time.Duration // the same
+	recentLag time.Duration // as in monitor.GroupReport
 }
 
 // Status reports on the cluster as this node sees it. Any goroutine.
@@ -145,11 +145,11 @@ func (c *Reporter) Status() Cluster {
 	out := Cluster{ClusterID: c.clusterID, NodeID: c.self, Topics: len(s.View.Topics), FeatureLevel: c.node.FeatureLevel()}
 	announced := c.monitor.Announcements()
 	_, registered := c.node.CatalogNodes()
-	strangers := c.strangers(announced)
+	rejectedPeers := c.rejectedPeers(announced)
 	listed, places := c.node.ListedNodes(registered), c.node.Placements()
 	for _, id := range listed {
 		n := c.nodeStatus(id, announced[id], registered[id])
-		n.Problem = cmp.Or(n.Problem, strangers[id])
+		n.Problem = cmp.Or(n.Problem, rejectedPeers[id])
 		c.addRole(&n, registered[id])
 		c.addState(&n, announced[id], s.View.Coordinator)
 		out.Nodes = append(out.Nodes, n)
@@ -169,8 +169,8 @@ func (c *Reporter) Status() Cluster {
 	for _, g := range c.node.Groups() {
 		gs := groupStatus(g.ID, s.Leaders[g.ID], announced)
 		if p := places[g.ID]; p != nil {
-			_, said := monitor.AnnouncedLeader(g.ID, announced)
-			gs.Placed = monitor.PlacedReplicas(p, said, listed)
+			_, report := monitor.AnnouncedLeader(g.ID, announced)
+			gs.Placed = monitor.PlacedReplicas(p, report, listed)
 		}
 		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
@@ -192,8 +192,8 @@ func (c *Reporter) Status() Cluster {
 	return out
 }
 
-// strangers returns the nodes that any live node keeps out, with the reason.
-func (c *Reporter) strangers(announced map[int32]*monitor.Announcement) map[int32]string {
+// rejectedPeers returns the nodes that any live node rejects, with the reason.
+func (c *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]string {
 	out := make(map[int32]string)
 	for _, a := range announced {
 		maps.Copy(out, a.Strangers)

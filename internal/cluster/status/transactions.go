@@ -8,7 +8,7 @@ import (
 type Transactions struct {
 	On     bool   `json:"on"`
 	Reason string `json:"reason,omitempty"` // why they are not
-	Open   int    `json:"open"`             // or ending
+	Open   int    `json:"open"`             // or prepared (PrepareCommit, PrepareAbort)
 	IDs    int    `json:"ids"`
 }
 

@@ -68,7 +68,7 @@ func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
 	}
 	switch {
 	case brokers-len(reasons) >= 2:
-	case len(reasons) == 0: // nothing is broken, and nothing will mend it
+	case len(reasons) == 0: // nothing is broken, and nothing will restore the second copy
 		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
 		s.Warnings = append(s.Warnings, OneCopy+s.OneCopy[0])
 	default:

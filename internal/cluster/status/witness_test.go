@@ -26,8 +26,8 @@ func TestOneCopy(t *testing.T) {
 	} {
 		s := Cluster{Nodes: append([]Node{{ID: 1}, {ID: 3, Witness: true}}, c.others...)}
 		s.addOneCopy(map[int32]*monitor.Announcement{2: c.last})
-		said := strings.Join(slices.Concat(s.Problems, s.Warnings), "\n")
-		if (c.want == "") != (s.OneCopy == nil) || !strings.Contains(said, c.want) || (s.Warnings != nil) != (c.others == nil) {
+		report := strings.Join(slices.Concat(s.Problems, s.Warnings), "\n")
+		if (c.want == "") != (s.OneCopy == nil) || !strings.Contains(report, c.want) || (s.Warnings != nil) != (c.others == nil) {
 			t.Errorf("%s: %q, problems %q, warnings %q", name, s.OneCopy, s.Problems, s.Warnings)
 		}
 	}
@@ -66,12 +66,12 @@ func TestLogWait(t *testing.T) {
 		}
 		s := Cluster{Nodes: []Node{{ID: 1}, {ID: 2}, {ID: 3, Witness: true}}}
 		s.addLogWait(announced)
-		said := strings.Join(s.Problems, "\n")
-		if c.want == nil && (s.LogWait != nil || said != "") {
-			t.Errorf("%s: %+v, %q", name, s.LogWait, said)
+		report := strings.Join(s.Problems, "\n")
+		if c.want == nil && (s.LogWait != nil || report != "") {
+			t.Errorf("%s: %+v, %q", name, s.LogWait, report)
 		}
-		if c.want != nil && (s.LogWait == nil || *s.LogWait != *c.want || !strings.Contains(said, c.words) || !strings.Contains(said, "members excuse 2")) {
-			t.Errorf("%s: %+v, %q", name, s.LogWait, said)
+		if c.want != nil && (s.LogWait == nil || *s.LogWait != *c.want || !strings.Contains(report, c.words) || !strings.Contains(report, "members excuse 2")) {
+			t.Errorf("%s: %+v, %q", name, s.LogWait, report)
 		}
 		// The last broker that the logs wait for cannot be excused.
 		s = Cluster{Nodes: []Node{{ID: 1, Excused: true}, {ID: 2}, {ID: 3, Witness: true}}}

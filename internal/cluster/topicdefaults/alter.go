@@ -59,7 +59,7 @@ func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) (replica
 		if err != nil || !replicated {
 			return false, err
 		}
-		if kept.TakenOver { // that comes soon, because all brokers have just answered
+		if kept.TakenOver { // that comes soon, because all brokers have just responded
 			if err := d.cfg.Catalog.Replace(ctx, edited(kept, c)); !errors.Is(err, ErrStale) {
 				return true, err
 			}
@@ -73,8 +73,8 @@ func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) (replica
 	}
 }
 
-// edited returns the defaults after a change. What is set is in force at once. What is deleted stays
-// in force until the brokers have told what their files say.
+// edited returns the defaults after a change. What is set is in force at once. What is deleted stays in force
+// until the brokers have reported the values of their config files.
 func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
 	set, inForce := make(map[string]string), make(map[string]string)
 	if !c.Replace {
@@ -158,18 +158,18 @@ func (d *Defaults) alterAt(ctx context.Context, node int32, c broker.SettingsCha
 	if err != nil {
 		return fmt.Errorf("encode a change of brokers' settings: %w", err)
 	}
-	answer, err := d.cfg.Call(ctx, node, raw)
+	response, err := d.cfg.Call(ctx, node, raw)
 	if err != nil {
 		return err
 	}
-	m, err := d.read(node, answer)
+	m, err := d.read(node, response)
 	if err == nil && m.Refused != nil {
 		return m.Refused
 	}
 	return err
 }
 
-// alterHere changes the local broker. By then this node goes by the committed change.
+// alterHere changes the local broker. By then this node uses the committed change.
 func (d *Defaults) alterHere(ctx context.Context, c broker.SettingsChange) error {
 	if c.ValidateOnly {
 		return d.cfg.Alter(ctx, c)

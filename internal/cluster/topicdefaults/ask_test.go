@@ -7,23 +7,24 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/internal/broker"
 )
 
-// asked returns a single node whose broker gives these answers in order, and then repeats
+// asked returns a single node whose broker gives these responses in order, and then repeats
 // the last one.
-func asked(t *testing.T, answers ...any) *Defaults {
+func asked(t *testing.T, responses ...any) *Defaults {
 	t.Helper()
 	var count atomic.Int32
 	d := New(Config{Self: 1, Logger: hclog.NewNullLogger(), Nodes: func() []int32 { return []int32{1} },
 		RefusedCodecs: func() []string { return nil },
 		Ask: func(context.Context) (map[string]string, error) {
-			n := min(int(count.Add(1)), len(answers))
-			if err, bad := answers[n-1].(error); bad {
+			n := min(int(count.Add(1)), len(responses))
+			if err, bad := responses[n-1].(error); bad {
 				return nil, err
 			}
-			return answers[n-1].(map[string]string), nil
+			return responses[n-1].(map[string]string), nil
 		},
 		Up: func() (bool, <-chan struct{}) { return true, nil }})
 	d.Open()
@@ -31,18 +32,18 @@ func asked(t *testing.T, answers ...any) *Defaults {
 	return d
 }
 
-// A starting broker is asked again soon, because its topics wait for the answer.
+// A starting broker is asked again soon, because its topics wait for the response.
 func TestStartingBrokerIsAskedAgain(t *testing.T) {
 	d := asked(t, errors.New("starting"), map[string]string{"retention.ms": "5"})
 	until(t, d, "told at the second time", func(s *State) bool { return s.Complete && s.Merged["retention.ms"] == "5" })
 }
 
-// A broker's last answer counts until the next one. If the broker refuses later, its
+// A broker's last response counts until the next one. If the broker refuses later, its
 // topics' defaults do not change.
 func TestRefusalKeepsTheLastAnswer(t *testing.T) {
-	d := asked(t, map[string]string{"retention.ms": "5"}, &broker.CodeError{Code: 31})
+	d := asked(t, map[string]string{"retention.ms": "5"}, &broker.CodeError{Code: kerr.ClusterAuthorizationFailed.Code})
 	until(t, d, "told", func(s *State) bool { return s.Merged["retention.ms"] == "5" })
-	for range 3 { // the second answer is processed when the third request arrives
+	for range 3 { // the second response is processed when the third request arrives
 		d.refresh <- struct{}{}
 	}
 	if s := d.State(); s.Merged["retention.ms"] != "5" || s.Own["retention.ms"] != "5" {

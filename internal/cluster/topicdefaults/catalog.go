@@ -17,7 +17,7 @@ import (
 const (
 	// recordEvery is how often a node looks whether it has become the catalog's leader.
 	recordEvery = time.Second
-	// catalogTimeout bounds one question to the catalog's leader, and one proposal.
+	// catalogTimeout bounds one request to the catalog's leader, and one proposal.
 	catalogTimeout = 5 * time.Second
 )
 
@@ -69,7 +69,7 @@ func (d *Defaults) readCurrent(ctx context.Context) (kept fsm.Defaults, replicat
 	return kept, replicated, nil
 }
 
-// catalogLoop follows the catalog. On its leader it also records what the brokers say.
+// catalogLoop follows the catalog. On its leader it also records what the brokers report.
 func (d *Defaults) catalogLoop(ctx context.Context) {
 	for { // what a node reads from its disk may be old, and delete more
 		if _, _, err := d.readCurrent(ctx); err == nil {
@@ -98,7 +98,7 @@ func (d *Defaults) catalogLoop(ctx context.Context) {
 	}
 }
 
-// record proposes the defaults that follow from what the brokers say, if they are news.
+// record proposes the defaults that follow from what the brokers report, if they have changed.
 func (d *Defaults) record(ctx context.Context) {
 	members, brokers := d.cfg.Nodes(), d.brokers()
 	d.mu.Lock()
@@ -142,7 +142,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
 		case err == nil:
 			d.cfg.Logger.Info("gave the broker a default of the cluster", "setting", edit.Name)
-		case answered(err):
+		case responded(err):
 			refused = append(refused, fmt.Sprintf("%s (%v)", edit.Name, err))
 		default:
 			return true

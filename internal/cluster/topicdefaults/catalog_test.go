@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
@@ -138,7 +139,7 @@ func (c *cluster) withBroker(cfg Config) Config {
 	cfg.Alter = func(_ context.Context, change broker.SettingsChange) (err error) {
 		c.locked(func() {
 			if c.refuses == id {
-				err = &broker.CodeError{Code: 40}
+				err = &broker.CodeError{Code: kerr.InvalidConfig.Code}
 				return
 			}
 			for _, e := range change.Settings {

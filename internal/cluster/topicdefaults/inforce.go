@@ -14,7 +14,7 @@ import (
 var guarded = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
 	kafkaconfig.MinInSyncReplicas, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
-// report is what a node says of its own broker once the defaults are replicated. It is never passed on.
+// report is what a node reports of its own broker once the defaults are replicated. It is never passed on.
 type report struct {
 	// Revision is that of the catalog's defaults before the broker was asked.
 	Revision uint64 `json:"revision"`
@@ -58,8 +58,8 @@ func (k knowledge) settingsOf(node int32) map[string]string {
 	return out
 }
 
-// said merges the brokers' settings. No broker's own value deletes more than the cluster's.
-func (k knowledge) said() map[string]string {
+// reported merges the brokers' settings. No broker's own value deletes more than the cluster's.
+func (k knowledge) reported() map[string]string {
 	all := make(map[int32]map[string]string)
 	for id := range k.nodes {
 		if slices.Contains(k.brokers, id) {
@@ -83,18 +83,18 @@ func keepAtLeast(settings map[string]string, name, value string) {
 	settings[name] = value
 }
 
-// defaults returns the defaults of topics. held names the brokers' settings in which the catalog
-// overrules the brokers, because too few of them are known.
+// defaults returns the defaults of topics. deferred names the brokers' settings in which the catalog overrules
+// the brokers, because too few of them are known.
 func (k knowledge) defaults() (all map[string]string, deferred []string) {
-	all = k.said()
+	all = k.reported()
 	for _, name := range guarded {
 		value, ok := k.kept.InForce[name]
 		if !ok {
 			continue
 		}
-		said := all[name]
+		reported := all[name]
 		keepAtLeast(all, name, value)
-		if all[name] != said && !k.majority(func(id int32) bool { return k.tells(id, name) }) {
+		if all[name] != reported && !k.majority(func(id int32) bool { return k.tells(id, name) }) {
 			deferred = append(deferred, synonyms.BrokerSettingOf(name))
 		}
 	}
@@ -125,10 +125,10 @@ func (k knowledge) majority(is func(node int32) bool) bool { return 2*k.count(is
 // next returns what the catalog shall have. One broker is enough to keep more. To delete more takes a
 // majority, and no known broker against it.
 func (k knowledge) next() fsm.Defaults {
-	next, said := k.kept, k.said()
+	next, reported := k.kept, k.reported()
 	next.InForce = k.inherited()
 	for _, name := range guarded {
-		if value, ok := said[name]; ok {
+		if value, ok := reported[name]; ok {
 			next.InForce[name] = value
 		}
 		if was, ok := k.kept.InForce[name]; ok && !k.majority(func(id int32) bool { return k.fresh(id) && k.tells(id, name) }) {
@@ -136,21 +136,21 @@ func (k knowledge) next() fsm.Defaults {
 		}
 	}
 	if !next.TakenOver && k.count(k.fresh) == len(k.brokers) {
-		next.Set, next.TakenOver = k.takeOver(said), true
+		next.Set, next.TakenOver = k.takeOver(reported), true
 	}
 	return next
 }
 
 // takeOver returns those of the brokers' dynamic defaults that all can get without a change for any
 // topic. So a value that only one broker still has is saved if it is the one that counts.
-func (k knowledge) takeOver(said map[string]string) map[string]string {
+func (k knowledge) takeOver(reported map[string]string) map[string]string {
 	set := make(map[string]string)
 	for _, id := range slices.Sorted(slices.Values(k.brokers)) {
 		for name, value := range k.reports[id].Dynamic {
 			has := func(other int32) bool { v, ok := k.reports[other].Dynamic[name]; return ok && v == value }
 			take := k.majority(has)
 			if topics, ok := synonyms.TopicSettingOf(name); ok {
-				take = k.count(has) == len(k.brokers) || slices.Equal(items(value), items(said[topics]))
+				take = k.count(has) == len(k.brokers) || slices.Equal(items(value), items(reported[topics]))
 			}
 			if take && replicable(name) {
 				set[name] = value

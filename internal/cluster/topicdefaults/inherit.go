@@ -13,19 +13,19 @@ import (
 // A cluster that has had a broker before Kafka 4 keeps that broker's limits of timestamps, in the catalog.
 // They take the place of Kafka 4's own, so a value that somebody has set counts as ever.
 
-// isSetting tells a topic's setting from what else a node says of its broker in the same map.
+// isSetting tells a topic's setting from what else a node reports of its broker in the same map.
 func isSetting(name string) bool { return !strings.HasPrefix(name, "lockstep.") }
 
 // inherited returns the limits of the brokers before Kafka 4, or else those that the catalog has kept.
 func (k knowledge) inherited() map[string]string {
 	earlier := maps.Clone(k.nodes)
 	maps.DeleteFunc(earlier, func(_ int32, settings map[string]string) bool { return settings[synonyms.BeforeKafka4] == "" })
-	said, out := merge(earlier), make(map[string]string)
+	reported, out := merge(earlier), make(map[string]string)
 	for _, name := range synonyms.TimestampLimits {
 		// What is set for the cluster hides the broker's own value, and may be deleted again.
 		_, set := k.kept.Set[synonyms.BrokerSettingOf(name)]
 		kept, known := k.kept.InForce[name]
-		switch value, told := said[name]; {
+		switch value, told := reported[name]; {
 		case told && !set:
 			out[name] = value
 		case known:

@@ -31,9 +31,9 @@ const (
 	// askEvery is how often the node reads the broker's settings: an operator may change them
 	// without Lockstep.
 	askEvery = 30 * time.Second
-	// askSoon replaces askEvery while the broker does not answer.
+	// askSoon replaces askEvery while the broker does not respond.
 	askSoon = time.Second
-	// askFirst replaces askEvery until the first answer: until then topics accept no
+	// askFirst replaces askEvery until the first response: until then topics accept no
 	// records.
 	askFirst = 100 * time.Millisecond
 	// asksAfterChange is how many times the node reads the settings every askSoon after a
@@ -42,7 +42,7 @@ const (
 	// tellEvery is how often the node sends the settings to the other nodes. It sends a
 	// change at once.
 	tellEvery = 5 * time.Second
-	// tellSoon replaces tellEvery until all nodes have answered.
+	// tellSoon replaces tellEvery until all nodes have responded.
 	tellSoon = 200 * time.Millisecond
 	// tellTimeout limits one exchange with a node.
 	tellTimeout = 2 * time.Second
@@ -80,7 +80,7 @@ type Config struct {
 // State holds the known settings. It is never modified.
 type State struct {
 	Nodes  map[int32]map[string]string // settings by node, as far as they are known
-	Own    map[string]string           // settings of the local broker; nil until it has answered
+	Own    map[string]string           // settings of the local broker; nil until it has responded
 	Merged map[string]string           // the defaults of topics, equal on all nodes
 	// Deferred names the settings that keep an earlier value until more brokers are known.
 	Deferred []string
@@ -97,7 +97,7 @@ type Defaults struct {
 	began    time.Time
 	refresh  chan struct{} // the local broker's settings may have changed; capacity 1
 	again    chan struct{} // the catalog's defaults have changed; capacity 1
-	reported chan struct{} // a node has told news; capacity 1
+	reported chan struct{} // a node has reported a change; capacity 1
 	state    watch.Value[*State]
 	refused  watch.Value[string] // the cluster's settings that the local broker does not take
 
@@ -175,7 +175,7 @@ func (d *Defaults) askLoop(ctx context.Context) {
 	}
 }
 
-// ask reads the broker's settings once, and returns when to do it again. The last answer
+// ask reads the broker's settings once, and returns when to do it again. The last response
 // counts until the next one.
 func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 	r, reportErr := d.askDynamic(ctx) // first, so that the settings are no older
@@ -217,7 +217,7 @@ func (d *Defaults) askDynamic(ctx context.Context) (*report, error) {
 		return nil, nil
 	}
 	all, err := d.cfg.AskDynamic(ctx)
-	if err != nil && !answered(err) {
+	if err != nil && !responded(err) {
 		return nil, err
 	}
 	all = maps.Clone(all)
@@ -225,8 +225,8 @@ func (d *Defaults) askDynamic(ctx context.Context) (*report, error) {
 	return &report{Revision: kept.Revision, Dynamic: all}, nil
 }
 
-// answered says whether an error is the broker's refusal, and not its silence.
-func answered(err error) bool {
+// responded says whether an error is a Kafka error code from the broker, and not a failure to reach it.
+func responded(err error) bool {
 	var code *broker.CodeError
 	return errors.As(err, &code) || broker.IsPermanent(err)
 }
@@ -256,9 +256,9 @@ func (d *Defaults) awaitsNodes() bool {
 	return time.Since(d.began) < nodeTimeout
 }
 
-// message is a request between nodes, and its answer.
+// message is a request between nodes, and its response.
 type message struct {
-	Settings map[string]string `json:"settings"` // null: the broker has not answered yet; empty: it never will
+	Settings map[string]string `json:"settings"` // null: the broker has not responded yet; empty: it never will
 	// Others are the other brokers' settings, for a node that was started after one of them
 	// went down.
 	Others map[int32]map[string]string `json:"others,omitempty"`
@@ -284,9 +284,9 @@ func (d *Defaults) tell(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			answer, err := d.cfg.Call(ctx, id, raw)
+			response, err := d.cfg.Call(ctx, id, raw)
 			if err == nil {
-				_, err = d.read(id, answer)
+				_, err = d.read(id, response)
 			} else if errors.Is(err, transport.ErrUnknownMethod) {
 				d.noteSecondHand(id, map[string]string{}) // an older build, which never sends its settings
 			}
@@ -298,20 +298,20 @@ func (d *Defaults) tell(ctx context.Context) {
 	wg.Wait()
 }
 
-// HandleCall answers another node's message. Any goroutine.
+// HandleCall serves another node's message. Any goroutine.
 func (d *Defaults) HandleCall(ctx context.Context, from int32, payload []byte) ([]byte, error) {
 	m, err := d.read(from, payload)
 	if err != nil {
 		return nil, err
 	}
-	answer := d.ownMessage()
+	response := d.ownMessage()
 	if m.Alter != nil {
 		err := d.alterHere(ctx, *m.Alter)
-		if err != nil && !errors.As(err, &answer.Refused) {
+		if err != nil && !errors.As(err, &response.Refused) {
 			return nil, err
 		}
 	}
-	raw, err := json.Marshal(answer)
+	raw, err := json.Marshal(response)
 	if err != nil {
 		return nil, fmt.Errorf("encode the default settings of topics: %w", err)
 	}
@@ -356,7 +356,7 @@ func (d *Defaults) noteSecondHand(node int32, settings map[string]string) {
 	}
 }
 
-// noteReport stores what a node says of its broker, and says whether it is new. r may be nil.
+// noteReport stores what a node reports of its broker, and says whether it is new. r may be nil.
 func (d *Defaults) noteReport(node int32, settings map[string]string, r *report) bool {
 	d.mu.Lock()
 	old, known := d.nodes[node]

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
@@ -45,7 +46,7 @@ func TestMerge(t *testing.T) {
 }
 
 // three returns three nodes that call each other. The last one's broker refuses codecs.
-func three(t *testing.T, said []map[string]string, refused ...string) []*Defaults {
+func three(t *testing.T, reported []map[string]string, refused ...string) []*Defaults {
 	t.Helper()
 	all := make([]*Defaults, 3)
 	for i := range all {
@@ -57,10 +58,10 @@ func three(t *testing.T, said []map[string]string, refused ...string) []*Default
 				return refused
 			},
 			Ask: func(context.Context) (map[string]string, error) {
-				if said[i] == nil {
+				if reported[i] == nil {
 					return nil, errors.New("not now")
 				}
-				return said[i], nil
+				return reported[i], nil
 			},
 			Up:    func() (bool, <-chan struct{}) { return true, nil },
 			Nodes: func() []int32 { return []int32{1, 2, 3} },
@@ -93,8 +94,8 @@ func until(t *testing.T, d *Defaults, what string, ok func(*State) bool) *State 
 
 // Every node learns which codecs a broker refuses. Topics have no such setting.
 func TestNodesKnowRefusedCodecs(t *testing.T) {
-	said := []map[string]string{{"retention.ms": "5"}, {"retention.ms": "5"}, {"retention.ms": "5"}}
-	for _, d := range three(t, said, "snappy", "lz4") {
+	reported := []map[string]string{{"retention.ms": "5"}, {"retention.ms": "5"}, {"retention.ms": "5"}}
+	for _, d := range three(t, reported, "snappy", "lz4") {
 		s := until(t, d, "told of the codecs", func(s *State) bool { return s.Complete && s.RefusedCodecs == kafkawire.ParseCodecs("snappy,lz4") })
 		if len(s.Merged) != 1 || len(s.Own) != 1 || len(s.Differences()) != 0 {
 			t.Errorf("among the settings of topics: %v, %v", s.Merged, s.Own)
@@ -104,11 +105,11 @@ func TestNodesKnowRefusedCodecs(t *testing.T) {
 
 // All nodes compute the same defaults, and follow a change.
 func TestNodesAgree(t *testing.T) {
-	said := []map[string]string{{"retention.ms": "5"}, {"retention.ms": "5"}, {"retention.ms": "9", "newer": "x"}}
-	all := three(t, said)
+	reported := []map[string]string{{"retention.ms": "5"}, {"retention.ms": "5"}, {"retention.ms": "9", "newer": "x"}}
+	all := three(t, reported)
 	for i, d := range all {
 		s := until(t, d, "sure", func(s *State) bool { return s.Complete })
-		if !maps.Equal(s.Merged, map[string]string{"retention.ms": "9", "newer": "x"}) || !maps.Equal(s.Own, said[i]) {
+		if !maps.Equal(s.Merged, map[string]string{"retention.ms": "9", "newer": "x"}) || !maps.Equal(s.Own, reported[i]) {
 			t.Errorf("node %d: %+v", i+1, s)
 		}
 		diff := s.Differences()
@@ -118,7 +119,7 @@ func TestNodesAgree(t *testing.T) {
 	}
 }
 
-// A node whose broker does not answer is awaited for a limited time.
+// A node whose broker does not respond is awaited for a limited time.
 func TestSilentBroker(t *testing.T) {
 	all := three(t, []map[string]string{{"retention.ms": "5"}, {"retention.ms": "6"}, nil})
 	s := until(t, all[0], "told by node 2", func(s *State) bool { return len(s.Nodes) == 2 })
@@ -139,8 +140,10 @@ func TestSilentBroker(t *testing.T) {
 func TestRefusingBroker(t *testing.T) {
 	d := New(Config{Self: 1, Logger: hclog.NewNullLogger(), Nodes: func() []int32 { return []int32{1} },
 		RefusedCodecs: func() []string { return nil },
-		Ask:           func(context.Context) (map[string]string, error) { return nil, &broker.CodeError{Code: 31} },
-		Up:            func() (bool, <-chan struct{}) { return true, nil }})
+		Ask: func(context.Context) (map[string]string, error) {
+			return nil, &broker.CodeError{Code: kerr.ClusterAuthorizationFailed.Code}
+		},
+		Up: func() (bool, <-chan struct{}) { return true, nil }})
 	d.Open()
 	defer d.Close()
 	if s := until(t, d, "sure", func(s *State) bool { return s.Complete }); len(s.Merged) != 2 || s.Merged["retention.ms"] != "-1" {
@@ -173,7 +176,7 @@ func TestAlter(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if refuses == d.cfg.Self {
-				return &broker.CodeError{Code: 40, Message: "no such thing"}
+				return &broker.CodeError{Code: kerr.InvalidConfig.Code, Message: "no such thing"}
 			}
 			if !c.ValidateOnly {
 				got[d.cfg.Self]++
@@ -189,7 +192,7 @@ func TestAlter(t *testing.T) {
 	refuses = 3
 	err := all[0].Alter(t.Context(), change)
 	var code *broker.CodeError
-	if !errors.As(err, &code) || code.Code != 40 || len(got) != 0 || !strings.Contains(err.Error(), "node 3") {
+	if !errors.As(err, &code) || code.Code != kerr.InvalidConfig.Code || len(got) != 0 || !strings.Contains(err.Error(), "node 3") {
 		t.Errorf("%v, changed %v", err, got)
 	}
 	refuses = 0

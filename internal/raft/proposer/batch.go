@@ -8,7 +8,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Batch is one producer's batch, from its proposal to its verdict.
+// Batch is one producer's batch, from its proposal until its outcome is known.
 type Batch struct {
 	kafkawire.Part
 	// Transaction is nil for a plain batch. Only plain batches merge.
@@ -16,20 +16,20 @@ type Batch struct {
 	Proposed    time.Time
 	// OutcomeTimeout is how long it waits for its outcome after leadership was lost.
 	OutcomeTimeout time.Duration
-	// Owner is the caller's.
+	// Owner is for the caller's use.
 	Owner any
 	// Result is set for Sink.Committed.
 	Result fsm.PartResult
 
 	// guarded by the proposer's mu
 	in    *proposal // nil unless the batch can be withdrawn
-	place int       // in its merged batch
+	place int       // its index in the merged batch
 
-	answered bool // after the proposer took it
+	delivered bool // its outcome was reported; set only after the proposer took it
 }
 
-// Sink is told what became of batches: of each once, unless it was withdrawn. Its methods are
-// called from other goroutines than the caller's, and must not block.
+// Sink receives the outcome of each batch once, unless the batch was withdrawn. Its methods are called from
+// other goroutines than the caller's, and must not block.
 type Sink interface {
 	// Failed reports ErrNotLeader, ErrStopped or ErrUnknownOutcome.
 	Failed(b *Batch, err error)

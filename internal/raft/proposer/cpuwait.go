@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// quickYield is less than another thread's turn takes. After quickYields of them in a row,
-	// nobody waits for this CPU.
+	// A yield that returns within quickYield let no other thread run. After quickYields of them in a row,
+	// nothing is waiting for this CPU.
 	quickYield  = 40 * time.Microsecond
 	quickYields = 3
 
-	// On a full machine one CPU is often free for a moment, while work waits for another. So a group
-	// looks again after a pause, up to maxPauses times. It earns a pause by waiting pausePrice for others,
-	// so a machine with time to spare takes none.
+	// On a busy machine one CPU is often free for a moment, while work waits for another. So a group sleeps for
+	// cpuPause and yields again, up to maxPauses times. Each pause must be earned by pausePrice of time that
+	// was yielded to other threads, so an idle machine never pauses.
 	cpuPause   = time.Millisecond
 	pausePrice = cpuPause / 2
 	maxPauses  = 3
@@ -29,10 +29,10 @@ type cpuWait struct {
 	yield func() // nil: yieldCPU
 
 	mu     sync.Mutex
-	earned time.Duration // by waiting for others, and not spent on pauses
+	earned time.Duration // time yielded to other threads, and not yet spent on pauses
 }
 
-// await lets others run until nobody wants to, or the time is over.
+// await yields the CPU until no other thread wants it, for at most the given time.
 func (c *cpuWait) await(ctx context.Context, most time.Duration) {
 	end := time.Now().Add(most)
 	for pauses := 0; ; pauses++ {
@@ -43,7 +43,7 @@ func (c *cpuWait) await(ctx context.Context, most time.Duration) {
 	}
 }
 
-// yieldUntil returns the time that others took.
+// yieldUntil returns how long other threads ran.
 func (c *cpuWait) yieldUntil(end time.Time) (others time.Duration) {
 	yield := c.yield
 	if yield == nil {

@@ -7,22 +7,21 @@ import (
 	"lockstep/fsm"
 )
 
-// An entry costs three fsyncs and three requests to brokers, however little it holds. So after an
-// entry with many small batches, the next one lingers for two things:
+// A Raft entry costs three fsyncs and three requests to brokers, however little it holds. So after an entry
+// with many small batches, the next one lingers for two things:
 //
 //   - Until the leader's broker has this one. Otherwise a group's partitions take turns, each
 //     with entries and requests of its own.
 //   - While other threads wait for this CPU. The entry would only take its time from them, and
 //     more batches arrive meanwhile. With a CPU to spare, there is no such wait.
 //
-// Transactions merge nothing, and each needs several small entries to begin and to end. While they
-// bring much data, every entry is followed by the second wait, so that they share entries.
+// Transactional batches never merge, and each transaction needs several small entries to begin and to end.
+// While they bring much data, every entry is followed by the second wait, so that they share entries.
 
 const (
-	// busyParts is how many batches an entry must have saved by merging for that.
+	// busyParts is how many batches an entry must have saved by merging for the next one to linger.
 	busyParts = 4
-	// brokerTimeout bounds the first wait. A partition in trouble causes it once, and then proposes
-	// nothing more.
+	// brokerTimeout bounds the first wait. An offline partition causes it once, and then proposes nothing more.
 	brokerTimeout = 10 * time.Millisecond
 	// The second wait takes at most yieldFactor times as long as the entry did, and longestYield.
 	yieldFactor  = 5
@@ -95,7 +94,7 @@ func (l *entryLinger) noteStored() {
 	}
 }
 
-// await is called when the entry is answered.
+// await is called when the entry has its outcome.
 func (l *entryLinger) await(ctx context.Context) {
 	if l == nil {
 		return

@@ -8,14 +8,14 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Future is the answer to one proposal, for any number of goroutines that wait for it.
+// Future is the outcome of one proposal, for any number of goroutines that wait for it.
 type Future struct {
 	done   chan struct{}
 	result fsm.Result
 	err    error
 }
 
-// NewFuture returns a future without an answer.
+// NewFuture returns a future without an outcome.
 func NewFuture() *Future { return &Future{done: make(chan struct{})} }
 
 // Answer is the proposal's done function. It is called once.
@@ -24,8 +24,8 @@ func (f *Future) Answer(r fsm.Result, err error) {
 	close(f.done)
 }
 
-// Wait returns the answer. If the context ends first, the error is ErrUnknownOutcome: the command
-// stays proposed.
+// Wait returns the outcome. If the context ends first, the error is ErrUnknownOutcome: the command stays
+// proposed.
 func (f *Future) Wait(ctx context.Context) (fsm.Result, error) {
 	select {
 	case <-f.done:
@@ -35,5 +35,5 @@ func (f *Future) Wait(ctx context.Context) (fsm.Result, error) {
 	}
 }
 
-// Failed reports whether the answer has come, and is an error. It does not wait.
+// Failed reports whether the outcome is known, and is an error. It does not wait.
 func (f *Future) Failed() bool { return watch.Closed(f.done) && f.err != nil }

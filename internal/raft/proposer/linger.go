@@ -10,16 +10,16 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// While the leader's broker lacks a command of a partition, the next small batches linger, and
-// become one. Unlike a Kafka producer's linger, this one has no timer: an idle partition sends at once.
+// While a partition's last command has not reached the leader's broker, its next small batches linger and merge
+// into one. Unlike a producer's linger.ms, this has no timer: an idle partition sends at once.
 
 const (
 	// maxPartitionInFlight is how many commands of a partition may be in flight before full
 	// merged batches linger too.
 	maxPartitionInFlight = 5
 
-	// aloneFor is how long a partition merges nothing after a truncation. If brokers refused a
-	// merged batch, all its producers send their parts again, and the guilty one must come alone.
+	// aloneFor is how long a partition merges nothing after a truncation. If brokers refused a merged batch,
+	// all its producers send their parts again, and the invalid one must not be merged again.
 	aloneFor = time.Minute
 )
 
@@ -27,7 +27,7 @@ const (
 type batchLinger struct {
 	partitions map[fsm.TP]*partition
 	alone      map[fsm.TP]time.Time // until when a partition merges nothing
-	transfers  int                  // of leadership, that have begun and not ended
+	transfers  int                  // leadership transfers in progress
 	sent       chan struct{}        // see noteSent; nil if nobody waits
 	delay      time.Duration        // see BrokerDelay
 }
@@ -50,7 +50,7 @@ func (pr *Proposer) releaseDue(pt *partition) {
 	}
 }
 
-// flush queues all that waits, for what follows must neither wait nor overtake it.
+// flush queues all lingering batches, because the next command must neither wait nor overtake them.
 func (pr *Proposer) flush(pt *partition) {
 	for pt.open = nil; len(pt.lingering) > 0; {
 		pr.release(pt)
@@ -66,8 +66,7 @@ func (pr *Proposer) release(pt *partition) {
 	watch.Signal(pr.wake)
 }
 
-// endLinger lets nothing wait for earlier commands any longer. Their outcome may take long once
-// leadership has changed.
+// endLinger flushes every partition. After a change of leader, the outcome of earlier commands may take long.
 func (pr *Proposer) endLinger() {
 	for _, pt := range pr.linger.partitions {
 		pr.flush(pt)
@@ -75,7 +74,7 @@ func (pr *Proposer) endLinger() {
 	clear(pr.linger.partitions)
 }
 
-// noteStored ends the time in which a merged batch is in flight.
+// noteStored marks a merged batch as no longer in flight.
 func (pr *Proposer) noteStored(m *mergedBatch) {
 	now, took := time.Now(), time.Duration(0)
 	if !m.committed.IsZero() {
@@ -94,8 +93,8 @@ func (pr *Proposer) noteStored(m *mergedBatch) {
 	m.linger.noteStored()
 }
 
-// Withdraw drops a batch if it is still queued, and reports whether it did. So a leader that
-// accepts no records keeps none of clients that gave up.
+// Withdraw drops a batch if it is still queued, and reports whether it did. So a leader whose log is full does
+// not pile up the batches of clients that gave up.
 func (pr *Proposer) Withdraw(batch *Batch) bool {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
@@ -120,9 +119,8 @@ func (pr *Proposer) Withdraw(batch *Batch) bool {
 	return true
 }
 
-// StartOver is called when batches of a partition were not written, and their producers are about
-// to send them again. Those that are still queued must not overtake them, so they fail too. For a
-// while all go alone.
+// StartOver is called when batches of a partition were not written, and their producers are about to send them
+// again. Those that are still queued must not overtake them, so they fail too. For aloneFor none is merged.
 func (pr *Proposer) StartOver(tp fsm.TP) {
 	now := time.Now()
 	pr.mu.Lock()
@@ -134,15 +132,15 @@ func (pr *Proposer) StartOver(tp fsm.TP) {
 	dropped := pr.takeMerged(pr.queue.takeBatchesOf(tp))
 	pr.mu.Unlock()
 	for _, p := range dropped {
-		p.answer(nil, ErrNotLeader)
+		p.deliver(nil, ErrNotLeader)
 	}
 }
 
 // flushTimeout bounds how long a leadership transfer waits for the batches that waited for the broker.
 const flushTimeout = 250 * time.Millisecond
 
-// BeginTransfer gives Raft the batches that wait for the broker, and lets none wait until resume is
-// called. The next leader would not get them, and with acks 0 nobody sends them again.
+// BeginTransfer gives Raft the lingering batches, and lets none linger until resume is called. The next leader
+// would not get them, and with acks 0 nobody sends them again.
 func (pr *Proposer) BeginTransfer(ctx context.Context) (resume func()) {
 	pr.mu.Lock()
 	pr.linger.transfers++

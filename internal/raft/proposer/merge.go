@@ -10,12 +10,12 @@ import (
 	"lockstep/kafkawire"
 )
 
-// mergedBatch is neighbours among a partition's batches that become one command. It may have only one.
+// mergedBatch is one or more consecutive batches of a partition that become one command.
 type mergedBatch struct {
 	sink    Sink
 	batches []*Batch // nil where one was withdrawn
-	left    int      // that were not
-	bytes   int      // of those
+	left    int      // batches that were not withdrawn
+	bytes   int      // their size
 	plan    kafkawire.Plan
 
 	partition *partition
@@ -27,8 +27,8 @@ type mergedBatch struct {
 	delayed          time.Duration // by the broker, before it was released
 }
 
-// ProposeBatch queues a batch without blocking. Batches of one partition keep their order. A batch
-// joins the newest merged batch of its partition if it suits and fits; otherwise that one is cut here.
+// ProposeBatch queues a batch without blocking. Batches of one partition keep their order. A batch joins the
+// newest merged batch of its partition if it is compatible and fits; otherwise it begins a new one.
 func (pr *Proposer) ProposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
@@ -62,7 +62,7 @@ func (pr *Proposer) ProposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 	}
 }
 
-// resize runs what changes the size of a merged batch.
+// resize calls change, and keeps the queue's byte count right.
 func (pr *Proposer) resize(p *proposal, change func()) {
 	before := p.size()
 	change()
@@ -89,7 +89,7 @@ func (pr *Proposer) takeMerged(proposals []*proposal) []*proposal {
 	return proposals
 }
 
-// commandOverhead is more than a command adds to its parts.
+// commandOverhead is an upper bound on the bytes that a command adds to its batches.
 const commandOverhead = 160
 
 func (m *mergedBatch) add(p *proposal, b *Batch) {
@@ -106,7 +106,7 @@ func (m *mergedBatch) remove(b *Batch) {
 	m.bytes -= b.Size()
 }
 
-// take ends the time in which batches join and leave. Called with the proposer's mu held.
+// take closes the merged batch: no batch joins or is withdrawn any more. Called with the proposer's mu held.
 func (m *mergedBatch) take() {
 	kept := m.batches[:0]
 	for _, b := range m.batches {
@@ -149,15 +149,15 @@ func (w *merger) command(tp fsm.TP, m *mergedBatch) (cmd fsm.Command, err error)
 	return cmd, err
 }
 
-// answer answers the batches that have no answer yet.
-func (m *mergedBatch) answer(r *fsm.Result, err error) {
+// deliver reports the outcome to the batches that have none yet.
+func (m *mergedBatch) deliver(r *fsm.Result, err error) {
 	open, before := m.batches[:0], int64(0)
 	for i, b := range m.batches {
 		if err == nil {
 			b.Result = r.Part(i, before)
 			before += int64(b.Batch.Count())
 		}
-		if !b.answered {
+		if !b.delivered {
 			open = append(open, b)
 		}
 	}
@@ -172,14 +172,14 @@ func (m *mergedBatch) answer(r *fsm.Result, err error) {
 	}
 }
 
-// expire answers the batches that have waited long enough for their outcome. It returns the time
-// until the next one has, 0 if none is left.
+// expire fails the batches whose OutcomeTimeout has passed. It returns the time until the next one expires, 0
+// if none is left.
 func (m *mergedBatch) expire(waited time.Duration) (next time.Duration) {
 	for _, b := range m.batches {
 		switch left := b.OutcomeTimeout - waited; {
-		case b.answered:
+		case b.delivered:
 		case left <= 0:
-			b.answered = true
+			b.delivered = true
 			m.sink.Failed(b, ErrUnknownOutcome)
 		case next == 0 || left < next:
 			next = left

@@ -21,10 +21,10 @@ type entryOutcome struct {
 	err     error // ErrNotLeader: certainly not committed; or ErrUnknownOutcome
 }
 
-// Outcomes reports what happened to an entry whose leader lost leadership before Raft
-// answered. The state machine sees every committed entry in order. An entry is committed if and
-// only if the applied entry at its index has the same term (Raft section 5.3, log matching).
-// The zero value is ready. Any goroutine may call its methods.
+// Outcomes reports what happened to an entry whose leader lost leadership before Raft completed its future. The
+// state machine sees every committed entry in order. An entry is committed if and only if the applied entry at
+// its index has the same term (Raft section 5.3, log matching). The zero value is ready. Any goroutine may call
+// its methods.
 type Outcomes struct {
 	mu          sync.Mutex     // guards what follows
 	inFlight    int            // proposals that may still ask
@@ -42,7 +42,7 @@ type appliedEntry struct {
 
 type outcomeWaiter struct {
 	index, term uint64
-	answer      chan<- entryOutcome // capacity 1
+	deliver     chan<- entryOutcome // capacity 1
 }
 
 // beginProposal must be called before an entry is given to Raft. Its index is then above every
@@ -104,7 +104,7 @@ func (a appliedEntry) outcomeIn(term uint64) entryOutcome {
 func (t *Outcomes) forget(ch chan<- entryOutcome) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.waiting = slices.DeleteFunc(t.waiting, func(w outcomeWaiter) bool { return w.answer == ch })
+	t.waiting = slices.DeleteFunc(t.waiting, func(w outcomeWaiter) bool { return w.deliver == ch })
 }
 
 // NoteApplied is called by Raft's FSM goroutine for every entry with commands.
@@ -122,7 +122,7 @@ func (t *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
 			t.recent = t.recent[1:]
 		}
 	}
-	t.answerUpTo(a.index, func(w outcomeWaiter) entryOutcome {
+	t.deliverUpTo(a.index, func(w outcomeWaiter) entryOutcome {
 		if w.index < a.index {
 			return entryOutcome{err: ErrNotLeader} // an entry without commands took its place
 		}
@@ -135,36 +135,35 @@ func (t *Outcomes) NoteRestored(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lastIndex, t.unknownUpTo = max(t.lastIndex, index), max(t.unknownUpTo, index)
-	t.answerUpTo(index, func(outcomeWaiter) entryOutcome { return entryOutcome{err: ErrUnknownOutcome} })
+	t.deliverUpTo(index, func(outcomeWaiter) entryOutcome { return entryOutcome{err: ErrUnknownOutcome} })
 }
 
-// answerUpTo answers those that wait for an entry up to index. Called with t.mu held.
-func (t *Outcomes) answerUpTo(index uint64, say func(outcomeWaiter) entryOutcome) {
+// deliverUpTo delivers the outcomes of the entries up to index. Called with t.mu held.
+func (t *Outcomes) deliverUpTo(index uint64, say func(outcomeWaiter) entryOutcome) {
 	var left []outcomeWaiter
 	for _, w := range t.waiting {
 		if w.index > index {
 			left = append(left, w)
 			continue
 		}
-		w.answer <- say(w)
+		w.deliver <- say(w)
 	}
 	t.waiting = left
 }
 
-// answer answers the proposals that have no answer yet.
-func answer(proposals []*proposal, o entryOutcome) {
+// deliver reports the outcome to the proposals that have none yet.
+func deliver(proposals []*proposal, o entryOutcome) {
 	for i, p := range proposals {
 		if o.err != nil {
-			p.answer(nil, o.err)
+			p.deliver(nil, o.err)
 		} else {
-			p.answer(&o.results[i], nil)
+			p.deliver(&o.results[i], nil)
 		}
 	}
 }
 
-// resolve answers an entry whose leader lost leadership after it was in the log. It waits until
-// the outcome is known. It answers each proposal no later than its outcomeTimeout or the end of
-// the node.
+// resolve waits for the outcome of an entry whose leader lost leadership after appending it. Each proposal gets
+// a result no later than its outcomeTimeout or the node's shutdown.
 func (pr *Proposer) resolve(ctx context.Context, index, term uint64, proposals []*proposal) {
 	outcome, giveUp := pr.cfg.Outcomes.outcomeOf(index, term)
 	defer giveUp()
@@ -176,28 +175,28 @@ func (pr *Proposer) resolve(ctx context.Context, index, term uint64, proposals [
 			}
 		}
 		if next == 0 {
-			answer(proposals, entryOutcome{err: ErrUnknownOutcome}) // ends the merged batches
+			deliver(proposals, entryOutcome{err: ErrUnknownOutcome}) // ends the merged batches
 			return
 		}
 		select {
 		case o := <-outcome:
-			answer(proposals, o)
+			deliver(proposals, o)
 			return
 		case <-ctx.Done():
-			answer(proposals, entryOutcome{err: ErrUnknownOutcome})
+			deliver(proposals, entryOutcome{err: ErrUnknownOutcome})
 			return
 		case <-time.After(next):
 		}
 	}
 }
 
-// await waits for an entry's results. It also ends with the node: at a shutdown Raft does not
-// answer entries that wait for its FSM goroutine.
+// await waits for an entry's results. It also ends with the node: at a shutdown Raft never completes the
+// futures of entries that wait for its FSM goroutine.
 func await(ctx context.Context, future raft.ApplyFuture) ([]fsm.Result, error) {
-	answered := make(chan error, 1)
-	go func() { answered <- future.Error() }()
+	delivered := make(chan error, 1)
+	go func() { delivered <- future.Error() }()
 	select {
-	case err := <-answered:
+	case err := <-delivered:
 		if err != nil {
 			return nil, proposalError(err)
 		}

@@ -24,9 +24,9 @@ var (
 type proposal struct {
 	cmd            fsm.Command
 	outcomeTimeout time.Duration
-	done           func(fsm.Result, error) // nil after the answer
+	done           func(fsm.Result, error) // nil once it was called
 	tp             fsm.TP                  // of records, which keep their order; else zero
-	merged         *mergedBatch            // of batches: it makes the command, and gets the answer
+	merged         *mergedBatch            // of batches: it makes the command, and gets the outcome
 
 	// guarded by the proposer's mu
 	queued bool // and not withdrawn
@@ -41,11 +41,11 @@ func (p *proposal) size() int {
 	return p.cmd.Size()
 }
 
-// answer answers, unless that was done. r is nil with an error.
-func (p *proposal) answer(r *fsm.Result, err error) {
+// deliver reports the outcome, once. r is nil with an error.
+func (p *proposal) deliver(r *fsm.Result, err error) {
 	switch {
 	case p.merged != nil:
-		p.merged.answer(r, err)
+		p.merged.deliver(r, err)
 	case p.done == nil:
 	case err != nil:
 		p.done(fsm.Result{}, err)
@@ -54,8 +54,8 @@ func (p *proposal) answer(r *fsm.Result, err error) {
 	}
 }
 
-// expire answers what has waited long enough for its outcome. It returns how long the rest may
-// still wait, 0 if there is none.
+// expire fails what has waited too long for its outcome. It returns how long the rest may still wait, 0 if
+// there is none.
 func (p *proposal) expire(waited time.Duration) time.Duration {
 	switch {
 	case p.merged != nil:
@@ -63,7 +63,7 @@ func (p *proposal) expire(waited time.Duration) time.Duration {
 	case p.done != nil && waited < p.outcomeTimeout:
 		return p.outcomeTimeout - waited
 	}
-	p.answer(nil, ErrUnknownOutcome)
+	p.deliver(nil, ErrUnknownOutcome)
 	p.done = nil
 	return 0
 }

@@ -1,5 +1,5 @@
-// Package proposer puts a Raft group's commands into entries, and tells each what became of it.
-// An idle group proposes at once. A batch may wait for one of these reasons:
+// Package proposer puts a Raft group's commands into entries, and reports the outcome of each. An idle group
+// proposes at once. A batch may wait for one of these reasons:
 //
 //  1. The leader's broker lacks an earlier command of its partition. Small batches linger, and
 //     merge into one (linger.go, merge.go).
@@ -26,17 +26,17 @@ import (
 
 // Config connects a proposer to its Raft group. Every field is required.
 type Config struct {
-	EntryBytes  int // that fill an entry; only a single command makes it larger
+	EntryBytes  int // target size of an entry; only a single large command exceeds it
 	MaxInFlight int // entries
 
 	// Apply gives an entry to Raft. It returns the entry's term, 0 if that is not certain.
 	Apply func(entry []byte) (f raft.ApplyFuture, term uint64)
-	// Outcomes is told by the state machine of all that it applies.
+	// Outcomes learns of every entry that the state machine applies.
 	Outcomes *Outcomes
 	// LeadingSince reports whether this node leads in Raft's present term, and since when.
 	LeadingSince func() (since time.Time, leads bool)
-	// LogFull reports whether records must wait because a log is over its limit. The channels are
-	// closed when that may have changed. Wake tells of other changes.
+	// LogFull reports whether records must wait because a log is over its limit. The channels are closed when
+	// that may have changed. For other changes, call Wake.
 	LogFull func() (full bool, roomChanged, leadingChanged <-chan struct{})
 	// ObserveWait is called with the time that each batch of records was queued.
 	ObserveWait func(time.Duration)
@@ -47,7 +47,7 @@ type Config struct {
 type Proposer struct {
 	cfg      Config
 	wake     chan struct{}  // capacity 1
-	finished chan sentEntry // entries that were answered; capacity MaxInFlight
+	finished chan sentEntry // entries that have their outcome; capacity MaxInFlight
 	busy     busyGroup
 
 	mu     sync.Mutex // guards what follows
@@ -109,8 +109,8 @@ func (pr *Proposer) withdraw(p *proposal) {
 	p.done(fsm.Result{}, ErrNotLeader)
 }
 
-// Run sends entries until the context ends. Then it answers the queued proposals and waits
-// until every entry in flight is answered.
+// Run sends entries until the context ends. Then it fails the queued proposals and waits until every entry in
+// flight has its outcome.
 func (pr *Proposer) Run(ctx context.Context) {
 	var leadingBefore <-chan struct{}
 	for {
@@ -144,7 +144,7 @@ func (pr *Proposer) Run(ctx context.Context) {
 			left := pr.takeMerged(pr.queue.drain())
 			pr.mu.Unlock()
 			for _, p := range left {
-				p.answer(nil, ErrStopped)
+				p.deliver(nil, ErrStopped)
 			}
 			pr.wg.Wait()
 			return
@@ -172,7 +172,7 @@ func (pr *Proposer) next(full bool) []*proposal {
 	return pr.takeMerged(pr.queue.next(pr.cfg.EntryBytes, pr.largeInFlight))
 }
 
-// encode returns the entry of proposals, and those that are in it.
+// encode returns the entry, and the proposals that went into it.
 func (pr *Proposer) encode(proposals []*proposal) (entry []byte, in []*proposal) {
 	now := time.Now()
 	m := mergers.Get().(*merger)
@@ -185,7 +185,7 @@ func (pr *Proposer) encode(proposals []*proposal) (entry []byte, in []*proposal)
 			if cmd, err = m.command(p.tp, p.merged); err != nil {
 				pr.cfg.Logger.Error("cannot merge batches that passed the checks; their producers send them again, please report this", "partition", p.tp, "error", err)
 				pr.StartOver(p.tp)
-				p.answer(nil, ErrNotLeader)
+				p.deliver(nil, ErrNotLeader)
 				continue
 			}
 			for _, batch := range p.merged.batches {
@@ -213,7 +213,7 @@ func (pr *Proposer) send(ctx context.Context, proposals []*proposal) {
 		results, err := await(ctx, future)
 		undecided := errors.Is(err, raft.ErrLeadershipLost) && term != 0
 		if !undecided {
-			answer(proposals, entryOutcome{results, err})
+			deliver(proposals, entryOutcome{results, err})
 			linger.await(ctx)
 		}
 		select {

@@ -14,7 +14,7 @@ import (
 )
 
 // With nothing in flight a proposal is sent at once. Otherwise proposals are collected until
-// the entry in flight is answered.
+// the entry in flight has its outcome.
 func TestProposerSendsAtOnceThenCollects(t *testing.T) {
 	r := newRig(t, 1000, 4)
 	r.propose("a", 10)
@@ -28,7 +28,7 @@ func TestProposerSendsAtOnceThenCollects(t *testing.T) {
 	wantNames(t, second, "b", "c")
 	second.commit()
 	for _, n := range []string{"a", "b", "c"} {
-		if err := r.answered(n); err != nil {
+		if err := r.delivered(n); err != nil {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
@@ -88,13 +88,13 @@ func TestProposerKeepsOrder(t *testing.T) {
 		f.commit()
 	}
 	for i := range n {
-		if err := r.answered(fmt.Sprint(i)); err != nil {
+		if err := r.delivered(fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// At shutdown every proposal is answered once: with an unknown outcome if it was sent, else
+// At shutdown every proposal gets its outcome once: with an unknown outcome if it was sent, else
 // with ErrStopped.
 func TestProposerAnswersAllAtShutdown(t *testing.T) {
 	r := newRig(t, 100, 2)
@@ -104,11 +104,11 @@ func TestProposerAnswersAllAtShutdown(t *testing.T) {
 	r.none("one is in flight")
 	r.stop()
 	r.propose("late", 10)
-	if err := r.answered("flying"); !errors.Is(err, ErrUnknownOutcome) {
+	if err := r.delivered("flying"); !errors.Is(err, ErrUnknownOutcome) {
 		t.Errorf("in flight: %v", err)
 	}
 	for _, name := range []string{"waiting", "late"} {
-		if err := r.answered(name); !errors.Is(err, ErrStopped) {
+		if err := r.delivered(name); !errors.Is(err, ErrStopped) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -127,7 +127,7 @@ func TestProposalErrors(t *testing.T) {
 		r := newRig(t, 100, 2)
 		r.propose("a", 1)
 		r.entry().fail(tc.raft)
-		if err := r.answered("a"); !errors.Is(err, tc.want) || errors.Is(err, ErrNotLeader) != errors.Is(tc.want, ErrNotLeader) {
+		if err := r.delivered("a"); !errors.Is(err, tc.want) || errors.Is(err, ErrNotLeader) != errors.Is(tc.want, ErrNotLeader) {
 			t.Errorf("%v became %v, want %v", tc.raft, err, tc.want)
 		}
 	}
@@ -179,7 +179,7 @@ func TestRecordsWaitForRoomInTheLog(t *testing.T) {
 	open := r.entry()
 	wantNames(t, open, "open")
 	open.commit()
-	if err := r.answered("open"); err != nil {
+	if err := r.delivered("open"); err != nil {
 		t.Error(err)
 	}
 	r.none("the log is still full")
@@ -192,7 +192,7 @@ func TestRecordsWaitForRoomInTheLog(t *testing.T) {
 	wantNames(t, first, "a", "b")
 	first.commit()
 	for _, n := range []string{"a", "b"} {
-		if err := r.answered(n); err != nil {
+		if err := r.delivered(n); err != nil {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
@@ -229,7 +229,7 @@ func TestOutcomeAfterLostLeadership(t *testing.T) {
 			if !before {
 				tc.then(r, f)
 			}
-			if err := r.answered("a"); !errors.Is(err, tc.want) || (tc.want == nil) != (err == nil) {
+			if err := r.delivered("a"); !errors.Is(err, tc.want) || (tc.want == nil) != (err == nil) {
 				t.Errorf("%s, before %v: %v, want %v", tc.name, before, err, tc.want)
 			}
 			r.stop()

@@ -26,7 +26,7 @@ func testConfig(entryBytes, inFlight int, apply func([]byte) (raft.ApplyFuture, 
 		ObserveWait:  func(time.Duration) {}, Logger: hclog.NewNullLogger()}
 }
 
-// fakeFuture is an entry that the test answers.
+// fakeFuture is an entry that the test completes.
 type fakeFuture struct {
 	cmds    []fsm.Command
 	elapsed uint32
@@ -48,7 +48,7 @@ func (f *fakeFuture) commitResults() {
 	f.results = rs
 }
 
-// commit answers with one result per command, which has the length of its body.
+// commit completes it with one result per command, which has the length of its body.
 func (f *fakeFuture) commit() {
 	f.commitResults()
 	close(f.done)
@@ -56,7 +56,7 @@ func (f *fakeFuture) commit() {
 
 func (f *fakeFuture) fail(err error) { f.err = err; close(f.done) }
 
-// rig runs a proposer over futures that the test answers.
+// rig runs a proposer over futures that the test completes.
 type rig struct {
 	t       *testing.T
 	b       *Proposer
@@ -165,7 +165,7 @@ func names(f *fakeFuture) (out []string) {
 	return out
 }
 
-func (r *rig) answered(name string) error {
+func (r *rig) delivered(name string) error {
 	r.t.Helper()
 	deadline := time.After(testWait)
 	tick := time.NewTicker(time.Millisecond)

@@ -18,22 +18,22 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 		if why := n.removalReason(peer.NodeID, peer.Incarnation); why != "" {
 			return errors.New(why) // the removed node was recovered into a cluster of its own
 		}
-		return n.strangers.recovered.Refuse(peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
+		return n.rejectedPeers.recovered.Refuse(peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
 	}
 	if !raftStream {
-		return n.strangers.message(peer.NodeID) // only handleJoin and those of HandleStrangers answer strangers
+		return n.rejectedPeers.message(peer.NodeID) // rejected peers reach only handleJoin and the handlers of HandleNonMembers
 	}
 	if !member {
 		return errors.New("this node is not a member yet")
 	}
-	err := n.strangers.keepOutReason(peer.NodeID)
+	err := n.rejectedPeers.keepOutReason(peer.NodeID)
 	if err == nil {
 		err = n.checkRecovery(peer)
 	}
 	if err == nil {
 		err = n.checkIdentity(peer.NodeID, peer.Incarnation)
 	}
-	n.strangers.note(peer.NodeID, err)
+	n.rejectedPeers.note(peer.NodeID, err)
 	return err
 }
 

@@ -32,7 +32,7 @@ func TestBarrierDuringATransfer(t *testing.T) {
 	})
 }
 
-// onlyVoter returns the leader of a group whose other server never answers.
+// onlyVoter returns the leader of a group whose other server never responds.
 func onlyVoter(t *testing.T, silent raft.Server) *raft.Raft {
 	addr, trans := raft.NewInmemTransport("leader")
 	_, unread := raft.NewInmemTransport(silent.Address)

@@ -47,9 +47,9 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 	return true
 }
 
-// held returns how much of the log cannot be trimmed, and how much may be before records wait. It
-// lies after the checkpoint or the floor.
-func (m *machine) held() (held, limit int64) {
+// retained returns the bytes after the checkpoint or the floor, which cannot be trimmed, and the limit above which
+// records wait.
+func (m *machine) retained() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
 		return 0, m.limit
@@ -109,7 +109,7 @@ func (m *machine) Gone(err error) bool { return errors.Is(err, raft.ErrLogNotFou
 
 // Bytes implements apply.Log. With a floor the applier must act before the limit: the other nodes
 // wait for its checkpoint, and their producers with them.
-func (m *machine) Bytes() (held, limit int64) {
+func (m *machine) Bytes() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
 		return 0, m.limit

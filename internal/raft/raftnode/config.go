@@ -55,12 +55,11 @@ type Config struct {
 type LocalBroker interface {
 	// WaitUp returns when the broker is reachable.
 	WaitUp(ctx context.Context) error
-	// Ahead names committed records that the broker has and the groups' state machines lack,
-	// empty if there are none.
-	// copied says that data_dir was copied or moved since the last start.
+	// Ahead describes committed records that the broker has and the groups' state machines lack, empty if there
+	// are none. copied says that data_dir was copied or moved since the last start.
 	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
-	// Objection returns why no cluster must be founded with this node, empty if one may. An error
-	// says that the broker cannot show it yet. silentPeers says that some peers do not respond.
+	// Objection returns why no cluster must be founded with this node, empty if one may. An error says that the
+	// broker cannot tell yet. silentPeers says that some peers do not respond.
 	Objection(ctx context.Context, silentPeers bool) (string, error)
 }
 

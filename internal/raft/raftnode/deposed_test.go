@@ -53,7 +53,7 @@ func (s *slowRaft) pass(t *testing.T, rpc raft.RPC) {
 func (s *slowRaft) Consumer() <-chan raft.RPC { return s.out }
 
 // A leader learns of its successor from a heartbeat, and gets a record at that moment. If it
-// answers that the record is in the log, all nodes must have it.
+// reports that the record is in the log, all nodes must have it.
 func TestLeaderDeposedByAHeartbeat(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A follower stores every entry that it is sent. If it refused some, a new leader could commit
-// nothing, not even the commands that make room. So the leader holds records while its majority
-// needs a follower whose log is full. A full disk there would end the majority.
+// A follower stores every entry that it is sent. If it refused some, a new leader could commit nothing, not
+// even the commands that make room. So the leader delays new records while its majority needs a follower whose
+// log is full. A full disk there would end the majority.
 
 // LogRoom is how much more a node's log takes before it is over its limit. The leader counts the
 // entries after the index in its own log, so a report that is late lets nothing more through.
@@ -17,9 +17,9 @@ type LogRoom struct {
 	Bytes int64  `json:"bytes"` // negative: the log is full
 }
 
-// lastingHold is how long records must have been held before it is reported. They are also held for
+// lastingDelay is how long records must have been delayed before it is reported. They are also delayed for
 // moments, whenever a full follower is quicker than the others.
-const lastingHold = 500 * time.Millisecond
+const lastingDelay = 500 * time.Millisecond
 
 // followers is a leader's picture of the other voters.
 type followers struct {
@@ -36,8 +36,8 @@ func (g *Group) LogRoom() LogRoom {
 	if r := g.Raft(); r != nil {
 		room.After = r.LastIndex() // first: an entry that comes in between counts twice
 	}
-	held, limit := g.machine.held()
-	if room.Bytes = limit - held; g.limiter.full.Get() {
+	retained, limit := g.machine.retained()
+	if room.Bytes = limit - retained; g.limiter.full.Get() {
 		room.Bytes = -1
 	}
 	return room
@@ -105,12 +105,12 @@ func (g *Group) overflows(room *LogRoom) bool {
 	return room != nil && g.limiter.disk.sizes.BytesAfter(room.After) > room.Bytes
 }
 
-// HeldFor returns the followers whose full logs make this leader hold records. Any goroutine.
+// HeldFor returns the followers whose full logs make this leader delay new records. Any goroutine.
 func (g *Group) HeldFor() []int32 {
 	fs := &g.limiter.followers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if time.Since(fs.fullSince) < lastingHold {
+	if time.Since(fs.fullSince) < lastingDelay {
 		return nil
 	}
 	return slices.Sorted(slices.Values(fs.full))

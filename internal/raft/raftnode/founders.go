@@ -53,8 +53,8 @@ func (n *Node) outsider(id int32) bool {
 	return n.cfg.Peers[id] != "" && !slices.Contains(n.cfg.Founders, id) && own.Known[id] == "" && own.Peers[id] == ""
 }
 
-// isRefusal reports whether a question failed because a node is there and one side would not talk
-// to the other. That node may be a member of a cluster.
+// isRefusal reports whether a call failed because one side rejected the other's handshake. That node may be a
+// member of a cluster.
 func isRefusal(err error) bool {
 	var refused *transport.RefusedError
 	var untrusted *tls.CertificateVerificationError
@@ -65,12 +65,12 @@ func isRefusal(err error) bool {
 // obstacle is why a peer keeps this node from founding a cluster.
 type obstacle struct {
 	why     string
-	passing bool // it ends if the peer falls silent
+	passing bool // it ends if the peer stops responding
 }
 
-// noteOutcome notes how a question to a peer ended. A peer that refused, objected or was a member
-// is an obstacle until it answers that it has no state: if it falls silent, it may only be restarting.
-func (n *Node) noteOutcome(id int32, a joinAnswer, err error) {
+// noteOutcome notes the outcome of a join request. A peer that refused, objected or was a member is an obstacle
+// until it responds that it has no state: if it stops responding, it may only be restarting.
+func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	f := &n.founding
 	f.mu.Lock()
 	defer f.mu.Unlock()

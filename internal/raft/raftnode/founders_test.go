@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/testkit/testcert"
 )
 
-// foundsNothing runs a round of questions on each node, long after its grace has ended. The node
+// foundsNothing runs a round of join requests on each node, long after its grace has ended. The node
 // must stay outside, and name the reason.
 func (c *testCluster) foundsNothing(reason string, ids ...int32) {
 	c.t.Helper()

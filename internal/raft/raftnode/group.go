@@ -40,7 +40,7 @@ type Group struct {
 	lease   atomic.Pointer[knownLease]
 
 	changes    atomic.Int64 // of the leader, since this node started
-	leaderless atomic.Int64 // nanoseconds without a leader before these changes
+	leaderless atomic.Int64 // total nanoseconds without a leader
 
 	running atomic.Pointer[instance] // nil before start
 	wg      sync.WaitGroup
@@ -132,7 +132,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 			err = errors.Join(err, trans.Close())
 		}
 	}()
-	g.limiter.attach(g.machine, s)
+	g.limiter.connect(g.machine, s)
 	trans.ReportStored(g.noteStored)
 	notify := make(chan bool, 16)
 	trans.UsePipelines(pipeline.Config{MaxEntries: g.n.cfg.MaxAppendEntries, Term: g.term})
@@ -153,7 +153,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		return fmt.Errorf("start raft group %d: %w", g.ID, err)
 	}
 	started = true
-	trans.AnswerHeartbeats(func(leader raft.ServerID, term uint64) bool { return follows(r, leader, term) })
+	trans.RespondToHeartbeats(func(leader raft.ServerID, term uint64) bool { return follows(r, leader, term) })
 	g.running.Store(&instance{r, trans, s})
 	changes := make(chan raft.Observation, 64)
 	r.RegisterObserver(raft.NewObserver(changes, false, func(o *raft.Observation) bool {

@@ -16,7 +16,7 @@ func (g *Group) openStores(fatal func(error)) (*stores, error) {
 	cfg := g.n.cfg
 	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
 		timeout: cfg.Timing.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
-		witness: cfg.Self.Witness, inFlight: unansweredAppends * uint64(cfg.MaxAppendEntries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
+		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.MaxAppendEntries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
 }
 
 // open opens and checks the stores of a member.

@@ -18,8 +18,8 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// identity makes a node the same node after a restart. It is in data_dir/identity.json, and it
-// is written before the node contacts anyone. A node that lost the file is a stranger.
+// identity makes a node the same node after a restart. It is in data_dir/identity.json, and it is written
+// before the node contacts anyone. A node that lost the file is rejected by its peers.
 type identity struct {
 	ClusterID   string `json:"cluster_id"`
 	NodeID      int32  `json:"node_id"`
@@ -35,8 +35,8 @@ type identity struct {
 	// start over.
 	Member bool `json:"member"`
 
-	// Recovery is the node's recovery number. A peer with a lower number is a stranger, because
-	// it may hold records that a recovery gave up.
+	// Recovery is the node's recovery number. A peer with a lower number is rejected, because it may hold
+	// records that a recovery gave up.
 	Recovery int16 `json:"recovery,omitempty"`
 
 	// Known holds the incarnations of the other members, from the founding or from the catalog.

@@ -2,16 +2,16 @@ package raftnode
 
 import "maps"
 
-// A founder knows the founders that it saw, and learns of the others from the catalog. If it did not
-// see the catalog's leader, it would refuse that one's streams for ever. So until it has a catalog, it
-// takes the word of a member that it knows.
+// A founder knows the founders that it saw, and learns of the others from the catalog. If it did not see the
+// catalog's leader, it would refuse that one's streams for ever. So until it has a catalog, it accepts the
+// incarnations that a known member reports.
 
-// noteIntroductions notes the incarnations that known members name in their answers.
-func (n *Node) noteIntroductions(answers map[int32]joinAnswer) {
+// noteIntroductions notes the incarnations that known members name in their responses.
+func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
 	own, f := n.identity.Load(), &n.founding
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for from, a := range answers {
+	for from, a := range responses {
 		if !a.Admitted || a.Incarnation == "" || own.Known[from] != a.Incarnation {
 			continue
 		}
@@ -22,7 +22,7 @@ func (n *Node) noteIntroductions(answers map[int32]joinAnswer) {
 	}
 }
 
-// introduction returns the incarnation of a node as it was introduced.
+// introduction returns the incarnation that a member reported for a node.
 func (f *founding) introduction(id int32) (incarnation string, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

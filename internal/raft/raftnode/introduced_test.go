@@ -28,7 +28,7 @@ func TestFounderThatNeverSawTheLeader(t *testing.T) {
 		for _, id := range n.founders() {
 			conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
 		}
-		if _, err := n.enter(c.ctx(), joinAnswer{Known: map[int32]string{follower.cfg.NodeID: follower.Incarnation()}}, conf); err != nil {
+		if _, err := n.enter(c.ctx(), joinResponse{Known: map[int32]string{follower.cfg.NodeID: follower.Incarnation()}}, conf); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.Close(); err != nil {
@@ -45,13 +45,13 @@ func TestIntroductionsChangeNothingKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(newTestCluster(t, 3, nil).config(1))
 		n.identity.Store(&identity{Member: true, Known: map[int32]string{2: "two"}})
-		n.noteIntroductions(map[int32]joinAnswer{
+		n.noteIntroductions(map[int32]joinResponse{
 			2: {Incarnation: "other", Admitted: true, Known: map[int32]string{3: "by a stranger"}},
 			3: {Incarnation: "three", Admitted: true, Known: map[int32]string{3: "by itself"}}})
 		if got, ok := n.knownIncarnation(3); ok {
 			t.Errorf("node 3 was introduced %s", got)
 		}
-		n.noteIntroductions(map[int32]joinAnswer{2: {Incarnation: "two", Admitted: true, Known: map[int32]string{2: "other", 3: "three"}}})
+		n.noteIntroductions(map[int32]joinResponse{2: {Incarnation: "two", Admitted: true, Known: map[int32]string{2: "other", 3: "three"}}})
 		for id, want := range map[int32]string{2: "two", 3: "three"} {
 			if got, _ := n.knownIncarnation(id); got != want {
 				t.Errorf("node %d is %q", id, got)

@@ -20,10 +20,10 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A node without state asks every peer. If a majority of the founders answers, no peer
-// has state, none refuses to talk and no broker objects, they found a cluster of the founders. If a peer
-// answers that it is a member, this node waits until the cluster knows its incarnation:
-// from the founding, or from a committed registration.
+// A node without state asks every peer. If a majority of the founders responds, no peer has state, none rejects
+// the handshake and no broker objects, they found a cluster of the founders. If a peer responds that it is a
+// member, this node waits until the cluster knows its incarnation: from the founding, or from a committed
+// registration.
 //
 // A node that comes back with a new incarnation lost its disk. hashicorp/raft would let
 // it vote with an empty log, against records that it acknowledged. So it gets no Raft
@@ -31,28 +31,27 @@ import (
 
 const (
 	joinPause   = 300 * time.Millisecond
-	askTimeout  = 2 * time.Second // of one round of questions
+	askTimeout  = 2 * time.Second // of one round of join requests
 	askingPeers = "not a member yet: asking the peers"
 )
 
 type joinRequest struct {
-	// Enter asks to be registered if the cluster does not know this node. The first
-	// question never does: a member that knows another incarnation of the node must
-	// be able to object.
+	// Enter asks to be registered if the cluster does not know this node. The first request never does: a
+	// member that knows another incarnation of the node must be able to object.
 	Enter bool            `json:"enter,omitempty"`
 	Node  fsm.CatalogNode `json:"node"`
 	// EnterAsWitness is a witness's Enter. An older build would register it as a node with a broker.
 	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
-	// Served: this data_dir has been a member's already.
+	// Served: this data_dir has belonged to a member before.
 	Served bool `json:"served,omitempty"`
 }
 
-type joinAnswer struct {
-	Incarnation string  `json:"incarnation"` // of the node that answers
+type joinResponse struct {
+	Incarnation string  `json:"incarnation"` // of the node that responds
 	Peers       []int32 `json:"peers"`       // the founders, by its settings
 	Member      bool    `json:"member"`
 	Admitted    bool    `json:"admitted"`
-	Witness     bool    `json:"witness,omitempty"` // the node that answers is one
+	Witness     bool    `json:"witness,omitempty"` // the node that responds is one
 	// Changed: before the cluster was founded, the caller was seen with another
 	// incarnation.
 	Changed bool `json:"changed,omitempty"`
@@ -60,7 +59,7 @@ type joinAnswer struct {
 	Refused bool             `json:"refused,omitempty"`
 	Problem string           `json:"problem,omitempty"`
 	Known   map[int32]string `json:"known,omitempty"`
-	// Catalog is the version of the catalog that the answer is from. If two answers
+	// Catalog is the version of the catalog that the response is from. If two responses
 	// disagree, the newer one wins.
 	Catalog uint64 `json:"catalog,omitempty"`
 	// Former are the removed incarnations that the member remembers, by node.
@@ -71,8 +70,8 @@ type joinAnswer struct {
 	Server string `json:"server,omitempty"`
 	// HasMajority: the member has been in contact with a majority lately.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// Objection is why the broker of a node without state forbids a new cluster. Unsure: it has not
-	// shown yet whether it does.
+	// Objection is why the broker of a node without state forbids a new cluster. Unsure: the broker has not
+	// been checked yet.
 	Objection string `json:"objection,omitempty"`
 	Unsure    bool   `json:"unsure,omitempty"`
 }
@@ -80,7 +79,7 @@ type joinAnswer struct {
 // founding is what a node without state knows of the others without state.
 type founding struct {
 	mu        sync.Mutex // guards what follows
-	done      bool       // this node enters a cluster, and no longer answers that it has no state
+	done      bool       // this node enters a cluster, and no longer responds that it has no state
 	sightings map[int32]sighting
 	obstacles map[int32]obstacle // by peer
 
@@ -95,8 +94,8 @@ type sighting struct {
 	changed     bool   // it had another one earlier
 }
 
-// see notes the incarnation of a node without state. It fails once this node enters a
-// cluster: the caller could count on being one of the founders.
+// see records the incarnation of a node without state. It fails once this node enters a cluster: the caller
+// could count on being one of the founders.
 func (f *founding) see(id int32, incarnation string) (sighting, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -128,13 +127,13 @@ func (n *Node) join(ctx context.Context) {
 }
 
 func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bool, err error) {
-	answers := n.askAll(ctx, false)
-	for _, a := range answers {
+	responses := n.askAll(ctx, false)
+	for _, a := range responses {
 		if a.Member {
-			return n.enterExisting(ctx, answers)
+			return n.enterExisting(ctx, responses)
 		}
 	}
-	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(answers)
+	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(responses)
 	objection, unsure := n.brokerObjection(ctx, silent)
 	if why := cmp.Or(objection, n.founding.firstObstacle()); why != "" {
 		*majoritySince = time.Time{}
@@ -149,10 +148,10 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		n.setJoinProblem(unsure.Error())
 		return false, nil
 	}
-	maps.DeleteFunc(answers, func(_ int32, a joinAnswer) bool { return a.Unsure })
-	silent = len(n.cfg.Peers) - 1 - len(answers)
-	maps.DeleteFunc(answers, func(id int32, _ joinAnswer) bool { return !slices.Contains(founders, id) })
-	reached := len(answers) + 1
+	maps.DeleteFunc(responses, func(_ int32, a joinResponse) bool { return a.Unsure })
+	silent = len(n.cfg.Peers) - 1 - len(responses)
+	maps.DeleteFunc(responses, func(id int32, _ joinResponse) bool { return !slices.Contains(founders, id) })
+	reached := len(responses) + 1
 	if 2*reached <= len(founders) {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached, with their brokers", reached, len(founders)))
@@ -164,12 +163,12 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
 		return false, nil
 	}
-	return n.foundCluster(ctx, answers)
+	return n.foundCluster(ctx, responses)
 }
 
 // enterExisting enters a cluster that was founded, if no member objects.
-func (n *Node) enterExisting(ctx context.Context, answers map[int32]joinAnswer) (done bool, err error) {
-	admission, problem := admissionFrom(answers)
+func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
+	admission, problem := admissionFrom(responses)
 	if admission == nil && problem == "" {
 		admission, problem = admissionFrom(n.askAll(ctx, true))
 	}
@@ -187,14 +186,14 @@ func (n *Node) enterExisting(ctx context.Context, answers map[int32]joinAnswer) 
 	return n.enter(ctx, *admission, nil)
 }
 
-// admissionFrom returns the answer that admits this node, or the newest objection. A
+// admissionFrom returns the response that admits this node, or the newest objection. A
 // removed or lagging machine may object to a node that the cluster admitted meanwhile.
-// So the newest answer wins; if both are equally new, the objection does. An objection
+// So the newest response wins; if both are equally new, the objection does. An objection
 // from a member without a catalog always counts: it is about the founders.
-func admissionFrom(answers map[int32]joinAnswer) (admission *joinAnswer, problem string) {
-	var refusal *joinAnswer
+func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, problem string) {
+	var refusal *joinResponse
 	var refusedBy int32
-	for id, a := range answers {
+	for id, a := range responses {
 		switch {
 		case a.Refused:
 			if refusal == nil || a.newerThan(refusal) {
@@ -212,19 +211,19 @@ func admissionFrom(answers map[int32]joinAnswer) (admission *joinAnswer, problem
 	return nil, fmt.Sprintf("node %d says: %s", refusedBy, refusal.Problem)
 }
 
-// newerThan reports whether an answer is from a newer catalog than another one.
-func (a *joinAnswer) newerThan(other *joinAnswer) bool {
+// newerThan reports whether a response is from a newer catalog than another one.
+func (a *joinResponse) newerThan(other *joinResponse) bool {
 	return cmp.Or(cmp.Compare(a.Recovery, other.Recovery), cmp.Compare(a.Catalog, other.Catalog)) > 0
 }
 
-// askAll asks all peers at once and returns the answers, by node.
-func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
+// askAll asks all peers at once and returns the responses, by node.
+func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinResponse {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	witness := n.cfg.Self.Witness
 	request := joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()}
 	var mu sync.Mutex
-	out := make(map[int32]joinAnswer)
+	out := make(map[int32]joinResponse)
 	var wg sync.WaitGroup
 	for _, id := range n.Peers() {
 		if id == n.cfg.NodeID {
@@ -245,8 +244,8 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
 	return out
 }
 
-func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinAnswer, error) {
-	a, err := peercall.Ask[joinAnswer](ctx, n.transport, id, transport.MethodJoin, request)
+func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
+	a, err := peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {
 		_, _ = n.founding.see(id, a.Incarnation) // once this node enters, sightings do not matter
@@ -256,19 +255,19 @@ func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinAnsw
 
 // foundCluster makes this node a founder. All founders write the same first
 // configuration, so their number does not matter.
-func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (done bool, err error) {
+func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
 	founders := n.founders()
-	for id, a := range answers {
+	for id, a := range responses {
 		if !slices.Equal(a.Peers, founders) {
 			n.setJoinProblem(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d; make them equal on all nodes", founders, a.Peers, id))
 			return false, nil
 		}
 	}
-	if problem := n.foundingRoles(answers); problem != "" {
+	if problem := n.foundingRoles(responses); problem != "" {
 		n.setJoinProblem(problem)
 		return false, nil
 	}
-	known, problem := n.fixFounders(answers)
+	known, problem := n.fixFounders(responses)
 	if problem != "" {
 		n.setJoinProblem(problem)
 		return false, nil
@@ -277,26 +276,26 @@ func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (
 	for _, id := range founders {
 		conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
 	}
-	n.log.Info("no peer has state: founding the cluster", "reached", len(answers)+1, "peers", len(founders), "groups", n.cfg.Groups)
-	for id, a := range answers {
+	n.log.Info("no peer has state: founding the cluster", "reached", len(responses)+1, "peers", len(founders), "groups", n.cfg.Groups)
+	for id, a := range responses {
 		n.NoteRole(id, a.Witness)
 	}
-	return n.enter(ctx, joinAnswer{Known: known}, conf)
+	return n.enter(ctx, joinResponse{Known: known}, conf)
 }
 
 // fixFounders returns the incarnations that the cluster is founded with: all that were
 // seen, because each of these nodes may count on it.
 //
 // A node that was seen with two incarnations may have founded the cluster with the
-// first. That is ruled out only if all peers answer and none has state.
-func (n *Node) fixFounders(answers map[int32]joinAnswer) (known map[int32]string, problem string) {
+// first. That is ruled out only if all peers respond and none has state.
+func (n *Node) fixFounders(responses map[int32]joinResponse) (known map[int32]string, problem string) {
 	f := &n.founding
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	known = make(map[int32]string)
 	founders := n.founders()
-	all := len(answers)+1 == len(founders)
-	for id, a := range answers {
+	all := len(responses)+1 == len(founders)
+	for id, a := range responses {
 		if a.Changed && !all {
 			return nil, fmt.Sprintf("node %d has seen this node with another data_dir: waiting for all peers, because the cluster may have been founded with that one", id)
 		}
@@ -305,7 +304,7 @@ func (n *Node) fixFounders(answers map[int32]joinAnswer) (known map[int32]string
 		if id == n.cfg.NodeID || !slices.Contains(founders, id) {
 			continue
 		}
-		if a, ok := answers[id]; ok && a.Incarnation != s.incarnation {
+		if a, ok := responses[id]; ok && a.Incarnation != s.incarnation {
 			return nil, fmt.Sprintf("node %d responds with incarnation %.8s and asks with %.8s: do two nodes have that id?", id, a.Incarnation, s.incarnation)
 		}
 		if s.changed && !all {
@@ -319,7 +318,7 @@ func (n *Node) fixFounders(answers map[int32]joinAnswer) (known map[int32]string
 
 // enter writes the stores and then the identity. After a crash in between, the node has
 // no state and starts over.
-func (n *Node) enter(ctx context.Context, admission joinAnswer, founders *raft.Configuration) (done bool, err error) {
+func (n *Node) enter(ctx context.Context, admission joinResponse, founders *raft.Configuration) (done bool, err error) {
 	for _, g := range n.groups {
 		if ctx.Err() != nil {
 			return false, nil

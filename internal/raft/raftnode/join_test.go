@@ -306,7 +306,7 @@ func TestChangedLogStoreRefusesToStart(t *testing.T) {
 	})
 }
 
-// A node that lost its data_dir before the cluster was founded is no stranger.
+// A node that lost its data_dir before the cluster was founded is not rejected.
 func TestNodeWipedBeforeFounding(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -15,17 +15,16 @@ import (
 // registerTimeout bounds one attempt of a node to register itself.
 const registerTimeout = 5 * time.Second
 
-// errNotItsTurn is returned for a node that may enter after another one. It is no
-// stranger.
+// errNotItsTurn is returned for a node that may enter after another one. It is not listed as a rejected peer.
 var errNotItsTurn = errors.New("this one is let in after that")
 
-// handleJoin answers transport.MethodJoin, the only call that strangers may make.
+// handleJoin serves transport.MethodJoin, which rejected peers may call too.
 func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 	var req joinRequest
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, fmt.Errorf("read a join request: %w", err)
 	}
-	answer := joinAnswer{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders(), Witness: n.cfg.Self.Witness}
+	response := joinResponse{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders(), Witness: n.cfg.Self.Witness}
 	req.Enter = req.Enter || req.EnterAsWitness
 	if !n.Member() {
 		s, err := n.founding.see(from.NodeID, from.Incarnation)
@@ -33,13 +32,13 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 			return nil, err
 		}
 		objection := n.founding.objection.Load()
-		if answer.Changed, answer.Unsure = s.changed, objection == nil && n.cfg.Broker != nil; objection != nil {
-			answer.Objection = *objection
+		if response.Changed, response.Unsure = s.changed, objection == nil && n.cfg.Broker != nil; objection != nil {
+			response.Objection = *objection
 		}
-		return json.Marshal(answer)
+		return json.Marshal(response)
 	}
-	answer.Member, answer.Recovery, answer.Catalog = true, n.identity.Load().Recovery, n.catalogVersion()
-	answer.HasMajority = n.hasMajority()
+	response.Member, response.Recovery, response.Catalog = true, n.identity.Load().Recovery, n.catalogVersion()
+	response.HasMajority = n.hasMajority()
 	err := n.checkIdentity(from.NodeID, from.Incarnation)
 	if errors.Is(err, errNotRegistered) && req.Enter {
 		err = n.registerPeer(ctx, from, req)
@@ -47,21 +46,21 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		n.updateAddress(ctx, from, req.Node)
 	}
 	if errors.Is(err, errNotItsTurn) {
-		n.strangers.note(from.NodeID, nil)
+		n.rejectedPeers.note(from.NodeID, nil)
 	} else {
-		n.strangers.note(from.NodeID, err)
+		n.rejectedPeers.note(from.NodeID, err)
 	}
 	if err != nil {
-		answer.Problem, answer.Refused = err.Error(), !errors.Is(err, errNotRegistered)
-		return json.Marshal(answer)
+		response.Problem, response.Refused = err.Error(), !errors.Is(err, errNotRegistered)
+		return json.Marshal(response)
 	}
-	if answer.Server = n.serverIDOf(from.NodeID, from.Incarnation); answer.Server == "" {
-		answer.Problem = "registered, but this node has not read it yet: the next response lets the node in"
-		return json.Marshal(answer)
+	if response.Server = n.serverIDOf(from.NodeID, from.Incarnation); response.Server == "" {
+		response.Problem = "registered, but this node has not read it yet: the next response lets the node in"
+		return json.Marshal(response)
 	}
-	answer.Admitted, answer.Former = true, n.identity.Load().Former
-	answer.Catalog, answer.Known = n.knownIncarnations()
-	return json.Marshal(answer)
+	response.Admitted, response.Former = true, n.identity.Load().Former
+	response.Catalog, response.Known = n.knownIncarnations()
+	return json.Marshal(response)
 }
 
 // serverIDOf returns the id of an admitted node in the groups' configurations, empty if
@@ -115,9 +114,9 @@ func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm
 	n.log.Info("node has a new address", "node", node.ID, "old", c.Raft, "new", node.Raft)
 }
 
-// mayRegister returns why a node that is not in the catalog must not register. Founders
-// may, and nodes that an operator added. A data_dir that has served (served) belongs to
-// a removed incarnation, not to the place that waits for a new one.
+// mayRegister returns why a node that is not in the catalog must not register. Founders may, and nodes that an
+// operator added. A data_dir that a member has used (served) belongs to a removed incarnation, so it cannot be
+// the awaited new one.
 func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	id := node.ID
 	version, nodes := n.catalogNodes()

@@ -21,7 +21,7 @@ type transferNote struct {
 	From  int32     `json:"from"`
 	To    int32     `json:"to"`
 	Why   string    `json:"why"`
-	at    time.Time // when this node had it
+	at    time.Time // when this node received it
 }
 
 // transfers is what a group remembers of leadership transfers.
@@ -179,7 +179,7 @@ func (g *Group) setTransferNote(n transferNote) {
 	g.transfers.last = n
 }
 
-// handleTransferNote answers transport.MethodTransferNote.
+// handleTransferNote serves transport.MethodTransferNote.
 func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, note transferNote) (peercall.None, error) {
 	if g := n.Group(note.Group); g != nil && note.From == from.NodeID {
 		g.setTransferNote(note)

@@ -209,7 +209,7 @@ func TestCloseWhileJoining(t *testing.T) {
 	for i := range 4 {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Timing.JoinGrace = time.Millisecond })
 		c.start(1, 2)
-		// at some point between the first question and the start of the last group
+		// at some point between the first request and the start of the last group
 		select {
 		case <-time.After(time.Duration(i) * 25 * time.Millisecond):
 		case <-c.ctx().Done():

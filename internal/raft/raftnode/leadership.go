@@ -19,9 +19,8 @@ import (
 type Leadership struct {
 	Term  uint64
 	Since time.Time
-	// Required is the log end offset of each partition when the term began. Clients
-	// hear of this leader once its broker has the log up to there. A partition that is
-	// missing was opened later. It is never changed.
+	// Required is the log end offset of each partition when the term began. Metadata names this leader once its
+	// broker has the log up to there. A partition that is missing was opened later. It is never changed.
 	Required map[fsm.TP]int64
 }
 
@@ -115,10 +114,10 @@ func awaitBarrier(ctx context.Context, r *raft.Raft) error {
 // awaitRaft makes a request to Raft and returns its error. If the context ends first, it returns
 // the cause.
 func awaitRaft(ctx context.Context, request func() raft.Future) error {
-	answered := make(chan error, 1)
-	go func() { answered <- request().Error() }()
+	responded := make(chan error, 1)
+	go func() { responded <- request().Error() }()
 	select {
-	case err := <-answered:
+	case err := <-responded:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -128,9 +127,9 @@ func awaitRaft(ctx context.Context, request func() raft.Future) error {
 // barrierPause is the pause before another barrier is proposed.
 const barrierPause = 20 * time.Millisecond
 
-// HoldsLease reports whether this node leads, and no other can yet: a majority has heard it within the
-// read lease. A transfer ends the lease: its target does not wait for the election timeout, and may
-// commit before this node hears of it. That holds for the rest of the term, because the order may arrive
+// HoldsLease reports whether this node leads, and no other can yet: a majority has accepted one of its requests
+// within the read lease. A transfer ends the lease: its target does not wait for the election timeout, and may
+// commit before this node learns of it. That holds for the rest of the term, because TimeoutNow may arrive
 // after the transfer has failed.
 func (g *Group) HoldsLease() bool {
 	g.mu.Lock()
@@ -143,7 +142,7 @@ func (g *Group) HoldsLease() bool {
 	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) || mutant.On(mutant.ServeWhenDeposed) {
 		return true
 	}
-	// Every Fetch asks, so a recent majority is good for a while.
+	// Every Fetch asks, so the result is cached for a part of the lease.
 	const parts = 8
 	until := g.leasedUntil(l.Term, now.Add(g.n.cfg.Timing.readLease()/parts))
 	if !now.Before(until) {
@@ -153,7 +152,7 @@ func (g *Group) HoldsLease() bool {
 	return true
 }
 
-// leasedUntil returns until when most voters help to elect no other leader, but no later than limit.
+// leasedUntil returns until when a majority has promised to elect no other leader, but no later than limit.
 func (g *Group) leasedUntil(term uint64, limit time.Time) time.Time {
 	i := g.running.Load()
 	var ends []time.Time
@@ -177,17 +176,17 @@ type knownLease struct {
 	until time.Time
 }
 
-// readLease is how long a leader answers alone after a majority has heard it, and so how long an early
-// election waits. Between two nodes the shorter one counts. Unless transport.MaxReadLease limits it, it
-// outlasts the pause between two heartbeats, which is up to a fifth of their timeout.
-// A leader whose read lease has ended asks a majority. It steps down only after LeaseTimeout.
+// readLease is how long a leader serves reads without a quorum check after a majority has accepted a request,
+// and so how long an early election waits. Between two nodes the shorter one counts. Unless
+// transport.MaxReadLease limits it, it outlasts the pause between two heartbeats, which is up to a fifth of
+// their timeout. A leader whose read lease has ended asks a majority. It steps down only after LeaseTimeout.
 func (t Timing) readLease() time.Duration {
 	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, transport.MaxReadLease)
 }
 
-// VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
-// 6.4, without the log entry). Raft also counts answers to requests from before the call, so it
-// is asked again until a majority has answered later ones.
+// VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section 6.4, without the log
+// entry). Raft also counts responses to requests from before the call, so it is asked again until a majority
+// has responded to later ones.
 func (g *Group) VerifyLeader(ctx context.Context) error {
 	r, l, since := g.Raft(), g.Leading.Get(), time.Now()
 	if r == nil || l == nil {

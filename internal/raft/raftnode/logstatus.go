@@ -71,7 +71,7 @@ func (g *Group) LogStatus() LogStatus {
 	s := i.stores
 	st := LogStatus{LogBytes: s.disk.sizes.TotalBytes(), CheckpointIndex: g.CheckpointIndex(), Throttled: g.limiter.full.Get(),
 		DiskBytes: g.disk.of(s.dir)}
-	st.HeldBytes, st.LimitBytes = g.machine.held()
+	st.HeldBytes, st.LimitBytes = g.machine.retained()
 	st.FirstIndex, st.LastIndex = s.disk.sizes.Span()
 	st.SnapshotIndex = s.snaps.Last().Index
 	return st

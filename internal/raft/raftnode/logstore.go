@@ -109,9 +109,9 @@ func (m *logMarks) noteReplaced(index, last uint64) error {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-const sealLen = 4
+const entryChecksumLen = 4
 
-func sealOf(l *raft.Log, extensions []byte) uint32 {
+func entryChecksum(l *raft.Log, extensions []byte) uint32 {
 	var head [17]byte
 	binary.BigEndian.PutUint64(head[:], l.Index)
 	binary.BigEndian.PutUint64(head[8:], l.Term)
@@ -121,22 +121,22 @@ func sealOf(l *raft.Log, extensions []byte) uint32 {
 	return crc32.Update(sum, castagnoli, extensions)
 }
 
-// sealed returns copies of the entries with checksums. Raft still uses the originals.
-func sealed(ls []*raft.Log) []*raft.Log {
+// withChecksums returns copies of the entries with checksums. Raft still uses the originals.
+func withChecksums(ls []*raft.Log) []*raft.Log {
 	copies, out := make([]raft.Log, len(ls)), make([]*raft.Log, len(ls))
 	for i, l := range ls {
-		ext := make([]byte, 0, len(l.Extensions)+sealLen)
+		ext := make([]byte, 0, len(l.Extensions)+entryChecksumLen)
 		ext = append(ext, l.Extensions...)
 		copies[i] = *l
-		copies[i].Extensions = binary.BigEndian.AppendUint32(ext, sealOf(l, l.Extensions))
+		copies[i].Extensions = binary.BigEndian.AppendUint32(ext, entryChecksum(l, l.Extensions))
 		out[i] = &copies[i]
 	}
 	return out
 }
 
-func unseal(index uint64, l *raft.Log) error {
-	n := len(l.Extensions) - sealLen
-	if n < 0 || l.Index != index || sealOf(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) && !mutant.On(mutant.SkipChecksum) {
+func stripChecksum(index uint64, l *raft.Log) error {
+	n := len(l.Extensions) - entryChecksumLen
+	if n < 0 || l.Index != index || entryChecksum(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) && !mutant.On(mutant.SkipChecksum) {
 		return fmt.Errorf("entry %d is not what was written: %w", index, errDamaged)
 	}
 	if l.Extensions = l.Extensions[:n]; n == 0 {
@@ -155,7 +155,7 @@ func (s *guardedLog) StoreLogs(ls []*raft.Log) error {
 			return err
 		}
 		failpoint.Hit(failpoint.StoreBefore)
-		if err := s.LogStore.StoreLogs(sealed(ls)); err != nil {
+		if err := s.LogStore.StoreLogs(withChecksums(ls)); err != nil {
 			return err
 		}
 		failpoint.Hit(failpoint.StoreAfter)
@@ -193,7 +193,7 @@ func (s *guardedLog) read(index uint64, l *raft.Log) (err error) {
 	if err := s.LogStore.GetLog(index, l); err != nil {
 		return err
 	}
-	return unseal(index, l)
+	return stripChecksum(index, l)
 }
 
 // raftLog is the log for Raft. If an entry cannot be read, it ends the calling goroutine. If it

@@ -49,7 +49,7 @@ type machine struct {
 	onRefused   func(fsm.TP)    // called when a committed batch did not stay in a partition's log
 }
 
-// changes tell of a state machine's last change.
+// changes signal a state machine's last change.
 type changes struct {
 	partitions watch.Index  // fsm.Group.PartitionsVersion
 	catalog    watch.Index  // fsm.Catalog.Version

@@ -252,7 +252,7 @@ func TestUnexpectedNodeIsRefused(t *testing.T) {
 }
 
 // A node that must wait until another one has entered or left is told so, and is not listed as
-// a stranger.
+// a rejected peer.
 func TestWaitingNodeIsNoStranger(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -265,7 +265,7 @@ func TestWaitingNodeIsNoStranger(t *testing.T) {
 		for id := int32(1); id <= 2; id++ {
 			c.waitState(c.nodes[id].Catalog(), "node 3 leaves", func(s *fsm.Group) bool { return s.Catalog.Nodes[3].State == fsm.NodeLeaving })
 		}
-		ask := func(req joinRequest) (a joinAnswer) {
+		ask := func(req joinRequest) (a joinResponse) {
 			raw, err := json.Marshal(req)
 			if err == nil {
 				raw, err = one.handleJoin(c.ctx(), transport.Hello{NodeID: 4, Incarnation: "later"}, raw)

@@ -33,14 +33,14 @@ type Node struct {
 	network   transport.Network // nil: TCP
 	life      *lifecycle
 
-	identity  atomic.Pointer[identity]     // replaced, never changed; nil before Init
-	place     atomic.Pointer[dataDirPlace] // see Place
-	founding  founding
-	peers     peerList
-	strangers strangers
-	problems  problems
+	identity      atomic.Pointer[identity]     // replaced, never changed; nil before Init
+	place         atomic.Pointer[dataDirPlace] // see Place
+	founding      founding
+	peers         peerList
+	rejectedPeers rejectedPeers
+	problems      problems
 
-	saidWitness atomic.Int32 // the peer that last said that it is the witness
+	reportedWitness atomic.Int32 // the peer that last reported being the witness
 
 	changes leaderChanges
 	queued  prometheus.Histogram
@@ -52,10 +52,10 @@ func New(cfg Config) *Node {
 	cfg.Timing.JoinGrace = cmp.Or(cfg.Timing.JoinGrace, 2*time.Second)
 	cfg.Retention.defaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, life: newLifecycle(), queued: newQueued(),
-		founding:  founding{sightings: make(map[int32]sighting)},
-		peers:     peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
-		strangers: strangers{seen: make(map[int32]stranger), keptOut: make(map[int32]stranger), told: make(map[int32]stranger)},
-		problems:  problems{noVote: askingPeers, removal: make(map[int32]string)}}
+		founding:      founding{sightings: make(map[int32]sighting)},
+		peers:         peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
+		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), keptOut: make(map[int32]rejection), messages: make(map[int32]rejection)},
+		problems:      problems{noVote: askingPeers, removal: make(map[int32]string)}}
 	for id := range cfg.Groups {
 		n.groups = append(n.groups, newGroup(n, id))
 	}
@@ -99,13 +99,13 @@ func (n *Node) Init() error {
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)
 	n.Handle(transport.MethodTransferNote, peercall.HandlerFrom("a transfer note", n.handleTransferNote))
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
-	n.Handle(transport.MethodLeaderGone, peercall.Handler("a question about a leader", n.handleLeaderGone))
+	n.Handle(transport.MethodLeaderGone, peercall.Handler("a request about a dead leader", n.handleLeaderGone))
 	return nil
 }
 
 func (n *Node) transportConfig(id *identity) transport.Config {
 	cfg := transport.Config{
-		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeAnswers: true,
+		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeResponses: true,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery,
 			HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout, ReadLease: n.cfg.Timing.readLease()},
 		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),
@@ -248,7 +248,7 @@ func closeStores(opened []*stores) error {
 	return errors.Join(errs...)
 }
 
-// notifyPeers sends a notice to every other node and does not wait for answers.
+// notifyPeers sends a notice to every other node and does not wait for responses.
 func (n *Node) notifyPeers(method uint8, notice any) {
 	for _, id := range n.Peers() {
 		if id == n.cfg.NodeID {

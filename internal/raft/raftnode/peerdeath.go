@@ -20,15 +20,15 @@ import (
 const (
 	// watchRetry is the pause before a failed watch is repeated.
 	watchRetry = 250 * time.Millisecond
-	// watchAccepted is how long a watch must stay open to show that the peer does not claim
-	// that this node was removed.
+	// watchAccepted is how long a watch must stay open to show that the peer still accepts this node as a
+	// member.
 	watchAccepted = time.Second
 	// refuseTries and refusePause limit how often portClosed asks.
 	refuseTries = 10
 	refusePause = 10 * time.Millisecond
 )
 
-// handleWatch answers transport.MethodWatch when the caller gives up or this node stops. A
+// handleWatch serves transport.MethodWatch when the caller gives up or this node stops. A
 // removed node gets an error at once.
 func (n *Node) handleWatch(ctx context.Context, from transport.Hello, _ []byte) ([]byte, error) {
 	if why := n.removalReason(from.NodeID, from.Incarnation); why != "" {
@@ -45,9 +45,9 @@ func (n *Node) handleWatch(ctx context.Context, from transport.Hello, _ []byte) 
 func (n *Node) watchPeer(ctx context.Context, peer int32) {
 	defer n.noteRemovalClaim(peer, nil) // a removed peer's claim does not count
 	for ctx.Err() == nil {
-		held := time.AfterFunc(watchAccepted, func() { n.noteRemovalClaim(peer, nil) })
+		accepted := time.AfterFunc(watchAccepted, func() { n.noteRemovalClaim(peer, nil) })
 		_, err := n.transport.Call(ctx, peer, transport.MethodWatch, nil)
-		held.Stop()
+		accepted.Stop()
 		var refusal *transport.RemoteError
 		if errors.As(err, &refusal) {
 			n.noteRemovalClaim(peer, refusal)
@@ -62,9 +62,8 @@ func (n *Node) watchPeer(ctx context.Context, peer int32) {
 	}
 }
 
-// noteRemovalClaim notes a peer's claim that this node was removed; nil takes it back. A
-// lagging member may claim so for a while. A stranger's claim does not count: it could keep a
-// healthy node from leading.
+// noteRemovalClaim notes a peer's claim that this node was removed; nil takes it back. A lagging member may
+// claim so for a while. A rejected peer's claim does not count: it could keep a healthy node from leading.
 func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
 	claim := ""
 	if refusal != nil {

@@ -75,7 +75,7 @@ func TestFalseAlarmsElectNobody(t *testing.T) {
 	}
 }
 
-// A leader that is cut off stops answering alone before its followers may elect, long before it steps down.
+// A leader that is cut off stops serving reads alone before its followers may elect, long before it steps down.
 func TestReadLeaseEndsBeforeAnEarlyElection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestReadLeaseEndsBeforeAnEarlyElection(t *testing.T) {
 }
 
 func TestWhoStands(t *testing.T) {
-	order := []survivor{{Node: 5, LastTerm: 3, LastIndex: 1}, {Node: 4, Witness: true, LastTerm: 2, LastIndex: 9},
+	order := []electionPoll{{Node: 5, LastTerm: 3, LastIndex: 1}, {Node: 4, Witness: true, LastTerm: 2, LastIndex: 9},
 		{Node: 2, LastTerm: 2, LastIndex: 8}, {Node: 3, LastTerm: 2, LastIndex: 8}, {Node: 1, Witness: true, LastTerm: 2, LastIndex: 8}}
 	for i, s := range order {
 		for j, o := range order {

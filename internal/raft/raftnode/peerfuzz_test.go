@@ -13,7 +13,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// FuzzPeerCalls sends arbitrary calls of a member and of a stranger to a node. The node answers
+// FuzzPeerCalls sends arbitrary calls of a member and of a rejected peer to a node. The node responds
 // or refuses them, and does nothing else.
 func FuzzPeerCalls(f *testing.F) {
 	seed := func(method byte, v any) {
@@ -39,14 +39,14 @@ func FuzzPeerCalls(f *testing.F) {
 	f.Fuzz(func(t *testing.T, method byte, payload []byte) {
 		handlers := []transport.Handler{n.handleJoin, peercall.HandlerFrom("a transfer note", n.handleTransferNote), n.handleSubmit}
 		for _, from := range []transport.Hello{{NodeID: 2, Incarnation: "x"}, {NodeID: 3, Incarnation: "y"}} {
-			answer, err := handlers[int(method)%len(handlers)](ctx, from, payload)
-			if err == nil && answer == nil && method%3 != 1 {
+			response, err := handlers[int(method)%len(handlers)](ctx, from, payload)
+			if err == nil && response == nil && method%3 != 1 {
 				t.Error("neither an answer nor an error")
 			}
-			var a joinAnswer
+			var a joinResponse
 			if method%3 == 0 && err == nil {
-				if err := json.Unmarshal(answer, &a); err != nil || from.NodeID == 3 && a.Admitted {
-					t.Errorf("a stranger is answered %q, %v", answer, err)
+				if err := json.Unmarshal(response, &a); err != nil || from.NodeID == 3 && a.Admitted {
+					t.Errorf("a stranger is answered %q, %v", response, err)
 				}
 			}
 		}

@@ -135,7 +135,7 @@ func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode
 		switch {
 		case c.State == fsm.NodeGone:
 			if id != n.cfg.NodeID {
-				delete(n.peers.addresses, id) // the transport keeps it, to tell it why it is refused
+				delete(n.peers.addresses, id) // the transport keeps it, to send it the reason for its rejection
 			}
 			next.forget(id)
 			continue

@@ -18,9 +18,9 @@ import (
 // limit that may change several times a second.
 const warnAgain = time.Minute
 
-// raftLogLimiter limits a group's log. It takes a snapshot when enough was applied, or when
-// enough of the log could be deleted. It holds new records while the log after the checkpoint
-// is over its limit. Raft itself counts entries, not bytes, and checks only every few minutes.
+// raftLogLimiter limits a group's log. It takes a snapshot when enough was applied, or when enough of the log
+// could be deleted. It delays new records while the log after the checkpoint is over its limit. Raft itself
+// counts entries, not bytes, and checks only every few minutes.
 type raftLogLimiter struct {
 	log           hclog.Logger
 	snapshotBytes int64 // bytes between two snapshots
@@ -40,8 +40,8 @@ func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain int64) *raftLogLi
 	return &raftLogLimiter{log: log, snapshotBytes: snapshotBytes, retain: retain, due: make(chan struct{}, 1)}
 }
 
-// attach connects the stores with the state machine. Call it before Raft starts.
-func (l *raftLogLimiter) attach(m *machine, s *stores) {
+// connect connects the stores with the state machine. Call it before Raft starts.
+func (l *raftLogLimiter) connect(m *machine, s *stores) {
 	l.machine, l.disk = m, s.disk
 	m.logs, m.incarnation = s.logs, s.snaps.Incarnation
 	m.disk.Store(s.disk)
@@ -64,37 +64,37 @@ func (l *raftLogLimiter) noteProgress(bytes int) {
 
 // deletableBytes returns how much of the log could be deleted after a new snapshot.
 func (l *raftLogLimiter) deletableBytes() int64 {
-	held, _ := l.machine.held()
-	return l.disk.sizes.TotalBytes() - max(held, l.retain)
+	retained, _ := l.machine.retained()
+	return l.disk.sizes.TotalBytes() - max(retained, l.retain)
 }
 
-// updateFull sets full, which holds new records.
+// updateFull sets full, which makes new records wait.
 func (l *raftLogLimiter) updateFull() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	held, limit := l.machine.held()
+	retained, limit := l.machine.retained()
 	wasFull := l.full.Get()
 	margin := limit / 8 // keeps full from changing at every entry
-	if full := held > limit || wasFull && held > limit-margin; full != wasFull {
+	if full := retained > limit || wasFull && retained > limit-margin; full != wasFull {
 		if now := time.Now(); full && now.Sub(l.warnedAt) >= warnAgain {
 			l.warned, l.warnedAt = true, now
-			l.warnFull(held, limit)
+			l.warnFull(retained, limit)
 		} else if !full && l.warned {
 			l.warned = false
-			l.log.Info("the raft log is below its limit again", "held", held, "limit", limit)
+			l.log.Info("the raft log is below its limit again", "held", retained, "limit", limit)
 		}
 		l.full.Set(full)
 	}
 }
 
-func (l *raftLogLimiter) warnFull(held, limit int64) {
+func (l *raftLogLimiter) warnFull(retained, limit int64) {
 	if f := l.disk.floor.Get(); f != nil {
 		l.log.Warn("the raft log is over its limit: new records wait until every broker has what is committed on its disk",
-			"held", held, "limit", limit, "checkpoints", fmt.Sprint(f.Checkpoints), "next", "bring back the node with the lowest checkpoint, or run lockstep members excuse NODE")
+			"held", retained, "limit", limit, "checkpoints", fmt.Sprint(f.Checkpoints), "next", "bring back the node with the lowest checkpoint, or run lockstep members excuse NODE")
 		return
 	}
 	l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has what is committed on its disk",
-		"held", held, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
+		"held", retained, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
 }
 
 // run takes snapshots until the context ends.

@@ -42,8 +42,8 @@ type RecoveredGroup struct {
 // recovery number, which is also the applier's producer epoch. raft.RecoverCluster is not used,
 // because it deletes the log that the broker may still need.
 //
-// The recovery number is saved first. Nodes of the old cluster are strangers from then on, and
-// stop unless they still are a majority. After a crash Recover may be repeated.
+// The recovery number is saved first. Nodes of the old cluster are rejected from then on, and stop unless they
+// still are a majority. After a crash Recover may be repeated.
 func Recover(cfg Config) (*Recovered, error) { return New(cfg).Recover() }
 
 // Recover is the function of that name, for a node on another network (UseNetwork).

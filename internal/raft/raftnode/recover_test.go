@@ -147,7 +147,7 @@ func TestJoinAfterRecovery(t *testing.T) {
 		if got := c.nodes[3].identity.Load().Recovery; got != 1 {
 			t.Errorf("the new node is of recovery %d", got)
 		}
-		// members answer its calls
+		// members respond to its calls
 		if r, err := c.nodes[3].submitTo(c.ctx(), c.nodes[3].Catalog(), 1, false,
 			fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "new", Partitions: 1, Groups: 1})); err != nil || r.Verdict != fsm.Done {
 			t.Errorf("the new node is not heard: %+v, %v", r, err)

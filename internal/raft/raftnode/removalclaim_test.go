@@ -10,7 +10,7 @@ import (
 )
 
 // A lagging member may claim that this node was removed. When the member has caught up, the
-// problem disappears. A stranger's claim does not count.
+// problem disappears. A rejected peer's claim does not count.
 func TestRemovalClaimOfStrangerIsIgnored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -40,7 +40,7 @@ func (s sentSnapshots) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, 
 	return s.GroupTransport.InstallSnapshot(id, to, args, resp, bytes.NewReader(raw))
 }
 
-// A leader sends a snapshot again because it missed the answer. A follower that applied later
+// A leader sends a snapshot again because it missed the response. A follower that applied later
 // entries keeps them.
 func TestSnapshotSentTwice(t *testing.T) {
 	t.Parallel()

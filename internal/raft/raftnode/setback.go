@@ -18,11 +18,11 @@ import (
 // records that it acknowledged after the copy was made. But the broker beside it still has
 // these records. So the node asks the broker before it votes.
 //
-// A broker that does not answer only delays a node whose data_dir was copied or moved. After a
-// power cut two of three nodes must be able to start, whatever their brokers do. So any other
-// node waits for Timing.BrokerWait at most.
+// A broker that does not respond only delays a node whose data_dir was copied or moved. After a power cut two
+// of three nodes must be able to start, whatever their brokers do. So any other node waits for
+// Timing.BrokerWait at most.
 
-// brokerTimeout bounds the first question to the broker.
+// brokerTimeout bounds the first request to the broker.
 const brokerTimeout = 2 * time.Second
 
 const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
@@ -62,8 +62,8 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	return nil
 }
 
-// askBroker asks the broker. If data_dir was copied or moved, it repeats that until the broker
-// answers, else for Timing.BrokerWait.
+// askBroker asks the broker. If data_dir was copied or moved, it repeats that until the broker responds, else
+// for Timing.BrokerWait.
 func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
 	timeout, copied := brokerTimeout, n.dataDirMoved()
 	try := func() error {
@@ -71,7 +71,7 @@ func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string
 		defer cancel()
 		ahead, err = n.cfg.Broker.Ahead(ctx, states, copied)
 		if ctx.Err() != nil {
-			timeout *= 2 // the question takes longer with every topic
+			timeout *= 2 // the request takes longer with every topic
 		}
 		return err
 	}
@@ -109,8 +109,8 @@ func (n *Node) dataDirMoved() bool {
 	return last != "" && now != "" && last != now
 }
 
-// Place identifies data_dir, so that a copy of its files has another. It is "" if that is not known. moved
-// says that it was another at the last start.
+// Place identifies data_dir, so that a copy of its files can be told from it; "" if unknown. moved says that it
+// has changed since the last start.
 func (n *Node) Place() (place string, moved bool) {
 	if p := n.place.Load(); p != nil {
 		return p.id, p.moved

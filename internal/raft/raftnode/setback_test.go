@@ -170,7 +170,7 @@ func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 	})
 }
 
-// slowBroker is a broker with so many topics that it cannot answer within brokerTimeout.
+// slowBroker is a broker with so many topics that it cannot respond within brokerTimeout.
 type slowBroker struct{}
 
 func (slowBroker) WaitUp(context.Context) error { return nil }
@@ -184,7 +184,7 @@ func (slowBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, er
 	return "", ctx.Err()
 }
 
-// A node with a copied data_dir starts even if its broker needs long for the answer.
+// A node with a copied data_dir starts even if its broker needs long for the response.
 func TestCopiedDataDirBesideASlowBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -102,7 +102,7 @@ type simCounts struct {
 	Withdrawn  int
 	SentOnly   int // entries that a follower got from a leader that crashed before it wrote them
 	Unknown    int // batches whose leader lost its leadership, and did not learn their outcome
-	Recognised int // repeats of batches that were appended by an attempt without an answer
+	Recognised int // repeats of batches that were appended by an attempt without a response
 
 	Committed, Aborted            int // transactions
 	LateBatches, EndsBelow        int
@@ -115,16 +115,16 @@ type simCounts struct {
 // simAttempt is one proposal of a batch.
 type simAttempt struct {
 	proposer.Batch
-	of       *simBatch
-	node     *Node
-	wasAcked bool          // when it began
-	answered chan struct{} // closing it panics at a second answer
+	of        *simBatch
+	node      *Node
+	wasAcked  bool          // when it began
+	responded chan struct{} // closing it panics at a second response
 }
 
 func (w *simWorld) propose(n *Node, b *simBatch) *simAttempt {
 	w.mu.Lock()
 	b.attempts++
-	a := &simAttempt{of: b, node: n, wasAcked: b.acked, answered: make(chan struct{})}
+	a := &simAttempt{of: b, node: n, wasAcked: b.acked, responded: make(chan struct{})}
 	w.mu.Unlock()
 	a.Batch = proposer.Batch{Part: b.part, Proposed: time.Now(), OutcomeTimeout: time.Second, Owner: a}
 	n.Group(1).ProposeBatch(loadTP, &a.Batch, w)
@@ -134,19 +134,19 @@ func (w *simWorld) propose(n *Node, b *simBatch) *simAttempt {
 // withdraw drops an attempt if it is still queued.
 func (w *simWorld) withdraw(a *simAttempt) {
 	if a.node.Group(1).Withdraw(&a.Batch) {
-		w.answer(a, nil, errSimWithdrawn)
+		w.response(a, nil, errSimWithdrawn)
 	}
 }
 
 var errSimWithdrawn = errors.New("withdrawn")
 
 // Failed implements proposer.Sink.
-func (w *simWorld) Failed(b *proposer.Batch, err error) { w.answer(b.Owner.(*simAttempt), nil, err) }
+func (w *simWorld) Failed(b *proposer.Batch, err error) { w.response(b.Owner.(*simAttempt), nil, err) }
 
 // Committed implements proposer.Sink. The partition's next batches wait some milliseconds for the broker.
 func (w *simWorld) Committed(batches []*proposer.Batch, r *fsm.Result, stored func()) {
 	for _, b := range batches {
-		w.answer(b.Owner.(*simAttempt), r, nil)
+		w.response(b.Owner.(*simAttempt), r, nil)
 	}
 	pause := int(r.At.Index % 4)
 	w.storing.Go(func() {
@@ -155,25 +155,25 @@ func (w *simWorld) Committed(batches []*proposer.Batch, r *fsm.Result, stored fu
 	})
 }
 
-func (w *simWorld) answer(a *simAttempt, r *fsm.Result, err error) {
+func (w *simWorld) response(a *simAttempt, r *fsm.Result, err error) {
 	if err := w.judge(a, r, err); err != nil {
 		w.faultf("node %d, records %d: %v", a.node.cfg.NodeID, a.of.numbers, err)
 	}
-	close(a.answered)
+	close(a.responded)
 }
 
-// await waits for answers. There is no deadline that would hide a batch which waits for ever.
+// await waits for responses. There is no deadline that would hide a batch which waits for ever.
 func (w *simWorld) await(attempts ...*simAttempt) {
 	for _, a := range attempts {
 		select {
-		case <-a.answered:
+		case <-a.responded:
 		case <-time.After(simPatience):
 			w.faultf("node %d never answers records %d", a.node.cfg.NodeID, a.of.numbers)
 		}
 	}
 }
 
-// judge notes an answer, and returns an error if the batch cannot have had it.
+// judge notes a response, and returns an error if the batch cannot have had it.
 func (w *simWorld) judge(a *simAttempt, command *fsm.Result, err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -254,7 +254,7 @@ func (w *simWorld) newCrowd(id uint64) *simCrowd {
 	return c
 }
 
-// unheard has a leader propose a burst that reaches its followers, whose answers do not reach it.
+// unheard has a leader propose a burst that reaches its followers, whose responses do not reach it.
 // The producers then turn to the next leader.
 func (w *simWorld) unheard(ctx context.Context, e simEvent) {
 	old, c := w.leader(), w.newCrowd(uint64(e.At.Milliseconds()))

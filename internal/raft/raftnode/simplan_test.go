@@ -63,7 +63,7 @@ const (
 
 	// combinations of faults that are rare by chance
 	simOverthrow   = "overthrow"    // becomes a candidate while the leader misses some of the messages
-	simUnheard     = "unheard"      // the leader's entries arrive, and no answers
+	simUnheard     = "unheard"      // the leader's entries arrive, and no responses
 	simOldMajority = "old-majority" // its data_dir is replaced by an older copy, and only a node that was cut off runs beside it
 )
 

@@ -32,7 +32,7 @@ type simRule struct {
 	Kinds    []string
 	Delay    time.Duration // the longest one
 	Lose     float64       // share of requests that are lost
-	Mute     float64       // share of answers that are lost
+	Mute     float64       // share of responses that are lost
 	Repeat   float64       // share of requests that arrive twice
 }
 

@@ -22,7 +22,7 @@ import (
 var simTransactionsTP = fsm.TP{Topic: loadTP.Topic + 1}
 
 // simCatalog plays the coordinator and its producers, and brokers that now and then refuse a batch. It
-// works in steps. The answers of a step are acknowledged only if no truncation follows it.
+// works in steps. The responses of a step are acknowledged only if no truncation follows it.
 type simCatalog struct {
 	w      *simWorld
 	ledger *simLedger
@@ -34,12 +34,12 @@ type simCatalog struct {
 	acked     map[uint64]int64
 	stored    int64 // the brokers have the log up to here
 
-	// One of these is repeated until it is answered, and nothing else is sent meanwhile.
+	// One of these is repeated until it has a result, and nothing else is sent meanwhile.
 	truncation *fsm.Truncate
 	endedBelow uint64
 
 	lateBatches  []simSent     // of transactions that have ended
-	lateCommands []fsm.Command // that were answered
+	lateCommands []fsm.Command // that have a result
 }
 
 // simWriter is a transactional id.
@@ -282,7 +282,7 @@ func (c *simCatalog) refuse() bool {
 	return true
 }
 
-// acknowledge takes the answers of a step, whose items the brokers have stored.
+// acknowledge takes the responses of a step, whose items the brokers have stored.
 func (c *simCatalog) acknowledge(s *simStep, plain []simSent) {
 	taken := func(b simSent) bool {
 		r, ok := s.results[b.simBatch]

@@ -92,7 +92,7 @@ func (m *simMachine) unevenConfig() (cfg Config, closeLog func()) {
 }
 
 // checkLeases looks for a node that would tell an end of the log alone, although a later record is
-// acknowledged. A transfer that the simulator orders is unknown to the leader, and is excused.
+// acknowledged. A transfer that the simulator starts is unknown to the leader, and is excused.
 func (w *simWorld) checkLeases(ctx context.Context) {
 	for watch.Pause(ctx, 10*time.Millisecond) {
 		for _, m := range w.machines {

@@ -13,7 +13,7 @@ import (
 	"lockstep/transport"
 )
 
-// replaceNode removes a node that lost its disk, and admits it with a new incarnation, by orders to
+// replaceNode removes a node that lost its disk, and admits it with a new incarnation, by requests to
 // node via.
 func (c *testCluster) replaceNode(via *Node, id int32) {
 	c.t.Helper()
@@ -141,9 +141,9 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var answer joinAnswer
-		if body, err := via.handleJoin(c.ctx(), from, raw); err != nil || json.Unmarshal(body, &answer) != nil || !answer.Refused {
-			t.Errorf("it asks for the place that is kept, and hears %+v, %v", answer, err)
+		var response joinResponse
+		if body, err := via.handleJoin(c.ctx(), from, raw); err != nil || json.Unmarshal(body, &response) != nil || !response.Refused {
+			t.Errorf("it asks for the place that is kept, and hears %+v, %v", response, err)
 		}
 		// A member that no longer remembers it refuses a data_dir that is not empty.
 		if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, true); err == nil || !strings.Contains(err.Error(), "move it aside") {
@@ -155,32 +155,32 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 	})
 }
 
-// The answer from the newest catalog decides whether a node may enter.
+// The response from the newest catalog decides whether a node may enter.
 func TestNewestJoinAnswerWins(t *testing.T) {
 	t.Parallel()
-	yes := func(catalog uint64) joinAnswer { return joinAnswer{Member: true, Admitted: true, Catalog: catalog} }
-	no := func(catalog uint64) joinAnswer {
-		return joinAnswer{Member: true, Refused: true, Problem: "no", Catalog: catalog}
+	yes := func(catalog uint64) joinResponse { return joinResponse{Member: true, Admitted: true, Catalog: catalog} }
+	no := func(catalog uint64) joinResponse {
+		return joinResponse{Member: true, Refused: true, Problem: "no", Catalog: catalog}
 	}
 	recovered := yes(3)
 	recovered.Recovery = 1
 	for name, tc := range map[string]struct {
-		answers []joinAnswer
-		in      bool
-		problem string
+		responses []joinResponse
+		in        bool
+		problem   string
 	}{
-		"nobody knows":                     {[]joinAnswer{{Member: true}}, false, ""},
-		"a welcome":                        {[]joinAnswer{yes(7), {Member: true, Catalog: 9}}, true, ""},
-		"a machine that was put out":       {[]joinAnswer{no(5), yes(7)}, true, ""},
-		"of the same age":                  {[]joinAnswer{no(7), yes(7)}, false, "no"},
-		"a refusal that is newer":          {[]joinAnswer{yes(7), no(9), no(3)}, false, "no"},
-		"a refusal of a build of before":   {[]joinAnswer{yes(7), no(0)}, false, "no"},
-		"from before the quorum was lost":  {[]joinAnswer{no(90), recovered}, true, ""},
-		"the newest of several welcomes":   {[]joinAnswer{yes(2), no(5), yes(7)}, true, ""},
-		"only refusals, and the newest is": {[]joinAnswer{no(2), no(5)}, false, "no"},
+		"nobody knows":                     {[]joinResponse{{Member: true}}, false, ""},
+		"a welcome":                        {[]joinResponse{yes(7), {Member: true, Catalog: 9}}, true, ""},
+		"a machine that was put out":       {[]joinResponse{no(5), yes(7)}, true, ""},
+		"of the same age":                  {[]joinResponse{no(7), yes(7)}, false, "no"},
+		"a refusal that is newer":          {[]joinResponse{yes(7), no(9), no(3)}, false, "no"},
+		"a refusal of a build of before":   {[]joinResponse{yes(7), no(0)}, false, "no"},
+		"from before the quorum was lost":  {[]joinResponse{no(90), recovered}, true, ""},
+		"the newest of several welcomes":   {[]joinResponse{yes(2), no(5), yes(7)}, true, ""},
+		"only refusals, and the newest is": {[]joinResponse{no(2), no(5)}, false, "no"},
 	} {
-		byID := make(map[int32]joinAnswer)
-		for i, a := range tc.answers {
+		byID := make(map[int32]joinResponse)
+		for i, a := range tc.responses {
 			byID[int32(i)] = a
 		}
 		if in, problem := admissionFrom(byID); (in != nil) != tc.in || !strings.HasSuffix(problem, tc.problem) || (problem == "") != (tc.problem == "") {
@@ -227,14 +227,14 @@ func TestRecoveryNumberOfNewNode(t *testing.T) {
 				t.Error(err)
 			}
 		}()
-		answers := make(map[int32]joinAnswer)
+		responses := make(map[int32]joinResponse)
 		c.eventually("node 3 is admitted", func() (bool, string) {
-			answers = n.askAll(c.ctx(), true)
-			in, problem := admissionFrom(answers)
+			responses = n.askAll(c.ctx(), true)
+			in, problem := admissionFrom(responses)
 			return in != nil, problem
 		})
-		answers[9] = joinAnswer{Member: true, Recovery: 4, Incarnation: "of another cluster"}
-		if done, err := n.enterExisting(c.ctx(), answers); !done || err != nil {
+		responses[9] = joinResponse{Member: true, Recovery: 4, Incarnation: "of another cluster"}
+		if done, err := n.enterExisting(c.ctx(), responses); !done || err != nil {
 			t.Fatalf("it does not enter: %v; %s", err, n.Problem())
 		}
 		if got := n.identity.Load().Recovery; got != 0 {

@@ -64,7 +64,7 @@ type storeConfig struct {
 	logger       hclog.Logger
 	fatal        func(error)
 	retain       int64  // bytes of the log to keep for followers that lag
-	witness      bool   // this node is it
+	witness      bool   // this node is the witness
 	inFlight     uint64 // see floor.Keeper.Open
 	group        uint32 // for hooks
 	hooks        testHooks

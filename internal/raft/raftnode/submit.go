@@ -38,8 +38,8 @@ func (g *Group) refusal(cmd fsm.Command, err error) fsm.Result {
 		Message: fmt.Sprintf("node %d cannot accept the command for Raft group %d: %v", g.n.cfg.NodeID, g.ID, err)}
 }
 
-// verdict is the part of an fsm.Result that is sent between nodes.
-type verdict struct {
+// wireResult is the part of an fsm.Result that is sent between nodes.
+type wireResult struct {
 	Verdict  fsm.Verdict `json:"v"`
 	Code     int16       `json:"c,omitempty"`
 	Message  string      `json:"m,omitempty"`
@@ -89,7 +89,7 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 	}
 	payload := binary.BigEndian.AppendUint32(nil, g.ID)
 	payload = append(payload, fsm.EncodeEntry(0, []fsm.Command{cmd})...)
-	answer, err := n.transport.Call(ctx, leader, transport.MethodSubmit, payload)
+	response, err := n.transport.Call(ctx, leader, transport.MethodSubmit, payload)
 	switch {
 	case errors.Is(err, transport.ErrTooLarge): // no later try would do better
 		return g.refusal(cmd, err), nil
@@ -98,8 +98,8 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 	case err != nil:
 		return fsm.Result{}, errors.Join(proposer.ErrUnknownOutcome, err)
 	}
-	var v verdict
-	if err := json.Unmarshal(answer, &v); err != nil {
+	var v wireResult
+	if err := json.Unmarshal(response, &v); err != nil {
 		return fsm.Result{}, errors.Join(proposer.ErrUnknownOutcome, err)
 	}
 	if v.NotLeader {
@@ -117,11 +117,11 @@ func (g *Group) ProposeAndWait(ctx context.Context, cmd fsm.Command) (fsm.Result
 	return f.Wait(ctx)
 }
 
-// handleSubmit answers transport.MethodSubmit.
+// handleSubmit serves transport.MethodSubmit.
 func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 	if err := n.Admit(from, true); err != nil {
 		n.log.Debug("a submit is not admitted", "node", from.NodeID, "error", err)
-		return json.Marshal(verdict{NotLeader: true})
+		return json.Marshal(wireResult{NotLeader: true})
 	}
 	if len(payload) < 4 {
 		return nil, errors.New("a submit needs a group")
@@ -137,10 +137,10 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 	r, err := g.ProposeAndWait(ctx, cmds[0])
 	switch {
 	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
-		return json.Marshal(verdict{NotLeader: true})
+		return json.Marshal(wireResult{NotLeader: true})
 	case err != nil:
 		return nil, err
 	}
-	return json.Marshal(verdict{Verdict: r.Verdict, Code: r.Code, Message: r.Message, Topic: r.Topic, FirstN: r.FirstProducerID,
+	return json.Marshal(wireResult{Verdict: r.Verdict, Code: r.Code, Message: r.Message, Topic: r.Topic, FirstN: r.FirstProducerID,
 		Revision: r.Revision, Codes: r.Codes})
 }

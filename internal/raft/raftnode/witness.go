@@ -22,29 +22,29 @@ import (
 // witnessCacheBytes replaces cacheBytes. Only a witness's own state machine reads its newest entries.
 const witnessCacheBytes = 2 << 20
 
-// unansweredAppends is more than the full AppendEntries that a leader has in flight to one follower
+// appendsInFlight is more than the full AppendEntries that a leader has in flight to one follower
 // (pipeline.Config).
-const unansweredAppends = 4
+const appendsInFlight = 4
 
 // errMovedWitness is errSetBack for a node that has no broker to ask.
 var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one: " + advice.ReplaceWitness)
 
-// Witness returns the cluster's witness, 0 if none is known. A founder is known from what it says of
-// itself, until it has registered.
+// Witness returns the cluster's witness, 0 if none is known. A founder is known from its own report, until it
+// has registered.
 func (n *Node) Witness() int32 {
 	if n.cfg.Self.Witness {
 		return n.cfg.NodeID
 	}
-	own, said := n.identity.Load(), n.saidWitness.Load()
+	own, reported := n.identity.Load(), n.reportedWitness.Load()
 	switch version, nodes := n.catalogNodes(); {
 	case version < own.Catalog:
 		if own.KnownWitness != 0 {
 			return own.KnownWitness
 		}
-	case nodes[said] != nil, fsm.WitnessOf(nodes) != 0:
+	case nodes[reported] != nil, fsm.WitnessOf(nodes) != 0:
 		return fsm.WitnessOf(nodes)
 	}
-	return said
+	return reported
 }
 
 // IsWitness reports whether a node is the witness.
@@ -56,12 +56,12 @@ func (n *Node) WithBroker(ids []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == witness })
 }
 
-// NoteRole notes what a peer says of itself.
+// NoteRole notes whether a peer reports being the witness.
 func (n *Node) NoteRole(id int32, witness bool) {
 	if witness {
-		n.saidWitness.Store(id)
+		n.reportedWitness.Store(id)
 	} else {
-		n.saidWitness.CompareAndSwap(id, 0)
+		n.reportedWitness.CompareAndSwap(id, 0)
 	}
 }
 
@@ -82,11 +82,11 @@ func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fs
 	return n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))
 }
 
-// foundingRoles returns why the roles of this node and of the founders that answered make no cluster,
-// empty if they do.
-func (n *Node) foundingRoles(answers map[int32]joinAnswer) string {
+// foundingRoles returns why the roles of this node and of the founders that responded make no cluster, empty if
+// they do.
+func (n *Node) foundingRoles(responses map[int32]joinResponse) string {
 	witnesses := slices.DeleteFunc(n.founders(), func(id int32) bool {
-		return !answers[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
+		return !responses[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
 	})
 	if len(witnesses) > 1 || len(witnesses) == len(n.founders()) {
 		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most: correct node.witness, and move that node's data_dir aside", witnesses)
@@ -94,7 +94,7 @@ func (n *Node) foundingRoles(answers map[int32]joinAnswer) string {
 	return ""
 }
 
-// awaited returns the nodes that the group's log must wait for. The catalog's members count too,
+// awaited returns the nodes for whose brokers the group's log retains entries. The catalog's members count too,
 // because a node that catches up has an old configuration.
 func (g *Group) awaited() []int32 {
 	if g.n.Witness() == 0 {
@@ -115,17 +115,17 @@ func (g *Group) awaited() []int32 {
 	return kept
 }
 
-// NoteCheckpoints moves the floor. heard has what is known of the other nodes' checkpoints, and limit
-// is the smallest that a voter has for its log, 0 if none is known. current says that this node has
-// the newest catalog.
-func (g *Group) NoteCheckpoints(heard map[int32]uint64, limit int64, current bool) {
+// NoteCheckpoints moves the floor. reported has what is known of the other nodes' checkpoints, and limit is the
+// smallest that a voter has for its log, 0 if none is known. current says that this node has the newest
+// catalog.
+func (g *Group) NoteCheckpoints(reported map[int32]uint64, limit int64, current bool) {
 	i := g.running.Load()
 	if i == nil {
 		return
 	}
 	checkpoints := map[int32]uint64{}
-	maps.Copy(checkpoints, heard)
-	checkpoints[g.n.cfg.NodeID] = max(heard[g.n.cfg.NodeID], g.CheckpointIndex())
+	maps.Copy(checkpoints, reported)
+	checkpoints[g.n.cfg.NodeID] = max(reported[g.n.cfg.NodeID], g.CheckpointIndex())
 	if i.stores.disk.floor.Note(floor.News{Awaited: g.awaited(), Current: current, Checkpoints: checkpoints, Limit: limit}) {
 		g.limiter.noteProgress(0)
 	}

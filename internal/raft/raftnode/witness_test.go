@@ -111,7 +111,7 @@ func TestWitnessDoesNotAskOlderBuildsToRegisterIt(t *testing.T) {
 		older := transport.New(transport.Config{Self: transport.Hello{ClusterID: "test", NodeID: 1, Incarnation: "older", Groups: 2, Version: "older"},
 			Listen: c.peers[1], Peers: maps.Clone(c.peers), Network: c.net.Host(1), Logger: hclog.NewNullLogger()}, openGate{})
 		asked := make(chan joinRequest, 100)
-		older.Handle(transport.MethodJoin, answerAsMember(asked))
+		older.Handle(transport.MethodJoin, respondAsMember(asked))
 		if err := older.Open(); err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ type openGate struct{}
 
 func (openGate) Admit(transport.Hello, bool) error { return nil }
 
-func answerAsMember(asked chan<- joinRequest) transport.Handler {
+func respondAsMember(asked chan<- joinRequest) transport.Handler {
 	return func(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		var req joinRequest
 		if err := json.Unmarshal(payload, &req); err != nil {
@@ -140,7 +140,7 @@ func answerAsMember(asked chan<- joinRequest) transport.Handler {
 		case asked <- req:
 		default:
 		}
-		return json.Marshal(joinAnswer{Member: true, Problem: "node 3 is not registered yet"})
+		return json.Marshal(joinResponse{Member: true, Problem: "node 3 is not registered yet"})
 	}
 }
 

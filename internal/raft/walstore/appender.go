@@ -43,8 +43,8 @@ func (a *appender) recover(raw []byte) error {
 			a.indexStart = uint64(next + frameHeaderLen)
 		}
 	}
-	settled := end - end%a.file.Block()
-	a.settled, a.tail = int64(settled), bytes.Clone(raw[settled:end])
+	fixedUpTo := end - end%a.file.Block()
+	a.fixedUpTo, a.tail = int64(fixedUpTo), bytes.Clone(raw[fixedUpTo:end])
 	if n := len(bytes.TrimRight(raw[end:], "\x00")); n > 0 {
 		a.tornTo = int64(end + n)
 	}
@@ -93,7 +93,7 @@ func (a *appender) clearTorn() error {
 	if a.tornTo == 0 {
 		return nil
 	}
-	w := a.begin(int(a.tornTo - a.settled))
+	w := a.begin(int(a.tornTo - a.fixedUpTo))
 	defer a.buffer.done()
 	for w.position() < a.tornTo {
 		w.write(zeros[:min(int64(len(zeros)), a.tornTo-w.position())])
@@ -141,7 +141,7 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 	defer a.mu.Unlock()
 	a.count += uint64(len(entries))
 	a.offsets, a.indexStart, a.complete = offsets, indexStart, indexStart != 0
-	a.settled, a.tail = w.at+int64(whole), append(a.tail[:0], w.buf[whole:w.n]...)
+	a.fixedUpTo, a.tail = w.at+int64(whole), append(a.tail[:0], w.buf[whole:w.n]...)
 	if a.complete {
 		a.tail = nil
 	}
@@ -151,7 +151,7 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 // begin starts to write about size bytes, from the beginning of the last block on. The caller
 // calls buffer.done.
 func (a *appender) begin(size int) *blockWriter {
-	w := &blockWriter{file: a.file, buf: a.buffer.take(size, a.file.Block()), at: a.settled}
+	w := &blockWriter{file: a.file, buf: a.buffer.take(size, a.file.Block()), at: a.fixedUpTo}
 	w.n = copy(w.buf, a.tail)
 	w.began = w.n
 	return w

@@ -135,9 +135,9 @@ func oneBitOff(raw []byte, first int) bool {
 	return false
 }
 
-// fullyWritten reports whether every sector of a batch was written; the file held zeros before.
-// A batch that was fully written and has a wrong checksum is damaged, not torn. Its first and last
-// sector have a header, and its commit says how many of the others are zeros by right.
+// fullyWritten reports whether every sector of a batch was written; the file held zeros before. A batch that
+// was fully written and has a wrong checksum is damaged, not torn. Its first and last sector have a header, and
+// its commit says how many of the others were written as zeros.
 func fullyWritten(raw []byte, from, commit int) bool {
 	return zeroSectors(raw[:commit], from) <= binary.LittleEndian.Uint32(raw[commit:])>>8
 }

@@ -36,8 +36,8 @@ type segmentFile struct {
 	offsets    []uint32     // of their frames; nil if the file has the index
 	indexStart uint64       // of the index in the file; 0: it has none
 	complete   bool         // nothing is written any more
-	settled    int64        // until then: the blocks below it do not change
-	tail       []byte       // and this follows them, less than a block
+	fixedUpTo  int64        // until it is complete: the blocks below this position do not change
+	tail       []byte       // the bytes after it, less than a block
 }
 
 // Close implements io.Closer.
@@ -114,8 +114,8 @@ func (s *segmentFile) readAt(p []byte, at int64) (int, error) {
 		s.mu.RUnlock()
 		return s.file.ReadAt(p, at)
 	}
-	fromFile := int(min(max(s.settled-at, 0), int64(len(p))))
-	n := fromFile + copy(p[fromFile:], s.tail[min(max(at-s.settled, 0), int64(len(s.tail))):])
+	fromFile := int(min(max(s.fixedUpTo-at, 0), int64(len(p))))
+	n := fromFile + copy(p[fromFile:], s.tail[min(max(at-s.fixedUpTo, 0), int64(len(s.tail))):])
 	s.mu.RUnlock()
 	if got, err := s.file.ReadAt(p[:fromFile], at); err != nil {
 		return got, err
@@ -132,7 +132,7 @@ func (s *segmentFile) prefetch(from, to int64) {
 		return
 	}
 	s.mu.RLock()
-	end := min(to+2*max(prefetchStep, to-from), s.settled)
+	end := min(to+2*max(prefetchStep, to-from), s.fixedUpTo)
 	complete := s.complete
 	s.mu.RUnlock()
 	if !complete && end > to {

@@ -24,7 +24,7 @@ func TestGuardOfASuspendedProcess(t *testing.T) {
 		_ = g.Write("write", func() error {
 			fmt.Fprintln(os.Stdout, "writing")
 			_, _ = in.ReadString('\n')
-			<-time.After(limit / 5) // the disk answers shortly after the process continues
+			<-time.After(limit / 5) // the disk responds shortly after the process continues
 			return nil
 		})
 		fmt.Fprintln(os.Stdout, "written", g.Failed())

@@ -28,7 +28,7 @@ const (
 // saveEvery is the pause between two writes of a floor that rose. An older one only keeps more log.
 const saveEvery = 2 * time.Second
 
-// Floor is never changed.
+// Floor is immutable.
 type Floor struct {
 	// Checkpoints has the newest known checkpoint of each node that the log waits for.
 	Checkpoints map[int32]uint64
@@ -44,12 +44,12 @@ func (f *Floor) Index() uint64 {
 	return slices.Min(slices.Collect(maps.Values(f.Checkpoints)))
 }
 
-// News is what a node knows of the others at one moment.
+// News is the input of Keeper.Note: what a node knows of the others now.
 type News struct {
 	// Awaited are the nodes that the log must wait for; none without a witness.
 	Awaited []int32
-	// Current says that Awaited is from the newest catalog. Only then is a node let go: an older
-	// catalog may have an excuse that has ended, or lack the witness.
+	// Current says that Awaited is from the newest catalog. Only then does the log stop waiting for a node: an
+	// older catalog may still have it excused, or lack the witness.
 	Current bool
 	// Checkpoints may be old, and need not have every node.
 	Checkpoints map[int32]uint64
@@ -73,7 +73,7 @@ type base struct {
 // methods.
 type Keeper struct {
 	store    Store
-	witness  bool // this node is it, so there is a floor even if nothing is known
+	witness  bool // this node is the witness, so there is a floor even if nothing is known
 	inFlight uint64
 	due      chan struct{}    // the awaited nodes have changed; capacity 1
 	saved    map[int32]uint64 // owned by Run
@@ -131,8 +131,8 @@ func (k *Keeper) getOrZero() Floor {
 	return Floor{}
 }
 
-// Note takes in news, and reports whether the floor has changed. A node's checkpoint only grows. The
-// floor falls only when the log begins to wait for another node.
+// Note updates the floor, and reports whether it has changed. A node's checkpoint only grows. The floor falls
+// only when the log begins to wait for another node.
 func (k *Keeper) Note(news News) bool {
 	k.noting.Lock()
 	defer k.noting.Unlock()
@@ -165,7 +165,7 @@ func (k *Keeper) Index() uint64 {
 
 // TrimLimit returns the highest index that may be deleted. The entry at the floor stays: Raft needs
 // the term of the entry before the first one that it sends, or else it sends a snapshot. So do some
-// before it, because a leader that missed a node's last answers begins there.
+// before it, because a leader that missed a node's last responses begins there.
 func (k *Keeper) TrimLimit() uint64 {
 	if mutant.On(mutant.IgnoreFloor) {
 		return math.MaxUint64

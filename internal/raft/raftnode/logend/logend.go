@@ -1,8 +1,8 @@
-// Package logend notes beside a Raft log where it must at least end.
+// Package logend keeps a file beside a Raft log with an index that the log has reached.
 //
-// A log that lost its end looks like one whose last write a crash tore. The note tells them apart.
-// It is written after the entries are durable and before they are acknowledged, and is not synced:
-// whichever note a power cut leaves is true. Only a note that falls is synced, before the entries go.
+// A log that lost its end looks like one whose last write a crash tore. This note tells them apart. It is
+// written after the entries are durable and before they are acknowledged, and is not synced: whichever note a
+// power cut leaves is true. Only a lower index is synced, before the entries are deleted.
 package logend
 
 import (

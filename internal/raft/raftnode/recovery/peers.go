@@ -24,8 +24,8 @@ const askTimeout = 5 * time.Second
 // If this node is a copy, the original runs there.
 const ownAddress = math.MaxInt32
 
-// answer is the part of the response to transport.MethodJoin that every build sends.
-type answer struct {
+// response is the part of the response to transport.MethodJoin that every build sends.
+type response struct {
 	Member   bool  `json:"member"`
 	Recovery int16 `json:"recovery"`
 }
@@ -37,10 +37,10 @@ func (admitAll) Admit(transport.Hello, bool) error { return nil }
 // CheckPeers returns why the node of cfg must not be recovered: a majority of its cluster's voters
 // responds, or another node was recovered already.
 func CheckPeers(cfg transport.Config, voters int) error {
-	answers := askPeers(cfg)
+	responses := askPeers(cfg)
 	var running []int32
-	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		switch a := answers[id]; {
+	for _, id := range slices.Sorted(maps.Keys(responses)) {
+		switch a := responses[id]; {
 		case a.Recovery > cfg.Self.Recovery:
 			return fmt.Errorf("nothing was changed: node %d at %s belongs to a cluster that was recovered without this node; %s",
 				id, cfg.Peers[id], advice.Rejoin("add NODE --address HOST:PORT"))
@@ -56,7 +56,7 @@ func CheckPeers(cfg transport.Config, voters int) error {
 }
 
 // askPeers returns the responses, by node.
-func askPeers(cfg transport.Config) map[int32]answer {
+func askPeers(cfg transport.Config) map[int32]response {
 	self, peers := cfg.Self, cfg.Peers
 	cfg.Self.Recovery = 0 // an older build stops for a higher number
 	cfg.Peers = maps.Clone(peers)
@@ -67,26 +67,26 @@ func askPeers(cfg transport.Config) map[int32]answer {
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	answers := make(map[int32]answer)
+	responses := make(map[int32]response)
 	for id := range peers {
 		wg.Go(func() {
 			if a, ok := ask(ctx, t, self, id); ok {
 				mu.Lock()
 				defer mu.Unlock()
-				answers[id] = a
+				responses[id] = a
 			}
 		})
 	}
 	wg.Wait()
-	return answers
+	return responses
 }
 
-func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (a answer, ok bool) {
+func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (a response, ok bool) {
 	if id == self.NodeID { // a node refuses its own id, which shows that it is there
 		_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
 		_, refused := errors.AsType[*transport.RefusedError](err)
-		return answer{Member: true, Recovery: self.Recovery}, refused
+		return response{Member: true, Recovery: self.Recovery}, refused
 	}
-	a, err := peercall.Ask[answer](ctx, t, id, transport.MethodJoin, struct{}{})
+	a, err := peercall.Ask[response](ctx, t, id, transport.MethodJoin, struct{}{})
 	return a, err == nil
 }

@@ -10,9 +10,9 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// A recovery number is one node's word. It may come from a drill with a backup, or from an operator
-// who could not see the majority. So a node with a higher number is always refused, and a node stops
-// for it only if all this holds:
+// A recovery number is only one node's claim. It may come from a drill with a backup, or from an operator who
+// could not see the majority. So a node with a higher number is always refused, and a node stops for it only if
+// all this holds:
 //
 //   - It runs at the member's address. A copy elsewhere says nothing about the member.
 //   - This node has had no contact with a majority lately.
@@ -33,7 +33,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("node %d has recovery number %d, and its former cluster has %d: lockstep recover has made it a cluster of its own", e.Node, e.Number, e.Own)
 }
 
-// Stop returns the error with which a node gives way.
+// Stop returns the error with which a node stops for a recovered one.
 func (e *Error) Stop() error {
 	return fmt.Errorf("the cluster was recovered without this node: node %[1]d has recovery number %[2]d, this node has %[3]d; "+
 		"%[4]s; if that recovery was a mistake, keep the data, stop node %[1]d, and start this node again",
@@ -63,9 +63,9 @@ func (r *Refusals) Refuse(node int32, number, own int16) error {
 	return &Error{Node: node, Number: number, Own: own}
 }
 
-// Outvote is called each time that a recovered node is found at a member's address. led says that
-// this node's cluster has a leader. From then on the cluster counts as running, also while it has no
-// leader, until the recovered node has been away for the time of patience.
+// Outvote is called each time that a recovered node is found at a member's address. led says that this node's
+// cluster has a leader. From then on the cluster counts as running, also while it has no leader, until the
+// recovered node has been away for patience.
 func (r *Refusals) Outvote(led bool, patience time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

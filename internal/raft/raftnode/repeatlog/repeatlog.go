@@ -18,8 +18,8 @@ const (
 	maxRepeatLines = 128
 )
 
-// roleChanges are the lines with which Raft ends an election. They are always logged, and end
-// every count: what is said after them is news, even in the same words.
+// roleChanges are the lines with which Raft ends an election. They are always logged, and reset every count: a
+// line after them is a new event, even with the same text.
 var roleChanges = []string{"entering follower state", "entering leader state"}
 
 // Logger is the logger of one group's Raft instance. A node without a majority starts an

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A stranger claims to be a node. After its opening it sends a whole AppendEntries of a higher
-// term, without waiting for the answer. No Raft group gets it, the connection is closed, and
+// A rejected peer claims to be a node. After its opening it sends a whole AppendEntries of a higher
+// term, without waiting for the response. No Raft group gets it, the connection is closed, and
 // the log names the cause. The same bytes from the real node arrive.
 func TestForgedAppendEntriesReachesNoGroup(t *testing.T) {
 	ca, other := newAuthority(t, "ours"), newAuthority(t, "other")
@@ -91,7 +91,7 @@ func forge(t *testing.T, c net.Conn) error {
 // wantAnswerThenClosed reads a refusal, if there is one, and waits for the end.
 func wantAnswerThenClosed(t *testing.T, c net.Conn) {
 	t.Helper()
-	if a, err := readAnswer(c); err == nil && !a.refused {
+	if a, err := readResponse(c); err == nil && !a.refused {
 		t.Fatalf("the stranger was welcomed: %+v", a)
 	}
 	_ = c.Close()

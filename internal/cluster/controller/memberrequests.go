@@ -17,8 +17,8 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// orderTimeout bounds one order of an operator.
-const orderTimeout = 10 * time.Second
+// requestTimeout bounds one admin request.
+const requestTimeout = 10 * time.Second
 
 // AddNode lets a node in at a Raft address. Without an address it takes back the removal of a
 // node that is still leaving. Any goroutine, on any node.
@@ -28,7 +28,7 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 
 func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	id, address := order.ID, order.Raft
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -40,7 +40,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 		return fmt.Errorf("node %d is leaving: wait until it is gone, or cancel the removal: run the same command without --address", id)
 	case leaving:
 		c.log.Info("a removal is cancelled", "node", id)
-		return c.proposeOrder(ctx, fsm.KindKeepNode, fsm.KeepNode{ID: id, StateIndex: n.StateIndex})
+		return c.proposeRequest(ctx, fsm.KindKeepNode, fsm.KeepNode{ID: id, StateIndex: n.StateIndex})
 	case address == "":
 		return fmt.Errorf("node %d is not leaving: to add a node, pass its address (--address HOST:PORT)", id)
 	}
@@ -52,7 +52,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 			return err
 		}
 	}
-	return c.proposeOrder(ctx, fsm.KindAddNode, order)
+	return c.proposeRequest(ctx, fsm.KindAddNode, order)
 }
 
 // checkLevel returns an error if a member's build would stop at a command about what.
@@ -81,11 +81,11 @@ func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.Catal
 	return 0
 }
 
-// RemoveNode begins the removal of a node. With again the cluster then awaits a new incarnation
-// of it. The order is refused unless a majority of the remaining nodes is healthy and has sound
-// copies of everything. It returns warnings for the operator. Any goroutine, on any node.
+// RemoveNode begins the removal of a node. With again the cluster then awaits a new incarnation of it. The
+// request is refused unless a majority of the remaining nodes is healthy and has complete copies of everything.
+// It returns warnings for the operator. Any goroutine, on any node.
 func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
@@ -97,7 +97,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	if again {
 		warnings = c.ownTopicsWarnings(id)
 	}
-	if err := c.proposeOrder(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
+	if err := c.proposeRequest(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
 		return nil, err
 	}
 	if len(refused) > 0 {
@@ -106,15 +106,15 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 			"node", id, "partitions", parts, "next", "keep its broker's data until you know that nobody needs it")
 		warnings = append(warnings, fmt.Sprintf("node %d is unreachable, and other brokers refuse batches of %s: those that only its broker holds are lost to the cluster; keep its broker's data until you know that nobody needs it", id, parts))
 	}
-	return append(warnings, settledWarnings(c.view.Announcements())...), nil
+	return append(warnings, writtenOffWarnings(c.view.Announcements())...), nil
 }
 
-// refusedPartitions lists the partitions of which other brokers refuse a batch, if the node is
-// not heard of: its broker may have that batch.
+// refusedPartitions lists the partitions of which other brokers refuse a batch, if the node is unreachable: its
+// broker may have that batch.
 func (c *Controller) refusedPartitions(id int32) []string {
 	announced := c.view.Announcements()
 	if announced[id] != nil {
-		return nil // it still answers, so its broker counts
+		return nil // it still responds, so its broker counts
 	}
 	var out []string
 	for _, a := range announced {
@@ -138,11 +138,11 @@ func (c *Controller) checkLeave(id int32) error {
 	announced := c.view.Announcements()
 	stay := raftnode.Without(c.node.Remaining(c.node.Catalog().Voters()), id)
 	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
-	if c.view.Known()[id] == nil { // one that is up can still mend what is settled
+	if c.view.Known()[id] == nil { // one that is up can still restore what is written off
 		unfit = func(ids []int32) []error { return c.unfit(c.needing(ids, announced), announced) }
 	}
 	bad := unfit(stay)
-	if group, ok := c.soundWithout(id, announced); !ok {
+	if group, ok := c.completeWithout(id, announced); !ok {
 		return fmt.Errorf("without node %d a majority of the others that hold Raft group %d would not be healthy: %w; fix that first", id, group, errors.Join(bad...))
 	}
 	if 2*len(bad) >= len(stay) {
@@ -166,14 +166,14 @@ func unhealthy(ids []int32, announced map[int32]*monitor.Announcement) (bad []er
 	return bad
 }
 
-// proposeOrder is submit within the caller's orderTimeout, which is longer.
-func (c *Controller) proposeOrder(ctx context.Context, kind fsm.Kind, body any) error {
+// proposeRequest is submit within the caller's requestTimeout, which is longer.
+func (c *Controller) proposeRequest(ctx context.Context, kind fsm.Kind, body any) error {
 	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 	return err
 }
 
-// transferOrder is the request of transport.MethodTransfer.
-type transferOrder struct {
+// transferRequest is the request of transport.MethodTransfer.
+type transferRequest struct {
 	Group uint32 `json:"group"`
 	To    int32  `json:"to"` // 0: the best follower
 }
@@ -190,15 +190,15 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 	case 0:
 		return fmt.Errorf("Raft group %d has no leader now", group)
 	case c.cfg.Self:
-		return c.transferHere(ctx, transferOrder{group, to})
+		return c.transferHere(ctx, transferRequest{group, to})
 	}
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferOrder{group, to})
+	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferRequest{group, to})
 	return err
 }
 
-func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
+func (c *Controller) transferHere(ctx context.Context, o transferRequest) error {
 	g := c.node.Group(o.Group)
 	if g == nil || g.Leading.Get() == nil {
 		return fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, o.Group)
@@ -222,14 +222,14 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 	return c.handOver(ctx, g, to, "an operator asked for it")
 }
 
-// handleTransfer answers transport.MethodTransfer.
-func (c *Controller) handleTransfer(ctx context.Context, o transferOrder) (peercall.None, error) {
+// handleTransfer serves transport.MethodTransfer.
+func (c *Controller) handleTransfer(ctx context.Context, o transferRequest) (peercall.None, error) {
 	return peercall.None{}, c.transferHere(ctx, o)
 }
 
-// soundWithout returns false and a placed group if the removal of a node would leave that group
+// completeWithout returns false and a placed group if the removal of a node would leave that group
 // without a majority of complete copies.
-func (c *Controller) soundWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
+func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
 	places := c.node.Placements()
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]

@@ -1,0 +1,102 @@
+package raftnode
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"lockstep/internal/raft/raftnode/recovery"
+)
+
+// rejectionTimeout is how long a peer counts as rejected after it was last seen. One that runs calls, or is
+// called, several times a second.
+const rejectionTimeout = 10 * time.Second
+
+// rejectedPeers are the peers that get no Raft stream, such as nodes that lost their data_dir.
+type rejectedPeers struct {
+	mu       sync.Mutex          // guards what follows
+	seen     map[int32]rejection // all of them
+	keptOut  map[int32]rejection // only those that KeepOut names
+	messages map[int32]rejection // those for which Tell has a message
+
+	recovered recovery.Refusals // not in seen: the member with that id may be well
+}
+
+type rejection struct {
+	why  string
+	seen time.Time
+}
+
+func (s rejection) expired() bool { return time.Since(s.seen) >= rejectionTimeout }
+
+// Strangers returns the peers that get no Raft stream, with the reason.
+func (n *Node) Strangers() map[int32]string {
+	n.rejectedPeers.mu.Lock()
+	defer n.rejectedPeers.mu.Unlock()
+	out := make(map[int32]string, len(n.rejectedPeers.seen))
+	for id, s := range n.rejectedPeers.seen {
+		if !s.expired() {
+			out[id] = s.why
+		}
+	}
+	return out
+}
+
+// note lists a peer as rejected for the reason err, or no longer if err is nil. A peer that may still be
+// registered is not listed.
+func (s *rejectedPeers) note(id int32, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err == nil:
+		delete(s.seen, id)
+	case !errors.Is(err, errNotRegistered):
+		s.seen[id] = rejection{err.Error(), time.Now()}
+	}
+}
+
+// KeepOut refuses Raft streams to a peer for rejectionTimeout. The caller repeats the
+// call for as long as the reason holds.
+func (n *Node) KeepOut(id int32, why string) {
+	n.rejectedPeers.mu.Lock()
+	old, known := n.rejectedPeers.keptOut[id]
+	n.rejectedPeers.keptOut[id] = rejection{why, time.Now()}
+	n.rejectedPeers.mu.Unlock()
+	n.rejectedPeers.note(id, errors.New(why))
+	if !known || old.expired() {
+		n.log.Error("a node is kept out", "node", id, "reason", why)
+		n.transport.DropPeer(id)
+	}
+}
+
+// keepOutReason returns why KeepOut refuses a peer, nil if it does not.
+func (s *rejectedPeers) keepOutReason(id int32) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k, ok := s.keptOut[id]; ok && !k.expired() {
+		return errors.New(k.why)
+	}
+	return nil
+}
+
+// tellFor is how long Tell refuses a peer's calls. A peer dials several times in it.
+const tellFor = time.Second
+
+// Tell puts a message into a peer's log. Every build logs why a handshake was refused, so the
+// peer's connections are closed, and those for calls are refused for a moment.
+func (n *Node) Tell(id int32, message string) {
+	n.rejectedPeers.mu.Lock()
+	n.rejectedPeers.messages[id] = rejection{message, time.Now()}
+	n.rejectedPeers.mu.Unlock()
+	n.transport.DropPeer(id)
+}
+
+// message returns what Tell has for a peer, nil if nothing.
+func (s *rejectedPeers) message(id int32) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m, ok := s.messages[id]; ok && time.Since(m.seen) < tellFor {
+		return errors.New(m.why)
+	}
+	return nil
+}
