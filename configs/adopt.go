@@ -1,6 +1,6 @@
 package configs
 
-// founders returns the nodes that begin the cluster.
+// founders returns the nodes that bootstrap the cluster.
 func (c Config) founders() []int32 {
 	if len(c.Raft.Founders) > 0 {
 		return c.Raft.Founders
@@ -12,7 +12,7 @@ func (c Config) founders() []int32 {
 	return all
 }
 
-// FoundsAlone reports whether this node begins the cluster without another.
+// FoundsAlone reports whether this node bootstraps the cluster by itself.
 func (c Config) FoundsAlone() bool {
 	founders := c.founders()
 	return !c.Raft.Join && (len(founders) == 0 || len(founders) == 1 && founders[0] == c.Node.ID)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The words of allowed_clients that stand for addresses.
+// The keywords of allowed_clients that stand for addresses.
 const (
 	AllowCluster = "cluster"
 	AllowLocal   = "local"
@@ -75,7 +75,7 @@ func (a *Allowed) add(who string) error {
 	return nil
 }
 
-// parseNetwork reads an address or a CIDR. Its error is the next step.
+// parseNetwork reads an address or a CIDR. Its error says what to do.
 func parseNetwork(text string) (netip.Prefix, error) {
 	network, err := netip.ParsePrefix(text)
 	if addr, notOne := netip.ParseAddr(text); notOne == nil && addr.Zone() == "" {

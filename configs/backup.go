@@ -40,11 +40,11 @@ const (
 	NoKey = "none"
 
 	usualReserve = 2 * GiB
-	// backupBytes is the memory of the uploader, beside the state of the partitions.
+	// backupBytes is the memory of the backup's uploader, without the partitions' state.
 	backupBytes = 64 * MiB
 )
 
-// ReserveOf returns how much of a disk of that size must stay free. No setting makes an empty disk low.
+// ReserveOf returns how much of a disk of that size must stay free: half of it at most.
 func (d Disk) ReserveOf(total int64) int64 {
 	if d.Reserve == usualReserve {
 		return min(int64(usualReserve), total/10)

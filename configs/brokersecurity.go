@@ -14,8 +14,8 @@ type SASL struct {
 	PasswordFile string `yaml:"password_file"`
 }
 
-// ClientCertificates says how the broker learns of clients that show the node a certificate: at a
-// listener that trusts only a CA of this node, which issues each such certificate again.
+// ClientCertificates passes a client's TLS identity on to the broker. The node issues each client certificate
+// again, with a CA of its own that one listener of the broker trusts.
 type ClientCertificates struct {
 	Server     string `yaml:"server"`
 	CACertFile string `yaml:"ca_cert_file"`
@@ -25,7 +25,7 @@ type ClientCertificates struct {
 // Enabled reports whether any key is set. Validate refuses an incomplete set.
 func (c ClientCertificates) Enabled() bool { return c != ClientCertificates{} }
 
-// SCRAM has the file with the keys that seal users' passwords in the Raft log.
+// SCRAM has the file with the keys that encrypt users' passwords in the Raft log.
 type SCRAM struct {
 	KeyFile string `yaml:"key_file"`
 }
@@ -73,8 +73,8 @@ func (b Broker) MayRefuseClients() bool {
 	return b.AuthenticatesClients() || b.SSL.CertFile != "" || b.ClientCertificates.Enabled()
 }
 
-// ClientsMustLogIn reports whether clients' connections to the broker show the node's certificate.
-// A client without a login would then be the node, if the broker's listener had no SASL after all.
+// ClientsMustLogIn reports whether clients' connections to the broker present the node's certificate. If the
+// listener turned out to lack SASL, a client without a login would get the node's principal.
 func (b Broker) ClientsMustLogIn() bool {
 	return b.ClientProtocol() == ProtocolSASLSSL && b.SSL.CertFile != ""
 }

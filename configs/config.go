@@ -40,7 +40,6 @@ type Config struct {
 	writtenDataDir string // the file's relative data_dir, if anchorDataDir has replaced it
 }
 
-// Node identifies the node in the cluster.
 type Node struct {
 	ID      int32  `yaml:"id"`
 	Rack    string `yaml:"rack"`
@@ -49,7 +48,6 @@ type Node struct {
 	finalID int32 // what {id} stands for, while Read runs
 }
 
-// Cluster identifies the cluster.
 type Cluster struct {
 	ID string `yaml:"id"`
 }
@@ -124,8 +122,7 @@ type Recovery struct {
 	Replace             string        `yaml:"replace"`
 }
 
-// TLS names PEM files: this node's certificate and key, and the authority that signs its
-// peers' certificates.
+// TLS names PEM files: this node's certificate and key, and the CA that signs its peers' certificates.
 type TLS struct {
 	CertFile string `yaml:"cert_file"`
 	KeyFile  string `yaml:"key_file"`
@@ -157,12 +154,10 @@ type Topics struct {
 	Adopt string `yaml:"adopt"`
 }
 
-// Groups has the settings of consumer groups.
 type Groups struct {
 	OffsetsRetention time.Duration `yaml:"offsets_retention"`
 }
 
-// Transactions has the settings of transactional producers.
 type Transactions struct {
 	Enabled bool `yaml:"enabled"`
 	MaxIDs  int  `yaml:"max_ids"`
@@ -177,7 +172,6 @@ type Admin struct {
 	TLS       TLS    `yaml:"tls"`
 }
 
-// Log has the level and the format of the log.
 type Log struct {
 	Level  string `yaml:"level"`
 	Format string `yaml:"format"`

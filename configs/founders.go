@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// NewClusterFile returns the file by which an operator says that no older cluster is left, and whether
-// it exists. It is no setting, because it must be lost with data_dir.
+// NewClusterFile returns the file by which an operator confirms that no older cluster is left, and whether it
+// exists. It is not a setting, because it must disappear with data_dir.
 func (c Config) NewClusterFile() (path string, exists bool) {
 	path = filepath.Join(c.DataDir, "new-cluster")
 	_, err := os.Stat(path)

@@ -37,7 +37,7 @@ func (c Config) ApplierBytes() int64 {
 	return max(int64(leastApplierBytes), min(share, int64(usualApplierBytes)))
 }
 
-// LargestBatch returns the largest record batch that the node takes, whatever a topic allows.
+// LargestBatch returns the largest record batch that the node accepts, whatever a topic allows.
 func (c Config) LargestBatch() Size {
 	return min(c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes-entryHeadroom)
 }

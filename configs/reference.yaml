@@ -23,9 +23,9 @@ node:
   # Required. Clients see it as the broker id.
   id: 1
 
-  # The rack or zone of this node, shown to clients as broker.rack. Consumers with
-  # the same one (client.rack) read from this node. lockstep rebalance places the
-  # replicas of a Raft group in different racks.
+  # The rack or zone of this node, shown to clients as broker.rack. Consumers with the
+  # same client.rack read from this node. lockstep rebalance places the replicas of a
+  # Raft group in different racks.
   rack: ""
 
   # A witness has no broker and serves no clients. It votes and keeps the Raft
@@ -40,15 +40,15 @@ cluster:
   id: demo
 
 # Where this node keeps its Raft logs, snapshots and identity. Required. Write an
-# absolute path. A relative one lies beside this file, unless the node has its
-# state below the working directory; ~ is refused. If a node loses this
+# absolute path. A relative one is relative to the configuration file, unless the node
+# already has its state below the working directory; ~ is refused. If a node loses this
 # directory, the cluster refuses it until you run lockstep members replace.
 data_dir: /var/lib/lockstep
 
-# Where Kafka clients connect, as NAME://host:port. Required. Listeners called SSL
-# and SASL_SSL use TLS with the files of ssl. On SASL_PLAINTEXT and SASL_SSL the
-# broker at broker.client_server authenticates clients. Any other name, such as
-# INTERNAL or EXTERNAL, means plaintext, unless it is mapped below.
+# Where Kafka clients connect, as NAME://host:port. Required. Listeners called SSL and
+# SASL_SSL use TLS with the files of ssl. On SASL_PLAINTEXT and SASL_SSL the broker at
+# broker.client_server authenticates clients. Any other name, such as INTERNAL, means
+# plaintext, unless listener_security_protocol_map has it.
 listeners: [PLAINTEXT://127.0.0.1:9092]
 
 # The addresses that clients get, by listener name: a client gets the one with the
@@ -56,7 +56,7 @@ listeners: [PLAINTEXT://127.0.0.1:9092]
 # must not be 0.0.0.0.
 advertised_listeners: [PLAINTEXT://127.0.0.1:9092]
 
-# The protocols of listeners whose names are no protocol's, as in Kafka:
+# The security protocol of each listener that is not named after one, as in Kafka:
 # [INTERNAL:SASL_PLAINTEXT, EXTERNAL:SASL_SSL].
 listener_security_protocol_map: []
 
@@ -72,7 +72,7 @@ ssl:
   # file. It must be valid for the hosts of advertised_listeners. If the files are
   # replaced, new connections use the new ones.
   cert_file: ""
-  # The private key of that certificate.
+  # The private key of cert_file, as a PEM file.
   key_file: ""
   # The CAs that sign clients' certificates. Needed by client_auth.
   ca_file: ""
@@ -109,10 +109,10 @@ broker:
   # clients authenticate there.
   client_security_protocol: PLAINTEXT
 
-  # Other listeners of the broker for the clients of some of the node's listeners,
-  # by the names of those: [EXTERNAL://127.0.0.1:19094]. Needed if some clients
-  # authenticate and others do not, or by other mechanisms. They are on the host of
-  # client_server, and use TLS if that does.
+  # The broker's listener for the clients of a node's listener, by the name of the
+  # latter: [EXTERNAL://127.0.0.1:19094]. Needed if some clients authenticate and others
+  # do not, or by other mechanisms. They are on the host of client_server, and use TLS
+  # if that does.
   listeners: []
 
   # Makes a client's certificate its principal, on the listener called SSL. The
@@ -125,7 +125,7 @@ broker:
     # A CA of this node alone, as a PEM file. If the files are replaced, new
     # connections use the new ones.
     ca_cert_file: ""
-    # The private key of that CA. Whoever has it can be any user of this broker.
+    # The private key of ca_cert_file. Whoever has it can be any user of this broker.
     ca_key_file: ""
 
   # PEM files for connections to the broker, if their protocol has SSL. They are
@@ -134,7 +134,7 @@ broker:
     # Lockstep's certificate, if the broker requires one. Clients' connections
     # present it only with SASL_SSL, where the broker uses the client's login.
     cert_file: ""
-    # The private key of that certificate.
+    # The private key of cert_file, as a PEM file.
     key_file: ""
     # The CAs that sign the broker's certificate, which must be valid for
     # the host of its address here. Default: those of the system.
@@ -143,11 +143,11 @@ broker:
   # How Lockstep authenticates if security_protocol has SASL. The user must be one
   # of the broker's super.users.
   sasl:
-    # PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
+    # The SASL mechanism: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
     mechanism: ""
-    # The name of the user.
+    # The node's user name at its broker.
     username: ""
-    # A file that holds the password.
+    # A file that holds the password of username.
     password_file: ""
 
   # The node reads the broker's ACLs to enforce those that name a host, and serves
@@ -158,15 +158,15 @@ broker:
   # How long one request of the node to its broker may take.
   request_timeout: 30s
 
-  # How long the broker must be unreachable before this node hands its leaderships
-  # to other nodes, and clients get only the other nodes' addresses.
+  # How long the broker must be unreachable before this node hands its leaderships to
+  # other nodes, and Metadata lists only the other nodes.
   unreachable_after: 1s
 
-  # The broker's log directories (log.dirs), as this node sees them. The node
-  # flushes what the broker has acknowledged to disk with syncfs, and can trim the
-  # Raft log soon after. Not needed if the node can read them at the path that the
-  # broker reports. Without them the node waits for trust_after. It does so too if
-  # it sees that they lack the broker's partitions, and status says so.
+  # The broker's log directories (log.dirs), as this node sees them. The node flushes
+  # what the broker has acknowledged to disk with syncfs, and can truncate the start of
+  # the Raft log soon after. Not needed if the node can read them at the path that the
+  # broker reports. If they are unknown, or lack the broker's partitions, the node waits
+  # for trust_after; status reports the latter.
   log_dirs: []
 
   # If the node cannot flush the broker's files: how long after the broker's
@@ -174,8 +174,8 @@ broker:
   # kernel writes back later. Otherwise at least 1s.
   trust_after: 0s
 
-  # How long a member waits for its broker when it starts, at most 1h. The broker's
-  # records show whether data_dir was set back to an older state. The node does not
+  # How long a node of a cluster waits for its broker at start, at most 1h. The broker's
+  # records show whether data_dir was rolled back to an older state. The node does not
   # vote while it waits, and then starts without that check. Set it where node and
   # broker start together, as in a pod.
   wait_at_start: 0s
@@ -188,18 +188,18 @@ raft:
   # raft.peers. If set, it must be the same. Names are resolved at every dial.
   advertise: 127.0.0.1:7400
 
-  # The nodes of the cluster, the same list on each of its founders. Required. A
+  # The nodes of the cluster, the same list on each node that starts it. Required. A
   # node that is added later (lockstep members add) lists itself and at least one
-  # running node, which tells it the others.
+  # running node, from which it learns the others.
   peers:
     - {id: 1, address: 127.0.0.1:7400}
     - {id: 2, address: 127.0.0.1:7401}
     - {id: 3, address: 127.0.0.1:7402}
 
   # The ids of the nodes that start the cluster, such as [1, 2, 3], the same on all
-  # nodes. Every other node only joins, after lockstep members add, so raft.peers
-  # may grow. Empty means all of raft.peers. No cluster is founded while a node's
-  # broker shows an earlier one, unless the file new-cluster is in its data_dir.
+  # nodes. Every other node only joins, after lockstep members add, so raft.peers may
+  # grow. Empty means all of raft.peers. No new cluster starts while a node's broker has
+  # topics of an earlier one, unless the file new-cluster is in data_dir.
   founders: []
 
   # This node joins an existing cluster and never starts a new one. Set it on
@@ -259,8 +259,8 @@ raft:
   # stops its heartbeats.
   store_timeout: 5s
 
-  # A Raft group takes a snapshot whenever it has applied this much more log.
-  # Snapshots are small at any data size. After each one the log can be trimmed.
+  # A Raft group takes a snapshot whenever it has applied this much more log. Snapshots
+  # are small at any data size. After each one, older log can be deleted.
   snapshot_bytes: 64MiB
 
   # How much log all Raft groups together keep for followers that lag, though
@@ -268,34 +268,33 @@ raft:
   # another node's broker.
   log_retain_bytes: 512MiB
 
-  # How much log all Raft groups together may hold that is not yet durable on this
-  # node's broker. Above this limit the node flushes. If that does not help, it
-  # slows the producers of Raft groups that it leads, or that have no majority
-  # without it. If its broker is down, or slow while it follows, it discards the log
-  # once a majority of the other nodes has the data, and later copies from another
-  # node's broker. At least log_retain_bytes and snapshot_bytes.
+  # How much log all Raft groups together may retain that is not yet durable on this
+  # node's broker. Above this limit the node flushes. If that does not help, it slows
+  # the producers of Raft groups that it leads, or that have no majority without it. If
+  # its broker is down, or slow while it follows, it discards the log once a majority of
+  # the other nodes has the data, and later copies from another node's broker. At least
+  # log_retain_bytes and snapshot_bytes.
   #
   # With a witness, every node keeps the log until it is durable on all brokers,
   # and producers wait at the smallest limit that any node has.
   log_limit_bytes: 4GiB
 
-  # Only with a witness: at log_limit_bytes, excuse the node whose broker is away
-  # or behind, as lockstep members excuse does. Producers then go on, and new
-  # records have one copy until that broker has everything again. Set the same
-  # value on every node.
+  # Only with a witness: at log_limit_bytes, stop waiting for a broker that is down or
+  # behind, as lockstep members excuse does. Producers then go on, and new records have
+  # one copy until that broker has caught up. Set the same value on every node.
   excuse_at_limit: false
 
   # How long a node must have been healthy again before it gets back its
   # leaderships. Its broker must also have caught up.
   leader_rebalance_delay: 10s
 
-  # After this time without contact to any other node, a member is removed from
-  # the cluster permanently, as by lockstep members remove and under the same
-  # conditions: a majority of the others must be healthy, and their brokers must
-  # have everything and refuse nothing. 0s means never; otherwise 10m to 8760h.
-  # The leader of the catalog counts the time, from the start of its leadership,
-  # and uses its own setting: set it on all nodes. A removed node returns with an
-  # empty data_dir, an empty broker and lockstep members add N --address.
+  # After this time without contact to any other node, a member is removed from the
+  # cluster permanently, as by lockstep members remove and under the same conditions: a
+  # majority of the others must be healthy, and their brokers must have all records and
+  # reject no batch. 0s means never; otherwise 10m to 8760h. The leader of Raft group 0
+  # counts the time, from the start of its leadership, and uses its own setting: set it
+  # on all nodes. A removed node returns with an empty data_dir, an empty broker and
+  # lockstep members add N --address.
   reap_after: 0s
 
   # Allow an internode port outside loopback without TLS. Whoever reaches that
@@ -309,7 +308,7 @@ raft:
     # certificate without such a name must be valid for the host of
     # raft.advertise, which no other node may share.
     cert_file: ""
-    # The private key of that certificate.
+    # The private key of cert_file, as a PEM file.
     key_file: ""
     # The CA that signed the certificates of all nodes.
     ca_file: ""
@@ -321,28 +320,28 @@ replication:
   factor: 3
 
 recovery:
-  # The most that a node copies from other nodes' brokers in a second, to complete
-  # its own broker's data. 0: no limit. Either way a copy slows down while
-  # producers wait longer than usual. Incomplete partitions are not served.
+  # How many bytes a second a node may copy from other nodes' brokers to catch its own
+  # broker up. 0: no limit. Either way a copy slows down while producers wait longer
+  # than usual. Incomplete partitions are not served.
   copy_bytes_per_second: 0
 
-  # The most time for one round of the scrub, which reads the whole log of this
+  # The longest time for one round of the scrub, which reads the whole log of this
   # node's broker and compares it with the committed data. 0s turns the scrub off.
   scrub_interval: 1h
 
-  # How much the scrub reads in a second.
+  # How many bytes a second the scrub (see scrub_interval) may read.
   scrub_bytes_per_second: 8MiB
 
-  # What happens if this node's broker has a bad replica of a topic. auto: the node
-  # copies the topic again, as soon as a majority of the other nodes is verified
-  # to be complete. manual: the operator decides. The bad replica is not served
-  # either way.
+  # What happens if this node's broker has a replica that differs from what was
+  # committed. auto: the node copies the topic again, as soon as a majority of the other
+  # nodes is verified to be complete. manual: it waits for lockstep rebuild. The bad
+  # replica is not served either way.
   rebuild: auto
 
   # What happens if a member comes back with an empty data_dir. manual: it waits for
-  # lockstep members replace. auto: it takes its old place, if its broker has no
-  # topics, its address and role are the same, and all other members are healthy and have
-  # everything. Set the same on all nodes.
+  # lockstep members replace. auto: it takes its old place, if its broker has no topics,
+  # its address and role are the same, and all other members are healthy and have all
+  # records. Set the same on all nodes.
   replace: manual
 
 limits:
@@ -383,8 +382,8 @@ limits:
   memory_budget: 1GiB
 
 topics:
-  # Whether a request for the metadata of an unknown topic creates the topic.
-  # The brokers' own auto.create.topics.enable must be false, and does not count.
+  # Whether a request for the metadata of an unknown topic creates the topic. The
+  # brokers' own auto.create.topics.enable must be false, and is not used.
   auto_create_topics_enable: true
 
   # How many partitions a new topic has if its creator does not say. 0 means the
@@ -392,13 +391,13 @@ topics:
   num_partitions: 0
 
   # The largest record batch of topics without their own limit. It must fit into
-  # max_entry_bytes and max_frame_bytes. At 1048588, the default, the brokers' own
-  # message.max.bytes counts.
+  # raft.max_entry_bytes and limits.max_frame_bytes. At 1048588, the default, the
+  # brokers' own message.max.bytes applies.
   max_message_bytes: 1048588
 
-  # How often the leaders look for records that retention.ms or retention.bytes
-  # delete. At 0s the brokers' log.retention.check.interval.ms counts, which is 5
-  # minutes by default.
+  # How often the leaders look for records that retention.ms or retention.bytes delete.
+  # 0s means the brokers' log.retention.check.interval.ms, which is 5 minutes by
+  # default.
   retention_check_interval: 0s
 
   # What happens to topics that the brokers held before Lockstep. ask: nothing,
@@ -419,7 +418,7 @@ groups:
   offsets_retention: 168h
 
 transactions:
-  # Whether this node offers transactions. The cluster takes them only if all nodes
+  # Whether this node offers transactions. The cluster accepts them only if all nodes
   # do. The node then sets transaction.partition.verification.enable=false on its
   # broker. With false it leaves that setting alone.
   enabled: true
@@ -443,15 +442,17 @@ backup:
   # one on each line, the first encrypts and any decrypts.
   key_file: ""
 
-  # The time between two points. With 0 the node only reads the store, as for a drill.
+  # The time between two restore points. With 0 the node only reads the backup, as for a
+  # trial restore.
   interval: 10s
 
-  # How far back the points reach, at least. Everything is uploaded again once in
-  # this time. The store holds two or three full copies, and up to twice this time of writes.
+  # How far back the restore points reach, at least. Everything is uploaded again once
+  # in this time. The backup holds two or three full copies, and the writes of up to
+  # twice this time.
   keep: 168h
 
-  # How fast a full copy is read from the brokers, and how fast the store is read
-  # back once a day. 0: no limit for the copy, and 32MiB for reading back.
+  # How fast a full copy is read from the brokers, and how fast the backup is read back
+  # for its daily verification. 0: no limit for the copy, and 32MiB for reading back.
   bytes_per_second: 32MiB
 
   s3:
@@ -461,26 +462,25 @@ backup:
     region: ""
     # With an endpoint: put the bucket into the host name, and not into the path.
     virtual_host: false
-    # A file with the lines aws_access_key_id = ... and aws_secret_access_key = ...,
-    # as ~/.aws/credentials has them. A new one counts within a minute. Without it,
-    # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the environment count.
+    # A file with the lines aws_access_key_id = ... and aws_secret_access_key = ..., as
+    # in ~/.aws/credentials. A change takes effect within a minute. Default:
+    # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the environment.
     credentials_file: ""
-    # Ask for the credentials of the machine's or the pod's role instead.
+    # Use the credentials of the machine's or the pod's IAM role instead of a key.
     role: false
 
 disk:
-  # How much of the broker's disks and of data_dir's must stay free. While half of
-  # the brokers have less, producers get the retriable KAFKA_STORAGE_ERROR. The
-  # default stands for a tenth of a disk below 20GiB. Another value takes at most
-  # half of a broker's disk, and a tenth of one that has only data_dir. Restores
-  # and copies onto a broker wait at the reserve. 0 turns all that off.
+  # How much of the broker's disks and of data_dir's must stay free. While half of the
+  # brokers have less, producers get the retriable KAFKA_STORAGE_ERROR. The default is
+  # capped at a tenth of a disk. Any other value is capped at half of a broker's disk,
+  # and a tenth of one that has only data_dir. Restores and copies onto a broker also
+  # wait for free space. 0 turns all that off.
   reserve: 2GiB
 
-# How the end of a log is determined for consumers. leader: the partition's leader
+# How the log end offset is determined for consumers. leader: the partition's leader
 # responds alone, for a quarter of raft.heartbeat_timeout (at most 250ms) after a
-# majority heard it.
-# linearizable: a majority first confirms that it still leads. That costs a round
-# trip to another node whenever a consumer is at the end.
+# majority last confirmed it. linearizable: a majority first confirms that it still
+# leads. That costs a round trip to another node whenever a consumer is at the end.
 reads: leader
 
 admin:
@@ -504,7 +504,7 @@ admin:
   tls:
     # The certificate, with its chain, valid for the host of --admin.
     cert_file: ""
-    # The private key of that certificate.
+    # The private key of cert_file, as a PEM file.
     key_file: ""
     # The CAs that sign the certificates of clients that may change
     # something (--admin-cert and --admin-key). With token_file, either is enough.
@@ -515,5 +515,5 @@ log:
   # The lowest level that is logged: trace, debug, info, warn or error.
   level: info
 
-  # text for people, json for machines.
+  # The format of the log: text for people, or json for machines.
   format: text

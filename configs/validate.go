@@ -15,8 +15,8 @@ const (
 	// MaxFrameBytesCeiling is the largest limits.max_frame_bytes: Kafka's default of
 	// socket.request.max.bytes.
 	MaxFrameBytesCeiling = 100 * MiB
-	// MaxEntryBytesCeiling is the largest raft.max_entry_bytes. A batch must fit a broker's smallest
-	// segment and a Raft command, 32 MiB each, and an answer to a node that copies it.
+	// MaxEntryBytesCeiling is the largest raft.max_entry_bytes. A batch must fit a broker's smallest segment and
+	// a Raft command, 32 MiB each, and a response to a node that copies it.
 	MaxEntryBytesCeiling = 30 * MiB
 
 	maxGroups         = 64
