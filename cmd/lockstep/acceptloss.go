@@ -29,7 +29,7 @@ that gives them up. That command is refused if other offsets would be lost by th
 
 The offsets stay without records: consumers skip them, and none is given to another record.
 A replica that was copying is served at once. A quarantined one is served when another broker
-has copied its sound part, so replace the lost node next. That broker also gets what the Raft
+has copied its intact part, so replace the lost node next. That broker also gets what the Raft
 logs still have for it, so less may be lost.
 
 This cannot be undone. If the node with the complete replica can return, start it instead. If
@@ -56,7 +56,7 @@ A backup, if there is one, may still have them: if it does, delete the topic and
 	return cmd
 }
 
-// namedLoss is the offsets of a partition from from to below to.
+// namedLoss is the offsets [from, to) of a partition.
 type namedLoss struct {
 	topic     string
 	partition int32
@@ -72,7 +72,7 @@ func (l namedLoss) offsets() string {
 
 func (l namedLoss) String() string { return fmt.Sprintf("%s/%d:%s", l.topic, l.partition, l.offsets()) }
 
-// The numbers are short enough for their types.
+// The pattern bounds the digits, so that the numbers fit their types.
 var lossPattern = regexp.MustCompile(`^([^/]+)/(\d{1,9}):(?:none|(\d{1,18})-(\d{1,18}))$`)
 
 func parseLoss(arg string) (namedLoss, error) {

@@ -187,8 +187,8 @@ func TestLossOfWhatAnExcusedBrokerLacks(t *testing.T) {
 	c.identical()
 }
 
-// A returns with what was given up. Where B has filled the hole, A is not served, and keeps the records until
-// an operator orders the rebuild. Where nothing was filled yet, nothing is lost.
+// A returns with records that were given up. Where B has filled the gap, A is not served, and keeps the records
+// until an operator requests the rebuild. Where nothing was filled yet, nothing is lost.
 func TestNodeReturnsWithRecordsThatWereGivenUp(t *testing.T) {
 	c, _ := excuseAndTrim(t)
 	c.stop(1)

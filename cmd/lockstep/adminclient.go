@@ -27,8 +27,8 @@ const (
 	adminKeyVariable       = "LOCKSTEP_ADMIN_KEY"
 )
 
-// adminClient returns a client for nodes, as the flags and the environment say. What they leave
-// open comes from this machine's node, which also takes the place of the default of --admin.
+// adminClient returns a client for nodes, configured by the flags and the environment. What they leave unset
+// comes from this machine's node, which also replaces the default of --admin.
 func adminClient(cmd *cobra.Command) (*admin.Client, error) {
 	secure, err := adminClientTLS(cmd)
 	if err != nil {
@@ -61,7 +61,7 @@ func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
 	return token, err
 }
 
-// adminClientTLS returns nil if neither an authority nor a certificate is given.
+// adminClientTLS returns nil if neither a CA nor a certificate is given.
 func adminClientTLS(cmd *cobra.Command) (*tls.Config, error) {
 	ca := cmp.Or(textFlag(cmd, "admin-ca"), os.Getenv(adminCAVariable))
 	cert := cmp.Or(textFlag(cmd, "admin-cert"), os.Getenv(adminCertVariable))

@@ -70,11 +70,10 @@ let its producer end it, or abort it with --abort-open.`,
 	return cmd
 }
 
-// errSilentBrokers ends adopt --all if a broker does not answer: it may hold other
-// records under any of the names.
+// errSilentBrokers ends adopt --all if a broker does not respond: it may have other records under any of the
+// names.
 var errSilentBrokers = errors.New("some brokers do not respond: start them, or name the topics; copies that are found later are kept aside")
 
-// adoptRun is one run of the command.
 type adoptRun struct {
 	client   *admin.Client
 	addrs    []string
@@ -149,10 +148,10 @@ func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptOr
 		for i, name := range names {
 			free <- struct{}{}
 			go func() {
-				one, order := adopted{Topic: name}, o
-				order.Topic = name
+				one, req := adopted{Topic: name}, o
+				req.Topic = name
 				var err error
-				if one.Result, err = a.client.Adopt(ctx, a.addrs[0], order); err != nil {
+				if one.Result, err = a.client.Adopt(ctx, a.addrs[0], req); err != nil {
 					one.Error = err.Error()
 				}
 				done[i] <- one
@@ -166,7 +165,7 @@ func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptOr
 // adopt adopts the topics named, or all. That includes those in conflict: the node refuses
 // them and says how to choose a copy.
 func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptOrder) error {
-	r, err := a.report(ctx) // also finds a node that answers
+	r, err := a.report(ctx) // also finds a node that responds
 	if err != nil {
 		return err
 	}

@@ -175,7 +175,7 @@ then: that shows that the key and the credentials outlive the cluster.`,
 	return cmd
 }
 
-func stamp(t time.Time) string {
+func timeText(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
@@ -185,7 +185,7 @@ func stamp(t time.Time) string {
 func printBackup(w io.Writer, r *archive.Report) error {
 	t := newTable(w, "CLUSTER\tGENERATION\tFIRST COMPLETE POINT\tLAST\tPOINTS\tSIZE\tBRANCH")
 	for _, g := range r.Generations {
-		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\t%s\n", g.Cluster, g.Generation, stamp(g.First), stamp(g.Last), g.Points, progress.Bytes(g.Bytes), dash(g.Branch))
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\t%s\n", g.Cluster, g.Generation, timeText(g.First), timeText(g.Last), g.Points, progress.Bytes(g.Bytes), dash(g.Branch))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -218,7 +218,7 @@ func printHistory(w io.Writer, h *archive.History) error {
 	fmt.Fprintln(w)
 	t := newTable(w, "TOPIC ID\tFIRST POINT\tLAST\tPOINTS")
 	for _, l := range h.Lives {
-		fmt.Fprintf(t, "%d\t%s\t%s\t%d\n", l.Topic, stamp(l.First), stamp(l.Last), l.Points)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%d\n", l.Topic, timeText(l.First), timeText(l.Last), l.Points)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -226,7 +226,7 @@ func printHistory(w io.Writer, h *archive.History) error {
 	fmt.Fprintln(w)
 	t = newTable(w, "TOPIC ID\tSEEN\tLAST POINT BEFORE\tWHAT")
 	for _, e := range h.Events {
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", e.Topic, stamp(e.Time), stamp(e.Before), e.What)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", e.Topic, timeText(e.Time), timeText(e.Before), e.What)
 	}
 	return t.Flush()
 }

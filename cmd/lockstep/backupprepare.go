@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/adopt"
 )
 
-// backupCommand without a subcommand is backup prepare, as it was released.
+// backupCommand without a subcommand runs backup prepare, for compatibility.
 func backupCommand() *cobra.Command {
 	cmd := prepareCommand()
 	cmd.Use, cmd.Short = "backup", "Take, list and verify points of the continuous backup"
@@ -18,7 +18,7 @@ lockstep restore brings topics back from it.
 Without a subcommand it does what lockstep backup prepare does, and stores nothing.`
 	prepare := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		// Scripts read the standard output.
+		// The notice goes to standard error, because scripts read the output.
 		defer fmt.Fprintln(cmd.ErrOrStderr(), "nothing was stored: this command only prepares the brokers for a copy of their files, as lockstep backup prepare does; lockstep backup now takes a point of the continuous backup")
 		return prepare(cmd, args)
 	}

@@ -22,7 +22,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// bundled are the paths that are asked of every node. None contains records or secrets.
+// bundled are the paths that are fetched from every node. None contains records or secrets.
 var bundled = []string{"livez", "readyz", "status", "members", "partitions", "metrics", "goroutines", "log"}
 
 // secretLine matches a line of a configuration that may hold a secret. Lockstep's own keys
@@ -63,7 +63,6 @@ and addresses, but no records.`,
 	return cmd
 }
 
-// bundle is one run of the command.
 type bundle struct {
 	addrs    []string
 	config   string
@@ -141,7 +140,7 @@ func (b *bundle) collect(ctx context.Context) (nodes int, err error) {
 	return nodes, context.Cause(ctx)
 }
 
-// ask adds a node's answers. In place of a missing answer it adds the error.
+// ask adds a node's responses, or the error in place of one.
 func (b *bundle) ask(ctx context.Context, addr, dir string) error {
 	for _, what := range bundled {
 		raw, err := b.client.Raw(ctx, addr, "/"+what)

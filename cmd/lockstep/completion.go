@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// completionTimeout is how long a key press may wait for a node's answer.
+// completionTimeout is how long a key press may wait for a node's response.
 const completionTimeout = time.Second
 
 // flagCompletions are the completions by flag. A flag means the same in every command. No
@@ -113,7 +113,7 @@ func nodeIDs(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCom
 	})
 }
 
-// fromNode returns the answer of the first node that answers.
+// fromNode returns the result from the first node that responds.
 func fromNode(cmd *cobra.Command, ask func(context.Context, *admin.Client, string) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()

@@ -123,7 +123,7 @@ func TestComposeCheck(t *testing.T) {
 	}
 }
 
-// checkCalls fails unless the last order but one removes the check's own volumes, and all
+// checkCalls fails unless the last call but one removes the check's own volumes, and all
 // are about its own project.
 func checkCalls(t *testing.T, file, composed string) {
 	t.Helper()

@@ -17,7 +17,7 @@ const configVariable = "LOCKSTEP_CONFIG"
 // installedConfig is where the packages and lockstep init put that file.
 var installedConfig = "/etc/lockstep/lockstep.yaml"
 
-// configFlag adds --config. A command that does more with the file calls it again, to say so.
+// configFlag adds --config. A command that does more with the file calls it again, with its own usage.
 func configFlag(cmd *cobra.Command, usage string) {
 	if cmd.Flags().Lookup("config") == nil {
 		cmd.Flags().String("config", "", "")
@@ -25,7 +25,6 @@ func configFlag(cmd *cobra.Command, usage string) {
 	cmd.Flags().Lookup("config").Usage = usage
 }
 
-// ownFileUsage is the usage of --config for most commands.
 const ownFileUsage = "YAML file with the configuration of this machine's node; default: " + configVariable + ", or else /etc/lockstep/lockstep.yaml"
 
 // configFile returns the file of this machine's node, "" if there is none. asked says that

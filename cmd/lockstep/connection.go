@@ -16,7 +16,7 @@ const (
 	changesCluster = "changes-cluster"
 )
 
-// connectToAny adds the connection flags to a command that any node can answer.
+// connectToAny adds the connection flags to a command that any node can serve.
 func connectToAny(cmd *cobra.Command, addrs *[]string) {
 	cmd.Flags().StringSliceVar(addrs, "admin", defaultAdmin, "admin addresses of nodes, host:port or https://host:port; one that responds is enough"+ownNodeFirst)
 	cmd.Flags().Lookup("admin").DefValue = "[]"

@@ -275,7 +275,7 @@ func (d *runningDemo) goAround(ctx context.Context, topic string) {
 	}
 }
 
-// restart runs the command that the demo told and returns when the cluster is
+// restart runs the command that the demo printed and returns when the cluster is
 // healthy. The node is the test's own child then, which the test stops.
 func (d *runningDemo) restart(command string) (stop func()) {
 	d.t.Helper()

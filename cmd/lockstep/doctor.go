@@ -59,7 +59,7 @@ func doctorCommand() *cobra.Command {
 			}
 			ctx, cancel := interruptible()
 			defer cancel()
-			if found := doctor.WithoutRights(ctx, cfg); found != nil {
+			if found := doctor.WithoutPermissions(ctx, cfg); found != nil {
 				return failed(showFindings(cmd.OutOrStdout(), output, found))
 			}
 			if cfg.Node.Witness {

@@ -17,7 +17,7 @@ func TestDoctorWithoutRightsGuessesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if os.Geteuid() == 0 {
-		// Only this thread gives up root's rights to files. It stays locked, so it ends with the test.
+		// Only this thread gives up root's access to files. It stays locked, so it ends with the test.
 		runtime.LockOSThread()
 		if err := unix.Setfsuid(65534); err != nil {
 			t.Fatal(err)

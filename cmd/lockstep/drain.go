@@ -36,7 +36,7 @@ moment after it has won an election. The exit code is 0 when other nodes lead ev
 				return fmt.Errorf("--wait %s: must be above 0 and at most %s", wait, maxStatusWait)
 			}
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				warnings, err := client.OrderMember(ctx, addr, admin.OrderDrain, id, "")
+				warnings, err := client.ChangeMember(ctx, addr, admin.MemberDrain, id, "")
 				if err != nil {
 					return err
 				}
@@ -77,11 +77,11 @@ func awaitDrained(ctx context.Context, client *admin.Client, addr string, id int
 }
 
 func undrainCommand() *cobra.Command {
-	return memberOrder(&cobra.Command{
+	return memberRequest(&cobra.Command{
 		Use:   "undrain NODE",
 		Short: "Let a drained node lead again",
 		Long: `Let a drained node lead again. It gets its Raft groups back when it has been healthy for
 raft.leader_rebalance_delay, and its broker has caught up.`,
 		Example: `  lockstep undrain 2`,
-	}, admin.OrderUndrain, "accepted: node %d may lead again\n")
+	}, admin.MemberUndrain, "accepted: node %d may lead again\n")
 }

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-// leadersNode takes every order, and reports one leader of group 1 after the other. The last one stays.
+// leadersNode accepts every request, and reports one leader of group 1 after the other. The last one stays.
 func leadersNode(t *testing.T, leaders ...int32) (addr string, orders *[]string) {
 	orders = new([]string)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

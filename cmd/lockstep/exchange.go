@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// handOverWithin is how long the other nodes get to lead everything, whatever --wait says.
+// handOverWithin is how long the other nodes get to take over all leaderships, whatever --wait says.
 const handOverWithin = time.Minute
 
 func exchangeCommand() *cobra.Command {
@@ -106,10 +106,10 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if n := ownNode(&st); n != nil && n.Witness {
 		return fmt.Errorf("node %d is a witness, and has no broker: run this on the machine of the broker", id)
 	}
-	answer, err := s.await(ctx, cmd, client)
+	result, err := s.await(ctx, cmd, client)
 	if err == nil {
-		printWarnings(cmd, answer.Warnings)
-		if why := strings.TrimSpace(strings.Join(append(answer.Refusals, answer.Waiting), "\n  ")); why != "" {
+		printWarnings(cmd, result.Warnings)
+		if why := strings.TrimSpace(strings.Join(append(result.Refusals, result.Waiting), "\n  ")); why != "" {
 			err = errors.New(why)
 		}
 	}
@@ -134,17 +134,17 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	return err
 }
 
-// await asks until the step is taken or refused, or the time is over. It does not cut a look short.
+// await polls until the step is taken or refused, or --wait is over. It never interrupts a request.
 func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *admin.Client) (*exchange.Answer, error) {
 	bar := progress.Start(cmd.ErrOrStderr(), "exchange")
 	defer bar.Done()
 	bar.Set(0, 0, "the brokers verify their replicas")
 	for end := time.Now().Add(s.wait); ; {
-		answer, err := client.Exchange(ctx, s.addr, s.name, s.leave)
-		if err != nil || answer.Waiting == "" || len(answer.Refusals) > 0 || !time.Now().Before(end) {
-			return answer, err
+		result, err := client.Exchange(ctx, s.addr, s.name, s.leave)
+		if err != nil || result.Waiting == "" || len(result.Refusals) > 0 || !time.Now().Before(end) {
+			return result, err
 		}
-		bar.Set(0, 0, answer.Waiting)
+		bar.Set(0, 0, result.Waiting)
 		if st, _, err := client.Status(ctx, s.addr); err == nil {
 			if n := ownNode(&st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
 				bar.SetPercent(int64(n.Recovery.Copy.Percent), "the broker copies "+copyText(n.Recovery.Copy))

@@ -94,8 +94,8 @@ func (c founderCluster) founds() {
 	c.shown(1, "a catalog", func(v *proxy.View) bool { return v.CatalogReady })
 }
 
-// order repeats a command at a node until it succeeds.
-func (c founderCluster) order(id int32, args ...string) {
+// mustRun repeats a command at a node until it succeeds.
+func (c founderCluster) mustRun(id int32, args ...string) {
 	c.t.Helper()
 	for {
 		out, _, err := runCommand(rootCommand(), append(args, "--admin", c.nodes[id].cfg.Admin.Listen)...)
@@ -133,7 +133,7 @@ func TestLoneFounderIsReplaced(t *testing.T) {
 			c.start(id)
 		}
 	}
-	c.order(1, append(peers, "--wait", "1m")...)
+	c.mustRun(1, append(peers, "--wait", "1m")...)
 	c.stop(2)
 	c.stop(3)
 	c.loseDataDir()
@@ -143,14 +143,14 @@ func TestLoneFounderIsReplaced(t *testing.T) {
 	c.waits("the cluster does not let this node in")
 	c.nodes[1].stopBroker()
 	c.startBroker(1, c.nodes[1].cfg.DataDir+"-broker")
-	c.order(2, "members", "replace", "1")
-	c.order(2, append(peers, "--wait", "1m")...)
+	c.mustRun(2, "members", "replace", "1")
+	c.mustRun(2, append(peers, "--wait", "1m")...)
 	if got := c.read(c.kafka(1), "orders", 0, 1); got[0] != "before-0-0" {
 		t.Errorf("node 1 has %q", got)
 	}
 }
 
-// Nodes that were added later are not in raft.peers. The operator's word counts for one data_dir.
+// Nodes that were added later are not in raft.peers. The operator's confirmation counts for one data_dir.
 func TestLoneFounderWithoutPeersNeedsTheFile(t *testing.T) {
 	c := newFounderCluster(t, 1, moveSettings)
 	c.move()
@@ -166,7 +166,7 @@ func TestLoneFounderBeginsAgainAfterLeave(t *testing.T) {
 	c := newFounderCluster(t, 2, moveSettings)
 	c.move()
 	c.produce(c.client(c.kafka(1)), "orders", "in the cluster", 1, 1)
-	c.order(1, "leave")
+	c.mustRun(1, "leave")
 	c.loseDataDir()
 	c.led(1, "orders")
 }

@@ -217,7 +217,7 @@ func (c *inCluster) client(seed string, opts ...kgo.Opt) *kgo.Client {
 func (c *inCluster) kafka(id int32) string { return c.nodes[id].cfg.Listeners[0].Address() }
 
 // produce writes n records to each of a topic's partitions and returns them by
-// partition, as told by the acknowledgements.
+// partition, according to the acknowledgements.
 func (c *inCluster) produce(cl *kgo.Client, topic, what string, partitions int32, n int) map[int32][]string {
 	c.t.Helper()
 	out := make(map[int32][]string)

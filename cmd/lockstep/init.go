@@ -106,7 +106,7 @@ func checkInit(o setup.Options, source setup.Source) error {
 	return o.Check()
 }
 
-// printSteps returns what ends a command with the result of a function of setup.
+// printSteps returns a function that prints the next steps from package setup, or returns its error.
 func printSteps(w io.Writer) func(string, error) error {
 	return func(steps string, err error) error {
 		if err == nil {

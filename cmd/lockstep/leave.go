@@ -62,7 +62,7 @@ then asks no node, and empties the fillers in the broker's files.`,
 	return cmd
 }
 
-// handBack has the nodes give their brokers what only the cluster stores.
+// handBack has the nodes write to their brokers what only the cluster stores.
 func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveOrder) error {
 	return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 		reports, err := client.Leave(ctx, addr, o)

@@ -10,8 +10,7 @@ import (
 	"lockstep/internal/adopt"
 )
 
-// leave says what each broker has been told, and fails where one was not, or a
-// group has members.
+// leave reports what each broker has got, and fails if one got nothing or a group has members.
 func TestLeaveCommand(t *testing.T) {
 	told := map[int32]adopt.LeaveReport{1: {Groups: 2, Offsets: 30, Missing: 4}, 2: {Groups: 2, Offsets: 34}}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -30,7 +30,7 @@ progress.`,
 		Args:    cobra.NoArgs,
 	}
 	cmd.AddCommand(membersListCommand(), membersSetCommand(), membersAddCommand(), membersExcuseCommand(),
-		memberOrder(&cobra.Command{
+		memberRequest(&cobra.Command{
 			Use:   "remove NODE",
 			Short: "Remove a node permanently",
 			Long: `Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
@@ -38,20 +38,20 @@ command is refused unless a majority of the other nodes is healthy and has corre
 everything. The node's broker keeps its data. Stop the node's proxy when lockstep members list
 shows the node as gone.`,
 			Example: `  lockstep members remove 3`,
-		}, admin.OrderRemove, "accepted: node %d is leaving; when lockstep members list shows it as gone, stop it\n"),
-		memberOrder(&cobra.Command{
+		}, admin.MemberRemove, "accepted: node %d is leaving; when lockstep members list shows it as gone, stop it\n"),
+		memberRequest(&cobra.Command{
 			Use:   "replace NODE",
 			Short: "Replace a node that lost its disk or moved to a new machine",
 			Long: `Replace a node under the same id. The old node is removed from every Raft group, and the next
 one that starts with an empty data_dir takes its place.
 
 The command is refused unless the other brokers have all of the cluster's records. The broker may
-still have the only copy of topics that wait for adoption or are kept aside. The answer names those
+still have the only copy of topics that wait for adoption or are kept aside. The output names those
 that the cluster knows of. So move the broker's data aside, and do not delete it. Start the node with
 raft.join: true and a broker without data: the other nodes refill it. Without the old data_dir nobody
 can tell whether the broker's records are the cluster's, so such topics would be quarantined.`,
 			Example: `  lockstep members replace 2`,
-		}, admin.OrderReplace, "accepted: the old node %[1]d is leaving the Raft groups; "+
+		}, admin.MemberReplace, "accepted: the old node %[1]d is leaving the Raft groups; "+
 			"move its data_dir and its broker's data aside, and start the new node %[1]d with raft.join: true\n"))
 	return cmd
 }
@@ -105,7 +105,7 @@ func printMembers(w io.Writer, ms []status.Member) error {
 }
 
 func membersAddCommand() *cobra.Command {
-	cmd := memberOrder(&cobra.Command{
+	cmd := memberRequest(&cobra.Command{
 		Use:   "add NODE [--address HOST:PORT]",
 		Short: "Add a new or removed node, or cancel a removal",
 		Long: `Add a new node, or one that was removed. Then start it with an empty data_dir, its own
@@ -117,14 +117,14 @@ Raft logs, so that two nodes with a broker survive the loss of one. A cluster ha
 Without --address: cancel the removal of a node that is still leaving. It stays in the
 cluster, and rejoins the Raft groups that it has left.`,
 		Example: `  lockstep members add 4 --address kafka-4.example:7400`,
-	}, admin.OrderAdd, "accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
+	}, admin.MemberAdd, "accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
 	cmd.Flags().String("address", "", "the new node's raft.advertise, host:port")
 	cmd.Flags().Bool("witness", false, "the new node is a witness: a voter without a broker")
 	return cmd
 }
 
 func membersExcuseCommand() *cobra.Command {
-	return memberOrder(&cobra.Command{
+	return memberRequest(&cobra.Command{
 		Use:   "excuse NODE",
 		Short: "Let a cluster with a witness go on without a node's broker",
 		Long: `Let a cluster with a witness go on without a node's broker.
@@ -137,12 +137,12 @@ Risk: new records then have one copy. If the other broker's disk is lost, so are
 When the node is back, its broker copies what it lacks. The excuse ends by itself once it has
 everything. With raft.excuse_at_limit: true, the cluster gives this command at the limit.`,
 		Example: `  lockstep members excuse 2`,
-	}, admin.OrderExcuse, "accepted: node %d is excused; new records have one copy until its broker has everything again\n")
+	}, admin.MemberExcuse, "accepted: node %d is excused; new records have one copy until its broker has everything again\n")
 }
 
-// memberOrder makes cmd give an order about one node. It prints done with the node's id, unless add
-// was given --address.
-func memberOrder(cmd *cobra.Command, order, done string) *cobra.Command {
+// memberRequest makes cmd send a request about one node. It prints done with the node's id, unless add was given
+// --address.
+func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	var f adminFlags
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -161,10 +161,10 @@ func memberOrder(cmd *cobra.Command, order, done string) *cobra.Command {
 			if address == "" {
 				return errors.New("--witness needs --address HOST:PORT")
 			}
-			order, done = admin.OrderAddWitness, "accepted: node %d may join; start it with an empty data_dir, node.witness: true and raft.join: true\n"
+			action, done = admin.MemberAddWitness, "accepted: node %d may join; start it with an empty data_dir, node.witness: true and raft.join: true\n"
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-			warnings, err := client.OrderMember(ctx, addr, order, id, address)
+			warnings, err := client.ChangeMember(ctx, addr, action, id, address)
 			if err != nil {
 				return err
 			}
@@ -209,8 +209,7 @@ func nodeArg(s string) (int32, error) {
 	return int32(id), nil
 }
 
-// askAny runs do for one node after the other until one can be reached. A refusal is an
-// answer.
+// askAny runs do for one node after the other until one responds, even with an error.
 func (f *adminFlags) askAny(cmd *cobra.Command, do func(ctx context.Context, client *admin.Client, addr string) error) error {
 	return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
 		var errs []error

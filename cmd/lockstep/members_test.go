@@ -11,8 +11,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// What an operator should know of an order that was taken is said by the command,
-// apart from its output; nodes of older builds say nothing.
+// A command prints the warnings of an accepted request apart from its output; older nodes send none.
 func TestOrdersWarn(t *testing.T) {
 	warnings := []string{"node 2 is away", "t/0 is refused"}
 	var got []string
@@ -36,7 +35,7 @@ func TestOrdersWarn(t *testing.T) {
 		}
 		return out, stderr.String()
 	}
-	orders := [][]string{{admin.OrderAdd, "3"}, {admin.OrderAdd, "3", "--address", "c:7400"}, {admin.OrderRemove, "3"}, {admin.OrderReplace, "3"}}
+	orders := [][]string{{admin.MemberAdd, "3"}, {admin.MemberAdd, "3", "--address", "c:7400"}, {admin.MemberRemove, "3"}, {admin.MemberReplace, "3"}}
 	for _, args := range orders {
 		out, said := run(args...)
 		if want := "warning: node 2 is away\nwarning: t/0 is refused\n"; said != want || strings.Contains(out, "warning") {
@@ -44,7 +43,7 @@ func TestOrdersWarn(t *testing.T) {
 		}
 	}
 	warnings = nil
-	if _, said := run(admin.OrderRemove, "3"); said != "" {
+	if _, said := run(admin.MemberRemove, "3"); said != "" {
 		t.Errorf("unexpected warning: %q", said)
 	}
 	if want := "POST /members add 3,POST /members add 3,POST /members remove 3,POST /members replace 3,POST /members remove 3"; strings.Join(got, ",") != want {
@@ -52,7 +51,7 @@ func TestOrdersWarn(t *testing.T) {
 	}
 }
 
-// An older node refuses these orders, and would ignore a parameter of another one.
+// An older node refuses these actions, and would ignore a parameter of another one.
 func TestOrdersAboutAWitness(t *testing.T) {
 	var got []string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

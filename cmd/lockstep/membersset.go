@@ -49,7 +49,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 				ctx, cancel := context.WithTimeout(ctx, f.wait)
 				defer cancel()
 				if f.dryRun {
-					return f.printOrders(ctx, cmd, client, goal)
+					return f.printRequests(ctx, cmd, client, goal)
 				}
 				return f.run(ctx, cmd, client, goal)
 			})
@@ -120,17 +120,17 @@ func listedPeers(cmd *cobra.Command, args []string) (peers []configs.Peer, clust
 	return peers, "", nil
 }
 
-func (f *membersSet) printOrders(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {
+func (f *membersSet) printRequests(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {
 	_, members, err := goal.Members(ctx, client, f.addrs)
 	if err != nil {
 		return err
 	}
-	orders, err := goal.Orders(members)
+	steps, err := goal.Steps(members)
 	if err != nil {
 		return err
 	}
 	lines := []string{}
-	for _, o := range orders {
+	for _, o := range steps {
 		lines = append(lines, o.String())
 	}
 	return printResult(cmd.OutOrStdout(), f.output, lines, printChanges)
@@ -146,7 +146,7 @@ func (f *membersSet) run(ctx context.Context, cmd *cobra.Command, client *admin.
 	defer bar.Done()
 	members, err := roster.Run(ctx, client, roster.Config{Goal: goal, Addrs: f.addrs, Every: statusAskEvery,
 		Waiting: func(what string, percent int) { bar.SetPercent(int64(percent), what) },
-		Ordered: func(step roster.Step, warnings []string) {
+		Accepted: func(step roster.Step, warnings []string) {
 			bar.Printf("accepted: %s", step)
 			for _, w := range warnings {
 				bar.Printf("warning: %s", w)

@@ -10,8 +10,7 @@ import (
 	"lockstep/configs"
 )
 
-// Who starts a node below the working directory is told where that is, by the
-// node and by the doctor.
+// The node and the doctor both report where a data_dir below the working directory is.
 func TestNoticesAreReported(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("LOCKSTEP_LOGLEVEL", "debug")

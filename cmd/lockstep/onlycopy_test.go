@@ -83,7 +83,7 @@ func TestAdviceKeepsTheOnlyCopy(t *testing.T) {
 	c.produce(c.client(c.kafka(1)), "orders", "later", 1, 1)
 	c.stop(1)
 
-	c.order(1, c.foundAnew(c.refusal(1, "orders"))...)
+	c.mustRun(1, c.foundAnew(c.refusal(1, "orders"))...)
 	if got := c.read(c.kafka(1), "orders", 0, 21); strings.Join(got[:20], " ") != strings.Join(want, " ") {
 		t.Errorf("a consumer gets %q, want %q", got, want)
 	}

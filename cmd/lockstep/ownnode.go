@@ -69,9 +69,8 @@ func isPeerAdmin(cfg configs.Config, addr string) bool {
 	})
 }
 
-// clusterTrust returns TLS that trusts the node's own admin certificate and its peers', and a
-// name of the own node that its certificate has. If it has none and pin is set, the TLS is for
-// that certificate alone.
+// clusterTrust returns a TLS config that trusts the admin certificates of the node and its peers, and a name of
+// the node that its certificate has. If there is none and pin is set, only that certificate is trusted.
 func clusterTrust(cfg configs.Config, host string, pin bool) (*tls.Config, string, error) {
 	chain, err := tlsfiles.ReadCertificates(cfg.Admin.TLS.CertFile)
 	if err != nil {

@@ -78,7 +78,7 @@ func printPlacement(w io.Writer, r *controller.PlacementReport) error {
 	return t.Flush()
 }
 
-// rebalance orders the moves of one group after the other, and waits for each.
+// rebalance moves one Raft group after the other, and waits for each.
 func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writer) error {
 	bar := progress.Start(w, "rebalance")
 	defer bar.Done()
@@ -109,9 +109,8 @@ func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writ
 	}
 }
 
-// moveNext orders the move of the next group, unless one is moving. done is how many
-// groups are in place. status says what the rebalance waits for, "" if all groups are in
-// place.
+// moveNext requests the move of the next Raft group, unless one is moving. done is how many are in place. status
+// says what the rebalance waits for, "" if all are in place.
 func moveNext(ctx context.Context, client *admin.Client, addr string, r *controller.PlacementReport) (done int64, status string, err error) {
 	var next *controller.GroupPlacement
 	for i := range r.Groups {

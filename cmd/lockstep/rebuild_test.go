@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What is ordered reaches the one node that is named, and its refusal is told.
+// The request reaches only the named node, and its error is printed.
 func TestRebuildCommand(t *testing.T) {
 	var got []string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

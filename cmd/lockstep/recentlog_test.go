@@ -11,8 +11,7 @@ import (
 	"lockstep/configs"
 )
 
-// However much is logged, the newest lines are held, whole, in order, and no more
-// of them than there is room for.
+// However much is logged, the newest lines are kept, whole and in order, up to the limit.
 func TestRecentLogIsBounded(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{configs.LogFormatText, configs.LogFormatJSON} {

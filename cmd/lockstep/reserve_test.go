@@ -72,7 +72,7 @@ func TestRestoreKeepsTheReserve(t *testing.T) {
 	want := c.twoPoints("orders")
 	order, flags := restore.Order{Topic: "orders", As: "back"}, []string{"--topic", "orders", "--as", "back"}
 
-	// The room goes between the plan and the answer. Node 1 makes the plans that must not replace it.
+	// The disk fills between the plan and the confirmation. Node 1 makes the plans that must not replace it.
 	p := c.plan(order)
 	other.Store(testReserve + 100)
 	const lacks = `each broker needs \d+ B, and that of node 3 has \d+ B above disk.reserve`

@@ -23,16 +23,16 @@ import (
 
 const (
 	restorePollEvery = 200 * time.Millisecond
-	// restorePatience is how long the command waits for a node that is away, or stands still.
+	// restorePatience is how long the command waits for a node that is down or makes no progress.
 	restorePatience = 5 * time.Minute
-	// plannedTopics is how many topics a plan for people lists.
+	// plannedTopics is how many topics the printed plan lists.
 	plannedTopics = 50
 )
 
-// restoreFlags are an order as it is typed.
+// restoreFlags are a restore request as it is typed.
 type restoreFlags struct {
 	adminFlags
-	order                    restore.Order
+	request                  restore.Order
 	at                       string
 	configs                  []string
 	all, cancel, yes, dryRun bool
@@ -66,7 +66,7 @@ node that it asks does the work, and goes on after a restart, also if the comman
 		},
 	}
 	f.add(cmd)
-	set, o := cmd.Flags(), &f.order
+	set, o := cmd.Flags(), &f.request
 	set.StringVar(&o.Topic, "topic", "", "the topic to restore, also a deleted one")
 	set.BoolVar(&f.all, "all", false, "all topics and access rules; the cluster may have no topics but those restored from that point")
 	set.BoolVar(&f.cancel, "cancel", false, "remove what an unfinished restore has written onto the node's broker")
@@ -90,24 +90,24 @@ node that it asks does the work, and goes on after a restart, also if the comman
 }
 
 func (f *restoreFlags) read(now time.Time) (err error) {
-	if f.order.Topic == "" && !f.all && !f.cancel { // as from a variable that is not set
+	if f.request.Topic == "" && !f.all && !f.cancel { // as from a variable that is not set
 		return errors.New("name a topic with --topic, or pass --all")
 	}
-	if f.order.At, err = parseMoment(f.at, now); err != nil {
+	if f.request.At, err = parseMoment(f.at, now); err != nil {
 		return err
 	}
-	f.order.Config = make(map[string]string)
+	f.request.Config = make(map[string]string)
 	for _, c := range f.configs {
 		name, value, ok := strings.Cut(c, "=")
 		if !ok {
 			return fmt.Errorf("--topic-config %q: write name=value", c)
 		}
-		f.order.Config[strings.TrimSpace(name)] = value
+		f.request.Config[strings.TrimSpace(name)] = value
 	}
-	return f.order.Check()
+	return f.request.Check()
 }
 
-// parseMoment takes a time without a zone for a local one. The plan shows what it was understood as.
+// parseMoment reads a time without a zone as local time. The plan shows how it was read.
 func parseMoment(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
@@ -124,21 +124,21 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 }
 
 func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
-	out, said := cmd.OutOrStdout(), cmd.ErrOrStderr()
+	out, stderr := cmd.OutOrStdout(), cmd.ErrOrStderr()
 	if f.cancel {
 		err := client.CancelRestore(ctx, addr)
 		if err == nil {
-			fmt.Fprintln(said, "what was unfinished is removed; topics that clients can see stay")
+			fmt.Fprintln(stderr, "what was unfinished is removed; topics that clients can see stay")
 		}
 		return err
 	}
-	bar := progress.Start(said, "restore")
+	bar := progress.Start(stderr, "restore")
 	bar.Set(0, 0, "reading the store")
-	plan, err := client.PlanRestore(ctx, addr, f.order)
+	plan, err := client.PlanRestore(ctx, addr, f.request)
 	if bar.Done(); err != nil {
 		return err
 	}
-	if err := checkOlderNode(f.order, plan); err != nil {
+	if err := checkOlderNode(f.request, plan); err != nil {
 		return err
 	}
 	if err := printResult(out, f.output, plan, printPlan); err != nil {
@@ -147,13 +147,13 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if err := plan.Refusal(); err != nil || f.dryRun {
 		return err
 	}
-	if !f.yes && !confirmed(ctx, cmd.InOrStdin(), said) {
+	if !f.yes && !confirmed(ctx, cmd.InOrStdin(), stderr) {
 		return errors.New("nothing was restored: answer yes, or pass --yes")
 	}
 	if err := client.StartRestore(ctx, addr, plan.ID); err != nil {
 		return err
 	}
-	if err := awaitRestore(ctx, client, addr, plan.ID, said); err != nil || f.output == outputJSON {
+	if err := awaitRestore(ctx, client, addr, plan.ID, stderr); err != nil || f.output == outputJSON {
 		return err
 	}
 	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only that of node %d has it\nnext: lockstep status --wait 1h\n", plan.Node)
@@ -178,8 +178,8 @@ func checkOlderNode(o restore.Order, p *restore.Plan) error {
 	return nil
 }
 
-func confirmed(ctx context.Context, in io.Reader, said io.Writer) bool {
-	fmt.Fprint(said, "Restore? [y/N] ")
+func confirmed(ctx context.Context, in io.Reader, stderr io.Writer) bool {
+	fmt.Fprint(stderr, "Restore? [y/N] ")
 	answer := make(chan string, 1)
 	go func() { // ends with the program
 		line, _ := bufio.NewReader(in).ReadString('\n')
@@ -234,7 +234,7 @@ func printCost(w io.Writer, p *restore.Plan) {
 		room = "the fullest has " + progress.Bytes(p.Room) + " above its reserve"
 	}
 	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(max(p.Space, p.Bytes)), room)
-	if p.Seconds == 0 { // an older node does not tell
+	if p.Seconds == 0 { // an older node does not report it
 		return
 	}
 	fmt.Fprintf(w, "about %s until all is served", restore.About(p.Seconds))
@@ -244,10 +244,10 @@ func printCost(w io.Writer, p *restore.Plan) {
 	fmt.Fprintln(w)
 }
 
-// awaitRestore outlasts a restart of the node.
-func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, said io.Writer) error {
+// awaitRestore keeps waiting through a restart of the node.
+func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, stderr io.Writer) error {
 	const goesOn = "the node goes on trying: lockstep status shows it, and lockstep restore --cancel removes what is unfinished"
-	bar := progress.Start(said, "restore")
+	bar := progress.Start(stderr, "restore")
 	defer bar.Done()
 	for moved := time.Now(); ; {
 		p, err := client.RestoreProgress(ctx, addr)

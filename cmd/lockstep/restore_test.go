@@ -21,7 +21,7 @@ import (
 	"lockstep/proxy"
 )
 
-// withBackup gives the first two nodes a store, and takes points only when it is told to.
+// withBackup gives the first two nodes a store, and takes points only on request.
 func withBackup(t *testing.T, store string) func(*configs.Config) {
 	key := filepath.Join(t.TempDir(), "backup.key")
 	writeFile(t, key, []byte(strings.Repeat("k", 32)))
@@ -185,7 +185,7 @@ func TestMoments(t *testing.T) {
 	}
 }
 
-// A client's topic has got the name a moment after the restore was ordered.
+// A client's topic has got the name a moment after the restore was requested.
 func TestRestoreThatLosesItsName(t *testing.T) {
 	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
 	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)

@@ -65,7 +65,7 @@ func TestOffsetsAreEnteredInParts(t *testing.T) {
 	check("back")
 }
 
-// A password is told by its iterations.
+// A password is identified by its iterations.
 func (c *inCluster) setUser(cl *kgo.Client, name string, mechanism int8, iterations int32) {
 	c.t.Helper()
 	req := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: name, Mechanism: mechanism,

@@ -16,7 +16,7 @@ import (
 
 // queueFor returns the queue through which a node writes to out.
 func queueFor(cfg configs.Log, out io.Writer) *logqueue.Queue {
-	direct := newLogger(configs.Log{Level: "warn", Format: cfg.Format}, out) // a gap is told at every level
+	direct := newLogger(configs.Log{Level: "warn", Format: cfg.Format}, out) // dropped lines are reported at every level
 	return logqueue.New(out, func(dropped int64) {
 		direct.Warn("lines of the log were dropped, because its output did not take them", "lines", dropped)
 	})
@@ -24,7 +24,7 @@ func queueFor(cfg configs.Log, out io.Writer) *logqueue.Queue {
 
 // processLog returns the log of a node. The libraries' default loggers write to it too.
 func processLog(cfg configs.Log, queue *logqueue.Queue) (hclog.Logger, node.LogOutput) {
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // else the end of the log's reader ends the node
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // else the node dies when the log's reader exits
 	recent := new(recentLog)
 	log := newLogger(cfg, recent.tee(queue))
 	hclog.SetDefault(log)

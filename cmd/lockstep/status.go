@@ -157,7 +157,7 @@ func showStatus(ctx context.Context, client *admin.Client, f *adminFlags, w io.W
 	return err
 }
 
-// anyStatus asks the nodes one after the other until one answers.
+// anyStatus asks the nodes one after the other until one responds.
 func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (status.Cluster, []byte, error) {
 	var errs []error
 	for _, addr := range addrs {
@@ -223,7 +223,7 @@ func printShareGroups(w io.Writer, s status.ShareGroups) {
 	}
 }
 
-// printTransactions prints nothing for a node whose build has none.
+// printTransactions prints nothing for a build without transactions.
 func printTransactions(w io.Writer, t status.Transactions) {
 	switch {
 	case t.On:

@@ -35,7 +35,7 @@ func sampleStatus() status.Cluster {
 		}}
 }
 
-// serveStatus answers like a node's admin port.
+// serveStatus responds like a node's admin port.
 func serveStatus(t *testing.T, st *status.Cluster) (addr string) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -147,7 +147,7 @@ func TestExitCodesOfAdminCommands(t *testing.T) {
 	}
 }
 
-// readyNode answers /readyz alone.
+// readyNode serves only /readyz.
 func readyNode(t *testing.T, code int, text string) (addr string) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -24,7 +24,7 @@ func TestStatusReadyStrict(t *testing.T) {
 		{joining, "--ready --strict", exitFailed, "node 2 is joining"},
 		{joining, "--strict", exitUsage, "needs --ready"},
 		{readyNode(t, http.StatusOK, "[+]voter ok\n"), "--ready --strict", 0, ""},
-		// An older node ignores the question, and its yes is to another one.
+		// An older node ignores ?strict, so its success says nothing.
 		{readyNode(t, http.StatusOK, "[+]broker ok\n"), "--ready --strict", exitFailed, "without the strict check"},
 	} {
 		_, code, err := runCommand(statusCommand(), append(strings.Fields(c.flags), "--admin", c.addr)...)

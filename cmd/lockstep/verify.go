@@ -15,7 +15,7 @@ import (
 )
 
 // errNotIdentical ends verify with exit code 1. The output has the differences.
-var errNotIdentical = errors.New("the brokers' logs are not proven identical")
+var errNotIdentical = errors.New("the brokers' logs are not verified as identical")
 
 func verifyCommand() *cobra.Command {
 	var f adminFlags

@@ -38,7 +38,7 @@ func (c *inCluster) prints(id int32, command func() *cobra.Command, args []strin
 	}
 }
 
-// awaitOutput repeats a command whose answer rests on announcements, which come in real time here.
+// awaitOutput repeats a command whose result rests on announcements, which come in real time here.
 func (c *inCluster) awaitOutput(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) {
 	c.t.Helper()
 	for {

@@ -47,7 +47,7 @@ type demoMember struct {
 	Broker    string `json:"broker"`
 	PID       int    `json:"pid"`
 	BrokerPID int    `json:"broker_pid"`
-	Dead      bool   `json:"dead"` // one of the two has ended
+	Dead      bool   `json:"dead"` // the node's or its broker's process has ended
 	Witness   bool   `json:"witness,omitempty"`
 }
 
@@ -68,12 +68,12 @@ type demoControl struct {
 
 // controlRequest is executed by the goroutine that owns the demo.
 type controlRequest struct {
-	what   string // nodes, kill or start
-	node   int
-	answer chan controlAnswer // capacity 1
+	what     string // nodes, kill or start
+	node     int
+	response chan controlResponse // capacity 1
 }
 
-type controlAnswer struct {
+type controlResponse struct {
 	Nodes []demoMember `json:"nodes,omitempty"`
 	Error string       `json:"error,omitempty"`
 }
@@ -121,24 +121,24 @@ func (c *demoControl) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "must be POST with a node", http.StatusBadRequest)
 		return
 	}
-	req := controlRequest{what: r.URL.Path[1:], node: node, answer: make(chan controlAnswer, 1)}
+	req := controlRequest{what: r.URL.Path[1:], node: node, response: make(chan controlResponse, 1)}
 	select {
 	case c.requests <- req:
 	case <-r.Context().Done():
 		return
 	}
 	select {
-	case a := <-req.answer:
+	case a := <-req.response:
 		_ = json.NewEncoder(w).Encode(a) // fails if the client is gone
 	case <-r.Context().Done():
 	}
 }
 
 // do executes a request of the control port.
-func (d *demo) do(ctx context.Context, req controlRequest) controlAnswer {
+func (d *demo) do(ctx context.Context, req controlRequest) controlResponse {
 	i := req.node - 1
 	if req.what != "nodes" && (i < 0 || i >= len(d.nodes)) {
-		return controlAnswer{Error: fmt.Sprintf("there is no node %d", req.node)}
+		return controlResponse{Error: fmt.Sprintf("there is no node %d", req.node)}
 	}
 	var err error
 	switch req.what {
@@ -153,12 +153,12 @@ func (d *demo) do(ctx context.Context, req controlRequest) controlAnswer {
 	case "start":
 		err = d.startAgain(ctx, i)
 	default:
-		return controlAnswer{Error: fmt.Sprintf("%q is unknown to this demo: is it another version?", req.what)}
+		return controlResponse{Error: fmt.Sprintf("%q is unknown to this demo: is it another version?", req.what)}
 	}
 	if err != nil {
-		return controlAnswer{Error: err.Error()}
+		return controlResponse{Error: err.Error()}
 	}
-	return controlAnswer{Nodes: d.members()}
+	return controlResponse{Nodes: d.members()}
 }
 
 // processes returns a node's own process and its broker's, if it has one.
@@ -241,7 +241,7 @@ func (c *controlClient) do(ctx context.Context, what string, node int32) ([]demo
 	if err != nil {
 		return nil, fmt.Errorf("ask the demo: %w", err)
 	}
-	var a controlAnswer
+	var a controlResponse
 	if err := json.Unmarshal(raw, &a); err != nil || resp.StatusCode != http.StatusOK {
 		return nil, errNoDemo // another program now uses the port of a killed demo
 	}

@@ -50,7 +50,7 @@ func TestFindDemo(t *testing.T) {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		(<-c.requests).answer <- controlAnswer{Nodes: []demoMember{{ID: 7}}}
+		(<-c.requests).response <- controlResponse{Nodes: []demoMember{{ID: 7}}}
 	}()
 	if _, nodes, err := findDemo(t.Context(), dir); err != nil || len(nodes) != 1 || nodes[0].ID != 7 {
 		t.Errorf("a demo: %v, %v", nodes, err)
@@ -110,7 +110,7 @@ func TestKillLeaderReportsLoss(t *testing.T) {
 	}
 	go func() {
 		for req := range c.requests {
-			req.answer <- controlAnswer{Nodes: members}
+			req.response <- controlResponse{Nodes: members}
 		}
 	}()
 	defer close(c.requests)

@@ -23,7 +23,7 @@ const (
 // RestoreFunc is lockstep restore --topic, at a node.
 type RestoreFunc func(ctx context.Context, client *admin.Client, addr, topic string) error
 
-// DeleteAndRestore shows a mistake undone. It uses the running demo, or starts one.
+// DeleteAndRestore deletes a topic and restores it from the backup. It uses the running demo, or starts one.
 func DeleteAndRestore(ctx context.Context, demo *Config, restore RestoreFunc, out io.Writer) error {
 	show := func(ctx context.Context) error {
 		_, members, err := findDemo(ctx, demo.Dir)

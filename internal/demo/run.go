@@ -310,7 +310,7 @@ func (d *demo) serve(ctx context.Context) {
 			}
 			d.say("%s (pid %d) ended: %s%s", p.name, p.PID(), p.ExitStatus(), again)
 		case req := <-d.control.requests:
-			req.answer <- d.do(ctx, req)
+			req.response <- d.do(ctx, req)
 		case <-ctx.Done():
 			return
 		}

@@ -10,7 +10,7 @@ import (
 	"lockstep/transport"
 )
 
-// newAccess returns the part that gives the broker ACLs, quotas and users.
+// newAccess returns the part that syncs ACLs, quotas and users to the broker.
 func (n *Node) newAccess() (*aclsync.Enforcer, error) {
 	keys, err := SCRAMKeys(n.cfg)
 	if err != nil {

@@ -24,9 +24,9 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// safekeeping has the parts that guard against what replication repeats on every node: a mistake, and a
-// full disk. It implements admin.Backups.
-type safekeeping struct {
+// safeguards has the backup and the disk guard. Replication is no help against a mistake or a full disk: it
+// repeats them on every node. It implements admin.Backups.
+type safeguards struct {
 	*restore.Restorer
 	n        *Node
 	live     *backup.Live
@@ -35,12 +35,12 @@ type safekeeping struct {
 	disk     *diskspace.Guard
 }
 
-func (n *Node) newSafekeeping() (s *safekeeping, err error) {
+func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
-	s = &safekeeping{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
+	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
 		Defaults: n.topicDefaults, Stretch: n.applier.Read, Queues: n.parts.Queues}}
 	s.live.Serve()
-	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("an order to take a point", s.nowHere))
+	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("a request for a backup point", s.nowHere))
 	if cfg.Backup.To != "" {
 		if s.archive, err = archive.New(cfg.Backup); err != nil {
 			return nil, err
@@ -56,7 +56,7 @@ func (n *Node) newSafekeeping() (s *safekeeping, err error) {
 	return s, err
 }
 
-func (s *safekeeping) Open() {
+func (s *safeguards) Open() {
 	s.disk.Open()
 	s.Restorer.Open()
 	if s.uploader != nil {
@@ -64,7 +64,7 @@ func (s *safekeeping) Open() {
 	}
 }
 
-func (s *safekeeping) Close() {
+func (s *safeguards) Close() {
 	if s.uploader != nil {
 		s.uploader.Close()
 	}
@@ -77,20 +77,20 @@ func (n *Node) awaitRoom(ctx context.Context, bytes int64, show func(why string)
 	return n.safe.disk.Take(ctx, bytes, show)
 }
 
-// announce adds the reports of these parts.
-func (s *safekeeping) announce(a *monitor.Announcement) {
+// announce adds these parts' reports to the node's announcement.
+func (s *safeguards) announce(a *monitor.Announcement) {
 	if a.Disk, a.Restore = s.disk.Report(), s.Report(); s.uploader != nil {
 		a.Backup = new(s.uploader.Report())
 	}
 }
 
-func (s *safekeeping) setting() restore.Setting {
+func (s *safeguards) setting() restore.Setting {
 	now, _ := s.live.Now()
 	return restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, LogLimit: int64(s.n.cfg.Raft.Log.LogLimitBytes),
 		OtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
 }
 
-func (s *safekeeping) room(others bool) restore.Room {
+func (s *safeguards) room(others bool) restore.Room {
 	least := restore.Room{Bytes: -1}
 	for id, d := range s.n.parts.Monitor.Disks() {
 		if spare, known := d.BrokerSpare(); known && (!others || id != s.n.cfg.Node.ID) && (least.Bytes < 0 || spare < least.Bytes) {
@@ -109,8 +109,8 @@ func (n *Node) topicDefaults() map[string]string {
 	return e.Defaults()
 }
 
-// Now has the uploader take a point.
-func (s *safekeeping) Now(ctx context.Context, full bool) (backup.Taken, error) {
+// Now has the uploader take a backup point.
+func (s *safeguards) Now(ctx context.Context, full bool) (backup.Taken, error) {
 	switch id := monitor.Uploader(s.n.parts.Monitor.BackupReports()); id {
 	case 0:
 		return backup.Taken{}, errors.New("no node that is up, with its broker, has backup.to and a backup.interval: see docs/operating/backup.md")
@@ -121,14 +121,14 @@ func (s *safekeeping) Now(ctx context.Context, full bool) (backup.Taken, error) 
 	}
 }
 
-func (s *safekeeping) nowHere(ctx context.Context, full bool) (backup.Taken, error) {
+func (s *safeguards) nowHere(ctx context.Context, full bool) (backup.Taken, error) {
 	if err := s.hasStore(); err != nil {
 		return backup.Taken{}, err
 	}
 	return s.uploader.Now(ctx, full)
 }
 
-func (s *safekeeping) hasStore() error {
+func (s *safeguards) hasStore() error {
 	if s.archive != nil {
 		return nil
 	}
@@ -138,8 +138,8 @@ func (s *safekeeping) hasStore() error {
 	return errors.New("no node that is up has backup.to: see docs/operating/backup.md")
 }
 
-// List describes the store.
-func (s *safekeeping) List(ctx context.Context, topic, cluster string) (*archive.Report, error) {
+// List describes the backup store.
+func (s *safeguards) List(ctx context.Context, topic, cluster string) (*archive.Report, error) {
 	if err := s.hasStore(); err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (s *safekeeping) List(ctx context.Context, topic, cluster string) (*archive
 }
 
 // Plan says what a restore would do.
-func (s *safekeeping) Plan(ctx context.Context, o restore.Order) (*restore.Plan, error) {
+func (s *safeguards) Plan(ctx context.Context, o restore.Order) (*restore.Plan, error) {
 	if err := s.hasStore(); err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (b *localBroker) NewAppender() *broker.Appender {
 	return a
 }
 
-// disks asks only a broker that is up, and that offers the request: some close the connection at others.
+// disks asks only a broker that is up and supports the request: some close the connection on unknown ones.
 func (b *localBroker) disks(ctx context.Context) (all []diskspace.Disk, err error) {
 	if !b.health.State().Up {
 		return nil, diskspace.ErrBrokerDown

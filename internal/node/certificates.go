@@ -78,8 +78,8 @@ func (c certificates) watchBroker(files configs.TLS) {
 		InUse: func(now time.Time) *x509.Certificate { return tlsfiles.NextCAToEnd(cas, own, now) }})
 }
 
-// watchShown watches the certificate that the broker last showed at the address of a setting.
-// secure is nil for plaintext.
+// watchShown watches the certificate that the broker last presented at the address of a setting. secure is nil
+// for plaintext.
 func (c certificates) watchShown(setting string, secure *tls.Config) {
 	if secure == nil {
 		return
@@ -119,9 +119,8 @@ func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (stri
 	}, nil
 }
 
-// adminTLS returns the TLS configuration of the admin port, nil for plain HTTP. If a
-// client authority is configured, the port asks for a certificate but does not require
-// one, because reading needs none.
+// adminTLS returns the TLS configuration of the admin port, nil for plain HTTP. With a client CA the port asks
+// for a certificate but does not require one, because reading needs none.
 func (c certificates) adminTLS(cfg configs.TLS) (*tls.Config, error) {
 	if !cfg.Enabled() {
 		return nil, nil

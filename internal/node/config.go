@@ -140,7 +140,7 @@ func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 			GroupSettings:    n.coordinatorSettings,
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
 		Controller:   control,
-		Queues:       sharepartition.Config{Broker: n.broker.queues, Applier: n.applier, ReadAheadBytes: cfg.ReadAheadBytes(), Linearizable: cfg.Reads == configs.ReadsLinearizable},
+		Queues:       sharepartition.Config{Broker: n.broker.shares, Applier: n.applier, ReadAheadBytes: cfg.ReadAheadBytes(), Linearizable: cfg.Reads == configs.ReadsLinearizable},
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,
 			Broker: n.broker.Report, Offsets: n.broker, Shares: n.broker, HandBackRetention: n.handBackRetention,

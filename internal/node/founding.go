@@ -11,8 +11,8 @@ import (
 
 var errAsksBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")
 
-// Objection implements raftnode.LocalBroker. Only the broker can tell a node's first start from one
-// after the loss of data_dir. A new cluster would know none of the old one's offsets and rights.
+// Objection implements raftnode.LocalBroker. Only the broker can tell a node's first start from one after the
+// loss of data_dir. A new cluster would lack the old one's committed offsets and ACLs.
 func (w brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, error) {
 	file, allowed := w.cfg.NewClusterFile()
 	if allowed {

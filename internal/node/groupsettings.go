@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// coordinatorSettings returns the settings for consumer groups that hold now.
+// coordinatorSettings returns the current settings for consumer groups.
 func (n *Node) coordinatorSettings() coordinator.Settings {
 	s := groupSettings(n.topics.State().Own, int(n.cfg.Raft.MaxEntryBytes))
 	s.InitialDelay = n.parts.Adopter.InitialRebalanceDelay(s.InitialDelay, time.Now())

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/replica/throttle"
 )
 
-// logConnections write the local broker's logs, and read them for copies. No lane waits behind a copy.
+// logConnections write the local broker's logs, and read them for copies. No regular append waits behind a copy.
 type logConnections struct {
 	appender    *broker.Appender
 	appenders   []*broker.Appender // those of copies, and then appender
@@ -67,7 +67,7 @@ func (b copiedBroker) RangeWithFates(ctx context.Context, topic string, partitio
 	return b.copyReaders.RangeWithFates(ctx, topic, partition, from, to, maxBytes)
 }
 
-// throttleReports returns what the other nodes with a broker say of their clients.
+// throttleReports returns what the other nodes with a broker announce about their clients.
 func (n *Node) throttleReports() (all []*throttle.Report) {
 	for id, a := range n.parts.Monitor.Announcements() {
 		if id != n.cfg.Node.ID && !a.Broker.Witness && a.Recovery != nil {

@@ -11,8 +11,8 @@ import (
 // lateSamples is how many timings are passed on at once.
 const lateSamples = 1024
 
-// lateSink keeps Raft's timings for a while. Raft takes a dozen for each entry, between the steps
-// that a producer waits for, and a summary with quantiles is slow when it is not in the CPU's cache.
+// lateSink buffers Raft's timings. Raft takes a dozen for each entry, while a producer waits, and a summary with
+// quantiles is slow when it is not in the CPU's cache.
 type lateSink struct {
 	*goprometheus.PrometheusSink
 

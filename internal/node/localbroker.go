@@ -21,15 +21,15 @@ import (
 	"lockstep/proxy/server"
 )
 
-// errUnhealthy ends the append connection if the broker does not answer its health check.
+// errUnhealthy ends the append connection if the broker fails its health check.
 var errUnhealthy = errors.New("the broker does not respond to its health check")
 
 // groupsTimeout is how long a broker that came up may take until it can coordinate
 // consumer groups.
 const groupsTimeout = 2 * time.Minute
 
-// queueReaders is how many partitions are read for share groups at the same time.
-const queueReaders = 4
+// shareReaders is how many partitions are read for share groups at the same time.
+const shareReaders = 4
 
 // Back-off of readFeatures.
 const (
@@ -44,10 +44,10 @@ type localBroker struct {
 	*logConnections
 	cfg      broker.Config
 	scans    *broker.Readers
-	queues   *broker.Readers // for share groups, which never wait behind a copy or a scan
+	shares   *broker.Readers // for share groups, which never wait behind a copy or a scan
 	space    *broker.Admin   // asks for its free space, and never waits behind a change of topics
 	health   *broker.Health
-	examiner *examine.Examiner // owned by the health's goroutine
+	examiner *examine.Examiner // owned by the health check's goroutine
 	log      hclog.Logger
 
 	cancel context.CancelFunc
@@ -63,12 +63,12 @@ type localBroker struct {
 	transactions transactionSupport
 
 	noAuthorizer atomic.Bool          // since the broker came up it reported that it has none
-	authorizer   atomic.Pointer[bool] // its last report: it has one, or refuses to tell; nil before the first
+	authorizer   atomic.Pointer[bool] // its last response: it has one, or refuses to say; nil before the first
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
-		queues: broker.NewReaders(cfg, queueReaders), logConnections: newLogConnections(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
+		shares: broker.NewReaders(cfg, shareReaders), logConnections: newLogConnections(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
@@ -92,11 +92,11 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.queues.Close(), b.space.Close())
+	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.space.Close())
 }
 
-// watch reads the broker's features and changes its settings whenever it comes up. Kafka
-// answers before it knows its own settings, so watch repeats this until it succeeds.
+// watch reads the broker's features and changes its settings whenever it comes up. Kafka responds before it
+// knows its own settings, so watch repeats this until it succeeds.
 func (b *localBroker) watch(ctx context.Context) {
 	pause := time.Duration(0) // 0: the broker has just come up
 	for {
@@ -105,7 +105,7 @@ func (b *localBroker) watch(ctx context.Context) {
 		if b.health.State().Up {
 			first := pause == 0
 			if first {
-				b.noAuthorizer.Store(false) // an answer from before the restart may have come late
+				b.noAuthorizer.Store(false) // a response from before the restart may have come late
 				b.prepareGroups(ctx)
 			}
 			err := b.readFeatures(ctx)
@@ -246,9 +246,9 @@ func (b *localBroker) setDefaults(ctx context.Context) {
 	}
 }
 
-// MayAuthorize reports whether the broker may have an authorizer, which must then be asked. While
-// it is down, nobody can ask it. It counts as open only if it or another node's broker is known to
-// be, and none is known not to be: clients are then still shown the way to the other nodes.
+// MayAuthorize reports whether the broker may have an authorizer, which must then be asked. A broker that is
+// down counts as having none only if it or a peer's broker is known to have none, and no broker is known to have
+// one. Clients are then still directed to the other nodes.
 func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
 	if b.health.State().Up {
 		return !b.noAuthorizer.Load()
@@ -272,7 +272,7 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 	return s, nil
 }
 
-// Report returns what this node tells its peers about its broker.
+// Report returns what this node announces about its broker.
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
 	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get(),

@@ -96,7 +96,7 @@ func startKfake(t *testing.T, addr string, control func(*kfake.Cluster)) *kfake.
 	return k
 }
 
-// says makes kfake answer DescribeConfigs with a code or an authorizer.
+// says makes kfake respond to DescribeConfigs with a code or an authorizer.
 func says(k *kfake.Cluster, answer func() (code int16, authorizer string, answered bool)) {
 	k.ControlKey(int16(kmsg.DescribeConfigs), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -119,7 +119,7 @@ func says(k *kfake.Cluster, answer func() (code int16, authorizer string, answer
 	})
 }
 
-// A broker that answers before it lists itself in its Metadata is up when it does.
+// A broker that responds before it lists itself in its Metadata is up when it does.
 func TestBrokerMissingInItsMetadata(t *testing.T) {
 	first, listed := make(chan struct{}), new(atomic.Bool)
 	tell := sync.OnceFunc(func() { close(first) })
@@ -142,7 +142,7 @@ func TestBrokerMissingInItsMetadata(t *testing.T) {
 	b.await("the broker to be up, and open", func() bool { return b.health.State().Up && !b.MayAuthorize(alone) })
 }
 
-// A broker that answers before it knows its settings is asked again, though its
+// A broker that responds before it knows its settings is asked again, though its
 // health does not change; until then it is asked about clients.
 func TestBrokerWithoutSettingsYet(t *testing.T) {
 	first, known := make(chan struct{}), new(atomic.Bool)
@@ -213,8 +213,8 @@ func TestBrokerReturnsWithAuthorizer(t *testing.T) {
 	}
 }
 
-// Silence is no permission. A broker that has never answered is open only if another one is, where
-// clients may do everything anyway.
+// A broker that has never responded counts as having no authorizer only if another one has none, where clients may
+// do everything anyway.
 func TestBrokerThatNeverAnswered(t *testing.T) {
 	b := greet(t, fmt.Sprint("127.0.0.1:", testaddr.Local().FreePort(t)))
 	for _, c := range []struct{ with, without, asked bool }{{false, false, true}, {true, false, true}, {true, true, true}, {false, true, false}} {

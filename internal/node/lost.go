@@ -6,7 +6,7 @@ import (
 	"lockstep/fsm"
 )
 
-// passLost gives the applier the catalog's lost ranges, until ctx ends.
+// passLost gives the applier the catalog's lost ranges (offsets given up with accept-loss), until ctx ends.
 func (n *Node) passLost(ctx context.Context) {
 	for {
 		_, changed := n.raft.Catalog().CatalogChanged().Changed()

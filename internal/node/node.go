@@ -59,7 +59,7 @@ type Node struct {
 	parts   *parts.Parts
 
 	retention *retention.Enforcer
-	safe      *safekeeping
+	safe      *safeguards
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
 
@@ -69,7 +69,7 @@ type Node struct {
 // background has the goroutines that belong to no part.
 type background struct {
 	serving     chan error         // what ended the Kafka listeners; nil before Open
-	stopPassing context.CancelFunc // ends those of passing
+	stopPassing context.CancelFunc // ends the goroutines of passing
 	stopLinger  context.CancelFunc // ends passLeader
 	passing     sync.WaitGroup
 }
@@ -122,7 +122,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		return n.applier.HandleCopy(ctx, payload)
 	})
-	if n.safe, err = n.newSafekeeping(); err != nil {
+	if n.safe, err = n.newSafeguards(); err != nil {
 		return nil, err
 	}
 	if n.proxy, err = n.newProxy(); err != nil {
@@ -171,7 +171,7 @@ func (n *Node) newAdmin(output LogOutput) (*admin.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Holes, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Holes, n.applier.CompareKeys, n.broker.keepsDeletedRecords
+	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Holes, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	n.exchange = n.newExchange()
 	cfg.Exchange = n.exchange

@@ -42,7 +42,7 @@ func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.
 	return all
 }
 
-// privateSettings tell of the broker's own ids, addresses and listeners, and have no counterpart in a node.
+// privateSettings are the broker's own ids, addresses and listeners, which have no counterpart in a node.
 var privateSettings = []string{
 	"advertised.host.name", "advertised.port", "host.name", "port", "zookeeper.connect",
 	"control.plane.listener.name", "controller.listener.names", "controller.quorum.bootstrap.servers", "controller.quorum.voters",

@@ -2,8 +2,8 @@ package node
 
 import "context"
 
-// countTopics returns how many topics the broker has, apart from its own and the examination's. A
-// broker that is not up may not know them yet.
+// countTopics counts the broker's topics, without internal ones and the examination's. A broker that is not up
+// may not know them yet.
 func (b *localBroker) countTopics(ctx context.Context) (n int, err error) {
 	if !b.health.State().Up {
 		return 0, errUnhealthy

@@ -12,7 +12,7 @@ import (
 // scanReaders is how many logs are read at the same time for an adoption.
 const scanReaders = 4
 
-// scannedBroker reads whole logs over connections of their own, so that lanes need not wait for that.
+// scannedBroker reads whole logs over separate connections, so that appends do not wait for that.
 type scannedBroker struct{ *localBroker }
 
 func (b scannedBroker) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {

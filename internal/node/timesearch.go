@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy/server"
 )
 
-// searchByTime reads the broker as the node: a client may search without the right to read.
+// searchByTime reads the broker as the node: a client may search without permission to read.
 func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
 	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (server.Found, error) {
 		var log *timesearch.Log

@@ -63,7 +63,7 @@ func (n *Node) topicFindings() (problems, warnings []string) {
 	return nil, append(n.topics.Warnings(), n.applier.TopicWarnings()...)
 }
 
-// exchangeDefaults creates that part with its ways to the other nodes.
+// exchangeDefaults creates that part, with its calls to the other nodes.
 func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults, n *raftnode.Node, log hclog.Logger, cfg topicdefaults.Config) *topicdefaults.Defaults {
 	cfg.Nodes, cfg.Witness, cfg.Logger = n.Peers, n.Witness, log.Named("settings")
 	cfg.Call = func(ctx context.Context, node int32, payload []byte) ([]byte, error) {

@@ -22,8 +22,8 @@ type transactionSupport struct {
 	found    watch.Value[broker.TransactionSupport]
 }
 
-// examination returns its result, nil if there is none. A node that offers no transactions knows nothing
-// against its broker: it still serves partitions that have had some, and ends those that are open.
+// examination returns its result, nil if there is none. With transactions disabled no failure is reported: the
+// node still serves partitions that have had transactions, and ends those that are open.
 func (t *transactionSupport) examination() *watch.Value[broker.TransactionSupport] {
 	if !t.enabled {
 		return nil
@@ -31,8 +31,8 @@ func (t *transactionSupport) examination() *watch.Value[broker.TransactionSuppor
 	return &t.found
 }
 
-// watchTransactions examines the broker whenever it comes up, and when it turns down a transaction
-// because of a setting or a right. Nothing waits for that, and a broker that has passed is left alone.
+// watchTransactions examines the broker whenever it comes up, and when it rejects a transaction because of a
+// setting or a permission. Nothing waits for that, and a broker that has passed is left alone.
 func (b *localBroker) watchTransactions(ctx context.Context) {
 	if !b.transactions.enabled {
 		b.transactions.found.Set(broker.TransactionsDisabled())
@@ -51,7 +51,7 @@ func (b *localBroker) watchTransactions(ctx context.Context) {
 			pause = minTransactionsPause
 		case <-retry:
 		case <-b.appender.Doubts():
-			watch.Pause(ctx, minTransactionsPause) // lanes try again all the time
+			watch.Pause(ctx, minTransactionsPause) // the applier retries all the time
 		case <-ctx.Done():
 			return
 		}

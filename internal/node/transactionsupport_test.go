@@ -13,7 +13,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// verifyingBroker is a broker that answers a code to transactions' batches, until verification is turned off.
+// verifyingBroker is a broker that returns an error code for transactions' batches, until verification is turned off.
 func verifyingBroker(t *testing.T, enabled bool) (*greeted, *atomic.Int32) {
 	t.Helper()
 	k, err := embedded.Open(embedded.Config{Listen: anyPort, Logger: hclog.NewNullLogger()})
@@ -67,7 +67,7 @@ func (g *greeted) appendInTransaction() int16 {
 	return (<-answer).Code
 }
 
-// Lanes only try again. The node mends the setting, and announces a missing right until it is granted.
+// Lanes only try again. The node mends the setting, and announces a missing permission until it is granted.
 func TestTransactionSupportFollowsTheBroker(t *testing.T) {
 	t.Parallel()
 	b, code := verifyingBroker(t, true)

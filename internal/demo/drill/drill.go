@@ -43,7 +43,6 @@ type Nodes interface {
 	Recovered(ctx context.Context) error
 }
 
-// Config configures a drill.
 type Config struct {
 	Nodes []Node
 	// Topic is created with three partitions if it does not exist.
@@ -53,13 +52,11 @@ type Config struct {
 	// Timeout bounds each wait: for leaders, for the first acknowledgement after the
 	// kill, for the recovery, and for missing records on a broker.
 	Timeout time.Duration
-	// Say prints a message.
-	Say func(format string, args ...any)
+	Say     func(format string, args ...any)
 	// Progress is called when a step begins, from 1 to Steps.
 	Progress func(step int, what string)
 }
 
-// Steps is the number of steps.
 const Steps = 6
 
 // Result has the measurements. Times are from this process's monotonic clock.

@@ -130,7 +130,7 @@ func TestDrillFindsLostRecords(t *testing.T) {
 	}
 }
 
-// What is not known is not told.
+// An unfinished drill reports no counts.
 func TestDrillNotFinished(t *testing.T) {
 	broken := errors.New("it stays away")
 	nodes := &fakeNodes{err: broken}

@@ -29,14 +29,13 @@ var errOtherTopic = errors.New("the topic is in use for something else")
 // record is one numbered record. Its number is its index.
 type record struct {
 	at        time.Duration // when the client got it
-	answered  time.Duration
+	done      time.Duration
 	offset    int64
 	partition int32
 	acked     bool
 }
 
-// writer writes numbered records at a constant rate to all partitions in turn, and
-// records every answer.
+// writer writes numbered records at a constant rate to all partitions in turn, and notes every result.
 type writer struct {
 	topic  string
 	key    []byte // distinguishes the records of this run
@@ -51,7 +50,7 @@ type writer struct {
 	records []record
 	last    [partitions]time.Duration // when the newest acknowledged record of each partition was written
 	failure error                     // the newest of any record
-	more    chan struct{}             // closed and replaced by each answer
+	more    chan struct{}             // closed and replaced by each result
 }
 
 func newWriter(addrs []string, topic string, rate int) (*writer, error) {
@@ -153,16 +152,16 @@ func (w *writer) write(ctx context.Context) {
 	rec := record{at: w.now(), partition: int32(n % partitions)}
 	w.records = append(w.records, rec)
 	w.mu.Unlock()
-	// Not ctx: every record gets an answer, even after finish.
+	// Not ctx: every record gets a result, even after finish.
 	w.client.Produce(context.WithoutCancel(ctx), &kgo.Record{Topic: w.topic, Partition: rec.partition, Key: w.key,
-		Value: strconv.AppendInt(nil, int64(n), 10)}, func(r *kgo.Record, err error) { w.answered(n, r.Offset, err) })
+		Value: strconv.AppendInt(nil, int64(n), 10)}, func(r *kgo.Record, err error) { w.done(n, r.Offset, err) })
 }
 
-func (w *writer) answered(n int, offset int64, err error) {
+func (w *writer) done(n int, offset int64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	rec := &w.records[n]
-	rec.answered, rec.offset, rec.acked = w.now(), offset, err == nil
+	rec.done, rec.offset, rec.acked = w.now(), offset, err == nil
 	if rec.acked {
 		w.last[rec.partition] = max(w.last[rec.partition], rec.at)
 	} else {
@@ -191,7 +190,7 @@ func (w *writer) awaitAcks(ctx context.Context, since time.Duration) error {
 	}
 }
 
-// finish stops writing and returns when every record has an answer.
+// finish stops writing and returns when every record has a result.
 func (w *writer) finish(ctx context.Context) error {
 	w.cancel()
 	w.writing.Wait()
@@ -204,7 +203,7 @@ func (w *writer) acks(partition int32) []time.Duration {
 	var out []time.Duration
 	for _, r := range w.records {
 		if r.acked && r.partition == partition {
-			out = append(out, r.answered)
+			out = append(out, r.done)
 		}
 	}
 	slices.Sort(out)

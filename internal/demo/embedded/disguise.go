@@ -10,7 +10,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Places in a batch's header.
+// Byte offsets in a batch's header.
 const (
 	atCRC           = 17
 	atAttributes    = 21
@@ -19,8 +19,8 @@ const (
 	atProducer      = 43
 )
 
-// A disguised batch has its bits "transactional" and "control" eight places higher, where Kafka has
-// none, and the complement of its producer id, which kfake takes for no producer.
+// A disguised batch looks like a plain one to kfake. Its "transactional" and "control" bits are shifted by
+// eight, to bits that Kafka does not use, and its producer id is complemented, which means no producer.
 const (
 	transactionBits = 0x30
 	disguisedBits   = transactionBits << 8
@@ -61,7 +61,7 @@ func newMarker(m *kmsg.WriteTxnMarkersRequestMarker) kafkawire.Batch {
 	return b
 }
 
-// coordinatorEpoch returns those bytes of a marker. Only the number of its record's headers follows.
+// coordinatorEpoch returns the bytes of that field in a marker. Only the record's header count follows.
 func coordinatorEpoch(marker kafkawire.Batch) []byte { return marker[len(marker)-5 : len(marker)-1] }
 
 // eachBatch calls fn with the whole batches in records, until it returns false. It returns their length.

@@ -108,8 +108,8 @@ func serve(cfg Config) (addr string, stop func(), err error) {
 
 // Broker is the embedded broker in this process.
 type Broker struct {
-	// Cluster takes a test's controls. It sees transactions' batches and markers as plain batches.
-	// Delete and configure a topic with transactions by requests: the front must know of it.
+	// Cluster is for a test's control functions. It sees transactional batches and markers as plain batches.
+	// Delete and configure a topic with transactions by Kafka requests, so that the front knows of it.
 	Cluster *kfake.Cluster
 	front   *front
 }

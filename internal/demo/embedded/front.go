@@ -15,11 +15,11 @@ import (
 	"lockstep/kafkawire"
 )
 
-// front stands between clients and kfake, and holds Lockstep's transactions in its place. kfake takes
-// only those of its own coordinator, checks no marker's epochs, and loses open ones at a restart.
+// front is a proxy before kfake that implements Lockstep's transactions for it. kfake accepts only those of its
+// own coordinator, checks no marker's epochs, and loses open ones at a restart.
 //
-// It gets their batches and markers disguised as plain batches. So the logs hold all that the front
-// knows, and it reads them at each start. Other transactions are kfake's own.
+// kfake gets their batches and markers disguised as plain batches. So the logs have all of the front's state,
+// and it reads them at each start. Other transactions are left to kfake.
 type front struct {
 	ln      net.Listener
 	inner   *pipeListener
@@ -29,8 +29,8 @@ type front struct {
 	wg      sync.WaitGroup
 	markers watch.Index // counts them
 
-	// mu is held from the check of a batch until it is noted. So whoever takes it after an answer of
-	// kfake knows every batch in that answer.
+	// mu is held from the check of a batch until it is recorded. So whoever locks it after a response from kfake
+	// knows every batch in that response.
 	mu     sync.Mutex
 	topics map[string]*topic // those with transactions
 }
@@ -67,8 +67,8 @@ func (f *front) close() {
 	f.wg.Wait()
 }
 
-// serve answers a client's requests one after the other, as Kafka does. If the client goes away, the
-// request under way is still executed, but nobody waits for the answer.
+// serve handles a client's requests one after the other, as Kafka does. If the client goes away, the request in
+// flight is still executed, but nobody waits for the response.
 func (f *front) serve(client net.Conn) {
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer cancel()
@@ -96,9 +96,9 @@ func (f *front) serve(client net.Conn) {
 		}
 	})
 	for frame := range frames {
-		answer, err := f.answer(ctx, kfakeConn, frame)
-		if err == nil && answer != nil {
-			_, err = client.Write(answer)
+		reply, err := f.reply(ctx, kfakeConn, frame)
+		if err == nil && reply != nil {
+			_, err = client.Write(reply)
 		}
 		if err != nil {
 			return
@@ -106,8 +106,8 @@ func (f *front) serve(client net.Conn) {
 	}
 }
 
-// answer returns the answer to a frame, nil if it gets none.
-func (f *front) answer(ctx context.Context, kfakeConn net.Conn, frame []byte) ([]byte, error) {
+// reply returns the response to a frame, nil if it gets none.
+func (f *front) reply(ctx context.Context, kfakeConn net.Conn, frame []byte) ([]byte, error) {
 	h, req := concerning(frame)
 	var resp kmsg.Response
 	var err error
@@ -176,7 +176,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
-// pass gives kfake a frame and returns its answer.
+// pass sends kfake a frame and returns its response.
 func pass(kfakeConn net.Conn, frame []byte) ([]byte, error) {
 	if _, err := kfakeConn.Write(frame); err != nil {
 		return nil, err
@@ -184,15 +184,15 @@ func pass(kfakeConn net.Conn, frame []byte) ([]byte, error) {
 	return readFrame(kfakeConn)
 }
 
-// ask gives kfake a request whose version is set.
+// ask sends kfake a request whose version is set.
 func ask[R kmsg.Response](kfakeConn net.Conn, req kmsg.Request) (R, error) {
 	resp := req.ResponseKind().(R)
-	answer, err := pass(kfakeConn, kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req))
+	reply, err := pass(kfakeConn, kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req))
 	if err == nil {
-		_, answer, err = kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), answer[sizeLen:])
+		_, reply, err = kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), reply[sizeLen:])
 	}
 	if err == nil {
-		err = resp.ReadFrom(answer)
+		err = resp.ReadFrom(reply)
 	}
 	return resp, err
 }
@@ -213,7 +213,7 @@ type pipeListener struct {
 	closing sync.Once
 }
 
-// dial returns a connection that kfake takes for one from that address.
+// dial returns a connection to kfake with that remote address.
 func (l *pipeListener) dial(from net.Addr) net.Conn {
 	ours, theirs := net.Pipe()
 	select {

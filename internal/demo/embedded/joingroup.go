@@ -21,7 +21,7 @@ func uncountable(req *kmsg.JoinGroupRequest) bool {
 	return len(names) == 0 || len(slices.Compact(names)) != len(req.Protocols)
 }
 
-// inconsistent returns the answer INCONSISTENT_GROUP_PROTOCOL.
+// inconsistent returns a response with INCONSISTENT_GROUP_PROTOCOL.
 func inconsistent(req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
 	resp.ErrorCode, resp.Generation, resp.MemberID = kerr.InconsistentGroupProtocol.Code, -1, req.MemberID

@@ -5,13 +5,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kfake answers OffsetFetch for an unknown group with GROUP_ID_NOT_FOUND. Kafka answers
-// that nothing is committed (offset -1, no error), and clients rely on that. So a control
-// of kfake answers instead. It keeps the last request of every connection for ever, which
-// is acceptable in a demo.
+// kfake responds to OffsetFetch for an unknown group with GROUP_ID_NOT_FOUND. Kafka returns offset -1 and no
+// error, and clients rely on that. So a control function of kfake responds instead. It keeps the last request of
+// every connection for ever, which is acceptable in a demo.
 //
-// A control answers whole requests. So it answers a request for several groups only if
-// all are unknown.
+// A control function handles whole requests, so one for several groups only if all are unknown.
 
 // allUnknown reports whether kfake knows none of the groups. kfake's own goroutine calls it.
 func allUnknown(cluster *kfake.Cluster, req *kmsg.OffsetFetchRequest) bool {
@@ -26,8 +24,8 @@ func allUnknown(cluster *kfake.Cluster, req *kmsg.OffsetFetchRequest) bool {
 	return true
 }
 
-// nothingCommitted answers offset -1 for each partition. A null list of topics asks for
-// all committed offsets, so the answer is empty.
+// nothingCommitted returns offset -1 for each partition. A null list of topics asks for all committed offsets,
+// so the response is empty.
 func nothingCommitted(req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	for _, t := range req.Topics { // up to v7

@@ -52,7 +52,7 @@ func fetchOffsets(t *testing.T, cl *kgo.Client, version int16, groups ...string)
 }
 
 // An unknown group has nothing committed, and that is no error; a known one is
-// answered by the broker.
+// served by the broker.
 func TestOffsetFetchOfUnknownGroup(t *testing.T) {
 	addr := runBroker(t)
 	createTopic(t, addr, "old")

@@ -32,7 +32,7 @@ type producer struct {
 	recent      []stored
 }
 
-// remembered is how many of a producer's batches are recognised if they come again.
+// remembered is how many of a producer's batches are kept to detect duplicates.
 const remembered = 5
 
 type stored struct {
@@ -42,8 +42,8 @@ type stored struct {
 
 type aborted struct{ producer, first, marker int64 }
 
-// judge says whether a transaction's batch or marker may be appended. If not, it gets the code, or
-// with code 0 the offset that it has already.
+// judge reports whether a transactional batch or a marker may be appended. If not, it returns an error code, or
+// no error and the offset of the duplicate.
 func (p *partition) judge(b kafkawire.Batch) (fresh bool, code int16, offset int64) {
 	known := p.producers[b.ProducerID()]
 	switch {
@@ -72,7 +72,7 @@ func (p *partition) judge(b kafkawire.Batch) (fresh bool, code int16, offset int
 	return true, 0, 0
 }
 
-// note takes in a batch or marker that is in the log at that offset.
+// note records a batch or marker that is in the log at that offset.
 func (p *partition) note(b kafkawire.Batch, offset int64) {
 	id := b.ProducerID()
 	known := p.producers[id]
@@ -182,7 +182,7 @@ func (f *front) readLogs() error {
 	return nil
 }
 
-// readLog stops at what kfake cannot read. A client will meet that too.
+// readLog stops at what kfake cannot read. A client will get that error too.
 func (f *front) readLog(name string, number int32, from, end int64) error {
 	const most = 1 << 20
 	for before := int64(-1); from > before && from < end; {

@@ -40,29 +40,29 @@ func (f *front) fetch(ctx context.Context, kfakeConn net.Conn, req *kmsg.FetchRe
 	}
 }
 
-// show edits an answer of kfake. It reports whether that had records, and has nothing to tell now.
+// show edits a Fetch response of kfake. It reports whether that had records, and is now empty.
 func (f *front) show(resp *kmsg.FetchResponse, committed bool) (emptied bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	had, has := false, false
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			answer := &t.Partitions[i]
-			had = had || len(answer.RecordBatches) > 0
-			if p := f.find(t.Topic, t.TopicID, answer.Partition); p != nil {
-				p.show(answer, committed)
+			part := &t.Partitions[i]
+			had = had || len(part.RecordBatches) > 0
+			if p := f.find(t.Topic, t.TopicID, part.Partition); p != nil {
+				p.show(part, committed)
 			}
-			has = has || len(answer.RecordBatches) > 0 || answer.ErrorCode != 0
+			has = has || len(part.RecordBatches) > 0 || part.ErrorCode != 0
 		}
 	}
 	return had && !has
 }
 
-func (p *partition) show(answer *kmsg.FetchResponseTopicPartition, committed bool) {
-	answer.LastStableOffset = p.stable(answer.LogStartOffset, answer.LastStableOffset)
+func (p *partition) show(part *kmsg.FetchResponseTopicPartition, committed bool) {
+	part.LastStableOffset = p.stable(part.LogStartOffset, part.LastStableOffset)
 	var end int64
-	answer.RecordBatches = answer.RecordBatches[:eachBatch(answer.RecordBatches, func(b kafkawire.Batch) bool {
-		if committed && endOf(b) > answer.LastStableOffset {
+	part.RecordBatches = part.RecordBatches[:eachBatch(part.RecordBatches, func(b kafkawire.Batch) bool {
+		if committed && endOf(b) > part.LastStableOffset {
 			return false
 		}
 		if end = endOf(b); disguised(b) {
@@ -71,7 +71,7 @@ func (p *partition) show(answer *kmsg.FetchResponseTopicPartition, committed boo
 		return true
 	})]
 	if committed && end > 0 {
-		answer.AbortedTransactions = append(answer.AbortedTransactions, p.abortedIn(kafkawire.Batch(answer.RecordBatches).BaseOffset(), end)...)
+		part.AbortedTransactions = append(part.AbortedTransactions, p.abortedIn(kafkawire.Batch(part.RecordBatches).BaseOffset(), end)...)
 	}
 }
 
@@ -92,17 +92,17 @@ func (f *front) listOffsets(kfakeConn net.Conn, req *kmsg.ListOffsetsRequest) (k
 	defer f.mu.Unlock()
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			answer := &t.Partitions[i]
-			p := f.find(t.Topic, [16]byte{}, answer.Partition)
-			if p == nil || answer.ErrorCode != 0 {
+			part := &t.Partitions[i]
+			p := f.find(t.Topic, [16]byte{}, part.Partition)
+			if p == nil || part.ErrorCode != 0 {
 				continue
 			}
-			info := f.cluster.PartitionInfo(t.Topic, answer.Partition)
-			switch stable, timestamp := p.stable(info.LogStartOffset, info.LastStableOffset), asked[place{t.Topic, answer.Partition}]; {
+			info := f.cluster.PartitionInfo(t.Topic, part.Partition)
+			switch stable, timestamp := p.stable(info.LogStartOffset, info.LastStableOffset), asked[place{t.Topic, part.Partition}]; {
 			case timestamp == latest:
-				answer.Offset = min(answer.Offset, stable)
-			case timestamp != earliest && timestamp != earliestLocal && answer.Offset >= stable:
-				answer.Offset, answer.Timestamp, answer.LeaderEpoch = -1, -1, -1
+				part.Offset = min(part.Offset, stable)
+			case timestamp != earliest && timestamp != earliestLocal && part.Offset >= stable:
+				part.Offset, part.Timestamp, part.LeaderEpoch = -1, -1, -1
 			}
 		}
 	}
@@ -119,14 +119,14 @@ func (f *front) describeProducers(kfakeConn net.Conn, req *kmsg.DescribeProducer
 	defer f.mu.Unlock()
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			answer := &t.Partitions[i]
-			p := f.find(t.Topic, [16]byte{}, answer.Partition)
+			part := &t.Partitions[i]
+			p := f.find(t.Topic, [16]byte{}, part.Partition)
 			if p == nil {
 				continue
 			}
 			for id, first := range p.open {
 				known := p.producers[id]
-				answer.ActiveProducers = append(answer.ActiveProducers, kmsg.DescribeProducersResponseTopicPartitionActiveProducer{ProducerID: id,
+				part.ActiveProducers = append(part.ActiveProducers, kmsg.DescribeProducersResponseTopicPartitionActiveProducer{ProducerID: id,
 					ProducerEpoch: int32(known.epoch), LastSequence: known.next - 1, LastTimestamp: -1, CoordinatorEpoch: known.coordinator, CurrentTxnStartOffset: first})
 			}
 		}

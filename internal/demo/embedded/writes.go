@@ -21,7 +21,7 @@ func (f *front) produce(req *kmsg.ProduceRequest) (*kmsg.ProduceResponse, error)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			b, _, err := kafkawire.ParseBatch(p.Records)
-			if err == nil && b.IsTransactional() && !b.IsControl() && b.ProducerID() >= 0 { // kfake judges the others
+			if err == nil && b.IsTransactional() && !b.IsControl() && b.ProducerID() >= 0 { // kfake checks the others
 				batches[place{t.Topic, p.Partition}] = b
 				writers[[2]int64{b.ProducerID(), int64(b.ProducerEpoch())}] = true
 			}
@@ -31,7 +31,7 @@ func (f *front) produce(req *kmsg.ProduceRequest) (*kmsg.ProduceResponse, error)
 		resp := req.ResponseKind().(*kmsg.ProduceResponse)
 		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
-				resp.Topics = append(resp.Topics, settled(place{t.Topic, p.Partition}, kerr.InvalidProducerIDMapping.Code, -1))
+				resp.Topics = append(resp.Topics, directResponse(place{t.Topic, p.Partition}, kerr.InvalidProducerIDMapping.Code, -1))
 			}
 		}
 		return resp, nil
@@ -41,8 +41,8 @@ func (f *front) produce(req *kmsg.ProduceRequest) (*kmsg.ProduceResponse, error)
 	return f.append(req, batches)
 }
 
-// settled returns the answer for a batch that kfake does not get.
-func settled(at place, code int16, offset int64) kmsg.ProduceResponseTopic {
+// directResponse returns the response for a batch that is not passed to kfake.
+func directResponse(at place, code int16, offset int64) kmsg.ProduceResponseTopic {
 	p := kmsg.NewProduceResponseTopicPartition()
 	p.Partition, p.ErrorCode, p.BaseOffset = at.partition, code, offset
 	return kmsg.ProduceResponseTopic{Topic: at.topic, Partitions: []kmsg.ProduceResponseTopicPartition{p}}
@@ -50,7 +50,7 @@ func settled(at place, code int16, offset int64) kmsg.ProduceResponseTopic {
 
 // append gives kfake a request. batches are those in it that belong to transactions. The caller holds mu.
 func (f *front) append(req *kmsg.ProduceRequest, batches map[place]kafkawire.Batch) (*kmsg.ProduceResponse, error) {
-	var answers []kmsg.ProduceResponseTopic
+	var direct []kmsg.ProduceResponseTopic
 	sent := make(map[place]*partition)
 	for at, b := range batches {
 		p, err := f.prepare(at.topic, at.partition)
@@ -65,7 +65,7 @@ func (f *front) append(req *kmsg.ProduceRequest, batches map[place]kafkawire.Bat
 			toggleDisguise(b)
 			sent[at] = p
 		} else {
-			answers = append(answers, settled(at, code, offset))
+			direct = append(direct, directResponse(at, code, offset))
 		}
 	}
 	for i := range req.Topics {
@@ -87,7 +87,7 @@ func (f *front) append(req *kmsg.ProduceRequest, batches map[place]kafkawire.Bat
 			}
 		}
 	}
-	resp.Topics = append(resp.Topics, answers...)
+	resp.Topics = append(resp.Topics, direct...)
 	return resp, nil
 }
 
@@ -97,7 +97,7 @@ func (f *front) writeMarkers(req *kmsg.WriteTxnMarkersRequest) (kmsg.Response, e
 	defer f.markers.Set(f.markers.Get() + 1)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	for _, m := range req.Markers {
-		answer := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
+		marker := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 		for _, t := range m.Topics {
 			codes := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic}
 			for _, number := range t.Partitions {
@@ -107,9 +107,9 @@ func (f *front) writeMarkers(req *kmsg.WriteTxnMarkersRequest) (kmsg.Response, e
 				}
 				codes.Partitions = append(codes.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: number, ErrorCode: code})
 			}
-			answer.Topics = append(answer.Topics, codes)
+			marker.Topics = append(marker.Topics, codes)
 		}
-		resp.Markers = append(resp.Markers, answer)
+		resp.Markers = append(resp.Markers, marker)
 	}
 	return resp, nil
 }

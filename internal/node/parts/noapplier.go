@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// NoApplier returns the Applier of a witness. It serves nothing and has nothing on a disk. No entry
-// waits for it either, so it reports no lag.
+// NoApplier returns the Applier of a witness, which has no broker to write to. No entry waits for it, so it
+// reports no lag.
 func NoApplier(n *raftnode.Node) Applier { return &noApplier{node: n} }
 
 type noApplier struct {

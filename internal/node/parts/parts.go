@@ -17,13 +17,13 @@ import (
 	"lockstep/internal/transactions"
 )
 
-// Parts are connected. Tests connect them to an applier that they play.
+// Parts are a node's parts, connected. Tests connect them to a fake applier.
 type Parts struct {
-	*monitor.Monitor       // knows the other nodes
-	*requests.Requests     // carries out what clients ask for
-	*controller.Controller // brings the cluster to what the catalog says
+	*monitor.Monitor       // tracks the other nodes
+	*requests.Requests     // executes clients' requests
+	*controller.Controller // reconciles the cluster with the catalog
 	*adopt.Adopter         // takes over topics from before Lockstep
-	*status.Reporter       // tells operators how the cluster is
+	*status.Reporter       // reports the cluster's status
 
 	Transactions *transactions.Transactions
 	Queues       *sharepartition.Queues
@@ -42,7 +42,7 @@ type Config struct {
 	StateLimits  statesize.Limits      // lower in tests; zero: statesize.Default
 }
 
-// Applier is what the parts ask of the applier.
+// Applier is what the parts need of the applier.
 type Applier interface {
 	monitor.Applier
 	requests.Applier

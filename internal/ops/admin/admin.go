@@ -1,5 +1,5 @@
-// Package admin is a node's own HTTP port: liveness, readiness, status, metrics, operators'
-// orders, and the digests by which the brokers' logs are compared. It also has the client.
+// Package admin is a node's own HTTP port: liveness, readiness, status, metrics, admin requests, and the digests
+// (offsets and hashes) by which the brokers' logs are compared. It also has the client.
 package admin
 
 import (
@@ -31,7 +31,6 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// Config of a Server.
 type Config struct {
 	Listen string
 
@@ -50,11 +49,11 @@ type Config struct {
 	// Log returns the newest lines of the process's log.
 	Log func() []byte
 
-	// Holes says where the local broker's log of a partition may have offsets without a record.
-	Holes func(tp fsm.TP) repair.Holes
+	// Gaps says where the local broker's log of a partition may have offset gaps.
+	Gaps func(tp fsm.TP) repair.Holes
 
-	// Transactions reports whether a partition's log has had transactions, and where the flat part of
-	// the local broker's copy ends.
+	// Transactions reports whether a partition's log has had transactions, and up to which offset the local
+	// broker has a flat copy: committed records as plain ones, without markers.
 	Transactions func(tp fsm.TP) (had bool, flatEnd int64)
 
 	// CompareKeys compares the last values of a partition's keys with those on another node's broker.
@@ -85,7 +84,7 @@ type Broker interface {
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
 }
 
-// Cluster is the node's parts that report on the cluster and take the orders of operators.
+// Cluster is the node's parts that report on the cluster and execute admin requests.
 type Cluster struct {
 	*monitor.Monitor
 	*controller.Controller
@@ -119,7 +118,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
 	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))
 	mux.HandleFunc("GET /loss", s.needsBroker(serveJSON(func() []monitor.LastReplica { return c.LastReplicas() })))
-	mux.HandleFunc("POST /loss", s.needsBroker(handleOrder(s.orderLoss)))
+	mux.HandleFunc("POST /loss", s.needsBroker(handleChange(s.acceptLoss)))
 	mux.HandleFunc("GET /foreign", s.needsBroker(s.foreign))
 	mux.HandleFunc("GET /reach", s.reach)
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
@@ -128,18 +127,18 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /exchange", s.needsBroker(handleLong(s.exchange)))
 	s.handleBackups(mux)
 	mux.HandleFunc("GET /members", serveJSON(func() []status.Member { return c.Members() }))
-	mux.HandleFunc("POST /members", handleOrder(s.orderMember))
+	mux.HandleFunc("POST /members", handleChange(s.changeMember))
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
-	mux.HandleFunc("POST /placement", handleOrder(s.orderPlacement))
-	mux.HandleFunc("POST /transfer", handleOrder(s.orderTransfer))
-	mux.HandleFunc("POST /log-level", handleOrder(s.orderLogLevel))
+	mux.HandleFunc("POST /placement", handleChange(s.placeGroup))
+	mux.HandleFunc("POST /transfer", handleChange(s.transfer))
+	mux.HandleFunc("POST /log-level", handleChange(s.setLogLevel))
 	mux.HandleFunc("GET /goroutines", s.goroutines)
 	mux.HandleFunc("GET /profile", s.profile)
 	mux.HandleFunc("GET /log", s.log)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
 	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	if cfg.TLS != nil {
-		s.http.ErrorLog = log.New(&complaints{log: cfg.Logger}, "", 0)
+		s.http.ErrorLog = log.New(&errorLog{log: cfg.Logger}, "", 0)
 	}
 	return s
 }
@@ -237,8 +236,8 @@ func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// leave writes the committed offsets of consumer groups to every broker. The header is
-// sent at once, so that the client does not take the node for dead.
+// leave writes the committed offsets of consumer groups to every broker. The header is sent at once, so that the
+// client does not time out.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
@@ -248,7 +247,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveOrder{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}))
 }
 
-// rebuild orders the rebuild of a topic on this node's broker.
+// rebuild requests the rebuild of a topic on this node's broker.
 func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 	topic := r.URL.Query().Get("topic")
 	if topic == "" {
@@ -262,7 +261,7 @@ func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, map[string]string{"ordered": topic})
 }
 
-// serveJSON answers with what report returns.
+// serveJSON responds with what report returns.
 func serveJSON[T any](report func() T) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, report()) }
 }

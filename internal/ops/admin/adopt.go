@@ -23,7 +23,7 @@ func (s *Server) foreign(w http.ResponseWriter, r *http.Request) {
 
 // adopt adopts a topic that brokers hold. Reading it takes long.
 func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
-	o, err := adoptOrder(r.URL.Query())
+	o, err := adoptRequest(r.URL.Query())
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
@@ -31,7 +31,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	handleLong(func(ctx context.Context, _ url.Values) (*adopt.AdoptResult, error) { return s.cluster.Adopt(ctx, o) })(w, r)
 }
 
-func adoptOrder(q url.Values) (adopt.AdoptOrder, error) {
+func adoptRequest(q url.Values) (adopt.AdoptOrder, error) {
 	o := adopt.AdoptOrder{Topic: q.Get("topic"), AbortOpen: q.Get("abort_open") == "true"}
 	if o.Topic == "" {
 		return o, errors.New("adopt needs ?topic=")

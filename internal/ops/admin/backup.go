@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/backup/restore"
 )
 
-// Backups takes the orders about the continuous backup.
+// Backups executes the admin requests about the continuous backup.
 type Backups interface {
 	Now(ctx context.Context, full bool) (backup.Taken, error)
 	List(ctx context.Context, topic, cluster string) (*archive.Report, error)
@@ -47,7 +47,7 @@ func (s *Server) handleBackups(mux *http.ServeMux) {
 	route("GET /restore", serveJSON(func() restore.Progress { return b.Progress() }))
 }
 
-// BackupNow returns when a complete point is stored.
+// BackupNow returns when a complete backup point is stored.
 func (c *Client) BackupNow(ctx context.Context, addr string, full bool) (*backup.Taken, error) {
 	return askLong[backup.Taken](ctx, c, addr, "/backup/now", url.Values{"full": {strconv.FormatBool(full)}})
 }
@@ -57,16 +57,16 @@ func (c *Client) ListBackup(ctx context.Context, addr, topic, cluster string) (*
 	return askLong[archive.Report](ctx, c, addr, "/backup/list", url.Values{"topic": {topic}, "cluster": {cluster}})
 }
 
-// PlanRestore returns what a node would do for an order.
+// PlanRestore returns what a node would do for a restore request.
 func (c *Client) PlanRestore(ctx context.Context, addr string, o restore.Order) (*restore.Plan, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
-		return nil, fmt.Errorf("encode the order: %w", err)
+		return nil, fmt.Errorf("encode the request: %w", err)
 	}
 	return askLong[restore.Plan](ctx, c, addr, "/restore/plan", url.Values{"order": {string(text)}})
 }
 
-// StartRestore has a node begin its plan.
+// StartRestore has a node execute its plan.
 func (c *Client) StartRestore(ctx context.Context, addr, plan string) error {
 	_, err := askLong[bool](ctx, c, addr, "/restore/start", url.Values{"plan": {plan}})
 	return err

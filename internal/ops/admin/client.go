@@ -24,8 +24,8 @@ import (
 
 const (
 	askTimeout = 10 * time.Second
-	// maxAnswer bounds a status or a list of partitions, which fits about 100,000 of them.
-	maxAnswer = 32 << 20
+	// maxResponse bounds a status or a list of partitions, which fits about 100,000 of them.
+	maxResponse = 32 << 20
 	// maxLine bounds one line of a digest. A line has about 200 bytes.
 	maxLine = 4 << 10
 	// stallTimeout ends a digest that sends nothing. It is longer than the node waits for its
@@ -36,13 +36,13 @@ const (
 // ErrStalled is returned when a node stops sending in the middle of a digest.
 var ErrStalled = errors.New("the node sends nothing more")
 
-// AnswerError is a node's own answer to a request that it did not carry out.
-type AnswerError struct {
+// ResponseError is a node's own error response to a request that it did not execute.
+type ResponseError struct {
 	Status int // of HTTP
 	Text   string
 }
 
-func (e *AnswerError) Error() string { return e.Text }
+func (e *ResponseError) Error() string { return e.Text }
 
 // Client sends requests to nodes' admin ports. Safe for use by many goroutines.
 type Client struct {
@@ -100,7 +100,7 @@ func (c *Client) LogEnds(ctx context.Context, addr, topic string, partition int3
 	return out, err
 }
 
-// Rebuild orders the rebuild of a topic on the node's broker.
+// Rebuild requests the rebuild of a topic on the node's broker.
 func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) error {
 	q := url.Values{"topic": {topic}, "force": {strconv.FormatBool(force)}}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -126,8 +126,8 @@ func digestQuery(topic string, partition int32) url.Values {
 	return url.Values{"topic": {topic}, "partition": {strconv.Itoa(int(partition))}}
 }
 
-// askFor decodes the answer to a GET into out, and also returns it as it was sent. what
-// completes the error "ask ADDR ...".
+// askFor decodes the response to a GET into out, and also returns it as it was sent. what completes the error
+// "ask ADDR ...".
 func (c *Client) askFor(ctx context.Context, out any, addr, what, path string, q url.Values) ([]byte, error) {
 	raw, err := c.ask(ctx, addr, path, q)
 	if err == nil {
@@ -147,21 +147,21 @@ func (c *Client) ask(ctx context.Context, addr, path string, q url.Values) ([]by
 		return nil, err
 	}
 	defer resp.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
-	if err == nil && len(raw) > maxAnswer {
-		err = fmt.Errorf("the response is above %d bytes", maxAnswer)
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	if err == nil && len(raw) > maxResponse {
+		err = fmt.Errorf("the response is above %d bytes", maxResponse)
 	}
 	return raw, err
 }
 
-// decode reads the JSON answer to a request that may take longer than askTimeout.
+// decode reads the JSON response to a request that may take longer than askTimeout.
 func (c *Client) decode(ctx context.Context, out any, method, addr, path string, q url.Values) error {
 	resp, err := c.do(ctx, method, addr, path, q)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	return json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out)
+	return json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(out)
 }
 
 // URL returns the URL of the admin port at an address.
@@ -175,7 +175,7 @@ func (c *Client) URL(addr string) url.URL {
 	return url.URL{Scheme: "http", Host: addr}
 }
 
-// do returns an answer with status 200. The caller closes its body.
+// do returns a response with status 200. The caller closes its body.
 func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values) (*http.Response, error) {
 	u := c.URL(addr)
 	u.Path, u.RawQuery = path, q.Encode()
@@ -205,15 +205,15 @@ func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values
 		Error string `json:"error"`
 	}
 	if json.Unmarshal(text, &body) == nil && body.Error != "" {
-		return nil, &AnswerError{Status: resp.StatusCode, Text: body.Error}
+		return nil, &ResponseError{Status: resp.StatusCode, Text: body.Error}
 	}
-	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // the words of net/http
+	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // net/http's text
 		return nil, ErrWantsTLS
 	}
 	return nil, fmt.Errorf("HTTP %s: %s", resp.Status, strings.TrimSpace(string(text)))
 }
 
-// Digest reads the log of a partition on a node's broker, batch by batch. One goroutine
+// Digest reads the offsets and hashes of a partition's log on a node's broker, batch by batch. One goroutine
 // uses it.
 type Digest struct {
 	LogDigest

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// serve answers every request with a function and returns the address.
+// serve handles every request with a function and returns the address.
 func serve(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -96,7 +96,7 @@ func TestInvalidAnswers(t *testing.T) {
 	}
 	huge := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		block := strings.Repeat(" ", 1<<20)
-		for range maxAnswer>>20 + 1 {
+		for range maxResponse>>20 + 1 {
 			if _, err := io.WriteString(w, block); err != nil {
 				return
 			}

@@ -33,8 +33,8 @@ func (s *Server) log(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(s.cfg.Log()) // fails if the client is gone
 }
 
-// Raw returns a node's answer as it was sent. If the status is not 200, as for a failed
-// /readyz, the error has that text.
+// Raw returns a node's response as it was sent. If the status is not 200, as for a failed /readyz, the error has
+// that text.
 func (c *Client) Raw(ctx context.Context, addr, path string) ([]byte, error) {
 	raw, err := c.ask(ctx, addr, path, nil)
 	if err != nil {

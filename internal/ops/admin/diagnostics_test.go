@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// stalled is a client that takes nothing of its answer until released.
+// stalled is a client that reads nothing of its response until released.
 type stalled struct {
 	http.ResponseWriter
 	reached, release chan struct{}

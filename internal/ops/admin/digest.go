@@ -30,9 +30,9 @@ type PartitionInfo struct {
 	// Compacted is true if brokers may have removed records of the topic, each at its own
 	// time.
 	Compacted bool `json:"compacted,omitempty"`
-	// OnlyLost is true if it counts as compacted only because of accepted losses. Its only holes are Lost.
+	// OnlyLost is true if it counts as compacted only because of accepted losses. Its only gaps are Lost.
 	OnlyLost bool `json:"only_lost,omitempty"`
-	// NoLongerCompacted is true if it may have holes anywhere, but the broker does not compact it now.
+	// NoLongerCompacted is true if it may have gaps anywhere, but the broker does not compact it now.
 	NoLongerCompacted bool `json:"no_longer_compacted,omitempty"`
 	// Lost are the offsets that were given up.
 	Lost fsm.LostRanges `json:"lost,omitempty"`
@@ -40,7 +40,7 @@ type PartitionInfo struct {
 	ComparesKeys bool `json:"compares_keys,omitempty"`
 	// KeepsDeleted is true if the node's broker cannot delete the records below Start.
 	KeepsDeleted bool `json:"keeps_deleted,omitempty"`
-	// Unstable is how far the stable offset lies below End.
+	// Unstable is how far the last stable offset lies below End.
 	Unstable int64 `json:"unstable,omitempty"`
 	// Unhashed is the end of the part that was adopted with transactions. Brokers differ in its batches.
 	Unhashed int64 `json:"unhashed,omitempty"`
@@ -60,8 +60,8 @@ type BatchDigest struct {
 	// Horizon says that the log cleaner has set the time at which tombstones are removed. That
 	// time differs between brokers (KIP-534).
 	Horizon bool `json:"horizon,omitempty"`
-	// Fate says whether the records were aborted, or their transaction is not decided yet.
-	Fate broker.Fate `json:"fate,omitempty"`
+	// TxnStatus says whether the records were aborted, or their transaction is still open.
+	TxnStatus broker.Fate `json:"fate,omitempty"`
 	// Records are the offsets and hashes of the batch's records, if requested; see EachRecord.
 	// More means that the next line has further records of the same batch.
 	Records string `json:"records,omitempty"`
@@ -71,14 +71,14 @@ type BatchDigest struct {
 // attrDeleteHorizon is Kafka's DefaultRecordBatch.DELETE_HORIZON_FLAG_MASK.
 const attrDeleteHorizon = 1 << 6
 
-// LogDigest is the first line of an answer to /digest.
+// LogDigest is the first line of a response to /digest.
 type LogDigest struct {
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
 	// Transactions says that the log has had some. Only then are the other fields set.
 	Transactions bool  `json:"transactions,omitempty"`
-	Stable       int64 `json:"stable,omitempty"`   // the broker's stable offset, read after End
-	FlatEnd      int64 `json:"flat_end,omitempty"` // where the flat part of a copy ends at the latest
+	Stable       int64 `json:"stable,omitempty"`   // the broker's last stable offset, read after End
+	FlatEnd      int64 `json:"flat_end,omitempty"` // upper bound of the part that was copied without markers
 }
 
 // partitions lists the partitions of this node's state machines.
@@ -99,9 +99,9 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 	id := key.id()
 	for i := range out { // not while the state machines wait
 		p := &out[i]
-		holes := s.cfg.Holes(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
-		p.Compacted, p.ComparesKeys = holes.Some, holes.Some
-		p.OnlyLost, p.NoLongerCompacted, p.Lost = holes.Some && !holes.Anywhere, holes.Anywhere && !holes.Growing, holes.Lost
+		gaps := s.cfg.Gaps(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+		p.Compacted, p.ComparesKeys = gaps.Some, gaps.Some
+		p.OnlyLost, p.NoLongerCompacted, p.Lost = gaps.Some && !gaps.Anywhere, gaps.Anywhere && !gaps.Growing, gaps.Lost
 		if p.HashKey = UnknownKey; unknown == nil {
 			p.HashKey, p.Hash = id, key.of(fsm.TP{Topic: p.TopicID, Partition: p.Partition}).chain(hashes[i])
 		}
@@ -187,7 +187,7 @@ func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool,
 // batches emits the other lines.
 func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, records bool, emit func(BatchDigest) error) error {
 	var at partlog.Position
-	one := func(raw []byte, fate broker.Fate) error {
+	one := func(raw []byte, txnStatus broker.Fate) error {
 		b, rest, err := kafkawire.ParseBatch(partlog.AsCommitted(l.tp.Topic, l.adoptedEnd, raw))
 		if err != nil {
 			return fmt.Errorf("unreadable batch: %w", err)
@@ -198,7 +198,7 @@ func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, re
 		it := partlog.Of(b)
 		at = at.Advance(it)
 		d := BatchDigest{Base: it.Base, Last: partlog.LastOffset(b), Count: b.Count(), Length: it.Length, CRC: h.batch(it.Base, it.CRC),
-			OK: b.ChecksumOK(), Horizon: b.Attributes()&attrDeleteHorizon != 0, Fate: fate}
+			OK: b.ChecksumOK(), Horizon: b.Attributes()&attrDeleteHorizon != 0, TxnStatus: txnStatus}
 		if head.Start == 0 {
 			d.Hash = h.chain(at.Hash)
 		}

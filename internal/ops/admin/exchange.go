@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/adopt/exchange"
 )
 
-// The steps of an exchange. They concern the broker of the node that is asked.
+// The steps of a broker exchange. They concern the broker of the node that is asked.
 const (
 	ExchangeBegin  = "begin"
 	ExchangeFinish = "finish"
@@ -24,13 +24,13 @@ func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Answer, e
 	case ExchangeFinish:
 		return s.cfg.Exchange.Finish(ctx)
 	}
-	return exchange.Answer{}, fmt.Errorf("%w: ?step= is %s or %s", errBadOrder, ExchangeBegin, ExchangeFinish)
+	return exchange.Answer{}, fmt.Errorf("%w: ?step= is %s or %s", errBadRequest, ExchangeBegin, ExchangeFinish)
 }
 
 // ErrNoExchange is returned for a node whose release lacks the route.
 var ErrNoExchange = errors.New("the node is of a release without lockstep exchange: upgrade it first")
 
-// Exchange has the node look once, and take the step if it can.
+// Exchange has the node check once, and take the step if it can.
 func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Answer, error) {
 	a, err := askLong[exchange.Answer](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
 	if err != nil && strings.Contains(err.Error(), fmt.Sprint("HTTP ", http.StatusNotFound)) {

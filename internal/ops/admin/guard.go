@@ -39,10 +39,9 @@ func ReadToken(file string) (string, error) {
 	return token, nil
 }
 
-// guard checks every request. A change needs the token or a certificate, if one of them
-// is configured, and must not come from a web page. A port on loopback only answers
-// requests that name the machine itself. Otherwise a web page whose name resolves to
-// 127.0.0.1 (DNS rebinding) would have the same origin as the node.
+// guard checks every request. A change needs the token or a certificate, if one of them is configured, and must
+// not come from a web page. A port on loopback only serves requests that name the machine itself. Otherwise a
+// web page whose name resolves to 127.0.0.1 (DNS rebinding) would have the same origin as the node.
 func (s *Server) guard(next http.Handler) http.Handler {
 	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
 	local := isLocal(host)

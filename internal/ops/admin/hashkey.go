@@ -11,16 +11,16 @@ import (
 	"lockstep/fsm"
 )
 
-// Anyone may read hashes here. A plain hash or CRC would let them test guesses at a record. So each
-// is keyed with a secret of the catalog, and with its place, or it would show which records are equal.
-// While a node may have an older build, which has no key, the hashes are plain and so comparable.
+// Anyone may read hashes here. A plain hash or CRC would let them test guesses at a record. So each is keyed
+// with a secret of the catalog, and with its position, or it would show which records are equal. While a node
+// may run an older build, which has no key, the hashes stay plain so that they can be compared.
 
 // UnknownKey is the key id of a node that cannot tell yet whether its cluster has a key.
 const UnknownKey = "unknown"
 
 var errUnknownKey = errors.New("this node has not read the catalog yet, which has the key of the hashes: see lockstep status")
 
-// What a keyed hash is of.
+// The kinds of keyed hashes.
 const (
 	ofKey byte = iota
 	ofChain
@@ -41,7 +41,7 @@ func (s *Server) hashKey() (key hashKey, err error) {
 	return key, nil
 }
 
-// id tells keys apart. It is empty for plain hashes.
+// id identifies the key. It is empty for plain hashes.
 func (k hashKey) id() string {
 	if k == "" {
 		return ""
@@ -76,7 +76,7 @@ func (h *hasher) sum(what byte, offset int64, value uint64, data []byte) uint64 
 	return binary.BigEndian.Uint64(h.buf)
 }
 
-// chain shows the hash of a log.
+// chain returns the hash of a log as it is published.
 func (h *hasher) chain(plain uint64) string {
 	if h.mac == nil {
 		return hashText(plain)
@@ -84,7 +84,7 @@ func (h *hasher) chain(plain uint64) string {
 	return hashText(h.sum(ofChain, 0, plain, nil))
 }
 
-// batch shows the CRC of a batch.
+// batch returns the CRC of a batch as it is published.
 func (h *hasher) batch(base int64, crc uint32) uint32 {
 	if h.mac == nil {
 		return crc

@@ -14,14 +14,14 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// keysAnswer is the response to /keys. Both fields are empty if the keys agree.
-type keysAnswer struct {
+// keysResponse is the response to /keys. Both fields are empty if the keys agree.
+type keysResponse struct {
 	Difference *repair.KeyDifference `json:"difference,omitempty"`
 	Error      string                `json:"error,omitempty"`
 }
 
-// keys compares the last values of a partition's keys with those on another node's broker. The
-// header is sent at once, so that the client does not take the node for dead.
+// keys compares the last values of a partition's keys with those on another node's broker. The header is sent at
+// once, so that the client does not time out.
 func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	topic, topicErr := strconv.ParseUint(q.Get("topic_id"), 10, 64)
@@ -34,25 +34,25 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
 	_ = http.NewResponseController(w).Flush() // fails if the client is gone
-	var answer keysAnswer
+	var reply keysResponse
 	var err error
-	if answer.Difference, err = s.cfg.CompareKeys(r.Context(), fsm.TP{Topic: topic, Partition: int32(partition)}, node); err != nil {
-		answer.Error = err.Error()
+	if reply.Difference, err = s.cfg.CompareKeys(r.Context(), fsm.TP{Topic: topic, Partition: int32(partition)}, node); err != nil {
+		reply.Error = err.Error()
 	}
-	_ = json.NewEncoder(w).Encode(answer) // likewise
+	_ = json.NewEncoder(w).Encode(reply) // likewise
 }
 
 // CompareKeys returns how the last values of a partition's keys differ between the broker of the
 // node at addr and that of another node, nil if they do not.
 func (c *Client) CompareKeys(ctx context.Context, addr string, topic uint64, partition, node int32) (*repair.KeyDifference, error) {
 	q := url.Values{"topic_id": {fmt.Sprint(topic)}, "partition": {fmt.Sprint(partition)}, "node": {fmt.Sprint(node)}}
-	var answer keysAnswer
-	err := c.decode(ctx, &answer, http.MethodGet, addr, "/keys", q)
-	if err == nil && answer.Error != "" {
-		err = errors.New(answer.Error)
+	var reply keysResponse
+	err := c.decode(ctx, &reply, http.MethodGet, addr, "/keys", q)
+	if err == nil && reply.Error != "" {
+		err = errors.New(reply.Error)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("have %s compare the keys with node %d: %w", addr, node, err)
 	}
-	return answer.Difference, nil
+	return reply.Difference, nil
 }

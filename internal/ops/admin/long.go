@@ -14,20 +14,19 @@ import (
 	"time"
 )
 
-// longBeat is the interval of lines that say that the node still works.
+// longBeat is the interval of the keep-alive lines.
 const longBeat = 2 * time.Second
 
-// errCutShort is returned if a node's answer ends before its outcome.
+// errCutShort is returned if a node's response ends before its result.
 var errCutShort = errors.New("the outcome is not known")
 
-// longLine is one line of the answer to an order that takes long. It is empty until the result or the
-// error is known.
+// longLine is one line of the response to a slow request. It is empty until the result or the error is known.
 type longLine[T any] struct {
 	Result *T     `json:"result,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
 
-// handleLong answers with an empty line from time to time, and last with the outcome.
+// handleLong responds with keep-alive lines, and last with the result.
 func handleLong[T any](do func(context.Context, url.Values) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/x-ndjson")
@@ -58,7 +57,7 @@ func handleLong[T any](do func(context.Context, url.Values) (T, error)) http.Han
 	}
 }
 
-// askLong reads such an answer. The node's own error is returned as it is.
+// askLong reads such a response. The node's own error is returned as it is.
 func askLong[T any](ctx context.Context, c *Client, addr, path string, q url.Values) (*T, error) {
 	resp, err := c.do(ctx, http.MethodPost, addr, path, q)
 	if err != nil {
@@ -66,7 +65,7 @@ func askLong[T any](ctx context.Context, c *Client, addr, path string, q url.Val
 	}
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, maxAnswer)
+	lines.Buffer(nil, maxResponse)
 	for lines.Scan() {
 		var l longLine[T]
 		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {

@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// orderLoss accepts the loss of a partition's offsets from ?from= to below ?to=.
-func (s *Server) orderLoss(ctx context.Context, q url.Values) ([]string, error) {
+// acceptLoss accepts the loss of a partition's offsets [from, to).
+func (s *Server) acceptLoss(ctx context.Context, q url.Values) ([]string, error) {
 	partition, err1 := number(q, "partition", 32)
 	from, err2 := number(q, "from", 64)
 	to, err3 := number(q, "to", 64)
@@ -20,16 +20,16 @@ func (s *Server) orderLoss(ctx context.Context, q url.Values) ([]string, error) 
 	return nil, s.cluster.AcceptLoss(ctx, q.Get("topic"), int32(partition), from, to)
 }
 
-// LastReplicas returns the partitions of which the node at addr has what is left.
+// LastReplicas returns the partitions whose last, incomplete replica is at the node at addr.
 func (c *Client) LastReplicas(ctx context.Context, addr string) (all []monitor.LastReplica, err error) {
 	_, err = c.askFor(ctx, &all, addr, "for the partitions without a complete replica", "/loss", nil)
 	return all, err
 }
 
-// AcceptLoss gives up the offsets of a partition from from to below to.
+// AcceptLoss gives up the offsets [from, to) of a partition.
 func (c *Client) AcceptLoss(ctx context.Context, addr, topic string, partition int32, from, to int64) error {
 	q := digestQuery(topic, partition)
 	q.Set("from", strconv.FormatInt(from, 10))
 	q.Set("to", strconv.FormatInt(to, 10))
-	return c.order(ctx, addr, "/loss", q)
+	return c.post(ctx, addr, "/loss", q)
 }

@@ -15,36 +15,36 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-// Orders for members. Any node accepts them.
+// The actions of a request to /members. Any node accepts them.
 const (
-	OrderAdd     = "add"
-	OrderRemove  = "remove"
-	OrderReplace = "replace"
-	OrderExcuse  = "excuse"
-	OrderDrain   = "drain"
-	OrderUndrain = "undrain"
-	// OrderAddWitness is no parameter of OrderAdd, which an older node would ignore.
-	OrderAddWitness = "add-witness"
+	MemberAdd     = "add"
+	MemberRemove  = "remove"
+	MemberReplace = "replace"
+	MemberExcuse  = "excuse"
+	MemberDrain   = "drain"
+	MemberUndrain = "undrain"
+	// MemberAddWitness is its own action, because an older node would ignore a parameter of MemberAdd.
+	MemberAddWitness = "add-witness"
 )
 
-// errBadOrder is returned when an order's parameters are wrong.
-var errBadOrder = errors.New("bad order")
+// errBadRequest is returned when a request's parameters are wrong.
+var errBadRequest = errors.New("bad request")
 
-// orderTaken is the answer to an accepted order.
-type orderTaken struct {
-	Ordered  bool     `json:"ordered"`
+// acceptedResponse is the response to an accepted request.
+type acceptedResponse struct {
+	Accepted bool     `json:"ordered"`
 	Warnings []string `json:"warnings,omitempty"` // for the operator
 }
 
-func handleOrder(do func(context.Context, url.Values) (warnings []string, err error)) http.HandlerFunc {
+func handleChange(do func(context.Context, url.Values) (warnings []string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch warnings, err := do(r.Context(), r.URL.Query()); {
-		case errors.Is(err, errBadOrder):
+		case errors.Is(err, errBadRequest):
 			writeError(w, http.StatusBadRequest, err)
 		case err != nil:
 			writeError(w, http.StatusConflict, err)
 		default:
-			writeJSON(w, http.StatusOK, orderTaken{true, warnings})
+			writeJSON(w, http.StatusOK, acceptedResponse{true, warnings})
 		}
 	}
 }
@@ -52,38 +52,38 @@ func handleOrder(do func(context.Context, url.Values) (warnings []string, err er
 func number(q url.Values, name string, bits int) (int64, error) {
 	n, err := strconv.ParseInt(q.Get(name), 10, bits)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("%w: ?%s=%q is not a number", errBadOrder, name, q.Get(name))
+		return 0, fmt.Errorf("%w: ?%s=%q is not a number", errBadRequest, name, q.Get(name))
 	}
 	return n, nil
 }
 
-func (s *Server) orderMember(ctx context.Context, q url.Values) ([]string, error) {
+func (s *Server) changeMember(ctx context.Context, q url.Values) ([]string, error) {
 	id, err := number(q, "node", 32)
 	if err != nil {
 		return nil, err
 	}
 	s.cfg.Logger.Info("membership command", "order", q.Get("order"), "node", id)
 	switch q.Get("order") {
-	case OrderAdd:
+	case MemberAdd:
 		return nil, s.cluster.AddNode(ctx, int32(id), q.Get("address"))
-	case OrderAddWitness:
+	case MemberAddWitness:
 		return nil, s.cluster.AddWitness(ctx, int32(id), q.Get("address"))
-	case OrderExcuse:
+	case MemberExcuse:
 		return s.cluster.Excuse(ctx, int32(id))
-	case OrderDrain:
+	case MemberDrain:
 		return s.cluster.Drain(ctx, int32(id), true)
-	case OrderUndrain:
+	case MemberUndrain:
 		return s.cluster.Drain(ctx, int32(id), false)
-	case OrderRemove:
+	case MemberRemove:
 		return s.cluster.RemoveNode(ctx, int32(id), false)
-	case OrderReplace:
+	case MemberReplace:
 		return s.cluster.RemoveNode(ctx, int32(id), true)
 	}
-	return nil, fmt.Errorf("%w: ?order= is %s, %s, %s, %s, %s, %s or %s", errBadOrder,
-		OrderAdd, OrderAddWitness, OrderDrain, OrderUndrain, OrderExcuse, OrderRemove, OrderReplace)
+	return nil, fmt.Errorf("%w: ?order= is %s, %s, %s, %s, %s, %s or %s", errBadRequest,
+		MemberAdd, MemberAddWitness, MemberDrain, MemberUndrain, MemberExcuse, MemberRemove, MemberReplace)
 }
 
-func (s *Server) orderTransfer(ctx context.Context, q url.Values) ([]string, error) {
+func (s *Server) transfer(ctx context.Context, q url.Values) ([]string, error) {
 	group, err := number(q, "group", 32)
 	if err != nil {
 		return nil, err
@@ -95,11 +95,11 @@ func (s *Server) orderTransfer(ctx context.Context, q url.Values) ([]string, err
 	return nil, s.cluster.Transfer(ctx, uint32(group), int32(to))
 }
 
-// orderLogLevel changes this node's log level until the node ends.
-func (s *Server) orderLogLevel(_ context.Context, q url.Values) ([]string, error) {
+// setLogLevel changes this node's log level until the node ends.
+func (s *Server) setLogLevel(_ context.Context, q url.Values) ([]string, error) {
 	level := hclog.LevelFromString(q.Get("level"))
 	if level == hclog.NoLevel {
-		return nil, fmt.Errorf("%w: ?level= is trace, debug, info, warn or error", errBadOrder)
+		return nil, fmt.Errorf("%w: ?level= is trace, debug, info, warn or error", errBadRequest)
 	}
 	s.cfg.Logger.Info("log level changes", "level", level.String())
 	s.cfg.Logger.SetLevel(level)
@@ -112,28 +112,28 @@ func (c *Client) Members(ctx context.Context, addr string) (ms []status.Member, 
 	return ms, raw, err
 }
 
-// OrderMember gives an order for a node. address is for OrderAdd and OrderAddWitness. It
-// returns the node's warnings.
-func (c *Client) OrderMember(ctx context.Context, addr, order string, node int32, address string) (warnings []string, err error) {
-	return c.orderWithWarnings(ctx, addr, "/members", url.Values{"order": {order}, "node": {strconv.Itoa(int(node))}, "address": {address}})
+// ChangeMember requests an action for a node. address is for MemberAdd and MemberAddWitness. It returns the
+// node's warnings.
+func (c *Client) ChangeMember(ctx context.Context, addr, action string, node int32, address string) (warnings []string, err error) {
+	return c.postWithWarnings(ctx, addr, "/members", url.Values{"order": {action}, "node": {strconv.Itoa(int(node))}, "address": {address}})
 }
 
-// Transfer hands a group's leadership to a node, 0 for the best follower.
+// Transfer hands a Raft group's leadership to a node, 0 for the best follower.
 func (c *Client) Transfer(ctx context.Context, addr string, group uint32, to int32) error {
-	return c.order(ctx, addr, "/transfer", url.Values{"group": {strconv.Itoa(int(group))}, "to": {strconv.Itoa(int(to))}})
+	return c.post(ctx, addr, "/transfer", url.Values{"group": {strconv.Itoa(int(group))}, "to": {strconv.Itoa(int(to))}})
 }
 
 // LogLevel changes a node's log level.
 func (c *Client) LogLevel(ctx context.Context, addr, level string) error {
-	return c.order(ctx, addr, "/log-level", url.Values{"level": {level}})
+	return c.post(ctx, addr, "/log-level", url.Values{"level": {level}})
 }
 
-func (c *Client) order(ctx context.Context, addr, path string, q url.Values) error {
-	_, err := c.orderWithWarnings(ctx, addr, path, q)
+func (c *Client) post(ctx context.Context, addr, path string, q url.Values) error {
+	_, err := c.postWithWarnings(ctx, addr, path, q)
 	return err
 }
 
-func (c *Client) orderWithWarnings(ctx context.Context, addr, path string, q url.Values) ([]string, error) {
+func (c *Client) postWithWarnings(ctx context.Context, addr, path string, q url.Values) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+askTimeout/2)
 	defer cancel()
 	resp, err := c.do(ctx, http.MethodPost, addr, path, q)
@@ -141,8 +141,8 @@ func (c *Client) orderWithWarnings(ctx context.Context, addr, path string, q url
 		return nil, fmt.Errorf("send the command to %s: %w", addr, err)
 	}
 	defer resp.Body.Close()
-	var taken orderTaken
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&taken); err != nil {
+	var taken acceptedResponse
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&taken); err != nil {
 		return nil, fmt.Errorf("%s accepted the command, but its response cannot be read: %w", addr, err)
 	}
 	return taken.Warnings, nil

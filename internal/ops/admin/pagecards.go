@@ -16,7 +16,7 @@ func (p *page) nodesCard() g.Node {
 			return g.Group{g.Text(nodeLabel(n.ID)), g.If(n.Rack != "", g.Group{g.Text(" "), span("sub", "rack "+n.Rack)})}
 		}},
 		{"State", "", func(n pageNode) g.Node {
-			return g.Group{n.State.html(), span("sub nowrap", n.Heard), span("sub wide", n.Problem)}
+			return g.Group{n.State.html(), span("sub nowrap", n.LastSeen), span("sub wide", n.Problem)}
 		}},
 		{"Broker", "broker", func(n pageNode) g.Node { return g.Group{n.Broker.html(), span("sub", n.BrokerNote)} }},
 		{"Addresses", "addresses", pageNode.addresses},
@@ -24,7 +24,7 @@ func (p *page) nodesCard() g.Node {
 			return g.Group{g.Text(n.Version), h.Span(h.Class("sub"), g.Text("incarnation "), span("mono", n.Incarnation))}
 		}},
 		{"Leads", "num", func(n pageNode) g.Node { return g.Textf("%d", n.Leads) }},
-		{"Raft log on disk", "num", func(n pageNode) g.Node { return g.Group{g.Text(n.Disk), span("sub", n.Held)} }},
+		{"Raft log on disk", "num", func(n pageNode) g.Node { return g.Group{g.Text(n.Disk), span("sub", n.Retained)} }},
 	})
 }
 
@@ -110,14 +110,14 @@ func (p *page) changesCard() g.Node {
 	})
 }
 
-func (p *page) troubledCard() g.Node {
-	c := card{id: "troubled", title: "Partitions in trouble", empty: "None is quarantined, frozen, being rebuilt, or refused by a broker.",
+func (p *page) offlineCard() g.Node {
+	c := card{id: "offline", title: "Offline replicas", empty: "None is quarantined, frozen, being rebuilt, or refused by a broker.",
 		caption: "Partitions that a node's broker cannot serve now, except copies in progress, and topics that are being rebuilt"}
-	return table(c, p.Troubled, []column[pageTrouble]{
-		{"Partition", "", func(t pageTrouble) g.Node { return g.Text(t.Name) }},
-		{"Node", "nowrap", func(t pageTrouble) g.Node { return g.Text(nodeLabel(t.Node)) }},
-		{"State", "", func(t pageTrouble) g.Node { return t.State.html() }},
-		{"Since", "num nowrap", func(t pageTrouble) g.Node { return g.Text(t.Since) }},
-		{"Why", "wide", func(t pageTrouble) g.Node { return g.Text(t.Why) }},
-	}, leftOut(p.MoreTroubled, "more"))
+	return table(c, p.Offline, []column[pageOffline]{
+		{"Partition", "", func(t pageOffline) g.Node { return g.Text(t.Name) }},
+		{"Node", "nowrap", func(t pageOffline) g.Node { return g.Text(nodeLabel(t.Node)) }},
+		{"State", "", func(t pageOffline) g.Node { return t.State.html() }},
+		{"Since", "num nowrap", func(t pageOffline) g.Node { return g.Text(t.Since) }},
+		{"Why", "wide", func(t pageOffline) g.Node { return g.Text(t.Why) }},
+	}, leftOut(p.MoreOffline, "more"))
 }

@@ -24,7 +24,7 @@ func (p *page) document() g.Node {
 			h.Div(h.Class("wrap"),
 				p.top(),
 				h.Main(p.verdictBox(), p.summary(),
-					p.nodesCard(), p.copiesCard(), p.groupsCard(), p.sharesCard(), p.changesCard(), p.troubledCard()),
+					p.nodesCard(), p.copiesCard(), p.groupsCard(), p.sharesCard(), p.changesCard(), p.offlineCard()),
 				h.Footer(h.Span(g.Text("Updates itself every 2 s; without JavaScript every 5 s.")),
 					link("status", "status (JSON)"), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics"))),
 			h.Script(g.Raw(pageJS)))))

@@ -20,7 +20,7 @@ import (
 const (
 	maxPageProblems = 12
 	maxPageGroups   = 64
-	maxPageTroubled = 50
+	maxPageOffline  = 50
 )
 
 // page is the content of the status page, formatted for display.
@@ -36,14 +36,14 @@ type page struct {
 	MoreProblems int
 	Tiles        []tile
 
-	Nodes        []pageNode
-	Groups       []pageGroup
-	MoreGroups   int
-	Copies       []pageCopy
-	Troubled     []pageTrouble
-	MoreTroubled int
-	Changes      []pageChange
-	Shares       status.ShareGroups
+	Nodes       []pageNode
+	Groups      []pageGroup
+	MoreGroups  int
+	Copies      []pageCopy
+	Offline     []pageOffline
+	MoreOffline int
+	Changes     []pageChange
+	Shares      status.ShareGroups
 }
 
 // chip is a state shown as a colour, a sign and a word.
@@ -58,16 +58,16 @@ func plain(text string) chip { return chip{"plain", "○", text} }
 type tile struct{ Tone, Name, Value, Note string }
 
 type pageNode struct {
-	ID                   int32
-	Rack, Heard, Problem string
-	State, Broker        chip
-	BrokerNote           string
-	Kafka                []string
-	Raft, Admin          string
-	Linked               bool // no other node has the same address
-	Version, Incarnation string
-	Leads                int
-	Disk, Held           string
+	ID                      int32
+	Rack, LastSeen, Problem string
+	State, Broker           chip
+	BrokerNote              string
+	Kafka                   []string
+	Raft, Admin             string
+	Linked                  bool // no other node has the same address
+	Version, Incarnation    string
+	Leads                   int
+	Disk, Retained          string
 }
 
 type pageGroup struct {
@@ -92,7 +92,7 @@ type pageCopy struct {
 	From, Left, Bytes       string
 }
 
-type pageTrouble struct {
+type pageOffline struct {
 	Name       string
 	Node       int32
 	State      chip
@@ -118,8 +118,7 @@ func newPage(st status.Cluster, now time.Time) *page {
 	for _, g := range st.Groups {
 		leads[g.Leader]++
 	}
-	// If several nodes have the same loopback address, it leads to none of them for most
-	// readers.
+	// If several nodes have the same loopback address, it leads to none of them for most readers.
 	at := make(map[string]int)
 	for i := range st.Nodes {
 		at[st.Nodes[i].Admin]++
@@ -139,7 +138,7 @@ func newPage(st status.Cluster, now time.Time) *page {
 	for i := range groups {
 		p.Groups = append(p.Groups, newPageGroup(&groups[i], st.Nodes))
 	}
-	p.addTrouble(&st, now)
+	p.addOffline(&st, now)
 	for _, l := range st.LeaderChanges {
 		move := fmt.Sprintf("node %d → node %d", l.From, l.To)
 		switch l.From {
@@ -160,7 +159,7 @@ func atMost[T any](all []T, limit int) (shown []T, more int) {
 	return all[:n], len(all) - n
 }
 
-// judge sets the verdict and the tiles.
+// judge sets the overall state and the tiles.
 func (p *page) judge(st *status.Cluster) {
 	t := st.Tolerance()
 	up, led := t.Up, 0
@@ -173,7 +172,10 @@ func (p *page) judge(st *status.Cluster) {
 			lag = max(lag, m.Lag)
 		}
 	}
-	p.Tolerance = fmt.Sprintf("%d of %d nodes are up; the cluster survives the loss of %d more", up, len(st.Nodes), max(t.Spare, 0))
+	p.Tolerance = fmt.Sprintf("%d of %d nodes are up; the cluster survives the loss of %d more", up, len(st.Nodes), t.Spare)
+	if t.Spare <= 0 {
+		p.Tolerance = fmt.Sprintf("%d of %d nodes are up; one more failure can stop writes", up, len(st.Nodes))
+	}
 	switch {
 	case st.Healthy && len(p.Copies) > 0:
 		p.Verdict = warn("Catching up")
@@ -209,7 +211,7 @@ func (p *page) judge(st *status.Cluster) {
 		{tone(up == len(st.Nodes), "warn"), "Nodes up", fmt.Sprintf("%d/%d", up, len(st.Nodes)), ""},
 		{tone(led == len(st.Groups), "bad"), "Raft groups with a leader", fmt.Sprintf("%d/%d", led, len(st.Groups)), ""},
 		{tone(st.NotReady == 0, "bad"), "Partitions not ready", count(st.NotReady), "of " + plural(st.Topics, "topic")},
-		{tone(len(p.Troubled) == 0, "warn"), "Copies in trouble", count(len(p.Troubled) + p.MoreTroubled), "copies"},
+		{tone(len(p.Offline) == 0, "warn"), "Offline replicas", count(len(p.Offline) + p.MoreOffline), "replicas"},
 		{tone(copying == 0, "warn"), "Still to be copied", count(copying), "copies"},
 		{"", "Largest lag", count(lag), "entries"},
 		backupTile(st.Backup),
@@ -252,11 +254,11 @@ func newPageNode(n *status.Node, leads int, asked bool) pageNode {
 	}
 	switch {
 	case asked:
-		out.Heard = "this node"
+		out.LastSeen = "this node"
 	case n.Silent < 0:
-		out.Heard = "never seen"
+		out.LastSeen = "never seen"
 	case !n.Alive:
-		out.Heard = "silent for " + shortSpan(n.Silent)
+		out.LastSeen = "silent for " + shortSpan(n.Silent)
 	}
 	switch n.Broker.State {
 	case "up":
@@ -282,7 +284,7 @@ func newPageNode(n *status.Node, leads int, asked bool) pageNode {
 	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
 		out.Disk = progress.Bytes(r.Log.Disk)
-		out.Held = progress.Bytes(r.Log.Held) + " of " + progress.Bytes(r.Log.Limit) + " held"
+		out.Retained = progress.Bytes(r.Log.Held) + " of " + progress.Bytes(r.Log.Limit) + " retained"
 	}
 	return out
 }
@@ -359,10 +361,9 @@ func (p *page) addCopies(n *status.Node) {
 	}
 }
 
-// addTrouble lists the partitions that clients cannot use on a node. Copies in progress
-// have their own list, if the node reports them.
-func (p *page) addTrouble(st *status.Cluster, now time.Time) {
-	var all []pageTrouble
+// addOffline lists the offline replicas. Copies in progress have their own list, if the node reports them.
+func (p *page) addOffline(st *status.Cluster, now time.Time) {
+	var all []pageOffline
 	copying := make(map[int32]bool)
 	for i := range p.Copies {
 		copying[p.Copies[i].Node] = true
@@ -373,7 +374,7 @@ func (p *page) addTrouble(st *status.Cluster, now time.Time) {
 			if r.Stage == monitor.StageFrozen {
 				state = bad("rebuild: " + status.StageWords(r))
 			}
-			all = append(all, pageTrouble{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Reason})
+			all = append(all, pageOffline{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Reason})
 		}
 	}
 	for _, g := range st.Groups {
@@ -387,12 +388,12 @@ func (p *page) addTrouble(st *status.Cluster, now time.Time) {
 				if apply.State(t.State) == apply.StateQuarantined {
 					state = bad(t.State)
 				}
-				all = append(all, pageTrouble{Name: partitionName(t.Topic, t.Partition), Node: m.Node, State: state, Since: ago(now.Sub(t.Since)), Why: t.Reason})
+				all = append(all, pageOffline{Name: partitionName(t.Topic, t.Partition), Node: m.Node, State: state, Since: ago(now.Sub(t.Since)), Why: t.Reason})
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b pageTrouble) int {
+	slices.SortStableFunc(all, func(a, b pageOffline) int {
 		return cmp.Or(cmp.Compare(a.State.Tone, b.State.Tone), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
 	})
-	p.Troubled, p.MoreTroubled = atMost(all, maxPageTroubled)
+	p.Offline, p.MoreOffline = atMost(all, maxPageOffline)
 }

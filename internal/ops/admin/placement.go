@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/cluster/controller"
 )
 
-// orderPlacement moves a group to a set of nodes.
-func (s *Server) orderPlacement(ctx context.Context, q url.Values) ([]string, error) {
+// placeGroup moves a Raft group to a set of nodes.
+func (s *Server) placeGroup(ctx context.Context, q url.Values) ([]string, error) {
 	group, err := number(q, "group", 32)
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (s *Server) orderPlacement(ctx context.Context, q url.Values) ([]string, er
 	for part := range strings.SplitSeq(q.Get("nodes"), ",") {
 		id, err := nodeID(part)
 		if err != nil {
-			return nil, fmt.Errorf("%w: ?nodes=%q is not a list of nodes", errBadOrder, q.Get("nodes"))
+			return nil, fmt.Errorf("%w: ?nodes=%q is not a list of nodes", errBadRequest, q.Get("nodes"))
 		}
 		nodes = append(nodes, id)
 	}
@@ -32,19 +32,19 @@ func (s *Server) orderPlacement(ctx context.Context, q url.Values) ([]string, er
 	return nil, s.cluster.PlaceGroup(ctx, uint32(group), nodes, uint64(since))
 }
 
-// Placement returns which nodes hold each group, and which would after a rebalance.
+// Placement returns which nodes hold each Raft group, and which would after a rebalance.
 func (c *Client) Placement(ctx context.Context, addr string) (p controller.PlacementReport, raw []byte, err error) {
 	raw, err = c.askFor(ctx, &p, addr, "for the placement", "/placement", nil)
 	return p, raw, err
 }
 
-// PlaceGroup moves a group to a set of nodes. since is the version of the placement that
-// the caller has seen.
+// PlaceGroup moves a Raft group to a set of nodes. since is the version of the placement that the caller has
+// seen.
 func (c *Client) PlaceGroup(ctx context.Context, addr string, group uint32, nodes []int32, since uint64) error {
 	var ids []string
 	for _, id := range nodes {
 		ids = append(ids, strconv.Itoa(int(id)))
 	}
-	return c.order(ctx, addr, "/placement", url.Values{"group": {strconv.Itoa(int(group))}, "nodes": {strings.Join(ids, ",")},
+	return c.post(ctx, addr, "/placement", url.Values{"group": {strconv.Itoa(int(group))}, "nodes": {strings.Join(ids, ",")},
 		"since": {strconv.FormatUint(since, 10)}})
 }

@@ -31,9 +31,9 @@ var (
 	ErrRefusedCertificate = errors.New("the node refuses the certificate: --admin-cert must be valid, and signed by a CA in the node's admin.tls.ca_file")
 )
 
-// ClientTLS returns the TLS configuration for a client of admin ports. ca names the
-// authorities of the nodes' certificates; empty means those of the system. cert and key
-// name the client's own certificate and may be empty.
+// ClientTLS returns the TLS configuration for a client of admin ports. ca names the CAs of the nodes'
+// certificates; empty means those of the system. cert and key name the client's own certificate and may be
+// empty.
 func ClientTLS(ca, cert, key string) (*tls.Config, error) {
 	if (cert == "") != (key == "") {
 		return nil, errors.New("certificate for the admin port: one of --admin-cert and --admin-key (LOCKSTEP_ADMIN_CERT, LOCKSTEP_ADMIN_KEY) without the other; pass both")
@@ -52,8 +52,8 @@ func ClientTLS(ca, cert, key string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate for the admin port: %s with key %s: %w", cert, key, err)
 	}
-	// Go would send a certificate only if the node names its authority. Sending it always
-	// lets the node report that it refuses it.
+	// Go would send a certificate only if the node names its CA. Sending it always lets the node report that it
+	// refuses it.
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	return c, nil
 }
@@ -107,12 +107,12 @@ func hasCertificate(r *http.Request) bool {
 }
 
 const (
-	complaintEvery = 30 * time.Second // for the same host and remedy
-	maxComplaints  = 256              // that are remembered
+	repeatErrorEvery = 30 * time.Second // for the same host and remedy
+	maxLoggedErrors  = 256              // that are remembered
 )
 
-// complaints receives the errors that net/http logs about connections.
-type complaints struct {
+// errorLog receives the errors that net/http logs about connections.
+type errorLog struct {
 	log hclog.Logger
 
 	mu   sync.Mutex
@@ -122,7 +122,7 @@ type complaints struct {
 const handshakeFailed = "http: TLS handshake error from "
 
 // Write implements io.Writer, for a log.Logger.
-func (c *complaints) Write(b []byte) (int, error) {
+func (c *errorLog) Write(b []byte) (int, error) {
 	line := strings.TrimSpace(string(b))
 	rest, ok := strings.CutPrefix(line, handshakeFailed)
 	if !ok {
@@ -137,8 +137,7 @@ func (c *complaints) Write(b []byte) (int, error) {
 	if err != nil {
 		host = remote
 	}
-	// The reason may contain a port or text from the client, so it cannot identify the
-	// complaint.
+	// The reason may contain a port or text from the client, so it cannot identify the error.
 	if next := remedy(reason); c.first(host + " " + next) {
 		c.log.Warn("refused a connection to the admin port", "remote", remote, "error", reason, "next", next)
 	}
@@ -152,16 +151,16 @@ func remedy(reason string) string {
 	return "check the CA that the client trusts and, with admin.tls.ca_file, the client's certificate"
 }
 
-func (c *complaints) first(complaint string) bool {
+func (c *errorLog) first(key string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if at, ok := c.seen[complaint]; ok && now.Sub(at) < complaintEvery {
+	if at, ok := c.seen[key]; ok && now.Sub(at) < repeatErrorEvery {
 		return false
 	}
-	if c.seen == nil || len(c.seen) >= maxComplaints {
+	if c.seen == nil || len(c.seen) >= maxLoggedErrors {
 		c.seen = make(map[string]time.Time)
 	}
-	c.seen[complaint] = now
+	c.seen[key] = now
 	return true
 }

@@ -113,7 +113,7 @@ func (l *logged) has(part string) bool {
 	return strings.Contains(l.b.String(), part)
 }
 
-// openTLS opens a server whose /livez answers 200 without a node behind it.
+// openTLS opens a server whose /livez returns 200 without a node behind it.
 func openTLS(t *testing.T, nodes, clients *testCA, cfg Config) (addr string, log *logged) {
 	t.Helper()
 	certFile, keyFile := nodes.issue("node", x509.ExtKeyUsageServerAuth, time.Hour)
@@ -218,8 +218,7 @@ func TestCertificateOrTokenChanges(t *testing.T) {
 	}
 }
 
-// Who speaks the wrong one of the two is told which is right, and so is who trusts
-// another authority.
+// A client that confuses HTTP and HTTPS, or trusts another CA, gets an error that says what to do.
 func TestPlainAndTLSAdminPorts(t *testing.T) {
 	nodes, strangers := newTestCA(t), newTestCA(t)
 	addr, log := openTLS(t, nodes, nil, Config{Token: "0123456789abcdef"})
@@ -306,7 +305,7 @@ func TestInvalidClientFiles(t *testing.T) {
 // The log of a port that is asked wrongly again and again stays small.
 func TestComplaintsAreBounded(t *testing.T) {
 	log := &logged{}
-	c := &complaints{log: hclog.New(&hclog.LoggerOptions{Output: log})}
+	c := &errorLog{log: hclog.New(&hclog.LoggerOptions{Output: log})}
 	for i := range 1000 {
 		fmt.Fprintf(c, "%s127.0.0.1:%d: remote error: tls: bad certificate\n", handshakeFailed, i)
 		fmt.Fprintf(c, "%s127.0.0.1:%d: EOF\n", handshakeFailed, i)
@@ -317,13 +316,13 @@ func TestComplaintsAreBounded(t *testing.T) {
 	if n := strings.Count(log.b.String(), "refused a connection"); n != 1 {
 		t.Errorf("%d lines of one host", n)
 	}
-	for i := range 2 * maxComplaints {
+	for i := range 2 * maxLoggedErrors {
 		fmt.Fprintf(c, "%s127.0.%d.%d:1: reason\n", handshakeFailed, i/256, i%256)
 	}
-	if n := strings.Count(log.b.String(), "refused a connection"); n < 2*maxComplaints {
-		t.Errorf("%d lines of %d hosts", n, 2*maxComplaints)
+	if n := strings.Count(log.b.String(), "refused a connection"); n < 2*maxLoggedErrors {
+		t.Errorf("%d lines of %d hosts", n, 2*maxLoggedErrors)
 	}
-	if len(c.seen) > maxComplaints {
+	if len(c.seen) > maxLoggedErrors {
 		t.Errorf("%d hosts are remembered", len(c.seen))
 	}
 	fmt.Fprintln(c, "http: panic serving 127.0.0.1:1: boom")

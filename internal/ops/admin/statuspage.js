@@ -1,10 +1,10 @@
 "use strict";
-// Asks for the page again and again, and puts in what has changed. The node
-// makes all of the text, escaped; nothing here builds markup from data.
+// Polls the page and replaces what has changed. The node makes all of the text,
+// escaped; nothing here builds markup from data.
 (() => {
   const every = 2000, patience = 5000;
   const banner = document.getElementById("stale");
-  let answered = Date.now(), title = document.title, why = "", timer = 0, busy = false;
+  let responded = Date.now(), title = document.title, why = "", timer = 0, busy = false;
 
   const span = (ms) => {
     const s = Math.max(0, Math.round(ms / 1000));
@@ -16,13 +16,13 @@
   const tell = () => {
     document.body.classList.toggle("is-stale", why !== "");
     banner.hidden = why === "";
-    const text = why && why + " What you see is " + span(Date.now() - answered) + " old.";
+    const text = why && why + " What you see is " + span(Date.now() - responded) + " old.";
     if (banner.textContent !== text) banner.textContent = text;
     const shown = why ? "No response · " + title : title;
     if (document.title !== shown) document.title = shown;
   };
 
-  // Where the keyboard is, and how far a table is scrolled, outlives the change.
+  // Keep the keyboard focus and the scroll position of tables.
   const put = (fresh) => {
     for (const part of fresh.querySelectorAll("[data-part]")) {
       const old = document.getElementById(part.id);
@@ -54,7 +54,7 @@
       // After an upgrade of the node, its page needs its own style and script.
       if (fresh.body.dataset.build !== document.body.dataset.build) return location.reload();
       put(fresh);
-      answered = Date.now();
+      responded = Date.now();
       why = "";
     } catch (err) {
       why = err.message.startsWith("HTTP ")

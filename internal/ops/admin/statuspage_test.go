@@ -18,8 +18,8 @@ import (
 
 var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// troubledStatus has one of everything that the page can show.
-func troubledStatus() status.Cluster {
+// offlineStatus has one of everything that the page can show.
+func offlineStatus() status.Cluster {
 	return status.Cluster{
 		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
 		Backup: &status.Backup{Uploader: 1, Age: 90},
@@ -70,12 +70,12 @@ func visible(body string) string {
 }
 
 func TestStatusPageShowsEachState(t *testing.T) {
-	text := visible(rendered(t, troubledStatus()))
+	text := visible(rendered(t, offlineStatus()))
 	for _, want := range []string{
 		"prod", "as node 1 sees it", "No majority", "node 3 is unreachable", // the verdict
 		"● up this node", "▲ stopping", "✕ down silent for 1 min", "▲ suspect silent for 2.0 s", // nodes
 		"rack east", "kafka kafka-1:9092", "incarnation 01234567", "✕ down connection refused", // addresses, brokers
-		"3.0 GiB 5.0 MiB of 4.0 GiB held",                                                                                                   // disk
+		"3.0 GiB 5.0 MiB of 4.0 GiB retained",                                                                                               // disk
 		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
 		"42.5 % · 3.0 MiB/s · about 1 min left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
 		"pay/2 node 1 ✕ quarantined 1 h ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
@@ -90,7 +90,7 @@ func TestStatusPageShowsEachState(t *testing.T) {
 }
 
 func TestStatusPageSaysThatThereIsNoBackup(t *testing.T) {
-	st := troubledStatus()
+	st := offlineStatus()
 	with := visible(rendered(t, st))
 	st.Backup = nil
 	if without := visible(rendered(t, st)); !strings.Contains(without, "Backup none") || strings.Contains(with, "Backup none") {
@@ -116,11 +116,11 @@ func TestStatusPageVerdicts(t *testing.T) {
 			s.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
 			s.Groups[0].Members = []status.Replica{{Node: 2, Troubled: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
 		}, "▲ Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more; clients are served, and not every broker has everything yet"},
-		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; the cluster survives the loss of 0 more"},
+		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; one more failure can stop writes"},
 		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
 		{"no leader", func(s *status.Cluster) { s.Groups[0].Leader, s.Healthy = 0, false }, "✕ Not everything can be used"},
 		{"partitions", func(s *status.Cluster) { s.NotReady, s.Healthy = 1, false }, "✕ Not everything can be used"},
-		{"placed on two", func(s *status.Cluster) { s.Groups[0].Placed = []int32{1, 2} }, "survives the loss of 0 more"},
+		{"placed on two", func(s *status.Cluster) { s.Groups[0].Placed = []int32{1, 2} }, "one more failure can stop writes"},
 		{"one group lost", func(s *status.Cluster) {
 			s.Groups = append(s.Groups, status.Group{Group: 1, Placed: []int32{3}})
 			s.Nodes[2].Alive, s.Healthy = false, false
@@ -134,7 +134,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 		if !strings.Contains(text, tt.want) {
 			t.Errorf("%s: the page does not say %q:\n%s", tt.name, tt.want, text)
 		}
-		if strings.Contains(text, "Copies in trouble 1") {
+		if strings.Contains(text, "Offline replicas 1") {
 			t.Errorf("%s: a copy under way is told of twice:\n%s", tt.name, text)
 		}
 	}
@@ -142,7 +142,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 
 // An address that several nodes have is no link: it leads to one of them only.
 func TestStatusPageLinks(t *testing.T) {
-	st := troubledStatus()
+	st := offlineStatus()
 	const link = `<a id="admin-1" href="http://node-1:7501/">node-1:7501</a>`
 	if body := rendered(t, st); !strings.Contains(body, link) {
 		t.Error("the only node at an address is not linked")
@@ -165,7 +165,7 @@ func TestStatusPageLinks(t *testing.T) {
 // What nodes and clients choose is text, wherever it stands.
 func TestStatusPageEscapes(t *testing.T) {
 	const evil = `"'><script>alert(1)</script><img src=x onerror=alert(2)>`
-	st := troubledStatus()
+	st := offlineStatus()
 	st.ClusterID, st.Problems = evil, []string{evil}
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
@@ -203,7 +203,7 @@ func TestStatusPageEscapes(t *testing.T) {
 
 // The page is bounded, however much is wrong.
 func TestStatusPageIsBounded(t *testing.T) {
-	st := troubledStatus()
+	st := offlineStatus()
 	for range 2000 {
 		st.Problems = append(st.Problems, "a problem")
 		st.Groups = append(st.Groups, st.Groups[0])
@@ -221,7 +221,7 @@ func TestStatusPageIsBounded(t *testing.T) {
 // nothing else in.
 func TestStatusPagePolicy(t *testing.T) {
 	w := httptest.NewRecorder()
-	new(Server).writePage(w, newPage(troubledStatus(), pageNow))
+	new(Server).writePage(w, newPage(offlineStatus(), pageNow))
 	for name, want := range map[string]string{"Content-Security-Policy": pagePolicy, "Content-Type": "text/html; charset=utf-8",
 		"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Content-Type-Options": "nosniff"} {
 		if got := w.Header().Get(name); w.Code != http.StatusOK || got != want {

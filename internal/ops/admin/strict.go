@@ -8,8 +8,7 @@ import (
 	"strconv"
 )
 
-// strictChecks returns what /readyz?strict=true adds: whether another node may be stopped in
-// reliance on this one.
+// strictChecks returns what /readyz?strict=true adds: whether this node is ready for another to be stopped.
 func (s *Server) strictChecks(q url.Values) (checks, error) {
 	if !q.Has("strict") {
 		return nil, nil

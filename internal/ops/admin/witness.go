@@ -19,7 +19,7 @@ func (s *Server) needsBroker(handle http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// votesEverywhere returns nil if the leaders of all groups say that a node votes.
+// votesEverywhere returns nil if the leaders of all Raft groups list a node as a voter.
 func votesEverywhere(members []status.Member, id int32, groups int) error {
 	votes := 0
 	if i := slices.IndexFunc(members, func(m status.Member) bool { return m.ID == id }); i >= 0 {

@@ -11,21 +11,21 @@ import (
 // Move is a broker, and the cluster that it is to become.
 type Move struct {
 	Settings  map[string]string // those that are set, with the values of their config providers
-	Listeners []string          // names of those that the nodes take over
+	Listeners []string          // names of the listeners that the nodes take over
 	Nodes     int
 	// TopicBatch is the largest max.message.bytes that a topic sets, 0 if none is known.
 	TopicBatch int64
-	Sets       []string // the operator's key=value for the nodes, which count above all others
+	Sets       []string // the operator's key=value for the nodes, which override all others
 }
 
-// Verdict is what keeps the effect of a broker's settings, and what does not.
+// Verdict has the settings that preserve a broker's behaviour, and notes on what changes.
 type Verdict struct {
 	Sets  []string          // key=value for every node
 	Lines map[string]string // for every broker, the first included
 	Notes []string
 }
 
-// Judge goes through all settings of a broker.
+// Judge returns the Verdict for all settings of a broker.
 func Judge(m Move) Verdict {
 	j := &judge{move: m, verdict: Verdict{Lines: make(map[string]string)}}
 	j.nodeSettings()
@@ -58,10 +58,10 @@ func (j *judge) nameChanges() {
 	for _, key := range slices.Sorted(maps.Keys(j.move.Settings)) {
 		value := j.move.Settings[key]
 		switch e := lookup(key, j.move.Listeners); {
-		case e.fate == Unknown && (value == "" || !looksLikeName.MatchString(key)):
+		case e.treatment == Unknown && (value == "" || !looksLikeName.MatchString(key)):
 			hidden++
-		case e.fate == Unknown || e.changes(value):
-			if named[e.row] == nil && e.fate != Unknown {
+		case e.treatment == Unknown || e.changes(value):
+			if named[e.row] == nil && e.treatment != Unknown {
 				rows = append(rows, e.row)
 			}
 			named[e.row] = append(named[e.row], key)

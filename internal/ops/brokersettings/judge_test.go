@@ -22,7 +22,7 @@ func judgeText(settings string, sets ...string) Verdict {
 func TestTableIsSound(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range slices.Concat(changed, kept) {
-		if r.fate == Unknown || r.fate == Lost && r.change == "" {
+		if r.treatment == Unknown || r.treatment == Lost && r.change == "" {
 			t.Errorf("%s: lost without a word", r.names)
 		}
 		for word := range strings.FieldsSeq(r.names) {
@@ -32,7 +32,7 @@ func TestTableIsSound(t *testing.T) {
 			}
 			seen[name] = true
 			// The one that is not copied becomes 1 on all brokers.
-			if synonyms.IsSharedSetting(name) && r.fate != Copied && name != "min.insync.replicas" {
+			if synonyms.IsSharedSetting(name) && r.treatment != Copied && name != "min.insync.replicas" {
 				t.Errorf("the nodes read %s from every broker, and it is not copied", name)
 			}
 		}

@@ -1,19 +1,19 @@
 package brokersettings
 
-// kept are the settings of which a client notices no change, or which other code names.
+// kept are the settings of which a client notices no change, or whose changes other code reports.
 var kept = []row{
 	// node.go turns these into settings of the nodes.
-	{fate: Node, names: `auto.create.topics.enable connections.max.idle.ms max.connections offsets.retention.minutes`},
+	{treatment: Node, names: `auto.create.topics.enable connections.max.idle.ms max.connections offsets.retention.minutes`},
 	// size.go fits the nodes to these.
-	{fate: Copied, names: `message.max.bytes socket.request.max.bytes`},
+	{treatment: Copied, names: `message.max.bytes socket.request.max.bytes`},
 	// The nodes take the listeners over. Package setup does that, and names what it cannot keep.
-	{fate: Node, names: `listeners advertised.listeners host.name port advertised.host.name advertised.port
+	{treatment: Node, names: `listeners advertised.listeners host.name port advertised.host.name advertised.port
 		listener.security.protocol.map inter.broker.listener.name security.inter.broker.protocol
 		sasl.mechanism.inter.broker.protocol ssl.client.auth ssl.key.password ssl.keystore.certificate.chain ssl.keystore.key
 		ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.truststore.certificates ssl.truststore.location
 		ssl.truststore.password ssl.truststore.type`},
 	// The nodes read these from their brokers, for topics, consumer groups and transactions.
-	{fate: Copied, names: `compression.gzip.level compression.lz4.level compression.type compression.zstd.level default.replication.factor num.partitions
+	{treatment: Copied, names: `compression.gzip.level compression.lz4.level compression.type compression.zstd.level default.replication.factor num.partitions
 		log.cleanup.policy log.cleaner.delete.retention.ms log.cleaner.max.compaction.lag.ms log.cleaner.min.cleanable.ratio
 		log.cleaner.min.compaction.lag.ms log.flush.interval.messages log.flush.interval.ms log.flush.scheduler.interval.ms
 		log.index.interval.bytes log.index.size.max.bytes log.local.retention.bytes log.local.retention.ms
@@ -27,9 +27,9 @@ var kept = []row{
 		group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms group.streams.max.size
 		group.streams.num.standby.replicas group.streams.session.timeout.ms`},
 	// ForKafka4 turns this into its two successors.
-	{fate: Node, names: `log.message.timestamp.difference.max.ms`},
+	{treatment: Node, names: `log.message.timestamp.difference.max.ms`},
 	// A broker does not start if the values above are outside these bounds. They bound group configs too.
-	{fate: Copied, names: `group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms
+	{treatment: Copied, names: `group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms
 		group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms
 		group.share.max.assignment.interval.ms group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
 		group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
@@ -39,9 +39,9 @@ var kept = []row{
 		group.streams.max.standby.replicas group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms
 		group.streams.min.session.timeout.ms`},
 	// Each broker compacts its own logs.
-	{fate: Copied, names: `log.cleaner.enable`},
+	{treatment: Copied, names: `log.cleaner.enable`},
 	// A broker and its controller.
-	{fate: Own, names: `process.roles sasl.mechanism.controller.protocol controller.listener.names controller.performance.always.log.threshold.ms
+	{treatment: Own, names: `process.roles sasl.mechanism.controller.protocol controller.listener.names controller.performance.always.log.threshold.ms
 		controller.performance.sample.period.ms controller.quorum.append.linger.ms controller.quorum.auto.join.enable
 		controller.quorum.bootstrap.servers controller.quorum.election.backoff.max.ms controller.quorum.election.timeout.ms
 		controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes controller.quorum.fetch.timeout.ms
@@ -55,7 +55,7 @@ var kept = []row{
 		inter.broker.protocol.version log.message.format.version request.timeout.ms socket.connection.setup.timeout.max.ms
 		socket.connection.setup.timeout.ms ssl.endpoint.identification.algorithm`},
 	// The broker still authenticates and authorizes each client.
-	{fate: Access, names: `super.users allow.everyone.if.no.acl.found ssl.principal.mapping.rules connections.max.reauth.ms
+	{treatment: Access, names: `super.users allow.everyone.if.no.acl.found ssl.principal.mapping.rules connections.max.reauth.ms
 		connection.failed.authentication.delay.ms config.providers sasl.enabled.mechanisms sasl.jaas.config sasl.kerberos.kinit.cmd
 		sasl.kerberos.min.time.before.relogin sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
 		sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor sasl.login.connect.timeout.ms
@@ -71,7 +71,7 @@ var kept = []row{
 		sasl.oauthbearer.jwks.endpoint.retry.backoff.ms sasl.oauthbearer.scope
 		sasl.oauthbearer.scope.claim.name sasl.oauthbearer.sub.claim.name sasl.server.max.receive.size`},
 	// A broker's disks, threads and metrics.
-	{fate: Own, names: `log.dir log.dirs log.dir.failure.timeout.ms cordoned.log.dirs log.cleaner.backoff.ms log.cleaner.dedupe.buffer.size
+	{treatment: Own, names: `log.dir log.dirs log.dir.failure.timeout.ms cordoned.log.dirs log.cleaner.backoff.ms log.cleaner.dedupe.buffer.size
 		log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads
 		log.flush.offset.checkpoint.interval.ms log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms background.threads
 		num.io.threads num.network.threads num.recovery.threads.per.data.dir queued.max.requests
@@ -79,7 +79,7 @@ var kept = []row{
 		producer.purgatory.purge.interval.requests share.fetch.purgatory.purge.interval.requests metrics.num.samples
 		metrics.recording.level metrics.sample.window.ms kafka.metrics.polling.interval.secs auto.include.jmx.reporter`},
 	// Replication between brokers, which a single one does not have.
-	{fate: Idle, names: `replica.fetch.backoff.ms replica.fetch.max.bytes replica.fetch.min.bytes replica.fetch.response.max.bytes
+	{treatment: Idle, names: `replica.fetch.backoff.ms replica.fetch.max.bytes replica.fetch.min.bytes replica.fetch.response.max.bytes
 		replica.fetch.wait.max.ms replica.high.watermark.checkpoint.interval.ms replica.lag.time.max.ms
 		replica.socket.receive.buffer.bytes replica.socket.timeout.ms replication.quota.window.num replication.quota.window.size.seconds
 		num.replica.alter.log.dirs.threads num.replica.fetchers alter.log.dirs.replication.quota.window.num
@@ -87,7 +87,7 @@ var kept = []row{
 		leader.imbalance.per.broker.percentage unclean.leader.election.interval.ms eligible.leader.replicas.enable
 		follower.fetch.last.tiered.offset.enable`},
 	// The inner workings of the broker's coordinators, whose work the nodes do.
-	{fate: Idle, names: `offsets.commit.required.acks offsets.commit.timeout.ms offsets.load.buffer.size offsets.topic.compression.codec
+	{treatment: Idle, names: `offsets.commit.required.acks offsets.commit.timeout.ms offsets.load.buffer.size offsets.topic.compression.codec
 		offsets.topic.num.partitions offsets.topic.replication.factor offsets.topic.segment.bytes group.coordinator.append.linger.ms
 		group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes group.coordinator.new.enable
 		group.coordinator.threads transaction.abort.timed.out.transaction.cleanup.interval.ms
@@ -95,7 +95,7 @@ var kept = []row{
 		transaction.state.log.num.partitions transaction.state.log.replication.factor transaction.state.log.segment.bytes
 		add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms producer.id.expiration.check.interval.ms`},
 	// Only tiered storage, which is named by its own setting, and the broker's share coordinator read these.
-	{fate: Idle, names: `remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
+	{treatment: Idle, names: `remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
 		remote.log.index.file.cache.ttl.ms remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per.second
 		remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds
 		remote.log.manager.expiration.thread.pool.size remote.log.manager.fetch.max.bytes.per.second
@@ -112,7 +112,7 @@ var kept = []row{
 		share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
 		share.coordinator.write.timeout.ms group.share.initialize.retry.interval.ms group.share.persister.class.name`},
 	// Only a broker with ZooKeeper reads these. It keeps them, and the new brokers have KRaft.
-	{fate: Own, names: `zookeeper.clientCnxnSocket zookeeper.connect zookeeper.connection.timeout.ms zookeeper.max.in.flight.requests
+	{treatment: Own, names: `zookeeper.clientCnxnSocket zookeeper.connect zookeeper.connection.timeout.ms zookeeper.max.in.flight.requests
 		zookeeper.metadata.migration.enable zookeeper.metadata.migration.min.batch.size zookeeper.session.timeout.ms zookeeper.set.acl zookeeper.sync.time.ms
 		zookeeper.ssl.cipher.suites zookeeper.ssl.client.enable zookeeper.ssl.crl.enable zookeeper.ssl.enabled.protocols
 		zookeeper.ssl.endpoint.identification.algorithm zookeeper.ssl.keystore.location zookeeper.ssl.keystore.password

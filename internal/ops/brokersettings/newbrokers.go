@@ -23,12 +23,12 @@ const (
 	oauthPackage       = "org.apache.kafka.common.security.oauthbearer."
 
 	keySegment = "log.segment.bytes"
-	// leastSegment is what Kafka 4 starts with.
+	// leastSegment is the smallest segment size that Kafka 4 accepts.
 	leastSegment = 1 << 20
 )
 
-// ForKafka4 returns settings with the same effect on Kafka 4, by its names and with values that it starts
-// with. FateOf says which of them a new broker gets.
+// ForKafka4 returns settings with the same effect on Kafka 4, by its names and with values that it accepts.
+// TreatmentOf says which of them a new broker gets.
 func ForKafka4(settings map[string]string) map[string]string {
 	out := maps.Clone(settings)
 	for key, value := range out {

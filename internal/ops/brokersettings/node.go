@@ -22,10 +22,10 @@ func Translated() []string {
 	return []string{keyAutoCreate, keyOffsets, keyIdle, keyConnections, keyBatch, keyRequest}
 }
 
-// Lifted returns the settings that Verdict.Lines can have.
+// Lifted returns the broker's limits that Verdict.Lines may lift.
 func Lifted() []string { return []string{keyConnections, keyPerAddress, keyAddresses, keyRequest} }
 
-// The most that a node's configuration takes.
+// The highest values that a node's configuration accepts.
 const (
 	mostConnections    = 1_000_000
 	mostIdleSeconds    = 24 * 60 * 60

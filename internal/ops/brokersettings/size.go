@@ -9,7 +9,7 @@ import (
 	"lockstep/configs"
 )
 
-// sizes lets the nodes take the requests and batches that the broker took, as far as they can.
+// sizes raises the nodes' limits to the request and batch sizes that the broker accepted, as far as possible.
 func (j *judge) sizes() {
 	// A node's requests must hold a batch of Kafka's default size.
 	const leastRequest = configs.MiB + 8*configs.KiB
@@ -59,7 +59,7 @@ func (j *judge) fitBatch(key string, batch configs.Size) {
 	}
 }
 
-// forMore says with which settings the nodes would take larger batches.
+// forMore says with which settings the nodes would accept larger batches.
 func (j *judge) forMore(largest, entry configs.Size) string {
 	const step, most = 64 * configs.MiB, 64 * configs.GiB
 	cfg, _ := configs.Read("", j.move.Sets, nil) // they were checked when they were given
@@ -78,7 +78,7 @@ func (j *judge) forMore(largest, entry configs.Size) string {
 	return "No setting allows more: keep the producers' max.request.size below that, and split larger records. lockstep doctor names topics that hold a larger batch."
 }
 
-// largestBatch returns what the nodes take with more settings, 0 if their memory does not allow it.
+// largestBatch returns what the nodes accept with more settings, 0 if their memory does not allow it.
 func (j *judge) largestBatch(more ...string) configs.Size {
 	peers := "raft.peers=1=node-1:1" // only their number counts
 	for id := 2; id <= j.move.Nodes; id++ {

@@ -13,23 +13,22 @@ import (
 	"strings"
 )
 
-// Fate says where a setting is in effect after the move.
-type Fate int
+// Treatment says where a setting is in effect after the move.
+type Treatment int
 
-// The fates.
 const (
-	Unknown Fate = iota
-	Own          // at its broker; the new brokers have their own
-	Copied       // at all brokers
-	Access       // at all brokers, if they know users
-	Node         // the nodes' configuration or the broker's new lines take its place
-	Idle         // nowhere, and no client can tell
-	Lost         // nowhere, or not for clients
+	Unknown Treatment = iota
+	Own               // at its broker; the new brokers have their own
+	Copied            // at all brokers
+	Access            // at all brokers, if they know users
+	Node              // the nodes' configuration or the broker's new lines take its place
+	Idle              // nowhere, and no client can tell
+	Lost              // nowhere, or not for clients
 )
 
-// row has settings with the same fate.
+// row has settings with the same treatment.
 type row struct {
-	fate Fate
+	treatment Treatment
 	// names are separated by blanks. After NAME=A|B come the values with which nothing changes.
 	names    string
 	harmless func(value string) bool // the same for values that cannot be listed; may be nil
@@ -58,7 +57,7 @@ func index(rows []row) map[string]entry {
 // Names returns the names of all settings in the table.
 func Names() []string { return slices.Sorted(maps.Keys(table)) }
 
-// changes reports whether the move changes the effect of a value. An empty one is as good as none.
+// changes reports whether the move changes the effect of a value. An empty one counts as not set.
 func (e entry) changes(value string) bool {
 	plain := strings.Join(strings.Fields(strings.ToLower(value)), "")
 	return e.change != "" && plain != "" && !slices.Contains(e.same, plain) && (e.harmless == nil || !e.harmless(value))
@@ -87,11 +86,11 @@ var mechanism = regexp.MustCompile(`^[^.]+\.(sasl\..+|connections\.max\.reauth\.
 
 var (
 	// Those of the controller's listener, and of one that is closed.
-	ofOtherListener = row{fate: Own}
-	limitOfListener = row{fate: Lost, change: "A node has one limit for all its listeners: set limits.max_connections. " +
+	ofOtherListener = row{treatment: Own}
+	limitOfListener = row{treatment: Lost, change: "A node has one limit for all its listeners: set limits.max_connections. " +
 		"Remove this one, because it can only count the node's connections to its broker."}
-	unknown      = row{fate: Unknown}
-	unknownLogin = row{fate: Access, change: "Kafka 2.5 to 4.3 has no such setting. If the brokers know users, the new ones get it too: " +
+	unknown      = row{treatment: Unknown}
+	unknownLogin = row{treatment: Access, change: "Kafka 2.5 to 4.3 has no such setting. If the brokers know users, the new ones get it too: " +
 		"copy the plug-in that reads it."}
 )
 
@@ -120,5 +119,5 @@ func lookup(key string, listeners []string) entry {
 	return entry{row: &unknown}
 }
 
-// FateOf returns the fate of a setting. listeners are the names of those that the nodes take over.
-func FateOf(key string, listeners []string) Fate { return lookup(key, listeners).fate }
+// TreatmentOf returns the treatment of a setting. listeners are the names of those that the nodes take over.
+func TreatmentOf(key string, listeners []string) Treatment { return lookup(key, listeners).treatment }

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// start returns the words with which the container starts. What neither its file nor the engine
-// tells is taken from its image's family.
+// start returns the container's command line, as words. What neither its file nor the engine has is taken from
+// its image's family.
 func (b *Broker) start() (entrypoint, command []string) {
 	if b.Entrypoint != nil { // it clears the image's command
 		return b.Entrypoint, b.Command
@@ -29,11 +29,11 @@ func (b *Broker) start() (entrypoint, command []string) {
 	return entrypoint, command
 }
 
-// call is the command among those words that starts the broker, and takes more arguments.
+// call is the part of the container's command line that starts the broker, and takes more arguments.
 type call struct {
 	args []string
 	own  bool // it runs Kafka's script, not the image's
-	// words are all that start the container. If one is a shell script, the call is from..to in it.
+	// words are the whole command line. If one is a shell script, the call is from..to in it.
 	words          []string
 	script         int // -1: none
 	from, to, skip int
@@ -228,7 +228,7 @@ var (
 	formats = regexp.MustCompile(`(kafka-storage(?:\.sh)?\s+format)\b`)
 )
 
-// formatOnce lets a command that formats the storage at each start take the one that is there.
+// formatOnce makes a command that formats the storage at each start accept formatted storage.
 func formatOnce(words []string, clusterID string) []string {
 	words = slices.Clone(words)
 	for i, word := range words {
@@ -247,7 +247,7 @@ func (b *Broker) absolute(file string) string {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
 
-// Command returns words as a shell reads them back.
+// Command joins words, quoted for a shell.
 func Command(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {

@@ -39,7 +39,7 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 		for _, c := range started {
 			if c.running.labels[labelProject] == p.Name && c.running.labels[labelService] == name {
 				b.runsAs(c)
-				b.look(ctx, s.Engine)
+				b.readRunning(ctx, s.Engine)
 			}
 		}
 		all = append(all, b)

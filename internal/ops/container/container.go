@@ -123,7 +123,7 @@ func readLone(ctx context.Context, raw []byte, s Source) (*Broker, error) {
 	}
 	for _, b := range all {
 		if s.Engine != nil {
-			b.look(ctx, s.Engine)
+			b.readRunning(ctx, s.Engine)
 		}
 	}
 	b, err := choose(all, s.Service)
@@ -207,8 +207,8 @@ func (b *Broker) check() error {
 	return nil
 }
 
-// holder returns the mount that has a path of the container, nil if the container's own file system has it.
-func (b *Broker) holder(file string) (deepest *Mount) {
+// mountOf returns the mount that contains a path of the container, nil if it is on none.
+func (b *Broker) mountOf(file string) (deepest *Mount) {
 	for i := range b.Mounts {
 		m := &b.Mounts[i]
 		if below(file, m.Target) && (deepest == nil || len(path.Clean(m.Target)) > len(path.Clean(deepest.Target))) {
@@ -224,7 +224,7 @@ func below(file, dir string) bool {
 
 // HostPath returns where a path of the container is on this machine, "" if it is not mounted from there.
 func (b *Broker) HostPath(file string) string {
-	m := b.holder(file)
+	m := b.mountOf(file)
 	if m == nil || m.Type != bind {
 		return ""
 	}
@@ -273,7 +273,7 @@ func (b *Broker) Published(port int) kafkaconf.Endpoint {
 	return kafkaconf.Endpoint{}
 }
 
-// Is reports whether it leads to a TCP port of the container.
+// Is reports whether the mapping leads to a TCP port of the container.
 func (p Port) Is(tcpPort int) bool {
 	return p.Target == tcpPort && (p.Protocol == "" || p.Protocol == "tcp")
 }

@@ -35,9 +35,9 @@ const (
 func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
-	var said bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "docker", args...)
-	cmd.Stdin, cmd.Stderr = stdin, &said
+	cmd.Stdin, cmd.Stderr = stdin, &stderr
 	pipe, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -50,7 +50,7 @@ func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error
 		cancel()
 	}
 	if err = errors.Join(err, cmd.Wait()); err != nil {
-		return nil, fmt.Errorf("docker %s: %s (%w)", args[0], strings.Join(strings.Fields(said.String()), " "), err)
+		return nil, fmt.Errorf("docker %s: %s (%w)", args[0], strings.Join(strings.Fields(stderr.String()), " "), err)
 	}
 	return out, nil
 }
@@ -100,7 +100,7 @@ type running struct {
 	// java is the command line of Kafka, and settings is the file that it names.
 	java     string
 	settings kafkaconf.Properties
-	// starter is the path of its kafka-server-start.sh, and starterText the text.
+	// starter is the path of its kafka-server-start.sh, and starterText that script.
 	starter, starterText string
 }
 
@@ -110,8 +110,8 @@ var keeperProcess = regexp.MustCompile(`\.(?:QuorumPeerMain|ZooKeeperServerMain)
 
 var kafkaHome = regexp.MustCompile(`[\s:]([^\s:]*?)(?:\./)?bin/\.\./libs/`)
 
-// look reads the settings file of the running Kafka, whatever script has written it.
-func (b *Broker) look(ctx context.Context, e Engine) {
+// readRunning reads the settings file of the running Kafka, whatever script has written it.
+func (b *Broker) readRunning(ctx context.Context, e Engine) {
 	r := b.running
 	r.readFile = func(file string) ([]byte, error) { return e.readFile(ctx, r.id, file) }
 	processes, _ := e(ctx, nil, "top", r.id, "-ww", "-o", "pid,args") // without it the variables are read

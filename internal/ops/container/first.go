@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Move is what changes for the broker in service.
+// Move is what changes for the existing broker.
 type Move struct {
 	Node
 	Records Records
@@ -22,8 +22,8 @@ type Move struct {
 	Unset           []string
 	ClusterID       string   // with which its storage was formatted
 	Files           []string // of the node's directory
-	// Relay is lockstep on the machine, Copies the directory for records that are on no volume, and
-	// Starter the place of the script that First may return.
+	// Relay is the path of lockstep on the machine, Copies the directory for records that are on no volume, and
+	// Starter the path of the script that First may return.
 	Relay, Copies, Starter string
 }
 
@@ -55,7 +55,7 @@ func (b *Broker) needsStarter() bool {
 	return img == nil || img.takesOverrides || setsListeners.MatchString(strings.Join(slices.Concat(b.start()), " "))
 }
 
-// First returns the Compose file of the machine of the broker in service, and the text of Move.Starter if it needs one.
+// First returns the Compose file for the existing broker's machine, and the text of Move.Starter if it needs one.
 func (b *Broker) First(m Move) (file, starter []byte, err error) {
 	p, head := newProject(m.Node, b.HostNetwork), fileHead
 	node, s := p.Services[NodeService], &service{Environment: environment{movedMark: new("yes")}}
@@ -188,8 +188,8 @@ func (s *service) relay(m Move, words []string) {
 	s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Relay, Target: relayProgram, ReadOnly: true})
 }
 
-// setLines gives the broker its new settings in the way of its image. It returns the words that
-// start it, and the arguments that Kafka gets.
+// setLines gives the broker its new settings in the way of its image. It returns the command line, and the
+// arguments that Kafka gets.
 func (b *Broker) setLines(s *service, m Move) (words, args []string, err error) {
 	img, call, lines := b.image(), b.call(), maps.Clone(m.Lines)
 	for name, value := range img.movedEnv {
@@ -239,7 +239,7 @@ func (b *Broker) setVariables(s *service, m Move, lines kafkaconf.Properties) er
 	return nil
 }
 
-// unset takes settings away. One that no variable makes stays, and lines must then do without its rival.
+// unset removes settings. One that comes from no variable stays, and lines loses the one that conflicts with it.
 func (b *Broker) unset(s *service, m Move, lines kafkaconf.Properties) error {
 	inFile, _ := b.readSettings(b.image().baseFile) // it was checked when the broker was read
 	call := b.call()
@@ -264,7 +264,7 @@ func (b *Broker) unset(s *service, m Move, lines kafkaconf.Properties) error {
 	return nil
 }
 
-// withFlags returns the words that start a broker other than Kafka at its new address.
+// withFlags returns the command line that starts a broker other than Kafka at its new address.
 func (b *Broker) withFlags(call *call, m Move) []string {
 	f, at := b.image().flags, m.Broker.At
 	listeners, _, _ := m.Lines.Listeners() // they were just written

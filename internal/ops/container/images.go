@@ -41,7 +41,7 @@ type image struct {
 	takesOverrides bool
 	// flags are set for a broker that has no properties.
 	flags *flags
-	// movedEnv is what it needs behind a node. An empty value turns off what would write past it.
+	// movedEnv is what it needs behind a node. An empty value turns off what would bypass the node.
 	movedEnv map[string]string
 
 	// data is a directory in which the image's user may write. Without it the image cannot be a new broker.
@@ -52,14 +52,14 @@ type image struct {
 
 // flags are the arguments with which a broker other than Kafka learns its address.
 type flags struct {
-	after             string // the word that starts the broker
+	after             string // the argument that starts the broker
 	listen, advertise string
 	hostOnly          bool       // listen has no port, because that is fixed
 	dataFlag          string     // names the log directory
 	atNode            []string   // point its own clients at the node: a host and a port are filled in
 	file              string     // has the listeners, if no flag does
 	before            [][]string // are run in its container before the move
-	refused           string     // a part of the command with which it has users
+	refused           string     // a part of the command that means that it has users
 }
 
 const (
@@ -85,7 +85,7 @@ var ownController = kafkaconf.Properties{"process.roles": "broker,controller", k
 
 var before25 = regexp.MustCompile(`:(2\.1\d-)?([01]|2\.[0-4])(\.|$)`)
 
-// apache is also what an unknown image is taken for.
+// apache is also assumed for an unknown image.
 var apache = &image{name: named(`apache/kafka`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
 	kraft: stock, onlyUnset: true, derives: true, logDir: kafkaLogs, data: usualData}
 
@@ -127,7 +127,7 @@ var images = []*image{
 
 func named(pattern string) *regexp.Regexp { return regexp.MustCompile(`(^|/)(` + pattern + `)(:|@|$)`) }
 
-// spelled returns the variables of settings.
+// spelled returns settings as environment variables.
 func spelled(prefix, keys string) map[string]string {
 	all := map[string]string{}
 	for key := range strings.FieldsSeq(keys) {

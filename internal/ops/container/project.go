@@ -33,8 +33,8 @@ type Project struct {
 	model *types.Project // nil for a container of docker run
 }
 
-// findProject returns the project that has a file. started are the containers that were made from it:
-// their labels tell how. Another name or directory would be another project, with empty volumes.
+// findProject returns the project that has a file. started are the containers that were made from it: their
+// labels show how. Another name or directory would be another project, with empty volumes.
 func findProject(ctx context.Context, file string, started []*Broker) (*Project, error) {
 	var names []string
 	for _, c := range started {

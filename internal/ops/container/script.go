@@ -144,7 +144,7 @@ func (b *Broker) checks(w *script, m Move) {
 func (b *Broker) checkRecords(w *script, m Move) {
 	for _, dir := range m.Records.dirs {
 		// The image may declare a volume below the user's.
-		for inner := dir; b.running == nil && b.holder(dir) != nil && inner != path.Clean(b.holder(dir).Target); inner = path.Dir(inner) {
+		for inner := dir; b.running == nil && b.mountOf(dir) != nil && inner != path.Clean(b.mountOf(dir).Target); inner = path.Dir(inner) {
 			w.line(`if inspect '{{range .Mounts}}{{println .Destination}}{{end}}' | grep -Fqx -e %s; then`, inner)
 			w.line(`  fail %s "is a volume that the file does not name, `+again+"\nfi", inner)
 		}

@@ -89,7 +89,7 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 	if settings[keyRoles] != "" {
 		delete(settings, keyZooKeeper)
 	}
-	// A script would fill it in. The running broker tells the result.
+	// A script would fill it in. The running broker reports the result.
 	if strings.Contains(settings[kafkaconf.KeyAdvertised], "_{") {
 		delete(settings, kafkaconf.KeyAdvertised)
 	}
@@ -191,8 +191,8 @@ var advertisedHost = regexp.MustCompile(`://[^:]*:`)
 
 // addDerived adds what the start scripts of Apache and Confluent make of other variables.
 func (b *Broker) addDerived(settings kafkaconf.Properties) {
-	if told := b.Env["KAFKA_ADVERTISED_LISTENERS"]; b.Env["KAFKA_LISTENERS"] == "" && told != "" {
-		settings[kafkaconf.KeyListeners] = advertisedHost.ReplaceAllString(told, "://0.0.0.0:")
+	if advertised := b.Env["KAFKA_ADVERTISED_LISTENERS"]; b.Env["KAFKA_LISTENERS"] == "" && advertised != "" {
+		settings[kafkaconf.KeyListeners] = advertisedHost.ReplaceAllString(advertised, "://0.0.0.0:")
 	}
 	for _, store := range []string{"keystore", "truststore", "key"} {
 		variable := "KAFKA_SSL_" + strings.ToUpper(store)
@@ -216,7 +216,7 @@ func (b *Broker) Surroundings() kafkaconf.Surroundings {
 	}}
 }
 
-// ClusterID returns the id with which the image formats the broker's disk, "" if it draws one.
+// ClusterID returns the id with which the image formats the broker's disk, "" if it is random.
 func (b *Broker) ClusterID() string {
 	return cmp.Or(b.Env["CLUSTER_ID"], b.Env["KAFKA_KRAFT_CLUSTER_ID"], b.Env["KAFKA_CLUSTER_ID"])
 }

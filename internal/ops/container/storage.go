@@ -58,7 +58,7 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 		if strings.Contains(dir, oldHostname) {
 			dir = path.Dir(dir)
 		}
-		switch m := b.holder(dir); {
+		switch m := b.mountOf(dir); {
 		case m != nil && m.Type == tmpfs:
 			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the move would lose them: "+
 				"make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)

@@ -39,7 +39,7 @@ const (
 type Node struct {
 	Image  string
 	Config string // its directory is mounted
-	// Alias is the machine's name, if containers are to reach the node by it without a detour.
+	// Alias is the machine's name, if containers are to reach the node by it directly.
 	Alias     string
 	Listeners []Listener
 	OwnPorts  []int

@@ -18,7 +18,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Authorizer are the questions about the local broker's authorizer.
+// Authorizer queries the local broker's authorizer.
 type Authorizer interface {
 	// Authorizer returns its class, "" if there is none.
 	Authorizer(ctx context.Context) (string, error)
@@ -68,8 +68,8 @@ func hostACLCheck(b Authorizer, beforeMove bool) Check {
 
 var worst = map[Severity]int{Warning: 1, Error: 2}
 
-// locksOut reports whether an ACL with a problem will cost a client its right. A grant holds on if
-// it is for the node's own address, or if every host has the same.
+// locksOut reports whether an ACL with a problem will cost a client its permission. A grant still works if it is
+// for the node's own address, or if every host has the same.
 func locksOut(acl kafkawire.ACL, all []kafkawire.ACL) bool {
 	everywhere := acl
 	everywhere.Host = "*"

@@ -24,8 +24,8 @@ func mostOpen(cfg configs.Config) string {
 	return cmp.Or(withoutLogin(public), withoutLogin(cfg))
 }
 
-// withAllowedClients tells with the findings about a listener who may connect to it. What only
-// those can do is a warning at most.
+// withAllowedClients adds to the findings about a listener who may connect to it. What only those clients can do
+// is a warning at most.
 func withAllowedClients(cfg configs.Config, listener string, c Check) Check {
 	who := limitedTo(cfg, listener)
 	if who == "" {

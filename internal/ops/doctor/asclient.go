@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/node"
 )
 
-// accessChecks look at who may do what.
+// accessChecks check clients' permissions.
 func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	b := cfg.Broker
 	if b.AuthorizerHasACLs {
@@ -56,7 +56,7 @@ func withoutLogin(cfg configs.Config) string {
 	return ""
 }
 
-// standing connects to the broker as a client would.
+// standing connects to the broker as a client would, and returns what that client may do.
 func standing(ctx context.Context, addr string, secure *tls.Config) (broker.Standing, error) {
 	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, RequestTimeout: requestTimeout})
 	s, err := a.Standing(ctx)

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// backupCheck reads the store, and its newest point. Whether the node may write there, its status says.
+// backupCheck reads the backup store and its newest point. The node's status says whether it may write there.
 func backupCheck(cfg configs.Config) Check {
 	return Check{"backup", func(ctx context.Context) []Finding {
 		b := cfg.Backup

@@ -15,11 +15,11 @@ import (
 	"lockstep/internal/ops/container"
 )
 
-// Broker are the questions to the local broker.
+// Broker queries the local broker.
 type Broker interface {
 	// Describe returns which Kafka release the broker resembles.
 	Describe(ctx context.Context) (string, error)
-	// Nodes returns the brokers that it names to clients: host:port by id.
+	// Nodes returns the brokers in its Metadata: host:port by id.
 	Nodes(ctx context.Context) (map[int32]string, error)
 	// Settings returns the settings of a broker.
 	Settings(ctx context.Context, node int32) (map[string]string, error)
@@ -118,7 +118,7 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 			return unknown("check them in the broker's configuration file", "the broker does not return its settings: %v", err)
 		}
 		for _, s := range settings(maxMessage) {
-			if v, told := have[s.name]; told && s.bad(v) {
+			if v, reported := have[s.name]; reported && s.bad(v) {
 				f := s.Finding
 				f.What = fmt.Sprintf("%s is %s", s.name, v)
 				out = append(out, f)

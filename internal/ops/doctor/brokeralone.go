@@ -40,7 +40,7 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 	return runChecks(ctx, checks), nil
 }
 
-// withoutUsers is a broker of whose users some need no finding.
+// withoutUsers is a broker with some users left out of the findings.
 type withoutUsers struct {
 	*broker.Admin
 	names []string

@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// What the time of a copy assumes: less than a small broker does.
+// The rates that the estimate assumes: less than a small broker reaches.
 const (
 	assumedBytes   = 100 << 20
 	assumedBatches = 10_000

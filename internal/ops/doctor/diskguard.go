@@ -18,17 +18,17 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 		if cfg.Disk.Reserve == 0 {
 			return []Finding{{Severity: Warning, What: "it is 0, so producers are never refused", Why: why, Next: "remove disk.reserve"}}
 		}
-		told, err := disks(ctx)
-		if len(told) == 0 {
+		reported, err := disks(ctx)
+		if len(reported) == 0 {
 			for _, dir := range cfg.Broker.LogDirs {
 				if d, failed := diskspace.Stat(dir); failed == nil {
-					told = append(told, broker.Disk(d))
+					reported = append(reported, broker.Disk(d))
 				}
 			}
 		}
 		switch {
-		case len(told) > 0:
-			return reserveFindings(cfg, told)
+		case len(reported) > 0:
+			return reserveFindings(cfg, reported)
 		case len(cfg.Broker.LogDirs) > 0:
 			return unknown("run doctor as the node's user", "the broker does not tell its free space, and broker.log_dirs cannot be measured")
 		case err != nil:

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// flushCheck checks how a node knows that its broker's files are on disk. flushed reports
-// whether the node can flush them itself. If not, it waits for the time after; the kernel
-// needs at least the time kernel.
+// flushCheck checks how a node knows that its broker's files are on disk. flushed reports whether the node can
+// flush them itself. If not, it waits for after, and kernel is the kernel's write-back delay.
 func flushCheck(flushed func(ctx context.Context) bool, after, kernel time.Duration) Check {
 	return Check{"flushing of the broker's logs", func(ctx context.Context) []Finding {
 		next := "set broker.log_dirs to the broker's log.dirs, as this node sees them"

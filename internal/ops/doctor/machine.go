@@ -132,9 +132,8 @@ func limitChecks(connections int, budget int64) []Check {
 	}
 }
 
-// sharedAuthorityCheck warns if the authority that signs operators' certificates also
-// signs others. file has that authority, others are the other authorities' files by
-// configuration key.
+// sharedAuthorityCheck warns if the CA that signs operators' certificates also signs others. file has that CA,
+// others are the other CAs' files by configuration key.
 func sharedAuthorityCheck(file string, others map[string]string) Check {
 	return Check{"authority of admin.tls", func(context.Context) []Finding {
 		own := certificatesIn(file)

@@ -25,7 +25,7 @@ type Move struct {
 
 	CopyRate      int64 // recovery.copy_bytes_per_second
 	MaxPartitions int
-	MaxBatchBytes int64 // that the node takes from a client
+	MaxBatchBytes int64 // that the node accepts from a client
 	// Transactions is transactions.enabled, and KeyFile says that scram.key_file is set.
 	Transactions, KeyFile bool
 	User                  string // by which the node will log in
@@ -34,11 +34,11 @@ type Move struct {
 	NewClusterFile string
 	HasPeers       bool
 
-	// Profile examines the broker.
+	// Profile examines how the broker differs from Kafka.
 	Profile func(ctx context.Context) (*broker.Profile, error)
 }
 
-// MovedBroker are the questions to that broker.
+// MovedBroker queries that broker.
 type MovedBroker interface {
 	UserLister
 	Broker
@@ -105,7 +105,7 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	case t.Partitions > m.MaxPartitions:
 		add(Error, fmt.Sprintf("it has %d partitions, above %d", t.Partitions, m.MaxPartitions), waits, "copy it to a topic with fewer, and delete it")
 	case strings.Contains(t.Problem, "not compacted"):
-		add(Error, t.Problem, waits, "if it was compacted once, set cleanup.policy=compact,delete; or delete the records up to its last hole with kafka-delete-records.sh")
+		add(Error, t.Problem, waits, "if it was compacted once, set cleanup.policy=compact,delete; or delete the records up to its last offset gap with kafka-delete-records.sh")
 	case strings.Contains(t.Problem, "hanging transaction"):
 		add(Error, t.Problem, waits, "upgrade the broker to 2.8 or later, or copy the topic to a new one with read_uncommitted")
 	case t.Problem != "":

@@ -26,7 +26,7 @@ type Peer struct {
 	Address string
 }
 
-// addressChecks check the addresses that clients are told, and those of the peers.
+// addressChecks check the advertised addresses, and those of the peers.
 func addressChecks(advertised []string, peers []Peer) []Check {
 	var checks []Check
 	for _, addr := range advertised {
@@ -59,7 +59,7 @@ func dialPeer(ctx context.Context, p Peer) []Finding {
 	return ok("%s is reachable", p.Address)
 }
 
-// connection is what is left of a connection to a peer.
+// connection is what was measured of a connection to a peer.
 type connection struct {
 	took          time.Duration // to open it: one round trip, and looking up the name
 	local, remote net.IP

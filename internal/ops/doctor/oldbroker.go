@@ -43,7 +43,7 @@ func (m *Move) unlistedUsers(ctx context.Context) []Finding {
 			"also on the one that replaces this broker. Afterwards set them again through a node"}}
 }
 
-// quotas names what a Kafka before 2.6 keeps to itself.
+// quotas warns that a Kafka before 2.6 cannot list its quotas.
 func (m *Move) quotas(ctx context.Context) []Finding {
 	switch _, err := m.Broker.OwnQuotas(ctx, m.User); {
 	case errors.Is(err, broker.ErrUnsupported):

@@ -69,11 +69,11 @@ func (l *topicLister) brokerDifferences(ctx context.Context) ([]topicdefaults.Di
 	if err != nil {
 		return nil, err
 	}
-	said := map[int32]map[string]string{l.self: own}
+	defaults := map[int32]map[string]string{l.self: own}
 	for id, b := range l.others {
-		if said[id], err = b.TopicDefaults(ctx); err != nil {
+		if defaults[id], err = b.TopicDefaults(ctx); err != nil {
 			return nil, fmt.Errorf("node %d: %w", id, err)
 		}
 	}
-	return topicdefaults.Differences(said), nil
+	return topicdefaults.Differences(defaults), nil
 }

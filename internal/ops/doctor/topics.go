@@ -141,7 +141,7 @@ func topicSettings(ctx context.Context, b Broker, t *Topics, maxMessage int64) (
 	}
 	bad := func(among []string, name string, wrong func(string) bool) (topics []string, value string) {
 		for _, topic := range among {
-			if v, told := have[topic][name]; told && wrong(v) {
+			if v, reported := have[topic][name]; reported && wrong(v) {
 				topics, value = append(topics, topic), v
 			}
 		}

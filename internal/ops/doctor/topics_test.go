@@ -11,8 +11,7 @@ func findTopics(t *testing.T, p planted, list *Topics, err error) []Finding {
 	return runChecks(t.Context(), topicChecks(p, func(context.Context) (*Topics, error) { return list, err }, 8<<20))
 }
 
-// What brokers hold from before is told by broker, and what is in conflict by
-// name.
+// Topics from before Lockstep are reported by broker, and conflicts by topic.
 func TestTopics(t *testing.T) {
 	t.Parallel()
 	has(t, findTopics(t, planted{}, &Topics{Alone: true}, nil), OK, "no broker that was asked")

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// slowRoundTrip is from when a witness slows producers noticeably while a broker is away.
+	// slowRoundTrip is the round trip above which a witness slows producers while a broker is down.
 	slowRoundTrip = 20 * time.Millisecond
 	// roundTrips are measured; the shortest counts.
 	roundTrips = 3

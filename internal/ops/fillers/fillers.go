@@ -1,6 +1,6 @@
-// Package fillers empties the fillers in the log directory of a stopped Apache Kafka broker, for the time
-// after Lockstep. No request can do that: a broker takes no batch without records, and its cleaner leaves
-// the newest segment and topics that are not compacted.
+// Package fillers empties the fillers (batches that stand in for offsets without records) in the log directory of a
+// stopped Apache Kafka broker, for use without Lockstep. No request can do that: a broker accepts no empty batch,
+// and its cleaner skips the newest segment and topics that are not compacted.
 //
 // An emptied batch keeps its offsets, and is what the cleaner itself leaves. Kafka builds the indexes
 // of a segment again if they are missing.
@@ -34,7 +34,7 @@ type Result struct {
 var ErrRunning = errors.New("the broker still runs: stop its node, then the broker")
 
 // Empty empties every filler below one of the broker's log.dirs. It may be interrupted and repeated.
-// progress is told how many segments are done.
+// progress gets the number of finished segments.
 func Empty(ctx context.Context, dir string, progress func(done, total int)) (Result, error) {
 	r := Result{Dir: dir}
 	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
@@ -118,7 +118,7 @@ func segmentsOf(dir string) (segments []string, err error) {
 	return segments, nil
 }
 
-// filler is the place of one in a segment.
+// filler is the position of one in a segment.
 type filler struct {
 	at, size int64
 	emptied  []byte

@@ -115,8 +115,8 @@ func Parse(raw []byte) ([]Entry, error) {
 	return entries, nil
 }
 
-// HidesFirstSetting reports whether a file has a byte order mark right before a setting. Parse skips
-// the mark, and Java takes it for a part of the name.
+// HidesFirstSetting reports whether a file has a byte order mark right before a setting. Parse skips the mark,
+// and Java reads it as part of the name.
 func HidesFirstSetting(raw []byte) bool {
 	entries, _ := Parse(raw) // none if it cannot be read
 	return bytes.HasPrefix(raw, []byte(byteOrderMark)) && len(entries) > 0 && entries[0].From == len(byteOrderMark)

@@ -84,7 +84,7 @@ func (p Properties) Resolve(s Surroundings) (Properties, References) {
 	return out, refs
 }
 
-// provide goes by the class's own name, because other projects have the same three in their packages.
+// provide matches the class's simple name, because other projects have the same three in their packages.
 func (s Surroundings) provide(class, path, key string) (string, error) {
 	switch class[strings.LastIndexByte(class, '.')+1:] {
 	case "EnvVarConfigProvider":

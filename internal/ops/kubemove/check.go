@@ -35,7 +35,7 @@ type Takeover struct {
 	Log           hclog.Logger
 
 	// Tests replace these.
-	every  time.Duration // between two looks at what is awaited
+	every  time.Duration // between two polls
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	lookup func(ctx context.Context, host string) ([]string, error)
 }
@@ -71,7 +71,7 @@ func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
 	return doctor.ExamineBroker(ctx, t.Node, bc, slices.Collect(maps.Keys(t.Passwords)))
 }
 
-// CheckSettings is asked before each upgrade, up to the exchange. It changes nothing.
+// CheckSettings runs before each upgrade, until the old broker is exchanged. It changes nothing.
 func (t *Takeover) CheckSettings(ctx context.Context) error {
 	moved := false
 	for _, name := range []string{t.private(), t.Service} {
@@ -91,7 +91,7 @@ func (t *Takeover) CheckSettings(ctx context.Context) error {
 	return nil // the move has not begun, and will compare them itself
 }
 
-// MayRollBack is asked before a rollback to a revision with the old broker. Node has the present settings.
+// MayRollBack runs before a rollback to a revision with the old broker. Node has the present settings.
 func (t *Takeover) MayRollBack() error {
 	if strings.HasPrefix(t.Node.Broker.BootstrapServer, t.private()+".") {
 		return nil
@@ -118,11 +118,11 @@ func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) 
 	if err := t.API.remove(ctx, "networkpolicies/"+t.private(), nil); err != nil { // of an attempt that was killed
 		return p, false, err
 	}
-	s, err := t.look(ctx, clients.Spec.Selector)
+	s, err := t.takeInventory(ctx, clients.Spec.Selector)
 	if err != nil {
 		return p, false, err
 	}
-	p, err = makePlan(s, wish{service: t.Service, clusterID: t.Node.Cluster.ID, protocol: t.Node.Listeners[0].SecurityProtocol(),
+	p, err = makePlan(s, desired{service: t.Service, clusterID: t.Node.Cluster.ID, protocol: t.Node.Listeners[0].SecurityProtocol(),
 		port: portOf(t.Node.Broker.ClientServer), requirePolicy: t.RequirePolicy, login: t.Node.Broker.SASL.Username != "", values: t.Values})
 	if err == nil {
 		t.nameChanges(s)
@@ -131,7 +131,7 @@ func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) 
 }
 
 // nameChanges logs the settings whose effect no value keeps.
-func (t *Takeover) nameChanges(s *survey) {
+func (t *Takeover) nameChanges(s *inventory) {
 	listeners, _, _ := s.settings.Listeners() // the plan has checked them
 	m := brokersettings.Move{Settings: s.set(), Nodes: 3}
 	for _, l := range listeners {
@@ -148,8 +148,8 @@ func (t *Takeover) nameChanges(s *survey) {
 	}
 }
 
-// look asks Kubernetes and the broker.
-func (t *Takeover) look(ctx context.Context, selector labels) (s *survey, err error) {
+// takeInventory queries Kubernetes and the broker.
+func (t *Takeover) takeInventory(ctx context.Context, selector labels) (s *inventory, err error) {
 	pods, err := t.runningPods(ctx, selector)
 	if err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (t *Takeover) look(ctx context.Context, selector labels) (s *survey, err er
 	if len(pods) != 1 {
 		return nil, fmt.Errorf("the Service %s selects %d running pods: name one that selects a single broker in takeover.service", t.Service, len(pods))
 	}
-	s = &survey{namespace: t.API.Namespace, pod: pods[0]}
+	s = &inventory{namespace: t.API.Namespace, pod: pods[0]}
 	if s.services, err = list[service](ctx, t.API, "services"); err != nil {
 		return nil, err
 	}
@@ -185,7 +185,7 @@ func (t *Takeover) runningPods(ctx context.Context, selector labels) ([]pod, err
 
 var errNotSingle = errors.New("only a cluster of one broker can be taken over")
 
-func (s *survey) askBroker(ctx context.Context, bc broker.Config) (err error) {
+func (s *inventory) askBroker(ctx context.Context, bc broker.Config) (err error) {
 	admin := broker.NewAdmin(bc)
 	defer func() { err = errors.Join(err, admin.Close()) }()
 	nodes, err := admin.Nodes(ctx)
@@ -205,7 +205,7 @@ func (s *survey) askBroker(ctx context.Context, bc broker.Config) (err error) {
 	if s.hidden, err = admin.HiddenSettings(ctx, id); err != nil {
 		return err
 	}
-	s.users, _ = admin.Users(ctx) // a broker before 2.7 does not tell, and the doctor says so
+	s.users, _ = admin.Users(ctx) // a broker before 2.7 cannot list them, and the doctor says so
 	s.clusterID, err = admin.ClusterID(ctx)
 	return err
 }

@@ -80,14 +80,14 @@ func (p plan) annotation() (object, error) {
 
 // await has no limit: giving up would help no client. It logs what is missing whenever that changes.
 func (t *Takeover) await(ctx context.Context, what string, try func(context.Context) error) error {
-	for said := ""; ; {
+	for logged := ""; ; {
 		err := try(ctx)
 		if err == nil {
 			return nil
 		}
-		if err.Error() != said {
-			said = err.Error()
-			t.Log.Info("waiting", "until", what, "now", said)
+		if err.Error() != logged {
+			logged = err.Error()
+			t.Log.Info("waiting", "until", what, "now", logged)
 		}
 		if !watch.Pause(ctx, t.every) {
 			return fmt.Errorf("stopped while waiting until %s: %w", what, err)
@@ -151,7 +151,7 @@ func (t *Takeover) redirect(ctx context.Context, p plan, s movedService, nodes *
 	return err
 }
 
-// cachedFor is how many looks, a second apart, a client may keep an address that DNS no longer has.
+// cachedFor is for how many polls, a second apart, a client may keep an address that DNS no longer has.
 const cachedFor = 60
 
 // restart ends the connections that were open before: neither a Service nor a policy does that.

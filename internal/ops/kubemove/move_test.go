@@ -97,7 +97,7 @@ func (c *cluster) takeover(t *testing.T, requirePolicy bool) *Takeover {
 // begin does what Move does after it has asked the broker.
 func begin(t *testing.T, to *Takeover) error {
 	t.Helper()
-	p, err := makePlan(changed(t), usualWish)
+	p, err := makePlan(changed(t), usualDesired)
 	nodes, errNodes := get[service](t.Context(), to.API, "services/lockstep")
 	if err = errors.Join(err, errNodes); err != nil {
 		t.Fatal(err)

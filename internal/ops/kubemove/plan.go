@@ -16,8 +16,8 @@ import (
 // nodePort is where the chart's nodes serve clients.
 const nodePort = 9092
 
-// survey is what Kubernetes and the broker say before the move.
-type survey struct {
+// inventory is what Kubernetes and the broker report before the move.
+type inventory struct {
 	namespace string
 	pod       pod
 	services  []service // all of the namespace
@@ -25,12 +25,12 @@ type survey struct {
 	clusterID string
 	settings  kafkaconf.Properties
 	builtIn   kafkaconf.Properties // those of settings that nobody has set
-	hidden    []string             // the names of those that the broker does not tell
+	hidden    []string             // the names of the sensitive ones, which have no value
 	users     []kafkawire.User
 }
 
-// wish is what the chart's values say.
-type wish struct {
+// desired is what the chart's values ask for.
+type desired struct {
 	service, clusterID, protocol string
 	port                         int // of the broker's listener for clients
 	requirePolicy                bool
@@ -58,8 +58,8 @@ type movedService struct {
 
 // planner collects every obstacle, so that one attempt names them all.
 type planner struct {
-	*survey
-	wish      wish
+	*inventory
+	desired   desired
 	plan      plan
 	listeners []kafkaconf.Listener // without the controller's
 	obstacles []error
@@ -70,8 +70,8 @@ func (p *planner) refuse(format string, args ...any) {
 }
 
 // makePlan changes nothing.
-func makePlan(s *survey, w wish) (plan, error) {
-	p := &planner{survey: s, wish: w,
+func makePlan(s *inventory, w desired) (plan, error) {
+	p := &planner{inventory: s, desired: w,
 		plan: plan{Pod: s.pod.Metadata.Name, IP: s.pod.Status.PodIP, Hostname: s.pod.Spec.Hostname, Users: s.users}}
 	var err error
 	if p.listeners, _, err = s.settings.Listeners(); err != nil {
@@ -103,13 +103,13 @@ func (p *planner) interBroker(l *kafkaconf.Listener) bool {
 }
 
 func (p *planner) checkBroker() {
-	if p.clusterID != "" && p.clusterID != p.wish.clusterID {
+	if p.clusterID != "" && p.clusterID != p.desired.clusterID {
 		p.refuse("clients would see the cluster id change: set clusterId to %s", p.clusterID)
 	}
-	if l := p.listenerAt(p.wish.port); configs.Encrypted(l.Protocol) {
+	if l := p.listenerAt(p.desired.port); configs.Encrypted(l.Protocol) {
 		p.refuse("the listener %s has TLS, which the chart cannot take over: move its clients to a listener without", l.Name)
-	} else if l.Protocol != p.wish.protocol {
-		p.refuse("clients use %s, and the nodes would expect %s: set internal.protocol to %[1]s", l.Protocol, p.wish.protocol)
+	} else if l.Protocol != p.desired.protocol {
+		p.refuse("clients use %s, and the nodes would expect %s: set internal.protocol to %[1]s", l.Protocol, p.desired.protocol)
 	}
 }
 
@@ -149,7 +149,7 @@ func (p *planner) chooseServices() {
 		}
 		name, clients, other := s.Metadata.Name, false, ""
 		for _, port := range s.Spec.Ports {
-			if l := p.listenerAt(p.pod.port(port["targetPort"])); l != nil && l.Bound.Port == p.wish.port {
+			if l := p.listenerAt(p.pod.port(port["targetPort"])); l != nil && l.Bound.Port == p.desired.port {
 				clients, port["targetPort"] = true, nodePort
 			} else if l != nil {
 				other = l.Name
@@ -157,14 +157,14 @@ func (p *planner) chooseServices() {
 		}
 		moved := movedService{Name: name, Headless: s.headless(), Selector: s.Spec.Selector, Ports: s.Spec.Ports}
 		switch {
-		case name == p.wish.service && !clients:
-			p.refuse("Service %s does not lead to port %d of the broker: correct takeover.service or takeover.port", name, p.wish.port)
-		case name == p.wish.service:
+		case name == p.desired.service && !clients:
+			p.refuse("Service %s does not lead to port %d of the broker: correct takeover.service or takeover.port", name, p.desired.port)
+		case name == p.desired.service:
 			p.plan.Selector, p.plan.Services = s.Spec.Selector, slices.Insert(p.plan.Services, 0, moved)
 		case clients || s.headless() && (other != "" || name == p.pod.Spec.Subdomain):
 			p.plan.Services = append(p.plan.Services, moved)
 		case other != "":
-			p.refuse("Service %s leads to the listener %s, past the nodes: move its clients to Service %s, and delete it", name, other, p.wish.service)
+			p.refuse("Service %s leads to the listener %s, past the nodes: move its clients to Service %s, and delete it", name, other, p.desired.service)
 		}
 	}
 }
@@ -181,19 +181,19 @@ func (p *planner) movedName(host string) *movedService {
 	return nil
 }
 
-// checkAdvertised makes sure that whatever the broker has told its clients will lead to the nodes.
-// A running client goes back to that address, and not to the one that it began with.
+// checkAdvertised makes sure that whatever the broker has advertised will lead to the nodes. A running client
+// reconnects to that address, and not to its bootstrap server.
 func (p *planner) checkAdvertised() {
 	for _, l := range p.listeners {
 		address := cmp.Or(l.Advertised, l.Bound)
 		s := p.movedName(address.Host)
 		switch {
-		case l.Bound.Port != p.wish.port:
+		case l.Bound.Port != p.desired.port:
 			if !p.interBroker(&l) && !kafkaconf.IsLoopback(address.Host) {
-				p.refuse("the nodes do not take over the listener %s at %s: move its clients to Service %s, and remove it", l.Name, address, p.wish.service)
+				p.refuse("the nodes do not take over the listener %s at %s: move its clients to Service %s, and remove it", l.Name, address, p.desired.service)
 			}
 		case s == nil:
-			p.refuse("the broker advertises %s, which no Service can lead to the nodes: let it advertise the name of Service %s", address, p.wish.service)
+			p.refuse("the broker advertises %s, which no Service can lead to the nodes: let it advertise the name of Service %s", address, p.desired.service)
 		case s.Headless && address.Port != nodePort:
 			p.refuse("the broker advertises %s, and a headless Service cannot lead that port to the nodes' %d: let it advertise a Service with a cluster address", address, nodePort)
 		}
@@ -229,7 +229,7 @@ func (p *planner) checkOwnNames() {
 // checkPolicies looks for those that would keep the pod open: policies add up, and none can forbid.
 func (p *planner) checkPolicies() {
 	for _, n := range p.policies {
-		if p.wish.requirePolicy && slices.ContainsFunc(p.listeners, func(l kafkaconf.Listener) bool { return n.admits(&p.pod, l.Bound.Port) }) {
+		if p.desired.requirePolicy && slices.ContainsFunc(p.listeners, func(l kafkaconf.Listener) bool { return n.admits(&p.pod, l.Bound.Port) }) {
 			p.refuse("NetworkPolicy %s lets clients reach pod %s, past the nodes: delete it, or let it leave that pod out", n.Metadata.Name, p.plan.Pod)
 		}
 	}

@@ -32,10 +32,10 @@ const (
   "controller.listener.names": "CONTROLLER", "inter.broker.listener.name": "INTERNAL", "controller.quorum.voters": "0@` + fullName + `:9093"}}`
 )
 
-var usualWish = wish{service: "kafka", clusterID: "id", protocol: "SASL_PLAINTEXT", port: 9092, requirePolicy: true}
+var usualDesired = desired{service: "kafka", clusterID: "id", protocol: "SASL_PLAINTEXT", port: 9092, requirePolicy: true}
 
 // changed returns the usual broker, with pairs of old and new text replaced.
-func changed(t *testing.T, pairs ...string) *survey {
+func changed(t *testing.T, pairs ...string) *inventory {
 	t.Helper()
 	var all struct {
 		Pod      pod
@@ -53,11 +53,11 @@ func changed(t *testing.T, pairs ...string) *survey {
 	if err := json.Unmarshal([]byte(text), &all); err != nil {
 		t.Fatal(err)
 	}
-	return &survey{namespace: "prod", clusterID: "id", pod: all.Pod, services: all.Services, policies: all.Policies, settings: all.Settings}
+	return &inventory{namespace: "prod", clusterID: "id", pod: all.Pod, services: all.Services, policies: all.Policies, settings: all.Settings}
 }
 
 func TestPlanMovesWhatLeadsToTheBroker(t *testing.T) {
-	p, err := makePlan(changed(t, `"app": "web"`, `"app": "kafka"`), usualWish)
+	p, err := makePlan(changed(t, `"app": "web"`, `"app": "kafka"`), usualDesired)
 	const want = "[{kafka false map[app:kafka] [map[port:9092 targetPort:9092]]} {headless true map[app:kafka] [map[port:9093 targetPort:9093]]} " +
 		"{web false map[app:kafka] [map[port:9092 targetPort:9092]]}]"
 	if got := fmt.Sprint(p.Services); err != nil || got != want {
@@ -114,11 +114,11 @@ func TestObstacles(t *testing.T) {
 		{"", []string{jmxOnly, "[]", `"podSelector": {}`, `"podSelector": {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": ["kafka"]}]}`}},
 		{"NetworkPolicy open", []string{jmxOnly, "[]", `"podSelector": {}`, `"podSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}`}},
 	} {
-		if _, err := makePlan(changed(t, c.changes...), usualWish); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if _, err := makePlan(changed(t, c.changes...), usualDesired); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v, want %q", c.changes, err, c.want)
 		}
 	}
-	other := usualWish
+	other := usualDesired
 	other.clusterID, other.requirePolicy = "other", false
 	if _, err := makePlan(changed(t, jmxOnly, "[]"), other); err == nil || !strings.HasSuffix(err.Error(), "set clusterId to id") {
 		t.Errorf("another cluster id, and no need for a policy: %v", err)

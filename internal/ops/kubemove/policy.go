@@ -17,7 +17,7 @@ import (
 const (
 	// probes is how often the port may be open before the policy counts as not enforced.
 	probes = 30
-	// failedProbes in a row tell a policy from a lost packet.
+	// failedProbes in a row distinguish a policy from a lost packet.
 	failedProbes = 3
 )
 

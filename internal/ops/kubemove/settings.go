@@ -22,7 +22,7 @@ const (
 	keyEveryone   = "allow.everyone.if.no.acl.found"
 	keyOffsets    = "offsets.retention.minutes"
 	anonymous     = "User:ANONYMOUS"
-	// hidden stands for a value that the broker does not tell.
+	// hidden stands for a sensitive value, which the broker does not return.
 	hidden = "COPY_FROM_THE_OLD_BROKER"
 )
 
@@ -43,9 +43,9 @@ type oldSettings struct {
 	Login    bool                 `json:"login"`    // node 1 does
 }
 
-// fateOf is for a name without its listener's prefix.
-func fateOf(key string) brokersettings.Fate {
-	return brokersettings.FateOf(kafkaconf.Prefix("any")+key, []string{"any"})
+// treatmentOf is for a name without its listener's prefix.
+func treatmentOf(key string) brokersettings.Treatment {
+	return brokersettings.TreatmentOf(kafkaconf.Prefix("any")+key, []string{"any"})
 }
 
 func ofSASL(key string) bool {
@@ -53,7 +53,7 @@ func ofSASL(key string) bool {
 }
 
 // set returns the settings that somebody has given the broker.
-func (s *survey) set() kafkaconf.Properties {
+func (s *inventory) set() kafkaconf.Properties {
 	set := maps.Clone(s.settings)
 	maps.DeleteFunc(set, func(key, _ string) bool {
 		_, builtIn := s.builtIn[key]
@@ -62,7 +62,7 @@ func (s *survey) set() kafkaconf.Properties {
 	return set
 }
 
-func (s *survey) oldSettings(clients *kafkaconf.Listener, login bool) oldSettings {
+func (s *inventory) oldSettings(clients *kafkaconf.Listener, login bool) oldSettings {
 	set := kafkaconf.Properties(brokersettings.ForKafka4(s.set()))
 	for _, key := range s.hidden {
 		if key != "sasl.jaas.config" { // a broker reads it only with a listener's prefix
@@ -79,10 +79,10 @@ func (s *survey) oldSettings(clients *kafkaconf.Listener, login bool) oldSetting
 	return old
 }
 
-// shares reports whether all brokers need the same value. What a config provider gives is told as a value.
+// shares reports whether all brokers need the same value. The broker reports a config provider's as a plain one.
 func (o oldSettings) shares(key string) bool {
-	fate := fateOf(key)
-	return fate == brokersettings.Copied || fate == brokersettings.Access && !strings.HasPrefix(key, kafkaconf.KeyProviders) && (o.SASL || !ofSASL(key))
+	treatment := treatmentOf(key)
+	return treatment == brokersettings.Copied || treatment == brokersettings.Access && !strings.HasPrefix(key, kafkaconf.KeyProviders) && (o.SASL || !ofSASL(key))
 }
 
 // comparison collects the values that the chart lacks.
@@ -118,7 +118,7 @@ func (o oldSettings) compare(v Values) (err error) {
 	}
 	verdict := brokersettings.Judge(brokersettings.Move{Settings: settings, Nodes: 3, Sets: []string{"limits.memory_budget=" + c.nodes.Limits.MemoryBudget.String()}})
 	c.compareBrokers(verdict.Lines)
-	return errors.Join(c.compareNodes(verdict.Sets), c.compareRights(), c.missing())
+	return errors.Join(c.compareNodes(verdict.Sets), c.compareSuperUsers(), c.missing())
 }
 
 func (c *comparison) readNodes(sets ...string) (configs.Config, error) {
@@ -177,7 +177,7 @@ func (c *comparison) add(key, value string) {
 	}
 }
 
-// same can tell of a hidden value only that one is given. Blanks around commas mean nothing.
+// same can only check of a hidden value that one is given. Blanks around commas mean nothing.
 func same(want, got string) bool {
 	if want == hidden {
 		return got != "" && !strings.Contains(got, hidden)
@@ -194,8 +194,8 @@ func split(list, separator string) (items []string) {
 	return items
 }
 
-// compareRights makes sure that with an authorizer each node and broker is a super user, and no client becomes one.
-func (c *comparison) compareRights() error {
+// compareSuperUsers makes sure that with an authorizer each node and broker is a super user, and no client becomes one.
+func (c *comparison) compareSuperUsers() error {
 	if cmp.Or(c.old.Set[keyAuthorizer], c.has[keyAuthorizer]) == "" {
 		return nil
 	}

@@ -22,7 +22,7 @@ func lines(text string) kafkaconf.Properties {
 }
 
 // withSettings returns the usual broker with more settings. ? is a value that it does not tell.
-func withSettings(t *testing.T, set string) *survey {
+func withSettings(t *testing.T, set string) *inventory {
 	t.Helper()
 	s := changed(t)
 	s.builtIn = lines("log.retention.hours=168 log.cleanup.policy=delete default.replication.factor=1 offsets.retention.minutes=10080 sasl.enabled.mechanisms=GSSAPI")
@@ -71,7 +71,7 @@ func TestSettingsAreCompared(t *testing.T) {
 		{old: "sasl.enabled.mechanisms=GSSAPI listener.name.client.sasl.enabled.mechanisms=PLAIN listener.name.client.plain.sasl.jaas.config=?",
 			want: `broker: config: listener.name.clients.plain.sasl.jaas.config: "?" listener.name.clients.sasl.enabled.mechanisms: "PLAIN"`},
 	} {
-		w := usualWish
+		w := usualDesired
 		w.values = Values{Brokers: lines(listeners + c.brokers), NodesFile: nodesFile(t, []byte(c.nodes)), Changed: strings.Fields(c.changed)}
 		_, err := makePlan(withSettings(t, c.old), w)
 		if err == nil && c.want == "" {
@@ -90,7 +90,7 @@ func TestSettingsAreCompared(t *testing.T) {
 	}
 }
 
-func following(t *testing.T, w wish, printed string) wish {
+func following(t *testing.T, w desired, printed string) desired {
 	t.Helper()
 	var values struct {
 		Broker struct{ Config map[string]string }

@@ -71,8 +71,8 @@ func (t *Takeover) checkPasswords(ctx context.Context, p plan) (all error) {
 	return all
 }
 
-// setPasswords lets each user set the password that it has. A refusal does not fail the move: lockstep
-// status names the user.
+// setPasswords lets each user set the password that it has. An error does not fail the move: lockstep status
+// names the user.
 func (t *Takeover) setPasswords(ctx context.Context, p plan) error {
 	for _, u := range p.Users {
 		password, has := t.Passwords[u.Name]

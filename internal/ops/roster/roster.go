@@ -1,5 +1,5 @@
 // Package roster brings the members of a cluster to a list: lockstep members set. It keeps no
-// state. Each round reads the members and gives at most one order, so it can be repeated.
+// state. Each round reads the members and sends at most one request, so it can be repeated.
 package roster
 
 import (
@@ -25,28 +25,28 @@ type Goal struct {
 	Nodes []Node
 	// ClusterID, unless it is empty, is the only cluster that the list is for.
 	ClusterID string
-	// Add and Remove say which orders may be given.
+	// Add and Remove say which requests may be sent.
 	Add, Remove bool
-	// NoWait orders all additions at once, and does not wait for the new nodes.
+	// NoWait requests all additions at once, and does not wait for the new nodes.
 	NoWait bool
-	// NoNew refuses a list with a node that is not in the cluster, before any order.
+	// NoNew refuses a list with a node that is not in the cluster, before any request.
 	NoNew bool
 }
 
 // Step is what to do next. The zero Step means that the goal is reached.
 type Step struct {
-	Order string // admin.OrderAdd or admin.OrderRemove; "" to wait
-	Node  Node
-	Wait  string // for what
+	Action string // admin.MemberAdd or admin.MemberRemove; "" to wait
+	Node   Node
+	Wait   string // for what
 }
 
 func (s Step) String() string {
 	switch {
-	case s.Order == admin.OrderAdd && s.Node.Witness:
+	case s.Action == admin.MemberAdd && s.Node.Witness:
 		return fmt.Sprintf("add node %d at %s as the witness", s.Node.ID, s.Node.Address)
-	case s.Order == admin.OrderAdd:
+	case s.Action == admin.MemberAdd:
 		return fmt.Sprintf("add node %d at %s", s.Node.ID, s.Node.Address)
-	case s.Order == admin.OrderRemove:
+	case s.Action == admin.MemberRemove:
 		return fmt.Sprintf("remove node %d", s.Node.ID)
 	}
 	return s.Wait
@@ -59,7 +59,7 @@ const (
 	stateGone    = string(fsm.NodeGone)
 )
 
-// Next returns the next step towards the goal. An error means that no order can reach it.
+// Next returns the next step towards the goal. An error means that no request can reach it.
 //
 // Nodes are added before others are removed, so the cluster never has fewer copies than at
 // either end. Only nodes that stand in the way of an addition go first.
@@ -134,7 +134,7 @@ func removal(m status.Member) Step {
 	if m.State == stateLeaving {
 		return Step{Wait: fmt.Sprintf("node %d is leaving", m.ID)}
 	}
-	return Step{Order: admin.OrderRemove, Node: Node{ID: m.ID, Address: m.Raft, Witness: m.Witness}}
+	return Step{Action: admin.MemberRemove, Node: Node{ID: m.ID, Address: m.Raft, Witness: m.Witness}}
 }
 
 // addition returns the step for the first node of the list that is no member yet. The witness
@@ -148,7 +148,7 @@ func (g Goal) addition(members []status.Member) Step {
 	for _, n := range nodes {
 		m := find(members, n.ID)
 		if m == nil || m.State == stateAwaited && (m.Raft != n.Address || m.Witness != n.Witness) {
-			return Step{Order: admin.OrderAdd, Node: n}
+			return Step{Action: admin.MemberAdd, Node: n}
 		}
 		if why := unfinished(n, m); why != "" && (!g.NoWait || m.State == stateLeaving) {
 			return Step{Node: n, Wait: why}
@@ -183,22 +183,22 @@ func unfinished(n Node, m *status.Member) (why string) {
 	return why
 }
 
-// Orders returns the orders that reach the goal if each of them succeeds.
-func (g Goal) Orders(members []status.Member) ([]Step, error) {
+// Steps returns the requests that reach the goal if each of them succeeds.
+func (g Goal) Steps(members []status.Member) ([]Step, error) {
 	members = slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool {
 		return m.State == stateLeaving || m.State == stateGone
 	})
 	g.NoWait = true
-	var orders []Step
+	var steps []Step
 	for {
 		step, err := g.Next(members)
-		if err != nil || step.Order == "" {
-			return orders, err
+		if err != nil || step.Action == "" {
+			return steps, err
 		}
-		orders = append(orders, step)
+		steps = append(steps, step)
 		n := step.Node
 		members = slices.DeleteFunc(members, func(m status.Member) bool { return m.ID == n.ID })
-		if step.Order == admin.OrderAdd {
+		if step.Action == admin.MemberAdd {
 			members = append(members, status.Member{ID: n.ID, State: stateMember, Raft: n.Address, Witness: n.Witness})
 		}
 	}

@@ -97,13 +97,13 @@ func TestListOfAnotherCluster(t *testing.T) {
 }
 
 func TestOrders(t *testing.T) {
-	orders, err := goal("1 4 5", "remove").Orders(cluster("1 2 3"))
+	orders, err := goal("1 4 5", "remove").Steps(cluster("1 2 3"))
 	if got := fmt.Sprint(orders, err); got != "[add node 4 at n4:7400 add node 5 at n5:7400 remove node 3 remove node 2] <nil>" {
 		t.Error(got)
 	}
 }
 
-// fakeNode is an admin port. It takes the order for node 2 unless refuse is set.
+// fakeNode is an admin port. It accepts the request for node 2 unless refuse is set.
 type fakeNode struct {
 	members []status.Member
 	others  []status.Node
@@ -133,7 +133,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func run(t *testing.T, nodes ...*fakeNode) (waits []string, err error) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cfg := Config{Goal: goal("1 2", ""), Every: time.Millisecond, Ordered: func(Step, []string) {}, Waiting: func(what string, _ int) {
+	cfg := Config{Goal: goal("1 2", ""), Every: time.Millisecond, Accepted: func(Step, []string) {}, Waiting: func(what string, _ int) {
 		if waits = append(waits, what); len(waits) == 5 {
 			cancel()
 		}

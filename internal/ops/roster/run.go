@@ -15,20 +15,20 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// Config says whom Run asks, and whom it tells.
+// Config has the nodes that Run asks, and its callbacks.
 type Config struct {
 	Goal  Goal
 	Addrs []string      // admin ports; one that responds is enough
 	Every time.Duration // between two rounds
-	// Ordered is told of each accepted order, and Waiting of what each other round waits for.
-	Ordered func(step Step, warnings []string)
-	Waiting func(what string, percent int)
+	// Accepted is called for each accepted request, and Waiting with what each other round waits for.
+	Accepted func(step Step, warnings []string)
+	Waiting  func(what string, percent int)
 
 	filled filling
 }
 
-// Run gives orders until the goal is reached, and returns the members. It waits through nodes
-// that do not respond and orders that are refused. If ctx ends, the error says what was left.
+// Run sends requests until the goal is reached, and returns the members. It retries if nodes do not respond or
+// reject a request. If ctx ends, the error says what was left.
 func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member, error) {
 	tick := time.Tick(cfg.Every)
 	cfg.filled = filling{}
@@ -40,7 +40,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member
 			return members, nil
 		case final(err):
 			return nil, err
-		case ctx.Err() != nil: // the round before knew more
+		case ctx.Err() != nil: // the previous round's reason says more
 		case err != nil:
 			left = err.Error()
 			cfg.Waiting(left, cfg.filled.percent())
@@ -60,8 +60,8 @@ type goalError struct{ error }
 
 // final reports whether waiting cannot mend an error.
 func final(err error) bool {
-	if answer, ok := errors.AsType[*admin.AnswerError](err); ok {
-		return answer.Status == http.StatusUnauthorized || answer.Status == http.StatusForbidden
+	if resp, ok := errors.AsType[*admin.ResponseError](err); ok {
+		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden
 	}
 	_, ofGoal := errors.AsType[goalError](err)
 	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrRefusedCertificate},
@@ -80,7 +80,7 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Mem
 		return nil, step, goalError{err}
 	case step == Step{}:
 		return members, step, nil
-	case step.Order == "":
+	case step.Action == "":
 		what := step.Wait
 		if c := copied(ctx, client, addr, step.Node.ID); c != nil {
 			cfg.filled[step.Node.ID] = int(c.Percent)
@@ -88,27 +88,27 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Mem
 		}
 		cfg.Waiting(what, cfg.filled.percent())
 		return members, step, nil
-	case step.Order == admin.OrderAdd && !cfg.Goal.NoWait:
+	case step.Action == admin.MemberAdd && !cfg.Goal.NoWait:
 		if err := readyToGrow(ctx, client, addr); err != nil {
 			return nil, step, err
 		}
 	}
-	warnings, err := order(ctx, client, addr, step)
+	warnings, err := send(ctx, client, addr, step)
 	if err != nil {
 		return nil, step, fmt.Errorf("%s: %w", step, err)
 	}
-	cfg.Ordered(step, warnings)
+	cfg.Accepted(step, warnings)
 	return members, step, nil
 }
 
-func order(ctx context.Context, client *admin.Client, addr string, s Step) (warnings []string, err error) {
+func send(ctx context.Context, client *admin.Client, addr string, s Step) (warnings []string, err error) {
 	switch {
-	case s.Order == admin.OrderRemove:
+	case s.Action == admin.MemberRemove:
 		s.Node.Address = ""
 	case s.Node.Witness:
-		s.Order = admin.OrderAddWitness
+		s.Action = admin.MemberAddWitness
 	}
-	return client.OrderMember(ctx, addr, s.Order, s.Node.ID, s.Node.Address)
+	return client.ChangeMember(ctx, addr, s.Action, s.Node.ID, s.Node.Address)
 }
 
 // Members returns the members as the first node sees them that is in touch with the catalog's
@@ -138,7 +138,7 @@ func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string)
 	return "", nil, errors.Join(errs...)
 }
 
-// checkCluster is for every round, because each may be answered by another node.
+// checkCluster is for every round, because another node may respond each time.
 func (g Goal) checkCluster(ctx context.Context, client *admin.Client, addr string) error {
 	if g.ClusterID == "" {
 		return nil
@@ -168,7 +168,7 @@ func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
 }
 
-// copied returns how far a node's broker is filled, nil if it is not being filled.
+// copied returns the progress of the copy to a node's broker, nil if there is none.
 func copied(ctx context.Context, client *admin.Client, addr string, id int32) *monitor.CopyReport {
 	st, _, _ := client.Status(ctx, addr) // only for the bar
 	for _, n := range st.Nodes {

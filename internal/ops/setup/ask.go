@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// ask adds what the running broker tells.
+// ask adds what the running broker reports.
 func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol string) error {
 	if old, is := errors.AsType[*broker.OldKafkaError](admin.CheckRelease(ctx)); is {
 		return fmt.Errorf("%w: %s", old, old.Next())
@@ -116,7 +116,7 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 	for key, ref := range b.References {
 		if _, overridden := dynamic[key]; overridden {
 			delete(b.References, key)
-		} else if _, told := static[key]; told {
+		} else if _, reported := static[key]; reported {
 			ref.Err = nil // the broker has resolved it
 			b.References[key] = ref
 		}

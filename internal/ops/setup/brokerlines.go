@@ -59,7 +59,7 @@ func (p *Plan) newController(n Node) kafkaconf.Listener {
 		l.Name += "X"
 	}
 	if p.Shared[keyAuthorizer] != "" {
-		// The broker needs rights at its own controller, and anonymous users may have none.
+		// The broker needs permissions at its own controller, and anonymous users may have none.
 		l.Protocol = configs.ProtocolSASLPlaintext
 	}
 	return l
@@ -105,7 +105,7 @@ func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Pro
 	return p.linesOf(n, p.isFirst(n), password, storePassword)
 }
 
-// linesOf returns the settings for the broker in service, or for a new one.
+// linesOf returns the settings for the existing broker, or for a new one.
 func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) kafkaconf.Properties {
 	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
 	if !inService {

@@ -26,7 +26,7 @@ type machine struct {
 	Image string `json:"image"`
 	// Relay is where the broker's container expects lockstep.
 	Relay string `json:"relay,omitempty"`
-	// Broker is the one in service, and Hosts are the names that its certificates have, by port.
+	// Broker is the existing one, and Hosts are the names that its certificates have, by port.
 	Broker *container.Place `json:"broker,omitempty"`
 	Hosts  map[int]string   `json:"hosts,omitempty"`
 }
@@ -129,7 +129,7 @@ func IsForCompose(folder string) bool {
 	return exists(filepath.Join(folder, container.WholeFile)) || exists(filepath.Join(folder, container.OverrideFile))
 }
 
-// programToCopy returns the shell's word for lockstep itself, if the machines have no package.
+// programToCopy returns the quoted path of lockstep itself, if the machines have no package.
 func (p *Plan) programToCopy() []string {
 	if p.Containers == nil {
 		return nil
@@ -144,7 +144,7 @@ func (w *page) startContainers(n Node) {
 	w.command("docker compose --file %s up --detach", filepath.Join(n.Folder(), container.WholeFile))
 }
 
-// moveContainer shows the commands on the machine of the broker in service.
+// moveContainer shows the commands on the existing broker's machine.
 func (w *page) moveContainer(p *Plan, o Options) {
 	first := p.Nodes[0]
 	folder := filepath.Join(o.Dir, first.Folder())

@@ -25,7 +25,7 @@ type Containers struct {
 	// leaving their network. A firewall on the machine would stop them otherwise.
 	Aliased bool `json:"aliased,omitempty"`
 
-	// These only concern the broker in service.
+	// These only concern the existing broker.
 	records   container.Records
 	settings  kafkaconf.Properties
 	clusterID string

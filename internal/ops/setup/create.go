@@ -44,7 +44,7 @@ type Options struct {
 	Dir     string
 	Names   []string
 	Witness string
-	// New makes all nodes founders of an empty cluster. The broker is then only a pattern.
+	// New makes all nodes bootstrap an empty cluster. The broker is then only a template.
 	New       bool
 	ClusterID string   // default: the broker's
 	Listeners []string // to take over; default: all that other machines reach
@@ -66,7 +66,7 @@ func (o Options) Check() error {
 	if _, err := o.plan(); err != nil {
 		return err
 	}
-	if entries, _ := os.ReadDir(o.Dir); len(entries) > 0 { // any other trouble shows when it is made
+	if entries, _ := os.ReadDir(o.Dir); len(entries) > 0 { // any other error shows when it is made
 		return fmt.Errorf("%s is not empty, and nothing is overwritten: choose another --dir; lockstep init add adds a node to a cluster", o.Dir)
 	}
 	return nil
@@ -319,8 +319,8 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 	}
 	for _, l := range p.Listeners {
 		notes = append(notes, p.advertisedNote(l)...)
-		if _, told := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && told.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
-			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), told))
+		if _, advertised := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && advertised.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
+			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), advertised))
 		}
 		if configs.Authenticated(l.Protocol) && slices.Contains(b.Settings.Of(l.Name).List("sasl.enabled.mechanisms"), "GSSAPI") {
 			notes = append(notes, fmt.Sprintf("%s has GSSAPI: each new broker needs a keytab and a principal for its own machine.", l.nodeName()))

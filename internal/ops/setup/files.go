@@ -103,8 +103,8 @@ func exists(path string) bool {
 // undoLog has the steps that take a failed apply back.
 type undoLog []func() error
 
-// apply makes all changes or none. It writes every file under another name first, so a full disk
-// or a missing right shows before anything is replaced. A crash leaves each file old or new.
+// apply makes all changes or none. It writes every file under another name first, so a full disk or a missing
+// permission shows before anything is replaced. A crash leaves each file old or new.
 func apply(changes []change, dirMode fs.FileMode) (err error) {
 	var undo undoLog
 	var temporary []string

@@ -250,7 +250,7 @@ func (in *installer) place(name string, data []byte) error {
 	return nil
 }
 
-// unfilled reports whether a configuration is the package's form, which names no node yet.
+// unfilled reports whether a configuration is the package's template, which names no node yet.
 func unfilled(path string) bool {
 	cfg, err := configs.Read(path, nil, nil)
 	return err == nil && cfg.Node.ID == 0 && cfg.Cluster.ID == ""

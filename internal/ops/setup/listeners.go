@@ -163,8 +163,8 @@ func (p *Plan) chooseSecurity(b *Broker) error {
 	return nil
 }
 
-// choosePorts gives the brokers' listeners their ports on loopback. None is a port that the broker
-// has now: a client of a listener that is closed would write past the node.
+// choosePorts gives the brokers' listeners their ports on loopback. None is a port that the broker has now: a
+// client of a listener that is closed would bypass the node.
 func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 	taken := map[int]string{p.RaftPort: "--raft-port", p.AdminPort: "--admin-port"}
 	if len(taken) < 2 {
@@ -210,8 +210,8 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 
 var notInNames = regexp.MustCompile(`[^A-Z0-9_]`)
 
-// nodeName returns the listener's name on the nodes, which take fewer characters than Kafka.
-// Clients never see it.
+// nodeName returns the listener's name on the nodes, which allow fewer characters than Kafka. Clients never see
+// it.
 func (l Listener) nodeName() string {
 	name := notInNames.ReplaceAllString(l.Name, "_")
 	if name[0] < 'A' || name[0] > 'Z' {

@@ -117,9 +117,9 @@ func (p *Plan) config(n Node) ([]byte, error) {
 func (p *Plan) setListeners(d *document, n Node) {
 	var bound, advertised, mapped []string
 	for _, l := range p.Listeners {
-		at, told := p.addresses(n, l)
+		at, public := p.addresses(n, l)
 		name := l.nodeName()
-		bound, advertised = append(bound, name+"://"+at.String()), append(advertised, name+"://"+told.String())
+		bound, advertised = append(bound, name+"://"+at.String()), append(advertised, name+"://"+public.String())
 		if name != l.Protocol {
 			mapped = append(mapped, name+":"+l.Protocol)
 		}

@@ -15,7 +15,7 @@ import (
 // the broker moves, {node} for where node 1 serves clients, and {file} for the broker's own file.
 type kind struct {
 	name      string
-	clusterID string // how its cluster id begins; empty if that does not tell
+	clusterID string // how its cluster id begins; empty if that is no sign
 	file      string // where its settings usually are
 	unit      string // of systemd
 
@@ -28,8 +28,8 @@ type kind struct {
 	reported []string
 
 	steps []string // move it behind the node, and start the node
-	notes []string // hold until the exchange, wherever it runs
-	cares []string // concern the steps
+	notes []string // apply until the exchange, wherever it runs
+	cares []string // notes on the steps
 }
 
 const (
@@ -120,7 +120,7 @@ func (p *Plan) kindNotes() []string {
 		"To set one, run against a node: kafka-configs.sh --alter --entity-type brokers --entity-default --add-config log.retention.ms=604800000 (7 days; older records are deleted at once).")
 }
 
-// movesOtherBroker reports whether the broker in service is not Kafka, and runs in no container.
+// movesOtherBroker reports whether the existing broker is not Kafka, and runs in no container.
 func (p *Plan) movesOtherBroker() bool { return p.Moved && p.Kind != "" && p.Containers == nil }
 
 // ownLoopback is the address of a broker that keeps its port. No client finds it there by chance.
@@ -141,7 +141,7 @@ func (p *Plan) besideBroker(n Node, bound, advertised []string) (_, _ []string) 
 	}
 	const second = "LOCALHOST://"
 	l := p.Listeners[0] // such a broker has only one
-	_, told := p.addresses(n, l)
+	_, public := p.addresses(n, l)
 	local := n.onLoopback(l.Bound.Port)
 	if p.isFirst(n) {
 		bound = []string{l.nodeName() + "://" + kafkaconf.Endpoint{Host: n.Name, Port: l.Bound.Port}.String()}
@@ -150,13 +150,13 @@ func (p *Plan) besideBroker(n Node, bound, advertised []string) (_, _ []string) 
 			local.Port++
 		}
 	}
-	return append(bound, second+local.String()), append(advertised, second+told.String())
+	return append(bound, second+local.String()), append(advertised, second+public.String())
 }
 
 // otherStepsFile takes the place of brokerFile in the folder of a broker that is not Kafka.
 const otherStepsFile = "broker-steps.txt"
 
-// otherSteps returns the commands that put the broker in service behind node 1, and notes on them.
+// otherSteps returns the commands that put the existing broker behind node 1, and notes on them.
 func (p *Plan) otherSteps(s Source) (commands, notes []string) {
 	k, first := kinds[p.Kind], p.Nodes[0]
 	moved := p.brokerAddress(first, p.OwnPort)

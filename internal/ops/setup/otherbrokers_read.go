@@ -20,7 +20,7 @@ import (
 var errSecured = errors.New("init copies TLS, users and ACLs only from Apache Kafka, and the new brokers would be open to all: " +
 	"write the nodes' configurations by hand, as docs/operating/security.md says")
 
-// nameKind takes the operator's word for the broker's kind.
+// nameKind sets the broker's kind as the operator has named it.
 func (b *Broker) nameKind(name string) error {
 	switch {
 	case name == "":
@@ -66,10 +66,10 @@ func (b *Broker) kindOf(settings map[string]string, described bool) string {
 	return b.Kind
 }
 
-// askKind recognises a running broker that is not Kafka, and reads it. The broker has this id, was
-// reached at addr with this protocol, and advertises told. Kind stays empty for Kafka.
-func (b *Broker) askKind(ctx context.Context, admin *broker.Admin, id int32, addr, told, protocol string) error {
-	settings, err := admin.Settings(ctx, id) // askSettings reports Kafka's error, and others need not answer
+// askKind recognises a running broker that is not Kafka, and reads it. The broker has this id and advertised
+// address, and was reached at addr with this protocol. Kind stays empty for Kafka.
+func (b *Broker) askKind(ctx context.Context, admin *broker.Admin, id int32, addr, advertised, protocol string) error {
+	settings, err := admin.Settings(ctx, id) // askSettings reports Kafka's error, and others need not respond
 	if name := b.kindOf(settings, err == nil); name != "" && !b.kindGiven {
 		if err := b.become(name); err != nil {
 			return err
@@ -96,12 +96,12 @@ func (b *Broker) askKind(ctx context.Context, admin *broker.Admin, id int32, add
 	if b.askTopics(ctx, admin); b.Container != nil {
 		return nil
 	}
-	return b.takeOtherListeners(settings[kafkaconf.KeyListeners], addr, told)
+	return b.takeOtherListeners(settings[kafkaconf.KeyListeners], addr, advertised)
 }
 
 // takeOtherListeners checks the file's listeners against those that the broker reports, if it does.
 // Without a file only the listener that was dialled is known to need no login.
-func (b *Broker) takeOtherListeners(reported, addr, told string) error {
+func (b *Broker) takeOtherListeners(reported, addr, advertised string) error {
 	var running []kafkaconf.Endpoint
 	for item := range strings.SplitSeq(reported, ",") {
 		if _, at, ok := strings.Cut(item, "://"); ok {
@@ -116,7 +116,7 @@ func (b *Broker) takeOtherListeners(reported, addr, told string) error {
 		return nil
 	}
 	dialled := looseEndpoint(addr)
-	l := kafkaconf.Listener{Name: configs.ProtocolPlaintext, Protocol: configs.ProtocolPlaintext, Bound: kafkaconf.Endpoint{Port: dialled.Port}, Advertised: looseEndpoint(told)}
+	l := kafkaconf.Listener{Name: configs.ProtocolPlaintext, Protocol: configs.ProtocolPlaintext, Bound: kafkaconf.Endpoint{Port: dialled.Port}, Advertised: looseEndpoint(advertised)}
 	switch {
 	case len(running) > 1:
 		return fmt.Errorf("the broker has the listeners %q, and does not tell which need TLS or a login: pass its redpanda.yaml as --broker-config; any other broker must have one listener", reported)

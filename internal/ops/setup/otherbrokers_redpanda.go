@@ -107,9 +107,9 @@ func (f *redpandaFile) listeners() (all []kafkaconf.Listener, err error) {
 	case len(f.API) == 0:
 		f.API = redpandaListeners{{Address: "127.0.0.1", Port: "9092"}} // Redpanda's default
 	}
-	told := make(map[string]redpandaListener)
+	advertisedByName := make(map[string]redpandaListener)
 	for _, l := range f.Advertised {
-		told[l.Name] = l
+		advertisedByName[l.Name] = l
 	}
 	for _, in := range f.API {
 		l := kafkaconf.Listener{Name: strings.ToUpper(cmp.Or(in.Name, configs.ProtocolPlaintext)), Protocol: configs.ProtocolPlaintext}
@@ -119,7 +119,7 @@ func (f *redpandaFile) listeners() (all []kafkaconf.Listener, err error) {
 		if l.Bound, err = in.endpoint(); err != nil {
 			return nil, fmt.Errorf("redpanda.kafka_api: %w", err)
 		}
-		if advertised, ok := told[in.Name]; ok {
+		if advertised, ok := advertisedByName[in.Name]; ok {
 			if l.Advertised, err = advertised.endpoint(); err != nil {
 				return nil, fmt.Errorf("redpanda.advertised_kafka_api: %w", err)
 			}

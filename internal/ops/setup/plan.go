@@ -31,7 +31,7 @@ type Plan struct {
 	Version   int    `json:"version"`
 	ClusterID string `json:"cluster_id"`
 	Nodes     []Node `json:"nodes"`
-	// Moved says that node 1 takes the place of a broker in service, and founds the cluster alone.
+	// Moved says that node 1 takes the place of an existing broker, and bootstraps the cluster alone.
 	Moved    bool    `json:"moved"`
 	Founders []int32 `json:"founders"`
 	// Kind is that of the first broker.
@@ -135,7 +135,7 @@ func (p *Plan) path(n Node, elem ...string) string {
 
 func (p *Plan) installed(n Node, name string) string { return p.path(n, "etc/lockstep", name) }
 
-// isFirst reports whether the node's broker is the one in service.
+// isFirst reports whether the node's broker is the existing one.
 func (p *Plan) isFirst(n Node) bool { return p.Moved && n.ID == 1 }
 
 func (p *Plan) encrypted() bool {

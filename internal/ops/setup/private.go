@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Words of allowed_clients.
+// Keywords of allowed_clients.
 const (
 	allowCluster = "cluster"
 	allowLocal   = "local"

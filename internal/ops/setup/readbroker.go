@@ -99,7 +99,7 @@ func newBroker(written map[string]string, around kafkaconf.Surroundings) (*Broke
 	b := &Broker{HasFile: true}
 	b.Settings, b.References = kafkaconf.Properties(written).Resolve(around)
 	if b.References.Need(kafkaconf.KeyAdvertised) != nil {
-		delete(b.Settings, kafkaconf.KeyAdvertised) // the running broker tells it, or Create refuses
+		delete(b.Settings, kafkaconf.KeyAdvertised) // the running broker reports it, or Create refuses
 	}
 	err := cmp.Or(checkKind(b.Settings), b.References.Need(kafkaconf.KeyListeners, kafkaconf.KeyProtocols, kafkaconf.KeyControllers))
 	if err == nil {
@@ -108,7 +108,7 @@ func newBroker(written map[string]string, around kafkaconf.Surroundings) (*Broke
 	return b, err
 }
 
-// complete adds what the running broker tells, or with Offline its log directory.
+// complete adds what the running broker reports, or with Offline what its log directory has.
 func (b *Broker) complete(ctx context.Context, s Source) error {
 	if s.Offline {
 		if b.ClusterID = storedClusterID(b.Settings); b.Container != nil {

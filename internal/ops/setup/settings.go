@@ -51,12 +51,12 @@ func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 	p.Settings, p.Shared = v.Sets, kafkaconf.Properties{}
 	var variables []string
 	for key, value := range brokersettings.ForKafka4(b.Settings) {
-		fate := brokersettings.FateOf(key, listeners)
-		if _, lifted := v.Lines[key]; lifted || fate != brokersettings.Copied && (fate != brokersettings.Access || p.User == "") {
+		treatment := brokersettings.TreatmentOf(key, listeners)
+		if _, lifted := v.Lines[key]; lifted || treatment != brokersettings.Copied && (treatment != brokersettings.Access || p.User == "") {
 			continue
 		}
-		// What a provider gives for a login may be a secret. The defaults of topics are none.
-		if ref, is := b.References[key]; is && (fate == brokersettings.Access || ref.Err != nil) {
+		// What a provider gives for a login may be a secret. Topic defaults are not.
+		if ref, is := b.References[key]; is && (treatment == brokersettings.Access || ref.Err != nil) {
 			value, variables = ref.Text, append(variables, ref.Variables...)
 		}
 		p.Shared[key] = value
@@ -98,12 +98,12 @@ func (p *Plan) advertisedNote(l Listener) []string {
 	if old.Port == 0 {
 		old = l.Bound
 	}
-	_, told := p.addresses(p.Nodes[0], l)
+	_, advertised := p.addresses(p.Nodes[0], l)
 	host, _ := cleanHost(old.Host)
-	if !p.Moved || old.Port == told.Port && (old.Everywhere() || host == told.Host) {
+	if !p.Moved || old.Port == advertised.Port && (old.Everywhere() || host == advertised.Host) {
 		return nil
 	}
 	return []string{fmt.Sprintf("The broker advertises %s as %s, and node 1 will advertise %s, because clients must reach every node. "+
 		"Clients that come through a tunnel or a published port and cannot reach that will stop. For them, give each node an address of its own in advertised_listeners of its %s.",
-		l.nodeName(), old, told, configFile)}
+		l.nodeName(), old, advertised, configFile)}
 }

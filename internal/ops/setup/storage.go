@@ -165,9 +165,9 @@ func runTool(work string, as account, tool string, args []string) error {
 	if err == nil {
 		return nil
 	}
-	said := strings.Join(strings.Fields(string(out)), " ")
+	output := strings.Join(strings.Fields(string(out)), " ")
 	// The cause is not wrapped: the general advice for it is about nodes.
-	return fmt.Errorf("%s failed, so nothing is changed: %s: %.600s\nKafka 4 needs Java 17 or later, and the broker's user must be able to read Kafka's directory", tool, err.Error(), said)
+	return fmt.Errorf("%s failed, so nothing is changed: %s: %.600s\nKafka 4 needs Java 17 or later, and the broker's user must be able to read Kafka's directory", tool, err.Error(), output)
 }
 
 // readFormatted returns the files below a directory that the tool has formatted. It follows no link.

@@ -54,7 +54,7 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 		}
 	}()
 	unreadable := false
-	for _, n := range r.holders(p) {
+	for _, n := range r.replicaNodes(p) {
 		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.run.byRecords())
 		if err != nil {
 			p.run.problem("node %d: %v", n.id, err)
@@ -79,7 +79,7 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 			unreadable = true
 		}
 	}
-	if len(p.run.holes.anywhere) > 0 && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {
+	if len(p.run.gaps.anywhere) > 0 && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {
 		r.compareKeys(ctx, p)
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.run.lateWhy)) {
@@ -185,15 +185,15 @@ func (p *Partition) sameBatch(logs []*log, at *admin.BatchDigest) []*log {
 		p.differ(at.Base, "%s", describe(logs))
 		return here
 	}
-	p.compareFates(at.Base, here)
+	p.compareTxnStatus(at.Base, here)
 	p.compareMarks(here)
 	return here
 }
 
-// sameBytes ignores the hash if one of the logs does not begin at 0. Fates are not bytes.
+// sameBytes ignores the transaction status, and the hash if one of the logs does not begin at 0.
 func sameBytes(a, b *admin.BatchDigest) bool {
 	x, y := *a, *b
-	y.Fate = x.Fate
+	y.TxnStatus = x.TxnStatus
 	if x.Hash == "" || y.Hash == "" {
 		x.Hash, y.Hash = "", ""
 	}

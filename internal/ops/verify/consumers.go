@@ -14,8 +14,8 @@ import (
 // Equal batches are not enough. A consumer must also find the same log start through every node, and
 // in a compacted partition the same last value of each key.
 
-// checkLogStarts compares where consumers' logs start: at the committed offset, or at the broker's if
-// that is higher. fsms were read after the brokers, so they have every deletion that was ordered.
+// checkLogStarts compares where consumers' logs start: at the committed offset, or at the broker's if that is
+// higher. fsms were read after the brokers, so they have every deletion that was requested.
 func (r *run) checkLogStarts(fsms map[int32]state) {
 	for k, p := range r.parts {
 		var committed int64
@@ -23,13 +23,13 @@ func (r *run) checkLogStarts(fsms map[int32]state) {
 			committed = max(committed, st[k].Start)
 		}
 		var starts []int64
-		var said []string
+		var texts []string
 		for _, node := range slices.Sorted(maps.Keys(p.run.starts)) {
 			start := max(p.run.starts[node], committed)
-			starts, said = append(starts, start), append(said, fmt.Sprintf("at %d on node %d", start, node))
+			starts, texts = append(starts, start), append(texts, fmt.Sprintf("at %d on node %d", start, node))
 		}
 		if len(starts) > 0 && slices.Min(starts) != slices.Max(starts) {
-			p.differ(slices.Min(starts), "a broker has deleted records that others serve: the log starts %s", strings.Join(said, ", "))
+			p.differ(slices.Min(starts), "a broker has deleted records that others serve: the log starts %s", strings.Join(texts, ", "))
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (r *run) checkLogStarts(fsms map[int32]state) {
 // compareKeys has one node compare its keys with those of each other node. If that fails,
 // a node does not serve the partition now.
 func (r *run) compareKeys(ctx context.Context, p *Partition) {
-	read := r.holders(p)
+	read := r.replicaNodes(p)
 	i := slices.IndexFunc(read, func(n target) bool { return p.run.comparesKeys[n.id] })
 	if i < 0 {
 		p.run.problem("the last values of its keys were not compared: that needs one node of this release")

@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// fakeNode answers the admin requests of a node with one topic, "t", of one
+// fakeNode serves the admin requests of a node with one topic, "t", of one
 // partition.
 type fakeNode struct {
 	id     int32

@@ -17,7 +17,7 @@ type target struct {
 	broker status.Broker // as the node itself reports it
 }
 
-// newTarget returns the node that answered at addr with st.
+// newTarget returns the node that responded at addr with st.
 func newTarget(addr string, st *status.Cluster) target {
 	t := target{id: st.NodeID, addr: addr, broker: status.Broker{State: "unknown"}}
 	for _, n := range st.Nodes {
@@ -77,8 +77,8 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 	return missing, nil
 }
 
-// reach asks a node at its registered address. It checks which node answers: 127.0.0.1 is
-// another one on every machine.
+// reach asks a node at its registered address. It checks which node responds: 127.0.0.1 is another one on every
+// machine.
 func (r *run) reach(ctx context.Context, clusterID string, n *status.Node) (target, error) {
 	if n.Admin == "" {
 		return target{}, errors.New("it registered no admin address; name it with --admin")

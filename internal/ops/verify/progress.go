@@ -10,7 +10,7 @@ func (r *run) countTotal() {
 	}
 }
 
-// progressWaiting reports which copies are behind.
+// progressWaiting reports which replicas are behind.
 func (r *run) progressWaiting() {
 	late, one := 0, ""
 	for _, p := range r.parts {

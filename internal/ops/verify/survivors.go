@@ -61,7 +61,7 @@ func (p *Partition) survivors(logs []*log) error {
 	return nil
 }
 
-// sameRecord compares the logs at a record. Only compaction removes one, or a flat copy if it was aborted.
+// sameRecord compares the logs at a record. Only compaction removes one, or a copy that omits aborted records.
 func (p *Partition) sameRecord(all []*reading, at *survivor) {
 	var here []*log
 	for _, r := range all {
@@ -73,15 +73,15 @@ func (p *Partition) sameRecord(all []*reading, at *survivor) {
 			return
 		}
 	}
-	if p.run.holes.lost.Cover(at.offset, at.offset+1) && at.offset >= p.run.start {
+	if p.run.gaps.lost.Cover(at.offset, at.offset+1) && at.offset >= p.run.start {
 		p.differ(at.offset, "its loss was accepted, but %s", describeRecords(all, at.offset))
 		return
 	}
-	if len(here) < len(all) && here[0].cur.Fate != broker.Aborted && !p.run.holes.excuse(all) {
+	if len(here) < len(all) && here[0].cur.TxnStatus != broker.Aborted && !p.run.gaps.excuse(all) {
 		p.differ(at.offset, "%s", describeRecords(all, at.offset))
 		return
 	}
-	p.compareFates(at.offset, here)
+	p.compareTxnStatus(at.offset, here)
 }
 
 // has reports whether the next record has this offset.

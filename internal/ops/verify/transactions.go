@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// Equal batches and markers are not enough either. Each broker computes by itself which records are
-// aborted, and where the stable offset is. Consumers with read_committed depend on both.
+// Equal batches and markers are not enough either. Each broker computes by itself which records are aborted, and
+// the last stable offset. Consumers with read_committed depend on both.
 
 func (c *comparison) noteTransactions(i *admin.PartitionInfo) {
 	c.stable = max(c.stable, i.End-i.Unstable)
@@ -18,18 +18,20 @@ func (c *comparison) noteTransactions(i *admin.PartitionInfo) {
 }
 
 // byRecords reports whether the brokers may have the same records in different batches.
-func (c *comparison) byRecords() bool { return c.holes.some || c.flat }
+func (c *comparison) byRecords() bool { return c.gaps.some || c.flat }
 
-// compareFates compares what logs say of their current batch, where they have decided it.
-func (p *Partition) compareFates(offset int64, logs []*log) {
-	with := func(f broker.Fate) int { return slices.IndexFunc(logs, func(l *log) bool { return l.cur.Fate == f }) }
+// compareTxnStatus compares the transaction status of the logs' current batch, where it is decided.
+func (p *Partition) compareTxnStatus(offset int64, logs []*log) {
+	with := func(f broker.Fate) int {
+		return slices.IndexFunc(logs, func(l *log) bool { return l.cur.TxnStatus == f })
+	}
 	if aborted, kept := with(broker.Aborted), with(broker.Kept); aborted >= 0 && kept >= 0 {
 		p.differ(offset, "the record there is aborted on node %d, and committed on node %d", logs[aborted].node, logs[kept].node)
 	}
 }
 
-// checkStable checks each broker's stable offset: it is at least what was committed before the brokers
-// were read, and at most what its node has committed afterwards.
+// checkStable checks each broker's last stable offset: it is at least what was committed before the brokers were
+// read, and at most what its node has committed afterwards.
 func (r *run) checkStable(fsms map[int32]state) {
 	for k, p := range r.parts {
 		for _, node := range slices.Sorted(maps.Keys(p.run.heads)) {

@@ -22,15 +22,15 @@ func TestTransactionsAreCompared(t *testing.T) {
 		want string
 	}{
 		"the same":             {func([]*fakeNode) {}, ""},
-		"decided on one first": {func(n []*fakeNode) { n[0].batches[3].Fate = broker.Aborted }, ""},
-		"published":            {func(n []*fakeNode) { n[1].batches[1].Fate = broker.Kept }, "offset 3: the record there is aborted on node 1, and committed on node 2"},
+		"decided on one first": {func(n []*fakeNode) { n[0].batches[3].TxnStatus = broker.Aborted }, ""},
+		"published":            {func(n []*fakeNode) { n[1].batches[1].TxnStatus = broker.Kept }, "offset 3: the record there is aborted on node 1, and committed on node 2"},
 		"published in a flat copy": {func(n []*fakeNode) {
 			byRecords(n)
-			n[1].batches[1].Fate = broker.Kept
+			n[1].batches[1].TxnStatus = broker.Kept
 		}, "offset 3: the record there is aborted on node 1, and committed on node 2"},
 		"a flat copy": {func(n []*fakeNode) {
 			byRecords(n)
-			n[1].batches[1].Fate, n[1].batches[1].CRC = broker.Kept, 5
+			n[1].batches[1].TxnStatus, n[1].batches[1].CRC = broker.Kept, 5
 			withRecords(&n[1].batches[1], 3)
 		}, ""},
 		"a flat copy that lacks a record": {func(n []*fakeNode) {
@@ -44,7 +44,7 @@ func TestTransactionsAreCompared(t *testing.T) {
 		nodes := three(t)
 		for _, n := range nodes {
 			n.head.Transactions, n.head.Stable, n.info.Unstable = true, 8, 2
-			n.batches[1].Fate, n.batches[3].Fate = broker.Aborted, broker.Undecided
+			n.batches[1].TxnStatus, n.batches[3].TxnStatus = broker.Aborted, broker.Undecided
 		}
 		c.edit(nodes)
 		r := check(t, nodes, nil)

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	// ErrNoNode is returned when no address answers.
+	// ErrNoNode is returned when no address responds.
 	ErrNoNode = errors.New("no node responds")
 	// ErrNoTopic is returned when no node knows the topic asked for.
 	ErrNoTopic = errors.New("no node knows the topic")
@@ -52,7 +52,7 @@ const (
 	Differs    = "differs"
 	Behind     = "behind"     // the overlap is identical, but a broker lacks committed records or deletions
 	Unreadable = "unreadable" // a log could not be read to its end
-	// Quarantined: no difference was found, but a node has quarantined its copy.
+	// Quarantined: no difference was found, but a node has quarantined its replica.
 	Quarantined = "quarantined"
 	// OnceCompacted: some records are not on every broker, which earlier compaction may explain.
 	OnceCompacted = "once-compacted"
@@ -80,7 +80,7 @@ type Partition struct {
 	Nodes     []int32     `json:"nodes"`
 	Result    string      `json:"result"`
 	FirstDiff *Difference `json:"first_difference,omitempty"`
-	// Quarantined are the nodes that have quarantined their copy, with the reason.
+	// Quarantined are the nodes that have quarantined their replica, with the reason.
 	Quarantined map[int32]string `json:"quarantined,omitempty"`
 
 	run comparison
@@ -89,9 +89,9 @@ type Partition struct {
 // comparison is the state of a partition during the comparison.
 type comparison struct {
 	group        uint32
-	holes        holes
+	gaps         gaps
 	flat         bool                      // it has a part that was adopted with transactions
-	stable       int64                     // highest stable offset of any state machine when the comparison began
+	stable       int64                     // highest last stable offset of any state machine when the comparison began
 	heads        map[int32]admin.LogDigest // of the brokers' logs
 	committed    int64                     // highest end of any state machine when the comparison began
 	start        int64                     // and their highest log start
@@ -130,7 +130,7 @@ type run struct {
 	client *admin.Client
 	nodes  []target
 	parts  map[key]*Partition
-	placed map[uint32][]int32 // the nodes of each group that is not on every node
+	placed map[uint32][]int32 // the nodes of each Raft group that is not on every node
 	report Report
 	key    string // id of the key of the newest hashes
 
@@ -170,7 +170,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 		return nil, err
 	}
 	r.dropDeleted(fsms)
-	if r.holesSince(fsms) || r.key != firstKey {
+	if r.gapsSince(fsms) || r.key != firstKey {
 		return Run(ctx, client, cfg)
 	}
 	r.checkCommitted(fsms)
@@ -232,21 +232,21 @@ func (r *run) begin(fsms map[int32]state) {
 			}
 			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
 			p.run.comparesKeys[n.id] = i.ComparesKeys
-			p.run.holes.note(n.id, &i)
+			p.run.gaps.note(n.id, &i)
 			p.run.noteTransactions(&i)
 		}
 	}
 	r.mark(fsms)
 }
 
-// holds reports whether a node holds a group.
+// holds reports whether a node holds a Raft group.
 func (r *run) holds(node int32, group uint32) bool {
 	on := r.placed[group]
 	return on == nil || slices.Contains(on, node)
 }
 
-// holders returns the nodes that hold a partition.
-func (r *run) holders(p *Partition) []target {
+// replicaNodes returns the nodes that hold a partition.
+func (r *run) replicaNodes(p *Partition) []target {
 	return slices.DeleteFunc(slices.Clone(r.nodes), func(n target) bool { return !r.holds(n.id, p.run.group) })
 }
 
@@ -285,14 +285,14 @@ func (p *Partition) differ(offset int64, format string, args ...any) {
 func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 	deadline, tick := time.After(r.cfg.Wait), time.Tick(askAgain)
 	for _, p := range r.parts {
-		for _, n := range r.holders(p) {
+		for _, n := range r.replicaNodes(p) {
 			p.run.lateWhy[n.id] = "not asked yet"
 		}
 	}
 	for {
 		late := false
 		for k, p := range r.parts {
-			for _, n := range r.holders(p) {
+			for _, n := range r.replicaNodes(p) {
 				if _, pending := p.run.lateWhy[n.id]; !pending {
 					continue
 				}
@@ -384,7 +384,7 @@ func (r *run) conclude(missing []string) {
 	same := true
 	for _, p := range r.report.Partitions {
 		ok = ok && p.Result == Identical
-		if p.Result == Identical && p.run.holes.uneven() {
+		if p.Result == Identical && p.run.gaps.uneven() {
 			p.Result, same = OnceCompacted, false
 		}
 	}

@@ -19,7 +19,7 @@ func TestDeniedFilesAreNamed(t *testing.T) {
 	has(t, deniedFiles(cfg, open), Error, "may not read /closed/data, /closed/scram.key, /closed/node.key")
 	cfg.Node.Witness = true
 	has(t, deniedFiles(cfg, open), Error, "may not read /closed/data, /closed/node.key")
-	if found := WithoutRights(t.Context(), configs.Config{DataDir: t.TempDir() + "/not/yet"}); found != nil {
+	if found := WithoutPermissions(t.Context(), configs.Config{DataDir: t.TempDir() + "/not/yet"}); found != nil {
 		t.Errorf("before the first start: %+v", found)
 	}
 }

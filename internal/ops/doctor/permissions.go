@@ -12,12 +12,12 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-// asTheNode is the next step where the doctor's user lacks a right that the node's may have.
+// asTheNode is the advice where the doctor's user lacks a permission that the node's may have.
 const asTheNode = "run doctor with sudo, or as the user who runs lockstep; if that is you, "
 
-// WithoutRights returns nil if this user may read the node's files. Otherwise the other checks would
+// WithoutPermissions returns nil if this user may read the node's files. Otherwise the other checks would
 // have to guess, such as whether the node has ever run. It then says so, with the checks that need no file.
-func WithoutRights(ctx context.Context, cfg configs.Config) []Finding {
+func WithoutPermissions(ctx context.Context, cfg configs.Config) []Finding {
 	found := deniedFiles(cfg, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
