@@ -23,7 +23,7 @@ func (a ACL) String() string {
 		kmsg.ACLOperation(a.Operation), kmsg.ACLResourcePatternType(a.Pattern), kmsg.ACLResourceType(a.Resource), a.Name)
 }
 
-// DescribedACLs lists the ACLs in an answer to DescribeAcls.
+// DescribedACLs lists the ACLs in a response to DescribeAcls.
 func DescribedACLs(resp *kmsg.DescribeACLsResponse) []ACL {
 	var acls []ACL
 	for _, r := range resp.Resources {

@@ -7,13 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// API is one row of the allow-list. Requests with this key and a version from Min to Max
-// are accepted. All others are refused with error 35.
+// API is one row of the allow-list. Requests with this key and a version from Min to Max are accepted. All others are
+// refused with UNSUPPORTED_VERSION.
 type API struct {
 	Key, Min, Max int16
 	Name          string
-	// NeedsNoBroker is set if the proxy answers without a broker. Then the versions that
-	// the brokers support do not matter.
+	// NeedsNoBroker is set if the proxy serves it without a broker. Then the versions that the brokers support do not
+	// matter.
 	NeedsNoBroker bool
 	// Level is the catalog's feature level from which it is offered.
 	Level int
@@ -41,11 +41,11 @@ const advertisedProduceMin = 0
 
 // served is the allow-list, sorted by key. Some versions are left out:
 //
-//   - Versions with topic ids instead of names, if a broker is asked: the brokers' own ids
-//     differ (Fetch 13, OffsetCommit and OffsetFetch 10). Clients then use names.
-//   - InitProducerId and TxnOffsetCommit 5, of the second transaction protocol (KIP-890), and
-//     AddPartitionsToTxn 4, which only brokers send. Clients choose that protocol by a feature. One that
-//     came with a broker may keep it, and cannot do without Produce 12 and EndTxn 5.
+//   - Versions with topic ids instead of names, if a broker is asked: the brokers' own ids differ (Fetch 13,
+//     OffsetCommit and OffsetFetch 10). Clients then use names.
+//   - InitProducerId and TxnOffsetCommit 5, of transaction protocol v2 (KIP-890), and AddPartitionsToTxn 4, which only
+//     brokers send. Clients choose that protocol by a feature. A producer that ran before its broker was adopted may
+//     keep it, and needs Produce 12 and EndTxn 5.
 //
 // Metadata must reach above 11: otherwise an assertion ends librdkafka's process.
 var served = []API{
@@ -135,8 +135,8 @@ func (a API) Accepts(version int16) bool {
 	return version >= a.Min && version <= a.Max
 }
 
-// Intersect reduces served to the versions that the brokers support. It removes an API that
-// they lack, unless the proxy answers it without a broker.
+// Intersect reduces served to the versions that the brokers support. It removes an API that they lack, unless the proxy
+// serves it without a broker.
 func Intersect(served []API, brokers []kmsg.ApiVersionsResponseApiKey) []API {
 	offered := make([]API, 0, len(served))
 	for _, api := range served {
@@ -161,7 +161,7 @@ func narrow(api API, broker []kmsg.ApiVersionsResponseApiKey) (API, bool) {
 	return api, false
 }
 
-// ApiVersionsResponse returns the answer to an ApiVersions request of a served version. It
+// ApiVersionsResponse returns the response to an ApiVersions request of a served version. It
 // names no features.
 func ApiVersionsResponse(version int16, offered []API) *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
@@ -182,9 +182,8 @@ func advertise(api API) kmsg.ApiVersionsResponseApiKey {
 	return row
 }
 
-// UnsupportedApiVersionsResponse returns the answer to an ApiVersions request of another
-// version: error 35 with the supported range, from which the client asks again (KIP-511).
-// Send it as version 0.
+// UnsupportedApiVersionsResponse returns the response to an ApiVersions request of another version: UNSUPPORTED_VERSION
+// with the supported range, from which the client asks again (KIP-511). Send it as version 0.
 func UnsupportedApiVersionsResponse() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.SetVersion(0)

@@ -10,7 +10,7 @@ import (
 )
 
 // The allow-list is compared with kmsg, and with the first versions that have topic ids
-// instead of names or the second transaction protocol.
+// instead of names or transaction protocol v2.
 func TestServed(t *testing.T) {
 	firstForbidden := map[kmsg.Key]int16{
 		kmsg.Fetch: 13, kmsg.OffsetCommit: 10, kmsg.OffsetFetch: 10, kmsg.InitProducerID: 5,
@@ -55,7 +55,7 @@ func TestServed(t *testing.T) {
 }
 
 // Every message is encoded with topic ids, in the newest served version and in the newest
-// of all. If a broker takes part in the answer, the served version must have no ids: the
+// of all. If a broker takes part in the response, the served version must have no ids: the
 // broker's ids are its own.
 func TestBrokersAreAskedWithoutTopicIDs(t *testing.T) {
 	id := [16]byte{0xde, 0xad, 0xbe, 0xef, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}
@@ -158,7 +158,7 @@ func TestApiVersionsResponse(t *testing.T) {
 	}
 }
 
-// The answer is compared byte by byte (KIP-511).
+// The response is compared byte by byte (KIP-511).
 func TestUnsupportedApiVersionsResponse(t *testing.T) {
 	got := AppendResponse(nil, keyApiVersions, 0, 5, UnsupportedApiVersionsResponse())
 	want := []byte{

@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// ShowAppendTime replaces the leader's mark by the timestamp type that consumers know. It
-// changes batches in records, as in a Fetch response, in place. It reads only headers, and
-// ignores what cannot be parsed, such as an incomplete last batch.
+// ShowAppendTime replaces attrLeaderTime, Lockstep's mark, by the timestamp type LogAppendTime. It changes batches in
+// records, as in a Fetch response, in place. It reads only headers, and ignores what cannot be parsed, such as an
+// incomplete last batch.
 func ShowAppendTime(records []byte) {
 	for size := batchSize(records, len(records)); size > 0; size = batchSize(records, len(records)) {
 		showAppendTime(records, size)
@@ -65,15 +65,15 @@ func ShowLostAppendTime(records []byte) {
 // The checksum must be correct. MarkAppendTime returns false and changes nothing if the
 // records cannot be read or shifted.
 func MarkAppendTime(b Batch) bool {
-	stamp, shift := b.MaxTimestamp(), int64(0)
+	appendTime, shift := b.MaxTimestamp(), int64(0)
 	if b.Count() > 0 {
 		oldest, newest := int64(math.MaxInt64), int64(math.MinInt64)
 		err := visitSent(b, DefaultMaxDecompressedBytes, func(r Record) bool {
 			oldest, newest = min(oldest, r.TimestampMs), max(newest, r.TimestampMs)
 			return true
 		})
-		shift = stamp - newest
-		if err != nil || stamp < 0 || oldest+shift > stamp { // timestamps too far apart overflow
+		shift = appendTime - newest
+		if err != nil || appendTime < 0 || oldest+shift > appendTime { // timestamps too far apart overflow
 			return false
 		}
 	}

@@ -46,10 +46,9 @@ const (
 	attrControl       = 0x20
 	attrDeleteHorizon = 0x40 // set by the cleaner, which puts that time in place of the base timestamp
 
-	// attrLeaderTime is Lockstep's own mark, in a bit that Kafka stores but does not use:
-	// the leader set the timestamps (message.timestamp.type LogAppendTime). Brokers refuse
-	// attrLogAppendTime from clients, so the proxy puts it in place of this mark when it
-	// answers consumers.
+	// attrLeaderTime is Lockstep's own mark, in a bit that Kafka stores but does not use: the leader set the timestamps
+	// (message.timestamp.type LogAppendTime). Brokers refuse attrLogAppendTime from clients, so the proxy puts it in
+	// place of this mark when it serves consumers.
 	attrLeaderTime = 0x4000
 )
 
@@ -159,13 +158,12 @@ func identity(producerID int64, epoch int16, baseSequence int32) (id [identityLe
 // checksum is as fast.
 const correctFrom = 2 << 10
 
-// StampedCRC is the checksum that Stamp would store.
+// StampedCRC is the checksum of b with other producer fields: id, epoch and base sequence.
 //
-// The checksum of a larger batch is not computed from its bytes, but corrected from the
-// stored one by the difference of the identities. So it is correct only if the stored one
-// is: CheckProduce verified that before the batch was proposed, and Raft entries have their
-// own checksums. If the bytes changed anyway, the result does not match them and the broker
-// refuses the batch. A newly computed checksum would hide the change.
+// The checksum of a larger batch is not computed from its bytes, but corrected from the stored one by the difference of
+// the producer fields. So it is correct only if the stored one is: CheckProduce verified that before the batch was
+// proposed, and Raft entries have their own checksums. If the bytes changed anyway, the result does not match them and
+// the broker refuses the batch. A newly computed checksum would hide the change.
 func StampedCRC(b Batch, producerID int64, epoch int16, baseSequence int32) uint32 {
 	id := identity(producerID, epoch, baseSequence)
 	if len(b) < correctFrom {
@@ -179,27 +177,24 @@ func StampedCRC(b Batch, producerID int64, epoch int16, baseSequence int32) uint
 	return b.CRC() ^ crcShift(bareCRC(id[:]), len(b)-offCount)
 }
 
-// Stamp appends a copy of b to dst as the given producer would have sent it: with base
-// offset 0, partition leader epoch −1 (as Java's producer), the new identity, and the
-// checksum of StampedCRC. The checksum of b must be correct. Never stamp a transactional
-// batch: it must keep its identity.
+// Stamp appends a copy of b to dst as the given producer would have sent it: with base offset 0, partition leader epoch
+// −1 (as Java's producer), the new producer fields, and the checksum of CRCWithProducer. The checksum of b must be
+// correct. Never use it on a transactional batch, which must keep its producer.
 func Stamp(dst []byte, b Batch, producerID int64, epoch int16, baseSequence int32) []byte {
 	head := StampHead(b, producerID, epoch, baseSequence, StampedCRC(b, producerID, epoch, baseSequence))
 	return append(append(dst, head[:]...), b[BatchHeaderLen:]...)
 }
 
-// StampInPlace replaces the producer's identity in b and corrects the checksum, which must
-// be correct before. The base offset stays. Never stamp a transactional batch: it must keep
-// its identity.
+// StampInPlace replaces the producer fields of b and corrects the checksum, which must be correct before. The base
+// offset stays. Never use it on a transactional batch, which must keep its producer.
 func StampInPlace(b Batch, producerID int64, epoch int16, baseSequence int32) {
 	crc, id := StampedCRC(b, producerID, epoch, baseSequence), identity(producerID, epoch, baseSequence)
 	copy(b[offProducerID:], id[:])
 	binary.BigEndian.PutUint32(b[offCRC:], crc)
 }
 
-// StampHead returns the header that Stamp appends; crc is the result of StampedCRC. b's own
-// bytes from BatchHeaderLen on follow the header, so a caller can write the two to a
-// connection without a copy.
+// StampHead returns the header that AppendWithProducer writes; crc is the result of CRCWithProducer. b's own bytes from
+// BatchHeaderLen on follow the header, so a caller can write the two to a connection without a copy.
 func StampHead(b Batch, producerID int64, epoch int16, baseSequence int32, crc uint32) (head [BatchHeaderLen]byte) {
 	copy(head[:], b)
 	id := identity(producerID, epoch, baseSequence)

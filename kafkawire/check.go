@@ -9,9 +9,8 @@ import (
 )
 
 const (
-	// DefaultMaxDecompressedBytes is the limit for a batch's decompressed records if Limits
-	// has none. Kafka has no limit. But a broker would need longer to check a larger batch
-	// than the applier waits.
+	// DefaultMaxDecompressedBytes is the limit for a batch's decompressed records if Limits has none. Kafka has no
+	// limit. But a broker would need longer to check a larger batch than the node waits for an append.
 	DefaultMaxDecompressedBytes = 1 << 30
 )
 
@@ -84,7 +83,7 @@ type BadRecord struct {
 	Reason string
 }
 
-// MaxBadRecords limits how many records an answer names: a small batch may contain
+// MaxBadRecords limits how many records a response names: a small batch may contain
 // millions.
 const MaxBadRecords = 10_000
 

@@ -182,7 +182,7 @@ func raw(fields ...any) []byte {
 
 const attrs = byte(0)
 
-// malformedRecords are bodies of one record that must be refused with error 87, in every
+// malformedRecords are bodies of one record that must be refused with INVALID_RECORD, in every
 // codec.
 var malformedRecords = map[string][]byte{
 	"no records":               {},

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What consumers of the classic protocol put into JoinGroup and SyncGroup, in the notation of requestShapes.
+// What consumers of the classic protocol put into JoinGroup and SyncGroup, in the notation of requestShapes (shape.go).
 var (
 	subscriptionShape = (&shapeParser{text: "2 (s) b [s (4)]@1 4@2 s@3"}).fields(0)
 	assignmentShape   = (&shapeParser{text: "2 [s (4)] b"}).fields(0)

@@ -20,7 +20,7 @@ func randomBatch(rng *rand.Rand, n int) Batch {
 	return b
 }
 
-// fullCRC computes the checksum of a stamped batch from all of its bytes.
+// fullCRC computes the checksum of a batch with new producer fields from all of its bytes.
 func fullCRC(b Batch, producerID int64, epoch int16, sequence int32) uint32 {
 	return crc32.Checksum(Stamp(nil, b, producerID, epoch, sequence)[offAttributes:], castagnoli)
 }
@@ -68,7 +68,7 @@ func TestStampedCRCEqualsTheFullChecksum(t *testing.T) {
 	}
 }
 
-// The records change but the checksum does not. A broker that appends the stamped batch
+// The records change but the checksum does not. A broker that appends the changed batch
 // must still notice that.
 func TestStampKeepsDamageVisible(t *testing.T) {
 	b := randomBatch(rand.New(rand.NewPCG(5, 6)), correctFrom)

@@ -22,7 +22,7 @@ func Oversized(records []byte, limit int) (Batch, bool) {
 	return b, err == nil && len(b) > limit && b.MayBeMerged()
 }
 
-// MayBeMerged reports whether a batch in a broker's log can have come of several.
+// MayBeMerged reports whether a batch in a broker's log may have been merged from several.
 func (b Batch) MayBeMerged() bool {
 	return len(b) <= MaxMergedBytes && b.Count() > 1 &&
 		b.Attributes()&(attrLogAppendTime|attrLeaderTime|attrTransactional|attrControl) == 0

@@ -24,8 +24,7 @@ var (
 	ErrMalformed = errors.New("malformed message")
 	// ErrUnknownAPI is returned when a request's API key is not in the protocol.
 	ErrUnknownAPI = errors.New("unknown API key")
-	// ErrUnsupportedVersion is returned when a request's version is unknown. Kafka's answer
-	// is error 35.
+	// ErrUnsupportedVersion is returned when a request's version is unknown. Kafka responds with UNSUPPORTED_VERSION.
 	ErrUnsupportedVersion = errors.New("unsupported API version")
 	// ErrFollowerFetch is returned when a Fetch claims to come from a replica. Clients
 	// never send such a request: followers see uncommitted data and delay the high

@@ -44,10 +44,9 @@ const (
 	sessionlessEpoch   int32 = -1
 )
 
-// PatchFetchRequest changes the body of a Fetch request (versions 4 to 12) in place, so
-// that the local broker can answer it. The length stays. It removes the session (id 0,
-// epoch −1), the leader epoch and the last fetched epoch (−1), because the brokers' epochs
-// are unrelated. It calls visit for each partition in order.
+// PatchFetchRequest changes the body of a Fetch request (versions 4 to 12) in place, so that the local broker can serve
+// it. The length stays. It removes the session (id 0, epoch −1), the leader epoch and the last fetched epoch (−1),
+// because the brokers' epochs are unrelated. It calls visit for each partition in order.
 //
 // It returns ErrUnsupportedVersion, ErrMalformed, or ErrFollowerFetch if the request claims
 // to come from a replica. After an error the body may be partly changed and must not be

@@ -57,8 +57,8 @@ func (p *FetchResponsePartition) SetErrorCode(code int16) {
 	binary.BigEndian.PutUint16(p.head[respErrorCode:], uint16(code))
 }
 
-// RaiseLogStart raises the log start offset, and the stable offset, which is never below it. Each
-// only if the version has it and the broker has told it.
+// RaiseLogStart raises the log start offset, and the stable offset, which is never below it. Each only if the version
+// has it and the broker has set it.
 func (p *FetchResponsePartition) RaiseLogStart(start int64) {
 	for _, at := range [...]int{respStableOffset, respLogStartOffset} {
 		if field := p.head[at:]; len(field) > 0 && binary.BigEndian.Uint64(field) < uint64(start) {

@@ -12,8 +12,8 @@ const (
 	fetchSessionMin = 7
 	respSessionID   = 6 // its offset in a response's body, after the throttle time and the error
 
-	// Leaving partitions out of a response moves the records behind them. That is done only if
-	// it saves this part of the response, so a consumer with a backlog pays for no copy.
+	// Leaving partitions out of a response moves the records behind them. That is done only if it saves 1/leastSaving
+	// of the response, so a consumer with a backlog pays for no copy.
 	leastSaving = 64
 )
 

@@ -7,8 +7,8 @@ import (
 	"math"
 )
 
-// FetchStream passes the body of a Fetch response (versions 4 to 12) on while it comes, through one
-// buffer. It changes what has a fixed width, so the length stays.
+// FetchStream streams the body of a Fetch response (versions 4 to 12), through one buffer. It changes what has a fixed
+// width, so the length stays.
 type FetchStream struct {
 	Version   int16
 	SessionID int32

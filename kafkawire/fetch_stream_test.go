@@ -11,10 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// plainFetchResponse returns an answer with records of one partition.
+// plainFetchResponse returns a response with records of one partition.
 func plainFetchResponse(version int16, topic string, records []byte) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.Version, resp.ThrottleMillis = version, 3
@@ -125,7 +126,7 @@ func TestStreamHidesWhatIsTheBrokers(t *testing.T) {
 	if err := errors.Join(err, got.ReadFrom(out)); err != nil || got.Topics[0].Partitions[0].CurrentLeader.LeaderID != -1 {
 		t.Errorf("%+v, %v", got, err)
 	}
-	for _, spoiled := range []kmsg.FetchResponse{{Version: 7, ErrorCode: 70}, {Version: 12, SessionID: 9}} {
+	for _, spoiled := range []kmsg.FetchResponse{{Version: 7, ErrorCode: kerr.FetchSessionIDNotFound.Code}, {Version: 12, SessionID: 9}} {
 		if MayStream(spoiled.Version, spoiled.AppendTo(nil)) {
 			t.Errorf("taken: %+v", spoiled)
 		}

@@ -19,7 +19,7 @@ import (
 const (
 	fillerKey         = "lockstep.filler"
 	fillerTimestampMs = 1
-	fillerMinProducer = int64(1) << 61 // the lowest producer id of appliers
+	fillerMinProducer = int64(1) << 61 // the lowest producer id with which nodes write to their brokers
 
 	// MaxFillerCount is the most records of one filler. Brokers read every record once, and
 	// get slower with more than about 3·10^5 in a batch.

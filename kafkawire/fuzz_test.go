@@ -11,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/pierrec/lz4/v4"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -297,7 +298,7 @@ func FuzzFetchResponse(f *testing.F) {
 		visited := 0
 		info, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) {
 			visited++
-			p.SetErrorCode(78)
+			p.SetErrorCode(kerr.OffsetNotAvailable.Code)
 
 			p.SetPreferredReadReplica(-1)
 		})
@@ -315,7 +316,7 @@ func FuzzFetchResponse(f *testing.F) {
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
 				visited--
-				if p.ErrorCode != 78 || p.PreferredReadReplica != -1 {
+				if p.ErrorCode != kerr.OffsetNotAvailable.Code || p.PreferredReadReplica != -1 {
 					t.Errorf("not patched: %+v", p)
 				}
 			}

@@ -63,10 +63,9 @@ func PeekRequest(frame []byte) (key, version int16) {
 	return key, version
 }
 
-// ParseRequestHeader splits a request frame into header and body; the body aliases the
-// frame. It returns ErrMalformed, ErrUnknownAPI or ErrUnsupportedVersion (kmsg does not
-// know the version). With the last two, key, version and correlation id are set for the
-// answer: an ApiVersions request of any version must be answered (KIP-511), see
+// ParseRequestHeader splits a request frame into header and body; the body aliases the frame. It returns ErrMalformed,
+// ErrUnknownAPI or ErrUnsupportedVersion (kmsg does not know the version). With the last two, key, version and
+// correlation id are set for the response: an ApiVersions request of any version must get one (KIP-511), see
 // UnsupportedApiVersionsResponse.
 func ParseRequestHeader(frame []byte) (RequestHeader, []byte, error) {
 	r := reader{buf: frame}
@@ -124,7 +123,7 @@ func AppendRequest(dst []byte, h RequestHeader, req kmsg.Request) []byte {
 	h.Key, h.Version = req.Key(), req.GetVersion()
 	dst = AppendFrameSize(dst, 0)
 	dst = AppendRequestHeader(dst, h)
-	return sealFrame(req.AppendTo(dst), start)
+	return finishFrame(req.AppendTo(dst), start)
 }
 
 // AppendResponse appends a complete response frame and sets resp's version.
@@ -136,11 +135,11 @@ func AppendResponse(dst []byte, key, version int16, corr int32, resp kmsg.Respon
 		dst = append(dst, 0) // no tagged fields
 	}
 	resp.SetVersion(version)
-	return sealFrame(resp.AppendTo(dst), start)
+	return finishFrame(resp.AppendTo(dst), start)
 }
 
-// sealFrame writes the size field of the frame that starts at start.
-func sealFrame(dst []byte, start int) []byte {
+// finishFrame writes the size field of the frame that starts at start.
+func finishFrame(dst []byte, start int) []byte {
 	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start-frameSizeLen))
 	return dst
 }

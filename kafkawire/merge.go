@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// A broker charges by the batch, and takes one batch of a partition with each request. So the
-// leader merges the small batches of many producers into one batch without a producer.
+// A broker's cost is per batch, and it takes one batch of a partition with each request. So the leader merges the small
+// batches of many producers into one batch without a producer.
 
 const (
 	// MaxMergedBytes limits a merged batch, also when it is decompressed.
@@ -31,8 +31,7 @@ const (
 // it, writing the records again costs more than three brokers save.
 var largestPart = [...]int64{codecNone: 120 << 10, codecGzip: 8 << 10, codecSnappy: 32 << 10, codecLZ4: 32 << 10, codecZstd: 8 << 10}
 
-// Part is a checked batch, with what merging must know of it. If only Batch is set, it is never
-// merged.
+// Part is a checked batch that may become part of a merged batch. If only Batch is set, it is never merged.
 type Part struct {
 	Batch Batch
 
@@ -99,9 +98,9 @@ func (m *Plan) Add(p *Part) {
 // scratch holds records while they are merged. An idle node keeps none.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// AppendMerged appends one batch without a producer to dst. It has the records of parts that one
-// Plan took, in their order, and their codec and framing. Its level is the default: a high one would
-// hold up the group's other commands. After an error dst is returned unchanged.
+// AppendMerged appends one batch without a producer to dst. It has the records of parts that one Plan took, in their
+// order, and their codec and framing. Its level is the default: a high one would hold up the Raft group's other
+// commands. After an error dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 	codec, sized := int8(codecNone), false
 	for _, p := range parts {

@@ -119,7 +119,7 @@ func (r *reader) nullableString(flexible bool) []byte {
 	} else {
 		n = int(r.int16())
 	}
-	if n > math.MaxInt16 { // as in Kafka: answers in older versions could not repeat it
+	if n > math.MaxInt16 { // as in Kafka: responses in older versions could not repeat it
 		r.fail("string is longer than 32767 bytes")
 	}
 	if n == -1 && r.err == nil {

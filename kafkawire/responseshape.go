@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// responseShapes are the shapes of the broker's answers that are decoded, in the versions
-// that are asked for. The notation is that of requestShapes. Without this check kmsg would
-// loop as often as an answer claims to have tagged fields, up to 2^32 times.
+// responseShapes are the shapes of the broker's responses that are decoded, in the versions that are asked for.
+// requestShapes in shape.go explains the notation. Without this check kmsg would loop as often as a response claims to
+// have tagged fields, up to 2^32 times.
 var responseShapes = map[kmsg.Key]string{
 	kmsg.Fetch:                   "4 2@7 4@7 [s [4 2 8 8 8@5 [8 8] 4@11 b {0 <4 8>} {1 <4 4>} {2 <8 4>}]] {0 [4 s 4 s]}",
 	kmsg.ListOffsets:             "4@2 [s [4 2 8 8 4@4]]",
@@ -44,8 +44,8 @@ var responseShapes = map[kmsg.Key]string{
 	kmsg.DescribeUserSCRAMCredentials: "4 2 s [s 2 s [1 4]]",
 }
 
-// internalRequests are requests that clients may not send. Lockstep asks a broker in one
-// version to find out what a client may do.
+// internalRequests are requests that clients may not send. Lockstep sends them, in one version, as authorization
+// probes.
 var internalRequests = map[kmsg.Key]int16{kmsg.CreateDelegationToken: 1}
 
 // askedVersions returns the versions in which brokers are asked.
@@ -63,7 +63,7 @@ func askedVersions(key int16) API {
 // compiledResponses is never written after init.
 var compiledResponses = compileShapes(responseShapes)
 
-// ReadResponse decodes the body of a broker's answer into resp, whose version is set. It
+// ReadResponse decodes the body of a broker's response into resp, whose version is set. It
 // returns ErrMalformed, or ErrUnknownAPI if brokers are never asked in that version.
 func ReadResponse(resp kmsg.Response, body []byte) error {
 	key, version := resp.Key(), resp.GetVersion()

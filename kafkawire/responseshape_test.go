@@ -17,7 +17,7 @@ func randomResponse(rng *rand.Rand, key, version int16) kmsg.Response {
 	return resp
 }
 
-// Random answers of every decoded API are checked in every served version. The check must
+// Random responses of every decoded API are checked in every served version. The check must
 // end where kmsg's encoding does.
 func TestResponseShapesAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
@@ -106,8 +106,8 @@ func TestReadResponseRefuses(t *testing.T) {
 	}
 }
 
-// FuzzReadResponse checks that nothing panics, and that memory and time are limited. An
-// answer must be written as it was read, except for unknown tagged fields and bytes after
+// FuzzReadResponse checks that nothing panics, and that memory and time are limited. A
+// response must be written as it was read, except for unknown tagged fields and bytes after
 // the end.
 func FuzzReadResponse(f *testing.F) {
 	rng := rand.New(rand.NewPCG(19, 20))

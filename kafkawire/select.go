@@ -13,8 +13,8 @@ func (b Batch) Offsets() Offsets {
 	return Offsets{b.BaseOffset(), b.BaseOffset() + int64(b.LastOffsetDelta()) + 1}
 }
 
-// Occupied returns the offsets at which a batch has records, in order: compaction leaves holes. It returns
-// all of them if the batch cannot be read, or has more than 1 MiB when it is decompressed.
+// Occupied returns the offsets at which a batch has records, in order: compaction leaves gaps. It returns all of them
+// if the batch cannot be read, or has more than 1 MiB when it is decompressed.
 func (b Batch) Occupied() (all []Offsets) {
 	if b.Count() == 0 {
 		return nil

@@ -7,16 +7,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// requestShapes describes the requests in the allow-list, in the served versions, so that a
-// request can be checked before kmsg allocates memory for it. kmsg accepts any array length
-// up to the number of remaining bytes, and allocates 100 bytes and more for each byte of a
-// malicious request.
+// requestShapes has the wire layout (shape) of each served request, so that its lengths can be checked before kmsg
+// allocates memory. kmsg accepts any array length up to the number of remaining bytes, and allocates 100 bytes and more
+// for each byte of a malicious request. A shape lists the fields in the order of Kafka's schema:
 //
-// A digit is a field of that many bytes, s a string, b a byte field, (x) an array of plain
-// fields, and [x y] an array of structs. @3 limits the field before it to versions from 3
-// on, and @0-3 to those. Nullable fields look like others. Every struct ends with tagged
-// fields, which are written out only if kmsg decodes them, in whatever version: {n x} is
-// the tagged field n, <x y> a struct outside an array, and ?<x y> one that may be null.
+//	1 2 4 8  a field of that many bytes; a UUID is "8 8"
+//	s b      a string, a byte field; nullable or not
+//	(x)      an array of plain values
+//	[x y]    an array of structs
+//	<x y>    a struct outside an array; ?<x y> may be null
+//	{n x}    tagged field n; listed only if kmsg decodes it, in whatever version
+//	x@3      x from version 3 on; x@0-3 in versions 0 to 3
+//
+// So Heartbeat, "s 4 s s@3", is group id, generation, member id and, from version 3 on, group instance id.
 var requestShapes = map[kmsg.Key]string{
 	kmsg.Produce:                 "s 2 4 [s@0-12 8@13 8@13 [4 b]]",
 	kmsg.Fetch:                   "4 4 4 4 1 4@7 4@7 [s [4 4@9 8 4@12 8@5 4 {0 8 8} {1 8}]] [s (4)]@7 s@11 {0 s} {1 <4 8>}",
@@ -172,8 +175,8 @@ func checkRequestShape(key, version int16, body []byte) error {
 	return w.err
 }
 
-// maxElements is the most array elements of a request in total. An element may be sent in
-// two bytes, but takes some hundred once it is decoded and answered.
+// maxElements is the most array elements of a request in total. An element may be sent in two bytes, but takes some
+// hundred once it is decoded and has its response.
 const maxElements = 1 << 20
 
 type shapeWalk struct {

@@ -2,8 +2,8 @@ package kafkawire
 
 import "strings"
 
-// ScratchTopic is the topic with which each node examines its broker. Clients can neither
-// create nor see topics whose names start with it.
+// ScratchTopic is the topic with which each node tests how its broker behaves. Clients can neither create nor see
+// topics whose names start with it.
 const ScratchTopic = "lockstep-scratch"
 
 // ApplierTransactionalID is the transactional id in a node's Produce requests to its broker. The

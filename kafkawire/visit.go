@@ -13,8 +13,7 @@ type Record struct {
 	TimestampMs int64
 	Key, Value  []byte
 	Payload     []byte
-	// Stamped says that the leader or a broker set the timestamp (message.timestamp.type
-	// LogAppendTime).
+	// Stamped says that the leader or a broker set the timestamp (message.timestamp.type).
 	Stamped bool
 	// Sized is Batch.Sized of its batch.
 	Sized bool

@@ -8,25 +8,23 @@ import (
 	"lockstep/kafkawire"
 )
 
-// BrokerSettings is what the brokers' own settings mean to clients. Any goroutine may call its
-// methods.
+// BrokerSettings are the brokers' own configs, as they affect clients. Any goroutine may call its methods.
 type BrokerSettings interface {
-	// TopicDefaults returns the values for topics that do not set them, by the name of the
-	// topic's setting: those of the cluster, and those of this node's broker alone, which are
-	// nil until the broker has said them. It is called for every batch. The maps are not
-	// modified.
+	// TopicDefaults returns the defaults of topic configs, by the topic config's name: the cluster's, and those of this
+	// node's broker alone, which are nil until the broker has reported them. It is called for every batch. The maps are
+	// not modified.
 	TopicDefaults() (all, own map[string]string)
 
 	// RefusedCodecs are the compression codecs that one of the brokers does not take. It is
 	// called for every batch.
 	RefusedCodecs() kafkawire.Codecs
 
-	// Compacted reports whether this node's broker may ever have compacted a topic's logs, or has
-	// flat copies of them, so that they may have fillers.
+	// Compacted reports whether a topic's logs on this node's broker may have filler batches: the broker may have
+	// compacted them, or they are flat copies, in which fillers replace aborted records and markers.
 	Compacted(topic uint64) bool
 
-	// Overrides returns the settings of this node's broker that are not what clients get, by their
-	// names. The caller owns the map.
+	// Overrides returns, by name, the configs of this node's broker for which another value applies to clients. The
+	// caller owns the map.
 	Overrides(v *View) map[string]Override
 
 	// AlterDefaults changes the defaults of all brokers: Kafka's broker resource without a name.

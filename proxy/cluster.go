@@ -1,6 +1,5 @@
-// Package proxy is what the client side asks of the rest of the node, and the View of the
-// cluster that clients are shown. The packages below it serve the clients; cmd/lockstep gives
-// them the rest of the node.
+// Package proxy has the interfaces that the Kafka-facing side of a node needs from the rest, and the View of the
+// cluster that clients are shown. Its subpackages serve the clients; internal/node connects them to the other parts.
 package proxy
 
 import (
@@ -10,9 +9,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Cluster is what the client side asks of the rest of the node. Every method may be called from
-// any goroutine. An error that clients may be told is a *KafkaError. Any other means that the
-// node failed, for example at shutdown, and clients get a retriable code.
+// Cluster is the rest of the node, as request handlers use it. Topics, groups and ACLs are in the catalog: the
+// cluster's metadata, replicated in Raft group 0. Any goroutine may call the methods. An error meant for clients is a
+// *KafkaError. Any other means that the node failed, for example at shutdown, and clients get a retriable code.
 type Cluster interface {
 	ConsumerGroups
 	ShareGroups
@@ -70,8 +69,8 @@ type Cluster interface {
 	// before the call.
 	Confirmed(ctx context.Context, partitions []TopicPartition) []bool
 
-	// Leads is Confirmed without a question: it relies on the leader's lease. A leader that has
-	// tried to hand the partition over has none, and must ask.
+	// Leads is Confirmed without a round trip: it relies on the leader's lease. A leader that has tried to transfer its
+	// leadership has none, and needs Confirmed.
 	Leads(partition TopicPartition) bool
 
 	// ReadReplicas returns, for each partition, another node of that rack from which consumers
@@ -86,9 +85,8 @@ type Cluster interface {
 	// 2^40, and the catalog gives them out in blocks.
 	ProducerID(ctx context.Context) (int64, error)
 
-	// EndOffset returns a partition's log end offset. With verify, a majority first confirms
-	// that this node leads (ReadIndex, Raft section 6.4), so that the answer may contradict a
-	// client.
+	// EndOffset returns a partition's log end offset. With verify, a majority first confirms that this node leads
+	// (ReadIndex, Raft section 6.4), so that a client's higher offset can safely be called out of range.
 	EndOffset(ctx context.Context, topic *Topic, partition int32, verify bool) (int64, error)
 
 	// NowMs returns the time that records get and are checked against, in Unix milliseconds: this node's
@@ -109,13 +107,13 @@ type Producer interface {
 	// in flight.
 	Append(topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 
-	// Refused notes that a batch will never be taken, so that its producer may go on without it. It
-	// keeps its order with Append. done is called as Append's is; noted says that the client may
-	// be told, because every later leader knows.
+	// Refused replicates that a batch was rejected for good, so that its producer may skip its sequences. It keeps its
+	// order with Append. done is called as Append's is; noted means that every later leader knows, so the client may
+	// get its error.
 	Refused(b RefusedBatch, deadline time.Time, done func(noted bool))
 }
 
-// RefusedBatch is a batch of an idempotent producer.
+// RefusedBatch identifies a rejected batch of an idempotent producer.
 type RefusedBatch struct {
 	Partition       TopicPartition
 	Producer        int64

@@ -43,8 +43,8 @@ type CommittedOffset struct {
 	Offset      int64
 	LeaderEpoch int32 // -1: none
 	Metadata    string
-	// Unstable says that a transaction which has not ended has staged another offset. If nothing is
-	// committed yet, Offset is -1.
+	// Unstable says that a transaction that is not completed has a pending offset here. If nothing is committed yet,
+	// Offset is -1.
 	Unstable bool
 }
 

@@ -5,19 +5,19 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // Coordinator manages the members and offsets of all consumer groups. A method with a callback calls
 // it once, when the outcome is committed.
 type Coordinator interface {
-	Join(req *kmsg.JoinGroupRequest, from Sender, answer func(*kmsg.JoinGroupResponse))
-	Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGroupResponse))
+	Join(req *kmsg.JoinGroupRequest, from Sender, respond func(*kmsg.JoinGroupResponse))
+	Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse))
 	Heartbeat(req *kmsg.HeartbeatRequest) int16
-	Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.LeaveGroupResponse))
+	Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse))
 
 	// ConsumerHeartbeat serves the consumer protocol. If the member's pattern is matched, visible
-	// returns those of the topics that it may see, or an error code for the answer.
+	// returns those of the topics that it may see, or an error code for the response.
 	ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from Sender, visible func(topics []string) ([]string, int16),
-		answer func(*kmsg.ConsumerGroupHeartbeatResponse))
+		respond func(*kmsg.ConsumerGroupHeartbeatResponse))
 
-	ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Sender, answer func(*kmsg.ShareGroupHeartbeatResponse))
+	ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Sender, respond func(*kmsg.ShareGroupHeartbeatResponse))
 	DescribeShare(group string) (d kmsg.ShareGroupDescribeResponseGroup, known bool)
-	// AlterQueues sets a share group's start offsets, or deletes those of topics. It waits for the commit.
+	// AlterQueues sets a share group's start offsets, or deletes those of some topics. It waits for the commit.
 	AlterQueues(group string, starts map[TopicPartition]int64, deleted []uint64) *KafkaError
 
 	// StreamsHeartbeat waits for the commit. It also returns the internal topics to create, which are never modified.
@@ -30,7 +30,7 @@ type Coordinator interface {
 	Delete(group string, done func(code int16))
 
 	MayFetch(group, member string, epoch int32) int16
-	// Commit answers with a code for the whole, or with one for each offset.
+	// Commit calls done with one code for the whole request, or with one for each offset.
 	Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []OffsetToCommit, done func(code int16, each []int16))
 	// DeleteOffsets leaves out the topics that members subscribe to, and names them.
 	DeleteOffsets(group string, topics []TopicOffsets, done func(code int16, subscribed map[string]bool))

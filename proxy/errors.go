@@ -39,7 +39,7 @@ func AsKafkaError(err error) *KafkaError {
 	return Errorf(kerr.RequestTimedOut, "the node could not finish the request; its outcome is unknown")
 }
 
-// Wire returns the error as answers carry it; nil is code 0.
+// Wire returns the error code and message for a response; nil is code 0.
 func (e *KafkaError) Wire() (int16, *string) {
 	if e == nil {
 		return 0, nil

@@ -10,11 +10,11 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// OffsetsTopic shows the committed offsets to monitors. It has one read-only partition, which the coordinator
+// OffsetsTopic shows the committed offsets to lag monitors. It has one read-only partition, which the coordinator
 // serves from its memory. It is not among a View's Topics, and no broker has it.
 const OffsetsTopic = "__consumer_offsets"
 
-// OffsetsLog is that partition, in one term. Its log start offset is 0.
+// OffsetsLog is that partition during one Raft term of the coordinator. Its log start offset is 0.
 type OffsetsLog interface {
 	// Read returns about maxBytes of batches from an offset on, and the log end offset. If there are none, it
 	// waits. The code is OFFSET_OUT_OF_RANGE or NOT_LEADER_OR_FOLLOWER, if any.

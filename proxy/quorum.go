@@ -15,6 +15,6 @@ type Quorum struct {
 type QuorumMember struct {
 	Node     int32
 	Commit   uint64    // its commit index in its last announcement
-	Heard    time.Time // when that came, zero if never
+	Heard    time.Time // when that announcement came, zero if never
 	CaughtUp bool      // it then had what the leader had committed
 }

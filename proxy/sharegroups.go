@@ -13,7 +13,7 @@ type ShareGroups interface {
 	OpenShareSession(group, member string) ShareSession
 
 	// QueuePositions returns where a share group stands in each partition of its topics, sorted. It sees every
-	// acknowledgement that was confirmed before the call, and the topics that this node's catalog has.
+	// acknowledgement that succeeded before the call, and the topics that this node's catalog has.
 	QueuePositions(ctx context.Context, group string) ([]QueuePosition, error)
 }
 
@@ -31,10 +31,9 @@ type ShareSession interface {
 	Close()
 }
 
-// AckType says what has become of records.
+// AckType is the acknowledge type of KIP-932.
 type AckType int8
 
-// Kafka's types.
 const (
 	AckGap AckType = iota // there is no record
 	AckAccept
@@ -56,7 +55,7 @@ type ShareFetch struct {
 	MaxBytes   int // the first batch may exceed it
 	MaxWait    time.Duration
 	Hurry      <-chan struct{} // ends the wait when it is closed
-	// OneNode says that the client asks no other node until it has the response.
+	// OneNode says that the client fetches from no other node until it has the response.
 	OneNode bool
 }
 
@@ -64,7 +63,7 @@ type ShareFetch struct {
 // for that partition elsewhere, and does not spin meanwhile.
 const ErrorPause = 50 * time.Millisecond
 
-// Delivery is a partition's part in the answer to a ShareFetch.
+// Delivery is a partition's part in the response to a ShareFetch.
 type Delivery struct {
 	Partition TopicPartition
 	Code      int16
@@ -85,10 +84,10 @@ type Selection struct {
 	Wanted []kafkawire.Offsets
 }
 
-// QueuePosition is where a share group stands in a partition.
+// QueuePosition is the progress of one share-partition.
 type QueuePosition struct {
 	Topic      string
 	Partition  int32
 	Start, Lag int64 // -1 until the start is decided
-	Done       int64 // offsets above Start that are done
+	Done       int64 // offsets above Start that are never delivered again
 }

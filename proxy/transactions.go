@@ -9,17 +9,17 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Transactions is what the client side asks about transactions. Any goroutine may call its methods.
+// Transactions is the transaction coordinator, as request handlers use it. Any goroutine may call its methods.
 //
-// The coordinator is the catalog's leader; elsewhere its methods answer NOT_COORDINATOR, as they do for
-// an unknown outcome. They do not block, queue their commands in the order of the calls, and call done
-// exactly once. A fenced producer gets PRODUCER_FENCED: the caller gives older versions their code.
+// The coordinator is the catalog's leader; elsewhere its methods return NOT_COORDINATOR, as they do for an unknown
+// outcome. They do not block, queue their commands in the order of the calls, and call done exactly once. A fenced
+// producer gets PRODUCER_FENCED: the caller gives older versions their code.
 type Transactions interface {
 	// CatalogIndex returns the applied index of the catalog. A connection notes it when it is accepted.
 	CatalogIndex() uint64
 	// HasID reports whether this node's catalog has a transactional id.
 	HasID(id string) bool
-	// Counts reports whether, by this node's catalog, a connection's requests about a transactional id count.
+	// Counts reports whether, by this node's catalog, a connection may act for a transactional id; see Origin.
 	Counts(id string, from Origin) bool
 	// LacksOffsets reports whether, by this node's catalog, a transactional id's open transaction has a
 	// consumer group without offsets. The number tells its transactions apart.
@@ -31,10 +31,10 @@ type Transactions interface {
 	AddPartitions(p TransactionalProducer, partitions []TopicPartition, done func(code int16))
 	AddConsumerGroup(p TransactionalProducer, group string, done func(code int16))
 	EndTransaction(p TransactionalProducer, commit bool, done func(code int16))
-	// EndAndRaise is EndTransaction in the second protocol. It answers with the producer of the next
-	// transaction, or with -1 twice if that stays. When its epochs are used up, it may block as InitProducer.
+	// EndAndRaise is EndTransaction in transaction protocol v2 (KIP-890). done gets the next transaction's producer id
+	// and epoch, or -1 twice if they stay. When the epochs are used up, it may block like InitProducer.
 	EndAndRaise(ctx context.Context, p TransactionalProducer, commit bool, done func(producer int64, epoch int16, code int16))
-	// StageOffsets is TxnOffsetCommit. It answers with a code for the whole, or with one for each offset.
+	// StageOffsets is TxnOffsetCommit. done gets one code for the whole request, or one for each offset.
 	StageOffsets(p TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []OffsetToCommit, done func(code int16, each []int16))
 
 	// ListTransactions returns all transactional ids on the coordinator, and none on other nodes.
@@ -42,16 +42,16 @@ type Transactions interface {
 	// DescribeTransactions returns those of the ids that exist.
 	DescribeTransactions(ctx context.Context, ids []string) (map[string]TransactionState, error)
 
-	// The rest is asked of a partition's leader.
+	// The remaining methods are called on a partition's leader.
 
 	// AppendInTransaction is Producer.Append for a transaction's batch. It first makes sure that the
 	// batch's producer has an open transaction with this partition, and blocks until the deadline or
 	// the end of ctx if the coordinator must be asked. If there is none, the code is
-	// INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE; without an answer it is
+	// INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE; without a response it is
 	// NOT_ENOUGH_REPLICAS.
 	AppendInTransaction(ctx context.Context, id string, topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
-	// StableOffset returns a partition's stable offset and log end offset at one moment, as far as this
-	// node has applied its log. The stable offset is not below the log start offset.
+	// StableOffset returns a partition's last stable offset and log end offset at one moment, as far as this node has
+	// applied its log. The stable offset is not below the log start offset.
 	StableOffset(partition TopicPartition) (stable, end int64, known bool)
 	// Producers returns the producers that a partition remembers. Followers are asked, too.
 	Producers(partition TopicPartition) ([]ProducerState, error)
@@ -65,9 +65,9 @@ type TransactionalProducer struct {
 	From     Origin
 }
 
-// Origin is a client's connection. A delayed request comes on one that its client has left, so only the
-// connection of an id's last request counts, or one that was accepted since. Any other gets
-// NOT_COORDINATOR, and the caller closes the connection after that code.
+// Origin identifies a client's connection. A delayed request arrives on a connection that its client has abandoned, and
+// must be ignored. So a transactional id is served only on the connection of its last request, or on one accepted
+// since. Any other gets NOT_COORDINATOR, after which the caller closes it.
 type Origin struct {
 	Connection uint64 // random, not 0
 	Accepted   uint64 // CatalogIndex at that time
@@ -80,7 +80,7 @@ type TransactionState struct {
 	Producer   int64
 	Epoch      int16
 	Timeout    time.Duration
-	Began      time.Time        // of the open or ending transaction; else zero
+	Began      time.Time        // of the open or prepared transaction; else zero
 	Partitions []TopicPartition // only from DescribeTransactions
 }
 

@@ -12,7 +12,7 @@ type View struct {
 	Self       int32
 	Controller int32  // a live node; -1 if none is known
 	Nodes      []Node // every member with a broker, by ascending id
-	Witness    bool   // another member has none, and clients do not see it
+	Witness    bool   // the cluster also has a member without a broker, which clients do not see
 	Topics     map[string]*Topic
 	Replicas   int32 // how many nodes hold a new partition, a witness included
 
@@ -31,20 +31,19 @@ type View struct {
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.
 	CatalogReady bool
-	// Contact says what this node can know of the others.
+	// Contact says whether this node reaches the others.
 	Contact Contact
 	// Growing are the topics whose partitions are being opened, sorted. Topics lacks these
 	// partitions, and another node may have them.
-	Growing []string
-	// Adoption is about what brokers had before Lockstep.
+	Growing  []string
 	Adoption Adoption
 }
 
-// Adoption says which topics brokers may hold that the cluster does not have yet.
+// Adoption says which topics from before Lockstep the brokers may hold that the cluster has not taken over yet.
 type Adoption struct {
-	Unsurveyed bool     // any: not every broker has been asked
+	Unsurveyed bool     // any topic may exist: the initial topic listing of the brokers is not complete
 	Waiting    []string // sorted
-	// Transactional says that transactional producers came with a broker.
+	// Transactional says that transactional producers were adopted with a broker.
 	Transactional bool
 }
 
@@ -54,8 +53,8 @@ func (v *View) Awaits(topic string) bool {
 	return (waiting || v.Adoption.Unsurveyed) && v.Topics[topic] == nil
 }
 
-// MayLack reports whether a topic or a partition of it may exist although the View does not have it.
-// Clients are told "not yet" then. After "unknown" they would drop records, or create the topic.
+// MayLack reports whether a topic, or a partition of it, may exist although the View lacks it. Clients then get a
+// retriable error: after UNKNOWN_TOPIC_OR_PARTITION they would drop records, or create the topic.
 func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(topic) }
 
 // MayLackID is MayLack for a topic that is named by its id.
@@ -152,7 +151,7 @@ type TopicSpec struct {
 	Partitions int32
 	Replicas   int32 // that clients are shown; 0: all
 	Config     map[string]string
-	Auto       bool // a client has only named it: all else is the defaults
+	Auto       bool // auto-created, with all defaults
 }
 
 // Leads reports whether clients may take this node for a partition's leader: it leads the Raft
@@ -161,7 +160,7 @@ func (v *View) Leads(t *Topic, partition int32) bool {
 	return t.Has(partition) && t.Partitions[partition].Leader == v.Self
 }
 
-// NoTopicID stands for no id in requests and answers.
+// NoTopicID stands for no id in requests and responses.
 var NoTopicID [16]byte
 
 // TopicsByID returns the topics by the ids that clients know.

@@ -17,7 +17,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// CreateAcls 1 to 3 and DeleteAcls 1 to 3. The broker answers DescribeAcls.
+// CreateAcls 1 to 3 and DeleteAcls 1 to 3. The broker serves DescribeAcls.
 //
 // The catalog holds the ACLs, and every broker enforces them. Deviation from Kafka: an ACL
 // that was set directly on this node's broker is deleted, too, if it matches, but one that
@@ -33,7 +33,7 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
 	denied := r.May().AlterACLs(ctx).Problem()
-	if err := r.NothingSaid(denied); err != nil {
+	if err := r.CloseIfBrokerDown(denied); err != nil {
 		return nil, err
 	}
 	problems := make([]*proxy.KafkaError, len(req.Creations))
@@ -59,8 +59,7 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 	return resp, nil
 }
 
-// Each filter costs a question to the broker and a search of the catalog, and its matches are in the
-// answer.
+// Each filter costs a request to the broker and a search of the catalog, and its matches are in the response.
 const maxFilters, maxMatches = 10_000, 100_000
 
 var tooManyFilters = proxy.Errorf(kerr.PolicyViolation, "one request may have %d filters, which match %d ACLs together", maxFilters, maxMatches)
@@ -69,7 +68,7 @@ func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, 
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
 	denied := r.May().AlterACLs(ctx).Problem()
-	if err := r.NothingSaid(denied); err != nil {
+	if err := r.CloseIfBrokerDown(denied); err != nil {
 		return nil, err
 	}
 	resp := kmsg.NewPtrDeleteACLsResponse()
@@ -111,17 +110,17 @@ func brokerACLs(ctx context.Context, r *client.Request, f *kmsg.DeleteACLsReques
 	req.SetVersion(r.Version)
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = f.ResourceType, f.ResourceName, f.ResourcePatternType
 	req.Principal, req.Host, req.Operation, req.PermissionType = f.Principal, f.Host, f.Operation, f.PermissionType
-	resp, err := client.Question[*kmsg.DescribeACLsResponse](ctx, r, req)
+	resp, err := client.AskInternal[*kmsg.DescribeACLsResponse](ctx, r, req)
 	if err != nil {
 		r.NoteBroker(err)
-		return nil, rights.ErrNotSaid
+		return nil, rights.ErrPermissionsUnknown
 	}
 	acls := slices.DeleteFunc(kafkawire.DescribedACLs(resp), func(acl kafkawire.ACL) bool { return !matches(f, &acl) })
 	return acls, proxy.ReadError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// The last codes of each kind that every broker knows. A broker that does not know one
-// takes the whole request for damaged.
+// The highest enum values that every broker knows. A broker that does not know a value treats the whole request as
+// malformed.
 const (
 	lastACLResource  = kmsg.ACLResourceTypeUser
 	lastACLOperation = kmsg.ACLOperationDescribeTokens

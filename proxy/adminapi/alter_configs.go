@@ -16,12 +16,11 @@ import (
 
 // IncrementalAlterConfigs 0 to 1 and AlterConfigs 0 to 2.
 //
-// Topics: the local broker validates the request, so that rights and errors are Kafka's
-// own; then the catalog changes, and the answer comes when every Raft group has the
-// change. Brokers: a resource that names this node goes to the local broker, under the
-// broker's own id, and one without a name, the default of all brokers, to every node's.
-// Deviation from Kafka: settings that the cluster cannot keep are refused with
-// INVALID_CONFIG (package topicsettings).
+// Topics: the local broker validates the request, so that permissions and errors are Kafka's own; then the catalog
+// changes, and the response comes when every Raft group has the change. Brokers: a resource that names this node goes to
+// the local broker, under the broker's own id, and one without a name, the default of all brokers, goes to every node's
+// broker. Deviation from Kafka: settings that the cluster cannot keep are refused with INVALID_CONFIG (package
+// topicsettings).
 func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly}
 	for _, asked := range req.Resources {
@@ -31,11 +30,11 @@ func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfig
 		}
 		c.resources = append(c.resources, res)
 	}
-	answers, err := c.run()
+	results, err := c.run()
 	if err != nil {
 		return nil, err
 	}
-	return &kmsg.IncrementalAlterConfigsResponse{Resources: answers}, nil
+	return &kmsg.IncrementalAlterConfigsResponse{Resources: results}, nil
 }
 
 // alterConfigs resets what a resource has and the request does not name.
@@ -48,12 +47,12 @@ func alterConfigs(r *client.Request, req *kmsg.AlterConfigsRequest) (kmsg.Respon
 		}
 		c.resources = append(c.resources, res)
 	}
-	answers, err := c.run()
+	results, err := c.run()
 	if err != nil {
 		return nil, err
 	}
 	resp := kmsg.NewPtrAlterConfigsResponse()
-	for _, res := range answers {
+	for _, res := range results {
 		resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource(res))
 	}
 	return resp, nil
@@ -79,18 +78,18 @@ type alteredResource struct {
 	problem *proxy.KafkaError
 }
 
-// run makes all changes. An error closes the connection in place of an answer.
+// run makes all changes. An error closes the connection in place of a response.
 func (c *configChange) run() ([]kmsg.IncrementalAlterConfigsResponseResource, error) {
 	c.makeChanges()
-	var answers []kmsg.IncrementalAlterConfigsResponseResource
+	var results []kmsg.IncrementalAlterConfigsResponseResource
 	var problems []*proxy.KafkaError
 	for _, res := range c.resources {
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = res.kind, res.name
 		out.ErrorCode, out.ErrorMessage = res.problem.Wire()
-		answers, problems = append(answers, out), append(problems, res.problem)
+		results, problems = append(results, out), append(problems, res.problem)
 	}
-	return answers, c.r.NothingSaid(problems...)
+	return results, c.r.CloseIfBrokerDown(problems...)
 }
 
 func (c *configChange) makeChanges() {
@@ -132,8 +131,8 @@ func (c *configChange) open(is func(*alteredResource) bool) (open []*alteredReso
 	return open
 }
 
-// refuse gives an error to the resources that cannot be altered here. If the client may
-// not alter them anyway, it is told that.
+// refuse gives an error to the resources that cannot be altered here. If the client may not alter them anyway, it gets
+// the authorization error.
 func (c *configChange) refuse(ctx context.Context) {
 	v, count := c.r.Cluster.View(), make(map[resource]int)
 	for _, res := range c.resources {
@@ -165,8 +164,8 @@ func (c *configChange) refuse(ctx context.Context) {
 	}
 }
 
-// ask has the broker judge resources, or change them if it shall not only validate. It
-// knows brokers' resources by the name broker.
+// ask has the broker validate the changes and, unless validateOnly, make them. broker is the resource name under which
+// it knows itself.
 func (c *configChange) ask(ctx context.Context, resources []*alteredResource, broker string, validateOnly bool) {
 	nameOf := func(res *alteredResource) string {
 		if isBroker(res.kind) {
@@ -182,7 +181,7 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		a.ResourceType, a.ResourceName = res.kind, nameOf(res)
 		for _, e := range res.edits {
 			if res.kind == kmsg.ConfigResourceTypeTopic && topicsettings.Retired(e.Name) {
-				continue // the node judges it, because Kafka 4 would refuse it
+				continue // the node validates it, because Kafka 4 would refuse it
 			}
 			i.Configs = append(i.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: e.Name, Op: e.Op, Value: e.Value})
 			a.Configs = append(a.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: e.Name, Value: e.Value})
@@ -194,22 +193,22 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		req = replacing
 	}
 	req.SetVersion(c.r.Version)
-	resp, err := client.Question[kmsg.Response](ctx, c.r, req)
+	resp, err := client.AskInternal[kmsg.Response](ctx, c.r, req)
 	if err != nil {
 		c.fail(resources, err)
 		return
 	}
-	judged := judgedResources(resp)
+	judged := resourceErrors(resp)
 	for _, res := range resources {
-		var answered bool
-		if res.problem, answered = judged[resource{res.kind, nameOf(res)}]; !answered {
-			res.problem = rights.ErrNotSaid
+		var found bool
+		if res.problem, found = judged[resource{res.kind, nameOf(res)}]; !found {
+			res.problem = rights.ErrPermissionsUnknown
 		}
 	}
 }
 
-// judgedResources returns the errors in an answer of either API, nil for success.
-func judgedResources(resp kmsg.Response) map[resource]*proxy.KafkaError {
+// resourceErrors returns the errors in a response of either API, nil for success.
+func resourceErrors(resp kmsg.Response) map[resource]*proxy.KafkaError {
 	judged := make(map[resource]*proxy.KafkaError)
 	switch resp := resp.(type) {
 	case *kmsg.IncrementalAlterConfigsResponse:
@@ -227,11 +226,11 @@ func judgedResources(resp kmsg.Response) map[resource]*proxy.KafkaError {
 func (c *configChange) fail(resources []*alteredResource, err error) {
 	c.r.NoteBroker(err)
 	for _, res := range resources {
-		res.problem = rights.ErrNotSaid
+		res.problem = rights.ErrPermissionsUnknown
 	}
 }
 
-// alterTopics makes the changes that the broker has nothing against.
+// alterTopics makes the changes that passed the broker's validation.
 func (c *configChange) alterTopics(ctx context.Context, topics []*alteredResource) {
 	names := make([]string, len(topics))
 	for i, res := range topics {
@@ -282,10 +281,10 @@ func (c *configChange) changed(config map[string]string, edits []proxy.SettingEd
 	return topicsettings.ReadAll(config)
 }
 
-// awaitTopics returns when the broker has those of the topics that the cluster has, so
-// that it does not say of a new one that it does not exist.
+// awaitTopics waits until the broker has those of the topics that the cluster has, so that it does not report a new one
+// as unknown.
 func awaitTopics(r *client.Request, names []string) {
-	ctx, cancel := context.WithTimeout(r.Context, r.RightsTimeout)
+	ctx, cancel := context.WithTimeout(r.Context, r.ProbeTimeout)
 	defer cancel()
 	v := r.ViewFor(ctx, hasTopics(names))
 	for _, name := range names {

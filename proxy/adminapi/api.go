@@ -1,6 +1,5 @@
-// Package adminapi serves the requests of administrators: topics and their settings, the
-// cluster, ACLs, quotas and users. What is replicated changes in the catalog, after the local
-// broker has said, on the client's own connection, whether the client may change it.
+// Package adminapi serves the admin APIs: topics and their configs, the cluster, ACLs, quotas and users. The local
+// broker authorizes a change, on the client's own connection. The change is then made in the replicated catalog.
 package adminapi
 
 import (
@@ -42,7 +41,7 @@ func Handlers() map[kmsg.Key]client.Handler {
 }
 
 const (
-	// The client's timeout, within reason: some send 0 and still expect a topic.
+	// Bounds of the client's timeout: some send 0 and still expect a topic.
 	minTimeout = time.Second
 	maxTimeout = 5 * time.Minute
 )

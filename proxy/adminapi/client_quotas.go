@@ -17,24 +17,23 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// AlterClientQuotas 0 to 1. The broker answers DescribeClientQuotas.
+// AlterClientQuotas 0 to 1. The broker serves DescribeClientQuotas.
 //
-// The local broker validates the request, so that rights and errors are Kafka's own. What
-// it accepts changes in the catalog, and every broker enforces it. Deviations from Kafka:
-// quotas of addresses are refused, because all clients of a node reach its broker from the
-// node's own. The node enforces producer_byte_rate itself (package quota).
+// The local broker validates the request, so that permissions and errors are Kafka's own. What it accepts changes in
+// the catalog, and every broker enforces it. Deviations from Kafka: quotas of addresses are refused, because all
+// clients of a node reach its broker from the node's own. The node enforces producer_byte_rate itself (package quota).
 func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
-	judged := judgeQuotas(ctx, r, req)
+	judged := validateQuotas(ctx, r, req)
 	barred := r.May().Hosts(ctx).Cluster(rights.AlterConfigs).Problem()
 	problems := make([]*proxy.KafkaError, len(req.Entries))
 	var changes []kafkawire.QuotaChange
 	for i, e := range req.Entries {
 		entity, p := quotaEntity(e.Entity)
-		theirs, answered := judged[entityKey(e.Entity)]
-		if !answered {
-			theirs = rights.ErrNotSaid
+		theirs, found := judged[entityKey(e.Entity)]
+		if !found {
+			theirs = rights.ErrPermissionsUnknown
 		}
 		problems[i] = cmp.Or(barred, theirs, p, quotaProblem(entity, e.Ops))
 		if problems[i] != nil {
@@ -48,7 +47,7 @@ func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (k
 			changes = append(changes, c)
 		}
 	}
-	if err := r.NothingSaid(problems...); err != nil {
+	if err := r.CloseIfBrokerDown(problems...); err != nil {
 		return nil, err
 	}
 	var failed *proxy.KafkaError
@@ -71,12 +70,12 @@ func describeClientQuotas(r *client.Request, req *kmsg.DescribeClientQuotasReque
 	return client.PassThrough(r, req, rights.DescribeConfigs)
 }
 
-// judgeQuotas returns by entity what the broker has against the changes, nil if nothing.
-// An entity that it did not answer about is missing.
-func judgeQuotas(ctx context.Context, r *client.Request, req *kmsg.AlterClientQuotasRequest) map[string]*proxy.KafkaError {
-	question := *req
-	question.ValidateOnly = true
-	resp, err := client.Question[*kmsg.AlterClientQuotasResponse](ctx, r, &question)
+// validateQuotas has the broker validate the changes, and returns its error for each entity, nil for success. An entity
+// that its response lacks is missing.
+func validateQuotas(ctx context.Context, r *client.Request, req *kmsg.AlterClientQuotasRequest) map[string]*proxy.KafkaError {
+	brokerReq := *req
+	brokerReq.ValidateOnly = true
+	resp, err := client.AskInternal[*kmsg.AlterClientQuotasResponse](ctx, r, &brokerReq)
 	if err != nil {
 		r.NoteBroker(err)
 		return nil

@@ -14,7 +14,7 @@ import (
 
 // CreatePartitions 0 to 3.
 //
-// The answer comes when the Raft groups have opened the new partitions. Deviation from
+// The response comes when the Raft groups have opened the new partitions. Deviation from
 // Kafka: of a manual assignment only the form is checked.
 func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)

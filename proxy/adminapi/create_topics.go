@@ -25,7 +25,7 @@ var tooManyPartitions = proxy.Errorf(kerr.PolicyViolation, "one request may crea
 
 // CreateTopics 2 to 7.
 //
-// The answer comes when every Raft group has opened its partitions. `lockstep rebalance`
+// The response comes when every Raft group has opened its partitions. `lockstep rebalance`
 // decides on how many nodes they are: any replication factor up to the number of nodes is
 // accepted, and clients are shown as many replicas. Deviations from Kafka: settings that
 // the cluster cannot keep are refused with INVALID_CONFIG (package topicsettings), and
@@ -40,7 +40,7 @@ func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Respon
 	return resp, nil
 }
 
-// CreateTopics creates topics with the rights of a client that has sent another request.
+// CreateTopics creates topics on behalf of the client of another request, with its permissions.
 func CreateTopics(ctx context.Context, r *client.Request, topics []kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {
 	return create(ctx, r, &kmsg.CreateTopicsRequest{Topics: topics}).Topics
 }
@@ -70,8 +70,8 @@ func create(ctx context.Context, r *client.Request, req *kmsg.CreateTopicsReques
 	return resp
 }
 
-// hideSettings removes what the topics are like from the answer if the client may create
-// them, but not describe them (KIP-525, ControllerApis.createTopics).
+// hideSettings removes the topics' configs and sizes from the response if the client may create them, but not describe
+// them (KIP-525, ControllerApis.createTopics).
 func hideSettings(ctx context.Context, r *client.Request, resp *kmsg.CreateTopicsResponse) {
 	var names []string
 	for i := range resp.Topics {
@@ -88,7 +88,7 @@ func hideSettings(ctx context.Context, r *client.Request, resp *kmsg.CreateTopic
 	}
 }
 
-// createdTopic is the answer about one topic.
+// createdTopic is the response about one topic.
 func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg.CreateTopicsResponseTopic {
 	rt := kmsg.NewCreateTopicsResponseTopic()
 	rt.Topic, rt.NumPartitions, rt.ReplicationFactor = spec.Name, -1, -1

@@ -16,12 +16,12 @@ import (
 
 // DeleteRecords 0 to 2.
 //
-// The partition's log start offset is raised in its Raft group; the answer comes when
+// The partition's log start offset is raised in its Raft group; the response comes when
 // this node's broker has deleted the records below.
 func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
-	// Kafka answers by partition: a topic without any is not in the answer.
+	// As in Kafka, a topic without partitions is not in the response.
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.DeleteRecordsRequestTopic) bool { return len(t.Partitions) == 0 })
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	allowed := r.May().Topics(ctx, client.TopicNames(req))

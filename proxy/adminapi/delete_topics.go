@@ -14,7 +14,7 @@ import (
 
 // DeleteTopics 1 to 6. From version 6 on a topic may be named by its id.
 //
-// The answer comes when every Raft group has closed the topic's partitions.
+// The response comes when every Raft group has closed the topic's partitions.
 func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
@@ -36,7 +36,7 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 		rt := kmsg.NewDeleteTopicsResponseTopic()
 		rt.Topic, rt.TopicID = t.given, t.id
 		hidden := allowed.May(rights.Describe, t.name).Problem()
-		if t.given == nil && t.wrong == nil && hidden == nil { // else the name is a secret
+		if t.given == nil && t.wrong == nil && hidden == nil { // otherwise the client must not learn the name
 			rt.Topic = kmsg.StringPtr(t.name)
 		}
 		p := cmp.Or(t.wrong, hidden)

@@ -15,9 +15,8 @@ const (
 
 // DescribeCluster 0 to 2.
 //
-// Controllers are no endpoints of their own: a request for them is answered
-// MISMATCHED_ENDPOINT_TYPE, as by a Kafka broker. Nodes that are down are what Kafka calls
-// fenced brokers.
+// Controllers are no endpoints of their own: a request for them gets MISMATCHED_ENDPOINT_TYPE, as by a Kafka broker.
+// Nodes that are down are what Kafka calls fenced brokers.
 func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeClusterResponse()
@@ -51,8 +50,8 @@ func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.
 	if req.IncludeClusterAuthorizedOperations {
 		var err error
 		if resp.ClusterAuthorizedOperations, err = r.May().ClusterOperations(r.Context); err != nil {
-			return nil, r.Unanswered(err)
+			return nil, r.BrokerFailed(err)
 		}
 	}
-	return resp, r.SendAwayBy(v)
+	return resp, r.RedirectIfOutOfTouch(v)
 }

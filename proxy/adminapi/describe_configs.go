@@ -17,22 +17,21 @@ import (
 
 // DescribeConfigs 1 to 4.
 //
-// The local broker is asked, because it knows its defaults, its documentation and what
-// the client may see. Its copy of a topic is permissive: what it says of the topic's own
-// settings is replaced by the catalog's, and its defaults by the cluster's. The broker
-// has a node id of its own, so a resource that names this node is renamed on the way
-// there and back. One that names another node is refused. Of the broker's own
-// settings, those that clients do not get are replaced (describe_broker.go).
+// The local broker is asked, because it knows its defaults, its documentation and what the client may see. Its copy of
+// a topic has permissive configs, so the topic's own are replaced by the catalog's, and its defaults by the cluster's.
+// The broker has a node id of its own, so a resource that names this node is renamed on the way there and back. One
+// that names another node is refused. Of the broker's own settings, those that clients do not get are replaced
+// (describe_broker.go).
 func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
-	answered, err := describeGroupConfigs(r, req)
+	described, err := describeGroupConfigs(r, req)
 	if err != nil {
 		return nil, err
 	}
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeConfigsResponse()
-	question := *req
-	question.Resources = nil
-	question.IncludeSynonyms = true // they tell what is behind a topic's own setting
+	brokerReq := *req
+	brokerReq.Resources = nil
+	brokerReq.IncludeSynonyms = true // they give the default behind a topic's own config
 	var topics []string
 	brokerID, hosts := "", r.May().Hosts(r.Context)
 	for _, res := range req.Resources {
@@ -41,12 +40,12 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 		case err != nil:
 			return nil, err
 		case denied != nil:
-			answered = append(answered, undescribed(res.ResourceType, res.ResourceName, denied))
+			described = append(described, undescribed(res.ResourceType, res.ResourceName, denied))
 			continue
 		case isBroker(res.ResourceType) && isSelf(v, res.ResourceName):
 			if brokerID == "" {
 				if brokerID, err = brokerNodeID(r); err != nil {
-					return nil, r.Unanswered(err)
+					return nil, r.BrokerFailed(err)
 				}
 			}
 			res.ResourceName = brokerID
@@ -57,25 +56,25 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic:
 			topics = append(topics, res.ResourceName)
 		}
-		question.Resources = append(question.Resources, res)
+		brokerReq.Resources = append(brokerReq.Resources, res)
 	}
 	if err := refuseOthers(r, resp); err != nil {
 		return nil, err
 	}
-	resp.Resources = append(resp.Resources, answered...)
-	if len(question.Resources) == 0 {
+	resp.Resources = append(resp.Resources, described...)
+	if len(brokerReq.Resources) == 0 {
 		return resp, nil
 	}
 	awaitTopics(r, topics)
-	got, err := client.Ask[*kmsg.DescribeConfigsResponse](r, &question)
+	got, err := client.Ask[*kmsg.DescribeConfigsResponse](r, &brokerReq)
 	if err != nil {
-		return nil, r.Unanswered(err)
+		return nil, r.BrokerFailed(err)
 	}
 	resp.Resources = append(resp.Resources, shownConfigs(r, got.Resources, brokerID, req.IncludeSynonyms)...)
 	return resp, nil
 }
 
-// shownConfigs makes the cluster's answer of the broker's.
+// shownConfigs turns the broker's response into the cluster's.
 func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseResource, brokerID string, synonyms bool) []kmsg.DescribeConfigsResponseResource {
 	v := r.Cluster.View()
 	for i := range resources {
@@ -101,8 +100,8 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 	return resources
 }
 
-// refuseOthers tells a client that may not describe brokers so, in place of what is wrong with
-// the resources of other brokers.
+// refuseOthers gives a client that may not describe brokers the authorization error, in place of any other error about
+// other brokers' resources.
 func refuseOthers(r *client.Request, resp *kmsg.DescribeConfigsResponse) error {
 	if len(resp.Resources) == 0 {
 		return nil
@@ -143,7 +142,7 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 	showSizeMet(s, res, kafkaconfig.MaxMessageBytes)
 }
 
-// showSizeMet lowers a size limit to the one that a producer meets, also in what stands behind it.
+// showSizeMet lowers a size limit, and its synonyms, to the limit that really applies to producers.
 func showSizeMet(s *topicsettings.Effective, res *kmsg.DescribeConfigsResponseResource, name string) {
 	for i := range res.Configs {
 		c := &res.Configs[i]
@@ -209,7 +208,7 @@ func brokerNodeID(r *client.Request) (string, error) {
 	req.Topics = []kmsg.MetadataRequestTopic{} // none; null would be all
 	ctx, cancel := context.WithTimeout(r.Context, r.BrokerTimeout)
 	defer cancel()
-	resp, err := client.Question[*kmsg.MetadataResponse](ctx, r, req)
+	resp, err := client.AskInternal[*kmsg.MetadataResponse](ctx, r, req)
 	if err != nil {
 		return "", err
 	}

@@ -11,10 +11,8 @@ import (
 
 // DescribeLogDirs 1 to 5.
 //
-// Each node answers for its own broker, as each Kafka broker answers for itself, and the
-// broker says what the client may see. Topics that the cluster does not have, such as the
-// broker's internal ones, are left out. If the broker does not answer, the connection is
-// closed.
+// As in Kafka each node describes only its own broker, which also authorizes the client. Topics that the cluster does
+// not have, such as the broker's internal ones, are left out. If the broker does not respond, the connection is closed.
 func describeLogDirs(r *client.Request, req *kmsg.DescribeLogDirsRequest) (kmsg.Response, error) {
 	got, err := client.PassThrough(r, req, rights.Describe)
 	if err != nil {

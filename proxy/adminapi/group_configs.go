@@ -16,7 +16,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// The catalog has the group configs. The broker only says what the client may do with them.
+// The catalog has the group configs. The broker only authorizes the client.
 
 var errNoGroupName = proxy.Errorf(kerr.InvalidRequest, "Group name must not be empty")
 
@@ -31,8 +31,8 @@ func groupConfigs(r *client.Request) (map[string]map[string]string, error) {
 	return all, nil
 }
 
-// describeGroupConfigs answers for the groups of a request, each once, and takes them out of it.
-func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (answers []kmsg.DescribeConfigsResponseResource, err error) {
+// describeGroupConfigs describes the groups of a request, each once, and takes them out of it.
+func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (results []kmsg.DescribeConfigsResponseResource, err error) {
 	var names []string
 	wanted := make(map[string][]string)
 	req.Resources = slices.DeleteFunc(req.Resources, func(res kmsg.DescribeConfigsRequestResource) bool {
@@ -66,12 +66,12 @@ func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (
 				res.Configs = append(res.Configs, describeGroupConfig(groupconfig.Config{Own: all[name], Brokers: brokers}, config, req.IncludeSynonyms))
 			}
 		}
-		answers = append(answers, res)
+		results = append(results, res)
 	}
-	return answers, nil
+	return results, nil
 }
 
-// maxDescribedGroups bounds an answer: any name has configs, which take a thousand times its bytes.
+// maxDescribedGroups bounds a response: any name has configs, which take a thousand times its bytes.
 const maxDescribedGroups = 10_000
 
 var errManyGroups = proxy.Errorf(kerr.InvalidRequest, "describe at most %d groups at once", maxDescribedGroups)

@@ -23,7 +23,7 @@ var listedResources = []int8{
 // Client metrics have no settings here, so none are listed. Version 0
 // asks for client metrics alone.
 func listConfigResources(r *client.Request, req *kmsg.ListConfigResourcesRequest) (kmsg.Response, error) {
-	// The settings of brokers need the same right: DESCRIBE_CONFIGS on the cluster.
+	// The settings of brokers need the same permission: DESCRIBE_CONFIGS on the cluster.
 	denied, err := r.Denied(r.May().DescribeBrokers(r.Context))
 	if err != nil {
 		return nil, err

@@ -19,15 +19,15 @@ const (
 	maxCredentialBytes           = 1024
 )
 
-// DescribeUserScramCredentials 0. The broker answers it.
+// DescribeUserScramCredentials 0. The broker serves it.
 func describeUsers(r *client.Request, req *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {
 	return client.PassThrough(r, req, rights.Describe)
 }
 
 // AlterUserScramCredentials 0 (ScramControlManager.alterCredentials).
 //
-// The catalog holds the users, sealed, and every broker gets them. Deviation from Kafka: the users
-// by which nodes log in to their brokers are refused, because that would lock a node out.
+// The catalog holds the users, encrypted, and every broker gets them. Deviation from Kafka: the users by which nodes
+// log in to their brokers are refused, because that would lock a node out.
 func alterUsers(r *client.Request, req *kmsg.AlterUserSCRAMCredentialsRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()

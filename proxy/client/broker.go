@@ -12,41 +12,41 @@ import (
 	"lockstep/proxy/upstream"
 )
 
-type answer[T kmsg.Response] struct {
+type brokerResult[T kmsg.Response] struct {
 	resp T
 	mem  *memory.Hold
 	err  error
 }
 
-// Ask sends the broker a request for the client, and waits for the answer. req has its
-// version. The answer's bytes count as the client's until the client has its own answer.
+// Ask sends the broker a request on the client's behalf, and waits for the response. req has its version. The response
+// stays in the client's memory budget until the client's own response is written.
 func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
-	r.Memory.Release() // of an earlier answer, whose room this one may need
-	answered := make(chan answer[T], 1)
+	r.Memory.Release() // of an earlier response, whose memory this one may need
+	results := make(chan brokerResult[T], 1)
 	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, mem *memory.Hold, err error) {
-		a := decodeAnswer[T](req, raw, err)
+		a := decodeResponse[T](req, raw, err)
 		if a.mem = mem; a.err != nil {
 			mem.Release()
 			a.mem = nil
 		}
-		answered <- a
+		results <- a
 	}})
-	a := <-answered
+	a := <-results
 	r.Memory = a.mem
 	return a.resp, a.err
 }
 
-// Question sends the broker a request of the node's own, and waits for the answer or the
-// end of ctx. It must not be called from the goroutine that reads the broker's answers.
-func Question[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request) (T, error) {
-	answered := make(chan answer[T], 1)
-	r.Broker.Send(ctx, &upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Question: true, Done: func(raw []byte, mem *memory.Hold, err error) {
-		a := decodeAnswer[T](req, raw, err)
+// AskInternal sends the broker a request of the node's own, and waits for the response or the
+// end of ctx. It must not be called from the goroutine that reads the broker's responses.
+func AskInternal[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request) (T, error) {
+	results := make(chan brokerResult[T], 1)
+	r.Broker.Send(ctx, &upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Internal: true, Done: func(raw []byte, mem *memory.Hold, err error) {
+		a := decodeResponse[T](req, raw, err)
 		mem.Release()
-		answered <- a
+		results <- a
 	}})
 	select {
-	case a := <-answered:
+	case a := <-results:
 		return a.resp, a.err
 	case <-ctx.Done():
 	}
@@ -58,7 +58,7 @@ func Question[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request
 	return none, err
 }
 
-// Forward sends the broker a call whose answer is handled by its Done.
+// Forward sends the broker a call whose response is handled by its Done.
 func (r *Request) Forward(c *upstream.Call) {
 	r.Broker.Send(r.Context, c)
 	if c.LostBy != nil && c.LostBy(r.Cluster.View()) {
@@ -72,37 +72,37 @@ func (r *Request) frameOf(req kmsg.Request) []byte {
 	return kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: r.ClientID}, req)[4:]
 }
 
-// decodeAnswer decodes the broker's answer to req, unless the call failed with err.
-func decodeAnswer[T kmsg.Response](req kmsg.Request, raw []byte, err error) answer[T] {
+// decodeResponse decodes the broker's response to req, unless the call failed with err.
+func decodeResponse[T kmsg.Response](req kmsg.Request, raw []byte, err error) brokerResult[T] {
 	if err != nil {
-		return answer[T]{err: err}
+		return brokerResult[T]{err: err}
 	}
 	resp, ok := req.ResponseKind().(T)
 	if !ok {
-		return answer[T]{err: fmt.Errorf("decode response: %T", req.ResponseKind())}
+		return brokerResult[T]{err: fmt.Errorf("decode response: %T", req.ResponseKind())}
 	}
 	_, body, err := kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), raw)
 	if err == nil {
 		err = kafkawire.ReadResponse(resp, body)
 	}
 	if err != nil {
-		return answer[T]{err: fmt.Errorf("%w: %w", upstream.ErrGarbage, err)}
+		return brokerResult[T]{err: fmt.Errorf("%w: %w", upstream.ErrGarbage, err)}
 	}
-	return answer[T]{resp: resp}
+	return brokerResult[T]{resp: resp}
 }
 
 // NoteBroker logs, once in a while, that clients get errors because of the broker.
 func (r *Request) NoteBroker(err error) {
 	if upstream.IsFault(err) {
-		r.brokerIs = err
+		r.brokerErr = err
 		r.Warn("", "upstream", "broker did not respond; clients get retriable errors until it does",
 			"api", r.API, "broker", r.Broker.Addr, "error", err)
 	}
 }
 
-// Unanswered logs that the broker failed a request whose answer cannot say so. It
-// returns the cause to close the connection with.
-func (r *Request) Unanswered(err error) error {
+// BrokerFailed logs that the broker failed a request whose response has no place for such an error. It returns the cause
+// to close the connection with.
+func (r *Request) BrokerFailed(err error) error {
 	if upstream.IsFault(err) {
 		r.Warn(r.Host, "upstream "+r.API, "broker did not respond; closing the client's connection",
 			"api", r.API, "remote", r.Remote, "broker", r.Broker.Addr, "error", err)

@@ -12,9 +12,9 @@ import (
 	"lockstep/proxy"
 )
 
-// No node denies what another has announced. A client may have heard of a topic, a partition or
-// a leader from a node that was a moment ahead. A denial loses the record of a producer with acks
-// 0, and ends a commit. So a node catches up before it denies anything.
+// A client may have learned of a topic, a partition or a leader from a node that is a moment ahead. An error here would
+// lose the record of a producer with acks=0, and fail an offset commit. So a node brings its View up to date before it
+// responds that something is unknown, or led elsewhere.
 
 // catchUpTimeout bounds that wait. It outlasts an election, and ends before clients' timeouts.
 const catchUpTimeout = 4 * time.Second
@@ -80,7 +80,7 @@ func hasAll(asked Partitions) func(*proxy.View) bool {
 // ViewServing is ViewWith, and also waits for the partitions that this node is about to lead.
 // look returns the present View.
 func (r *Request) ViewServing(look func() *proxy.View, asked Partitions) *proxy.View {
-	settled := func(v *proxy.View) bool {
+	ready := func(v *proxy.View) bool {
 		for topic, partition := range asked {
 			if t := v.Topics[topic]; t.Has(partition) && !v.Leads(t, partition) && r.Cluster.AboutToLead(t.At(partition)) {
 				return false
@@ -89,19 +89,19 @@ func (r *Request) ViewServing(look func() *proxy.View, asked Partitions) *proxy.
 		return true
 	}
 	v := r.viewFor(r.Context, look, hasAll(asked))
-	if settled(v) {
+	if ready(v) {
 		return v
 	}
-	r.AwaitView(catchUpTimeout, settled)
+	r.AwaitView(catchUpTimeout, ready)
 	return r.viewFor(r.Context, look, hasAll(asked))
 }
 
-// ErrOutOfTouch is the cause when a client is sent away by a node that cannot follow the cluster.
+// ErrOutOfTouch is the cause when a node that cannot follow the catalog closes a client's connection.
 var ErrOutOfTouch = errors.New("this node does not hear the catalog's leader")
 
-// SendAwayBy returns the error that closes the connection after an answer that is made from v,
-// nil if this node is in touch. A client asks a node again for as long as it is connected to it.
-func (r *Request) SendAwayBy(v *proxy.View) error {
+// RedirectIfOutOfTouch returns the error that closes the connection after a response built from v, or nil if this node
+// reaches the catalog's leader. As long as a client stays connected, it would keep asking this node.
+func (r *Request) RedirectIfOutOfTouch(v *proxy.View) error {
 	if v.Contact == proxy.InTouch {
 		return nil
 	}

@@ -9,14 +9,14 @@ import (
 	"lockstep/proxy"
 )
 
-// Outline gives an answer an entry for every topic, partition, consumer group or key
+// Outline gives a response an entry for every topic, partition, consumer group or key
 // that the request names, in the request's order.
 func Outline(resp kmsg.Response, req kmsg.Request) {
 	outline(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem())
 }
 
 // named are the fields that list what a request is about, with the field that names an
-// entry in the answer.
+// entry in the response.
 var named = []struct{ list, name string }{{"Topics", "Topic"}, {"Partitions", "Partition"}, {"Groups", "Group"}}
 
 func outline(resp, req reflect.Value) {
@@ -51,7 +51,7 @@ func TopicNames(req kmsg.Request) []string {
 	return names
 }
 
-// Refuse returns the answer that has one error for all that the request names.
+// Refuse returns a response with the same error for everything that the request names.
 func Refuse(req kmsg.Request, p *proxy.KafkaError) kmsg.Response {
 	resp := req.ResponseKind()
 	Outline(resp, req)
@@ -59,8 +59,8 @@ func Refuse(req kmsg.Request, p *proxy.KafkaError) kmsg.Response {
 	return resp
 }
 
-// AnswerCode is Refuse for an error without a message, or for success, which is 0.
-func AnswerCode(req kmsg.Request, code int16) kmsg.Response {
+// CodeResponse is Refuse for an error without a message, or for success, which is 0.
+func CodeResponse(req kmsg.Request, code int16) kmsg.Response {
 	return Refuse(req, &proxy.KafkaError{Code: code})
 }
 
@@ -80,7 +80,7 @@ func setErrors(v reflect.Value, p *proxy.KafkaError) {
 	}
 }
 
-// FirstError returns the first error in an answer, nil if there is none.
+// FirstError returns the first error in a response, nil if there is none.
 func FirstError(resp kmsg.Response) *proxy.KafkaError {
 	return firstError(reflect.ValueOf(resp).Elem())
 }
@@ -105,8 +105,8 @@ func firstError(v reflect.Value) *proxy.KafkaError {
 	return nil
 }
 
-// OnceEach keeps the first of the elements of each name, and says which names were repeated. An
-// answer about each repeat could be many times the request's size.
+// OnceEach keeps the first of the elements of each name, and says which names were repeated. A
+// response about each repeat could be many times the request's size.
 func OnceEach[T any, K comparable](all []T, name func(*T) K) (once []T, repeated map[K]bool) {
 	seen := make(map[K]bool)
 	repeated = make(map[K]bool)

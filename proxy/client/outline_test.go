@@ -10,7 +10,7 @@ import (
 	"lockstep/proxy"
 )
 
-// TestRefuse: the answer names what the request names, in its order, each with the error.
+// TestRefuse: the response names what the request names, in its order, each with the error.
 func TestRefuse(t *testing.T) {
 	commit := kmsg.NewPtrOffsetCommitRequest()
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "b", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 2}, {Partition: 1}}}, {Topic: "a"}}
@@ -45,7 +45,7 @@ func TestRefuse(t *testing.T) {
 		if first := FirstError(resp); first == nil || first.Code != p.Code {
 			t.Errorf("%T: the first error is %v", tc.req, first)
 		}
-		if first := FirstError(AnswerCode(tc.req, 0)); first != nil {
+		if first := FirstError(CodeResponse(tc.req, 0)); first != nil {
 			t.Errorf("%T: success has the error %v", tc.req, first)
 		}
 	}

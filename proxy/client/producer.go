@@ -17,7 +17,7 @@ const (
 	OtherLibrary
 )
 
-// Producer is what a connection has shown of a transactional producer. Any goroutine may use it.
+// Producer is what a connection knows of its transactional producer. Any goroutine may use it.
 type Producer struct {
 	id      atomic.Pointer[string]
 	library atomic.Int32

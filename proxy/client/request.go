@@ -1,5 +1,5 @@
-// Package client is a client's request as the handlers of Kafka's APIs know it: how
-// it is answered, and how the local broker is asked on the client's own connection.
+// Package client has what the handlers of Kafka's APIs share: a client's request, how to respond to it, and how to call
+// the local broker on that client's own connection.
 package client
 
 import (
@@ -34,18 +34,18 @@ type Conn struct {
 	Settings     *topicsettings.Effective
 	Broker       *upstream.Conn
 
-	BrokerTimeout time.Duration // for an answer of the broker
-	RightsTimeout time.Duration // for an answer about rights, if the client waits for nothing else from the broker
+	BrokerTimeout time.Duration // for a response of the broker
+	ProbeTimeout  time.Duration // for an authorization probe, if no other response of the broker is pending
 
 	BrokerVersion func(key, version int16) int16 // version, or the brokers' newest if that is older
 
 	Warn  func(host, reason, event string, args ...any) // logs a repeated warning once in a while
 	Guard func(what string, fn func())                  // a panic of fn closes this connection alone
 	Go    func(what string, fn func())                  // runs fn, guarded, on a goroutine that the connection's end waits for
-	Stop  func(cause error)                             // ends the reading from any goroutine; requests that were read are still answered
+	Stop  func(cause error)                             // stops reading, from any goroutine; requests that were read still get responses
 
-	Rights     rights.Client
-	topicNames map[[16]byte]string // see NamesOf
+	Permissions rights.Client
+	topicNames  map[[16]byte]string // see NamesOf
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader
@@ -60,19 +60,19 @@ type Request struct {
 	// the client may do. It is fixed when the request arrives.
 	Authorizes bool
 
-	Java bool // the client is Kafka's own, as far as ApiVersions tells
+	Java bool // Kafka's Java client, judging by ApiVersions
 
-	// Finish gives the client its answer. Only the first call counts.
+	// Finish gives the client its response. Only the first call counts.
 	Finish func(resp kmsg.Response, mem *memory.Hold)
 
-	// Memory is the memory of the broker's answer, until the client has its own.
+	// Memory is the memory of the broker's response, until the client has its own.
 	Memory *memory.Hold
 
-	brokerIs error // why the broker last did not answer
+	brokerErr error // why the last call to the broker failed
 }
 
-// A Handler serves one API. It returns the answer, or nil if it calls Reply later. An
-// error closes the connection, after the answer if there is one.
+// A Handler serves one API. It returns the response, or nil if it calls Reply later. An
+// error closes the connection, after the response if there is one.
 type Handler func(*Request) (kmsg.Response, error)
 
 // Handle returns the handler of an API whose requests are decoded.
@@ -86,7 +86,7 @@ func Handle[T kmsg.Request](serve func(*Request, T) (kmsg.Response, error)) Hand
 	}
 }
 
-// Serve runs the handler of the request's API and gives the client its answer.
+// Serve runs the handler of the request's API and gives the client its response.
 func (r *Request) Serve(h Handler) error {
 	resp, err := h(r)
 	switch {
@@ -98,11 +98,11 @@ func (r *Request) Serve(h Handler) error {
 	return err
 }
 
-// Reply answers a request whose handler has returned no answer.
+// Reply sends the response of a request whose handler returned none.
 func (r *Request) Reply(resp kmsg.Response) { r.Finish(resp, r.Memory) }
 
-// A Violation is the cause when a client breaks the protocol, or asks for what cannot
-// be answered in it. The reason is static: repeated warnings are counted by it.
+// A Violation is the cause when a client breaks the protocol, or asks for what no response can express. The reason is
+// static: repeated warnings are counted by it.
 type Violation struct {
 	Reason string
 	Err    error
@@ -134,15 +134,14 @@ func Parse[T kmsg.Request](r *Request) (T, error) {
 	return typed, nil
 }
 
-// ErrSentAway is the cause when a client is to ask another node.
-var ErrSentAway = errors.New("the client must retry on another node")
+// ErrRedirected is the cause when a connection is closed to make the client try another node.
+var ErrRedirected = errors.New("the client must retry on another node")
 
-// CloseAfterReply returns the error that closes the connection after the answer, so
-// that the client retries at another node. Many clients would otherwise ask this one
-// again, whose broker does not say what they may do.
+// CloseAfterReply returns the error that closes the connection after the response, so that the client retries at another
+// node. Many clients would otherwise ask this one again, whose broker cannot authorize them.
 func (r *Request) CloseAfterReply(cause error) error {
 	r.NoteBroker(cause)
-	return fmt.Errorf("%w: %w", ErrSentAway, cause)
+	return fmt.Errorf("%w: %w", ErrRedirected, cause)
 }
 
 // AwaitView reports whether a View satisfies fits within the timeout, and before the connection

@@ -6,9 +6,8 @@ import (
 	"lockstep/proxy"
 )
 
-// TransactionsFor reports whether the coordinator is asked about a transactional id. If not, why
-// is the reason, or empty while this node cannot know yet. An id that the catalog has is always
-// served, so that its transaction can end.
+// TransactionsFor reports whether a transactional id is served. If not, why is the reason, or empty while this node
+// cannot know yet. An id that the catalog has is always served, so that its transaction can end.
 func (r *Request) TransactionsFor(v *proxy.View, id string) (offered bool, why string) {
 	if v.Transactions || r.Transactions.HasID(id) {
 		return true, ""
@@ -16,15 +15,13 @@ func (r *Request) TransactionsFor(v *proxy.View, id string) (offered bool, why s
 	return false, v.NoTransactions
 }
 
-// RefuseTransactions tells the operator why a client fails, and returns the words for the client. It
-// shall report them at once, and not look for missing ACLs, which
-// TRANSACTIONAL_ID_AUTHORIZATION_FAILED means:
+// RefuseTransactions logs why a client fails, and returns the message for it. The client should report that at once,
+// and not suggest missing ACLs, as TRANSACTIONAL_ID_AUTHORIZATION_FAILED would:
 //
-//   - FindCoordinator from version 4 on (Java, franz-go) has room for a message, and
-//     INVALID_REQUEST, which speaks of an incompatible broker, ends the attempt.
-//   - librdkafka, sarama and kafkajs ask in earlier versions, and retry after nearly any
-//     error there. They are given a node. InitProducerId then answers
-//     INVALID_TRANSACTION_TIMEOUT, which all of them report at once.
+//   - FindCoordinator from version 4 on (Java, franz-go) has room for a message, and INVALID_REQUEST, which speaks of
+//     an incompatible broker, ends the attempt.
+//   - librdkafka, sarama and kafkajs use earlier versions, and retry after nearly any error there. They are given a
+//     node, whose InitProducerId returns INVALID_TRANSACTION_TIMEOUT, which all of them report at once.
 func (r *Request) RefuseTransactions(why string) string {
 	r.Warn(r.Host, "transactions", "transactions are not available: a client that wants one is refused",
 		"remote", r.Remote, "listener", r.Listener, "reason", why,

@@ -1,9 +1,9 @@
-// Package fetchsession keeps the fetch sessions (KIP-227) of a node's clients. In a session a
-// consumer names only the partitions whose offsets have changed, and is told only of those with news.
+// Package fetchsession keeps the fetch sessions (KIP-227) of a node's clients. In a session a consumer names only the
+// partitions whose offsets have changed, and gets only those with changes.
 //
-// A session is a way to shorten messages, and nothing more. Begin makes the full request of a short
-// one, the node serves that like any other, and the Exchange shortens the answer. So leaders and
-// rights are judged anew for every request, and the broker needs no sessions.
+// A session only shortens messages. Begin expands an incremental request to a full one, the node serves that like any
+// other, and the Exchange shortens the response. So leadership and permissions are checked for every request, and the
+// broker needs no sessions.
 //
 // Unlike Kafka's, a session belongs to its connection, which has one at most. Nobody else can use or
 // close it, and its memory is free when the client is gone.
@@ -27,9 +27,9 @@ const (
 )
 
 const (
-	// staleAfter is how long a session is safe from eviction after its last answer, as in Kafka.
+	// staleAfter is how long a session is safe from eviction after its last response, as in Kafka.
 	staleAfter = 2 * time.Minute
-	// largestShare is the part of the memory that one session may take.
+	// largestShare: one session may take at most this fraction (1/n) of the memory.
 	largestShare = 8
 )
 
@@ -43,7 +43,7 @@ type Cache struct {
 
 	mu    sync.Mutex
 	usage Usage
-	idle  list.List // of *session without an Exchange, by the time of the last answer
+	idle  list.List // of *session without an Exchange, by the time of the last response
 }
 
 // Usage is what a Cache holds, and how often that was not enough.
@@ -69,11 +69,11 @@ func (c *Cache) Usage() Usage {
 }
 
 // Begin starts to serve a request, and leaves in it all partitions that are to be read. If it returns
-// an error code, that is the whole answer. Otherwise the answer goes through the Exchange, which is
+// an error code, that is the whole response. Otherwise the response goes through the Exchange, which is
 // nil without a session.
 //
-// A client's calls of Begin and Close come one after the other. An incremental request must wait
-// until the client's earlier ones are answered.
+// A client's calls of Begin and Close come one after the other. An incremental request must wait until the client's
+// earlier ones have their responses.
 func (c *Cache) Begin(cl *Client, req *kmsg.FetchRequest) (*Exchange, int16) {
 	switch req.SessionEpoch {
 	case noEpoch:
@@ -132,7 +132,7 @@ func (c *Cache) resume(cl *Client, req *kmsg.FetchRequest) (*Exchange, int16) {
 	return &Exchange{cache: c, session: s}, 0
 }
 
-// take returns the session that a request names, which is not evicted until it is answered.
+// take returns the session that a request names, which is not evicted until the response is sent.
 func (c *Cache) take(cl *Client, id, epoch int32) (*session, int16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -164,12 +164,12 @@ func (c *Cache) recount(s *session, fits bool) (goesOn bool, code int16) {
 	return false, code
 }
 
-// answered makes a session idle, unless it was closed in the meantime.
-func (c *Cache) answered(s *session) {
+// markIdle makes a session idle, unless it was closed in the meantime.
+func (c *Cache) markIdle(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.client.session == s && s.listed == nil {
-		s.answered, s.listed = c.now(), c.idle.PushBack(s)
+		s.lastResponse, s.listed = c.now(), c.idle.PushBack(s)
 	}
 }
 
@@ -179,7 +179,7 @@ func (c *Cache) countLocked(s *session) bool {
 	more := s.bytes() - s.counted
 	for c.usage.Bytes+more > c.capacity {
 		oldest := c.idle.Front()
-		if oldest == nil || c.now().Sub(oldest.Value.(*session).answered) <= staleAfter {
+		if oldest == nil || c.now().Sub(oldest.Value.(*session).lastResponse) <= staleAfter {
 			return false
 		}
 		c.removeLocked(oldest.Value.(*session))

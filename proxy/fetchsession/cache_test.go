@@ -32,11 +32,11 @@ func forgetting(req *kmsg.FetchRequest, first, end int32) *kmsg.FetchRequest {
 	return req
 }
 
-// ask serves a request, and returns the session's id and the error of the answer.
+// ask serves a request, and returns the session's id and the error of the response.
 func ask(c *Cache, cl *Client, req *kmsg.FetchRequest) (int32, int16) {
 	x, code := c.Begin(cl, req)
 	var resp kmsg.FetchResponse
-	x.Answer(&resp)
+	x.Respond(&resp)
 	return resp.SessionID, code
 }
 
@@ -96,12 +96,12 @@ func TestSessionBelongsToItsClient(t *testing.T) {
 	expect(t, "the owner", c, owner, request(id, 1, 0, 0), id, 0)
 }
 
-// An answer may come after its session was replaced.
+// A response may come after its session was replaced.
 func TestLateAnswer(t *testing.T) {
 	c, cl := NewCache(1<<20), new(Client)
 	late, _ := c.Begin(cl, request(0, 0, 0, 5))
 	open(t, c, cl, 2)
-	late.Answer(new(kmsg.FetchResponse))
+	late.Respond(new(kmsg.FetchResponse))
 	if u := c.Usage(); u != (Usage{Sessions: 1, Bytes: bytesOf(2)}) || c.idle.Len() != 1 {
 		t.Errorf("%+v, %d idle", u, c.idle.Len())
 	}
@@ -142,7 +142,7 @@ func TestEviction(t *testing.T) {
 	open(t, c, &clients[9], 10)
 	now = now.Add(time.Second)
 	open(t, c, new(Client), 10)
-	polling.Answer(new(kmsg.FetchResponse))
+	polling.Respond(new(kmsg.FetchResponse))
 	expect(t, "it was polling", c, &clients[0], request(ids[0], 2, 0, 0), ids[0], 0)
 	expect(t, "it was used", c, &clients[1], request(ids[1], 2, 0, 0), ids[1], 0)
 	expect(t, "the oldest", c, &clients[2], request(ids[2], 1, 0, 0), 0, notFound)

@@ -8,26 +8,26 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Exchange is one request of a session. Its answer goes through one of the methods, last before
-// the client gets it. A nil Exchange leaves answers as they are.
+// Exchange is one request of a session. Its response goes through one of the methods, last before
+// the client gets it. A nil Exchange leaves responses as they are.
 type Exchange struct {
 	cache   *Cache
 	session *session
 	full    bool // the request opened the session
 }
 
-// Answer gives an answer the session's id, and removes the partitions without news.
-func (x *Exchange) Answer(resp *kmsg.FetchResponse) {
+// Respond gives a response the session's id, and removes the unchanged partitions.
+func (x *Exchange) Respond(resp *kmsg.FetchResponse) {
 	if x == nil {
 		return
 	}
-	defer x.cache.answered(x.session)
+	defer x.cache.markIdle(x.session)
 	resp.SessionID = x.session.id
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		name := []byte(t.Topic)
 		t.Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.FetchResponseTopicPartition) bool {
-			return !x.tell(kafkawire.FetchOutcome{Topic: name, Partition: p.Partition, ErrorCode: p.ErrorCode,
+			return !x.mustSend(kafkawire.FetchOutcome{Topic: name, Partition: p.Partition, ErrorCode: p.ErrorCode,
 				HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset, LogStartOffset: p.LogStartOffset,
 				PreferredReadReplica: p.PreferredReadReplica, HasRecords: len(p.RecordBatches) > 0})
 		})
@@ -35,48 +35,48 @@ func (x *Exchange) Answer(resp *kmsg.FetchResponse) {
 	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool { return len(t.Partitions) == 0 })
 }
 
-// AnswerFrame is Answer for an encoded one without its length, which it shortens in place. After an
-// error the connection must be closed: the session may count on what was never sent.
-func (x *Exchange) AnswerFrame(version int16, frame []byte) ([]byte, error) {
+// RespondFrame is Respond for an encoded response without its length, which it shortens in place. After an error the
+// connection must be closed: the session may count on what was never sent.
+func (x *Exchange) RespondFrame(version int16, frame []byte) ([]byte, error) {
 	if x == nil {
 		return frame, nil
 	}
-	defer x.cache.answered(x.session)
+	defer x.cache.markIdle(x.session)
 	_, body, err := kafkawire.ParseResponseHeader(int16(kmsg.Fetch), version, frame)
 	if err != nil {
 		return nil, err
 	}
-	short, err := kafkawire.FetchResponseInSession(version, body, x.session.id, x.tell)
+	short, err := kafkawire.FetchResponseInSession(version, body, x.session.id, x.mustSend)
 	if err != nil {
 		return nil, err
 	}
 	return frame[:len(frame)-len(body)+len(short)], nil
 }
 
-// AnswerStream is Answer for one that is passed on while it comes: pass writes it with the stream that it
-// is given. All partitions stay.
-func (x *Exchange) AnswerStream(s kafkawire.FetchStream, pass func(kafkawire.FetchStream) error) error {
+// RespondStream is Respond for a streamed response: pass writes it with the stream that it is given. All partitions
+// stay.
+func (x *Exchange) RespondStream(s kafkawire.FetchStream, pass func(kafkawire.FetchStream) error) error {
 	if x == nil {
 		return pass(s)
 	}
-	defer x.cache.answered(x.session)
+	defer x.cache.markIdle(x.session)
 	return pass(kafkawire.FetchStream{Version: s.Version, SessionID: x.session.id, Visit: func(p *kafkawire.FetchResponsePartition) int32 {
 		epoch := s.Visit(p)
-		x.tell(p.Outcome())
+		x.mustSend(p.Outcome())
 		return epoch
 	}})
 }
 
-// tell reports whether the client must be told an outcome, and notes that it knows it then. The rules
-// are Kafka's, but that the last stable offset counts too.
-func (x *Exchange) tell(o kafkawire.FetchOutcome) bool {
+// mustSend reports whether a partition must be in the response, and notes what the client then knows. The rules are
+// Kafka's, except that a change of the last stable offset counts too.
+func (x *Exchange) mustSend(o kafkawire.FetchOutcome) bool {
 	p := x.session.index[key{string(o.Topic), o.Partition}]
-	if p == nil { // the broker answers what was not asked
+	if p == nil { // the broker responded with a partition that was not requested
 		return x.full
 	}
 	now := marks{o.HighWatermark, o.LastStableOffset, o.LogStartOffset}
-	news := !p.known || p.told != now || o.HasRecords || o.ErrorCode != 0 || o.PreferredReadReplica >= 0
-	p.told, p.known = now, o.ErrorCode == 0
+	news := !p.known || p.sent != now || o.HasRecords || o.ErrorCode != 0 || o.PreferredReadReplica >= 0
+	p.sent, p.known = now, o.ErrorCode == 0
 	p.served = o.HasRecords && !x.full
 	return news || x.full
 }

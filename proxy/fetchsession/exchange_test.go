@@ -6,19 +6,20 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
 )
 
-// state is what an answer says of a partition, but for its records.
+// state is what a response says of a partition, but for its records.
 type state struct {
 	marks
 	code    int16
 	replica int32
 }
 
-// node answers full requests. A record is one byte, and an answer takes them from the front.
+// node serves full requests. A record is one byte, and a response takes them from the front.
 type node map[key]state
 
 func (n node) answer(req *kmsg.FetchRequest) *kmsg.FetchResponse {
@@ -88,7 +89,7 @@ func (c *consumer) request(version int16, maxBytes int32) *kmsg.FetchRequest {
 }
 
 // poll fetches once, checks that the node is asked for what the consumer wants, and returns the full
-// answer and the consumer's.
+// response and the consumer's.
 func (c *consumer) poll(n node, version int16, maxBytes int32, encoded bool) (full, short *kmsg.FetchResponse) {
 	req := c.request(version, maxBytes)
 	x, code := c.cache.Begin(&c.client, req)
@@ -104,13 +105,13 @@ func (c *consumer) poll(n node, version int16, maxBytes int32, encoded bool) (fu
 	}
 	full, short = n.answer(req), n.answer(req)
 	if encoded {
-		frame, err := x.AnswerFrame(version, kafkawire.AppendResponse(nil, int16(kmsg.Fetch), version, 1, short)[4:])
+		frame, err := x.RespondFrame(version, kafkawire.AppendResponse(nil, int16(kmsg.Fetch), version, 1, short)[4:])
 		_, body, _ := kafkawire.ParseResponseHeader(int16(kmsg.Fetch), version, frame)
 		if short = (&kmsg.FetchResponse{Version: version}); err != nil || short.ReadFrom(body) != nil {
 			c.t.Fatalf("the answer is malformed: %v", err)
 		}
 	} else {
-		x.Answer(short)
+		x.Respond(short)
 	}
 	if c.id, c.epoch = short.SessionID, c.epoch+1; c.id == 0 {
 		c.epoch = 0
@@ -135,7 +136,7 @@ func partitionsOf(resp *kmsg.FetchResponse) map[key]told {
 
 func (c *consumer) apply(resp *kmsg.FetchResponse) {
 	for k, p := range partitionsOf(resp) {
-		p.replica = -1 // an order, which holds for one answer
+		p.replica = -1 // an order, which holds for one response
 		c.knows[k], c.wants[k] = p.state, position{c.wants[k].offset + int64(p.records), c.wants[k].maxBytes}
 	}
 }
@@ -151,7 +152,7 @@ func (c *consumer) disturb(rng *rand.Rand, n node) {
 	case 3:
 		s.logStart++
 	case 4:
-		s.code = 6
+		s.code = kerr.NotLeaderForPartition.Code
 	case 5:
 		s.replica = rng.Int32N(2)
 	case 6, 7, 8:
@@ -164,7 +165,7 @@ func (c *consumer) disturb(rng *rand.Rand, n node) {
 	n[k] = s
 }
 
-// A consumer that applies incremental answers sees what full ones show, and is told nothing else.
+// A consumer that applies incremental responses sees what full ones show, and is told nothing else.
 func TestIncrementalAnswersShowWhatFullOnesDo(t *testing.T) {
 	leftOut := 0
 	for seed := range uint64(60) {
@@ -207,7 +208,7 @@ func TestIncrementalAnswersShowWhatFullOnesDo(t *testing.T) {
 	}
 }
 
-// If an answer has room for one partition, each gets its turn.
+// If a response has room for one partition, each gets its turn.
 func TestNoPartitionStarves(t *testing.T) {
 	for _, encoded := range []bool{false, true} {
 		c, n := newConsumer(t, 3, 4)
@@ -247,7 +248,7 @@ func BenchmarkSession(b *testing.B) {
 				req := request(id, epoch, 0, 1)
 				x, _ := c.Begin(cl, req)
 				kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req)
-				frame, _ = x.AnswerFrame(12, frame)
+				frame, _ = x.RespondFrame(12, frame)
 			}
 		})
 	}

@@ -20,16 +20,16 @@ const (
 // partition of a request.
 const longestName = 249
 
-// session is what a client has asked for, and what it was told.
+// session is what a client has requested, and what it was last sent.
 type session struct {
 	client *Client
 	id     int32
 
 	// Guarded by Cache.mu.
-	epoch    int32         // of the next request
-	counted  int64         // its part of Usage.Bytes
-	listed   *list.Element // in Cache.idle; nil while a request is under way
-	answered time.Time
+	epoch        int32         // of the next request
+	counted      int64         // its part of Usage.Bytes
+	listed       *list.Element // in Cache.idle; nil while a request is under way
+	lastResponse time.Time
 
 	// Owned by the request that is under way.
 	order []*partition // as the broker is asked
@@ -45,13 +45,13 @@ type key struct {
 type partition struct {
 	key
 	offset   int64
-	told     marks // valid if known
+	sent     marks // valid if known
 	maxBytes int32
-	known    bool // the last answer about it was no error
-	served   bool // the last answer had records of it
+	known    bool // the last response about it was no error
+	served   bool // the last response had records of it
 }
 
-// marks are the offsets that every answer has about a partition.
+// marks are the offsets that every response has about a partition.
 type marks struct{ highWatermark, lastStable, logStart int64 }
 
 func (k key) bytes() int64 { return partitionBytes + 2*int64(len(k.topic)) }
@@ -111,7 +111,7 @@ func (s *session) forget(topics []kmsg.FetchRequestForgottenTopic) {
 	s.order, s.index = order, index
 }
 
-// rotate moves the partitions that had records to the end. Brokers fill an answer from the front, so
+// rotate moves the partitions that had records to the end. Brokers fill a response from the front, so
 // the others would starve.
 func (s *session) rotate() {
 	var served []*partition

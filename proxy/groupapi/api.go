@@ -1,9 +1,8 @@
 // Package groupapi serves the requests about consumer groups, share groups and streams groups.
 //
-// The catalog's leader coordinates all consumer groups: it manages their members
-// (internal/groups/coordinator), and the catalog holds what they have committed. Other nodes
-// answer NOT_COORDINATOR, and the client looks for the coordinator again. The local
-// broker only says what the client may do.
+// The catalog's leader coordinates all consumer groups: it manages their members (internal/groups/coordinator), and the
+// catalog holds what they have committed. Other nodes return NOT_COORDINATOR, and the client looks for the coordinator
+// again. The local broker only authorizes the client.
 package groupapi
 
 import (
@@ -75,7 +74,7 @@ func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
 	return c, 0
 }
 
-// coordinatorFor is coordinatorHere for a client that needs a right on a consumer group.
+// coordinatorFor is coordinatorHere for a client that needs a permission on a consumer group.
 func coordinatorFor(r *client.Request, op rights.Operations, group string) (proxy.Coordinator, int16) {
 	c, code := coordinatorHere(r)
 	if code == 0 {
@@ -92,9 +91,9 @@ func missingPartition(v *proxy.View, topic string) int16 {
 	return kerr.UnknownTopicOrPartition.Code
 }
 
-// groupRights returns the error of each consumer group for a client that needs a right on it. If
-// there is an error code already, the broker is not asked.
-func groupRights(r *client.Request, code int16, op rights.Operations, groups []string) func(group string) int16 {
+// groupPermissions returns the error of each consumer group for a client that needs a permission on it. If there is an
+// error code already, the broker is not asked.
+func groupPermissions(r *client.Request, code int16, op rights.Operations, groups []string) func(group string) int16 {
 	if code != 0 {
 		return func(string) int16 { return code }
 	}
@@ -119,8 +118,8 @@ func sender(r *client.Request) proxy.Sender {
 	return c
 }
 
-// replyOrRefuse returns the function that answers a request which waits for other
-// members. If the connection ends first, refusal is the answer.
+// replyOrRefuse returns the function that responds to a request which waits for other members. If the connection ends
+// first, refusal is the response.
 func replyOrRefuse(r *client.Request, refusal kmsg.Response) func(kmsg.Response) {
 	var waiting atomic.Pointer[client.Request] // the coordinator may keep the function for days, and must not keep the frame
 	waiting.Store(r)

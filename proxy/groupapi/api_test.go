@@ -18,13 +18,13 @@ func TestWaitingMemberKeepsNoRequestOfAClosedConnection(t *testing.T) {
 		ctx, hangUp := context.WithCancel(t.Context())
 		replies := 0
 		r := &client.Request{Conn: &client.Conn{Context: ctx}, Finish: func(kmsg.Response, *memory.Hold) { replies++ }}
-		kept, answer := weak.Make(r), replyOrRefuse(r, nil)
+		kept, respond := weak.Make(r), replyOrRefuse(r, nil)
 		hangUp()
 		synctest.Wait()
 		if runtime.GC(); kept.Value() != nil {
 			t.Error("the request is still in memory")
 		}
-		if answer(nil); replies != 1 {
+		if respond(nil); replies != 1 {
 			t.Errorf("%d replies", replies)
 		}
 	})

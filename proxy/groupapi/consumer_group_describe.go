@@ -17,11 +17,11 @@ import (
 func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeRequest) (kmsg.Response, error) {
 	req.Groups = client.Distinct(req.Groups)
 	c, code := coordinatorHere(r)
-	allowed := groupRights(r, code, rights.Describe, req.Groups)
+	allowed := groupPermissions(r, code, rights.Describe, req.Groups)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, req.Groups)
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, name := range req.Groups {
-		g := describeEpochs(r, c, name, allowed(name))
+		g := describeConsumer(r, c, name, allowed(name))
 		if g.AuthorizedOperations = rights.NoOperations; g.ErrorCode == 0 {
 			g.AuthorizedOperations = operations(name)
 		}
@@ -30,8 +30,8 @@ func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeReq
 	return resp, nil
 }
 
-// describeEpochs describes a consumer group, unless there is an error code for it.
-func describeEpochs(r *client.Request, c proxy.Coordinator, name string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
+// describeConsumer describes a group of the consumer protocol, unless there is an error code for it.
+func describeConsumer(r *client.Request, c proxy.Coordinator, name string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
 	refused := kmsg.ConsumerGroupDescribeResponseGroup{Group: name}
 	if code == 0 && name == "" {
 		code = kerr.InvalidGroupID.Code

@@ -19,7 +19,7 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 		code = topicsHidden(r, req.SubscribedTopicNames)
 	}
 	if code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	visible := func(topics []string) ([]string, int16) {
 		allowed := r.May().Topics(r.Context, topics)

@@ -15,7 +15,7 @@ func deleteGroups(r *client.Request, req *kmsg.DeleteGroupsRequest) (kmsg.Respon
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	client.Outline(resp, req)
 	c, code := coordinatorHere(r)
-	allowed := groupRights(r, code, rights.Delete, req.Groups)
+	allowed := groupPermissions(r, code, rights.Delete, req.Groups)
 	var deletions sync.WaitGroup
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
@@ -28,6 +28,6 @@ func deleteGroups(r *client.Request, req *kmsg.DeleteGroupsRequest) (kmsg.Respon
 			deletions.Done()
 		})
 	}
-	deletions.Wait() // the coordinator answers also when it ends
+	deletions.Wait() // the coordinator also calls back when it stops
 	return resp, nil
 }

@@ -18,7 +18,7 @@ import (
 func describeGroups(r *client.Request, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
 	req.Groups = client.Distinct(req.Groups)
 	c, code := coordinatorHere(r)
-	allowed := groupRights(r, code, rights.Describe, req.Groups)
+	allowed := groupPermissions(r, code, rights.Describe, req.Groups)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, req.Groups)
 	var committed map[string][]proxy.CommittedOffset
 	if code == 0 {

@@ -17,9 +17,9 @@ const (
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator 0 to 6. The catalog's leader coordinates consumer groups and transactions. If the
-// broker does not say whether the client may ask, the coordinator is not available, and the client
-// is sent to another node. A node that is cut off closes the connection.
+// FindCoordinator 0 to 6. The catalog's leader coordinates consumer groups and transactions. If the authorization probe
+// fails, the coordinator is not available, and the client is sent to another node. A node that is cut off closes the
+// connection.
 func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	keys := req.CoordinatorKeys
 	if r.Version < 4 {
@@ -38,7 +38,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	}
 	v := r.Cluster.View()
 	if v.Contact == proxy.CutOff { // the majority may have one; see awaitCoordinator
-		return nil, r.SendAwayBy(v)
+		return nil, r.RedirectIfOutOfTouch(v)
 	}
 	nodes := reachableNodes(r, v)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
@@ -117,7 +117,7 @@ func reachable(v *proxy.View, nodes map[int32]proxy.Endpoint, id int32) (int32, 
 	return id, nil
 }
 
-// errHidden is the error while the broker does not say whether the client may know a coordinator.
+// errHidden is the error while the broker cannot authorize a FindCoordinator.
 var errHidden = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker is unavailable to authorize this request; try another node")
 
 func hiddenCoordinator(may rights.Decision) *proxy.KafkaError {

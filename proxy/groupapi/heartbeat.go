@@ -19,14 +19,14 @@ func (a *API) heartbeat(r *client.Request, req *kmsg.HeartbeatRequest) (kmsg.Res
 	if code == 0 {
 		code = c.Heartbeat(req)
 	}
-	return client.AnswerCode(req, code), nil
+	return client.CodeResponse(req, code), nil
 }
 
 // redirectTime is the clients' usual heartbeat interval, and time for a second attempt.
 const redirectTime = 4 * time.Second
 
 // RedirectMembers waits until members have had the time for one more heartbeat, if there are any.
-// Its answer sends them to the next coordinator. If sarama finds the port closed instead, it gives
+// Its response sends them to the next coordinator. If sarama finds the port closed instead, it gives
 // up its partitions.
 func (a *API) RedirectMembers(ctx context.Context) {
 	if last := a.lastHeartbeat.Load(); last != nil && time.Since(*last) < 2*redirectTime {

@@ -8,15 +8,14 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// JoinGroup 0 to 9. It is answered when all members have joined, or at the end of the
-// rebalance timeout.
+// JoinGroup 0 to 9. The response comes when all members have joined, or at the end of the rebalance timeout.
 func joinGroup(r *client.Request, req *kmsg.JoinGroupRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
 		return joinRefused(r, req, code), nil
 	}
-	answer := replyOrRefuse(r, joinRefused(r, req, kerr.NotCoordinator.Code))
-	c.Join(req, sender(r), func(resp *kmsg.JoinGroupResponse) { answer(resp) })
+	respond := replyOrRefuse(r, joinRefused(r, req, kerr.NotCoordinator.Code))
+	c.Join(req, sender(r), func(resp *kmsg.JoinGroupResponse) { respond(resp) })
 	return nil, nil
 }
 

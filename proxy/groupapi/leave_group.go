@@ -11,7 +11,7 @@ import (
 func leaveGroup(r *client.Request, req *kmsg.LeaveGroupRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	c.Leave(req, func(resp *kmsg.LeaveGroupResponse) { r.Reply(resp) })
 	return nil, nil

@@ -16,7 +16,7 @@ import (
 func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
 	resp := committing(req, func(topic string, _ int32) int16 {
@@ -43,12 +43,12 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 	return nil, nil
 }
 
-// hasAdopted reports whether a commit names a topic that came with a broker.
+// hasAdopted reports whether a commit names a topic that was adopted.
 func hasAdopted(v *proxy.View, resp *kmsg.OffsetCommitResponse) bool {
 	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].LeaderEpoch(0) >= 0 })
 }
 
-// committing outlines the answer. As in Kafka, topics without a partition are left out.
+// committing prepares the response. As in Kafka, topics without a partition are left out.
 func committing(req *kmsg.OffsetCommitRequest, code func(topic string, partition int32) int16) *kmsg.OffsetCommitResponse {
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
 	resp := kmsg.NewPtrOffsetCommitResponse()
@@ -61,7 +61,7 @@ func committing(req *kmsg.OffsetCommitRequest, code func(topic string, partition
 	return resp
 }
 
-// toCommit returns the offsets of the partitions that have no error in the answer, and
+// toCommit returns the offsets of the partitions that have no error in the response, and
 // where their codes belong.
 func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {

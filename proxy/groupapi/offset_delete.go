@@ -45,8 +45,8 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 	return nil, nil
 }
 
-// deletableOffsets outlines the answer, with the errors of topics that the client may
-// not read and of partitions that do not exist.
+// deletableOffsets prepares the response, with the errors of topics that the client may not read and of partitions that
+// do not exist.
 func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
 	if allowed.Unknown() != nil { // clients retry only the whole

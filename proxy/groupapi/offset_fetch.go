@@ -12,9 +12,8 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// OffsetFetch 1 to 9 (10 carries topic ids). Deviations from Kafka: a coordinator that is not
-// available is answered as NOT_COORDINATOR, the one code after which every client looks for
-// another; and see shownEpoch.
+// OffsetFetch 1 to 9 (10 carries topic ids). Deviations from Kafka: a coordinator that is not available is reported as
+// NOT_COORDINATOR, the one code after which every client looks for another; and see shownEpoch.
 func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response, error) {
 	asked, _ := client.OnceEach(req.Groups, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group })
 	if r.Version < 8 { // it names one consumer group
@@ -26,11 +25,11 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 			asked[0].Topics = append(asked[0].Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 		}
 	}
-	answers := make([]kmsg.OffsetFetchResponseGroup, len(asked))
+	results := make([]kmsg.OffsetFetchResponseGroup, len(asked))
 	var names []string
 	for i, code := range fetchDenied(r, asked) {
 		g := &asked[i]
-		if answers[i].Group, answers[i].ErrorCode = g.Group, fetchCode(code); code == 0 {
+		if results[i].Group, results[i].ErrorCode = g.Group, fetchCode(code); code == 0 {
 			names = append(names, g.Group)
 		}
 	}
@@ -42,8 +41,8 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		defer cancel()
 		committed, err = r.Cluster.Committed(ctx, names)
 	}
-	for i := range answers {
-		switch g := &answers[i]; {
+	for i := range results {
+		switch g := &results[i]; {
 		case g.ErrorCode != 0:
 		case err != nil:
 			g.ErrorCode = fetchCode(catalogCode(err))
@@ -54,9 +53,9 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		}
 	}
 	if r.Version >= 8 {
-		return &kmsg.OffsetFetchResponse{Groups: answers}, nil
+		return &kmsg.OffsetFetchResponse{Groups: results}, nil
 	}
-	return oneGroup(r, req, &answers[0]), nil
+	return oneGroup(r, req, &results[0]), nil
 }
 
 // awaitsOffsets reports whether a broker may have offsets that are not adopted yet. A consumer that is
@@ -75,7 +74,7 @@ func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int1
 			names = append(names, g.Group)
 		}
 	}
-	allowed := groupRights(r, 0, rights.Describe, names)
+	allowed := groupPermissions(r, 0, rights.Describe, names)
 	for i, g := range asked {
 		if codes[i] == 0 {
 			codes[i] = allowed(g.Group)
@@ -99,16 +98,16 @@ type partition struct {
 	number int32
 }
 
-// shownOffsets shows what is committed for the topics that are asked for, or for all
-// that the client may see if asked is nil. If the broker does not say which those are, it
-// returns an error for the whole group, because clients take a partition's error as final.
+// shownOffsets shows what is committed for the topics that are asked for, or for all that the client may see if asked
+// is nil. If the authorization probe fails, it returns an error for the whole group, because clients take a partition's
+// error as final.
 func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset, stable bool) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
 	all := asked == nil
 	at := make(map[partition]*proxy.CommittedOffset, len(committed))
 	for i := range committed {
 		c := &committed[i]
 		at[partition{c.Topic, c.Partition}] = c
-		if !all || c.Unstable && c.Offset == -1 { // as in Kafka, what is only staged is not listed
+		if !all || c.Unstable && c.Offset == -1 { // as in Kafka, an offset that is only pending in a transaction is not listed
 			continue
 		}
 		if n := len(asked); n == 0 || asked[n-1].Topic != c.Topic { // they are in order
@@ -174,7 +173,7 @@ func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
 	return c.LeaderEpoch
 }
 
-// oneGroup is the answer up to version 7. Version 1 has no error of the whole, so every
+// oneGroup is the response up to version 7. Version 1 has no error of the whole, so every
 // partition carries it.
 func oneGroup(r *client.Request, req *kmsg.OffsetFetchRequest, g *kmsg.OffsetFetchResponseGroup) *kmsg.OffsetFetchResponse {
 	resp := kmsg.NewPtrOffsetFetchResponse()

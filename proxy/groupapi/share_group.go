@@ -13,14 +13,14 @@ import (
 )
 
 // ShareGroupHeartbeat 1: members of share groups (KIP-932) join, leave and get partitions by it. Deviation from
-// Kafka: the first answer has the assignment.
+// Kafka: the first response has the assignment.
 func shareGroupHeartbeat(r *client.Request, req *kmsg.ShareGroupHeartbeatRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.GroupID)
 	if code == 0 {
 		code = topicsHidden(r, req.SubscribedTopicNames)
 	}
 	if code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	c.ShareHeartbeat(req, sender(r), func(resp *kmsg.ShareGroupHeartbeatResponse) {
 		if resp.ErrorMessage != nil {
@@ -35,7 +35,7 @@ func shareGroupHeartbeat(r *client.Request, req *kmsg.ShareGroupHeartbeatRequest
 func shareGroupDescribe(r *client.Request, req *kmsg.ShareGroupDescribeRequest) (kmsg.Response, error) {
 	names := client.Distinct(req.GroupIDs)
 	c, code := coordinatorHere(r)
-	allowed := groupRights(r, code, rights.Describe, names)
+	allowed := groupPermissions(r, code, rights.Describe, names)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, names)
 	resp := kmsg.NewPtrShareGroupDescribeResponse()
 	for _, name := range names {

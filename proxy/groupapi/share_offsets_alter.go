@@ -11,14 +11,14 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// queueChange is a request that changes queues of a share group without members.
-type queueChange struct {
+// shareOffsetChange is a request that changes share-partitions of a share group without members.
+type shareOffsetChange struct {
 	proxy.Coordinator
 	view    *proxy.View
 	allowed rights.Topics
 }
 
-func beginQueueChange(r *client.Request, op rights.Operations, group string, topics []string, asked client.Partitions) (c queueChange, p *proxy.KafkaError) {
+func beginShareOffsetChange(r *client.Request, op rights.Operations, group string, topics []string, asked client.Partitions) (c shareOffsetChange, p *proxy.KafkaError) {
 	var code int16
 	if c.Coordinator, code = coordinatorFor(r, op, group); code != 0 {
 		return c, proxy.ReadError(code, nil)
@@ -29,8 +29,8 @@ func beginQueueChange(r *client.Request, op rights.Operations, group string, top
 	return c, proxy.ReadError(code, nil)
 }
 
-// find returns the topic of a partition whose queue the client may change.
-func (c queueChange) find(topic string, partition int32) (*proxy.Topic, *proxy.KafkaError) {
+// find returns the topic of a partition whose share-partition the client may change.
+func (c shareOffsetChange) find(topic string, partition int32) (*proxy.Topic, *proxy.KafkaError) {
 	t, denied := c.view.Topics[topic], c.allowed.May(rights.Read, topic).Problem()
 	if denied != nil || !t.Has(partition) {
 		return nil, cmp.Or(denied, proxy.ReadError(missingPartition(c.view, topic), nil))
@@ -41,7 +41,7 @@ func (c queueChange) find(topic string, partition int32) (*proxy.Topic, *proxy.K
 // AlterShareGroupOffsets 0. It creates a share group that does not exist.
 func alterShareOffsets(r *client.Request, req *kmsg.AlterShareGroupOffsetsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
-	c, problem := beginQueueChange(r, rights.Read, req.GroupID, client.TopicNames(req), client.PartitionsOf(req))
+	c, problem := beginShareOffsetChange(r, rights.Read, req.GroupID, client.TopicNames(req), client.PartitionsOf(req))
 	if problem == nil {
 		client.Outline(resp, req)
 		starts := make(map[proxy.TopicPartition]int64)
@@ -65,7 +65,7 @@ func alterShareOffsets(r *client.Request, req *kmsg.AlterShareGroupOffsetsReques
 // DeleteShareGroupOffsets 0. Deviation from Kafka: a topic that the share group does not have is no error.
 func deleteShareOffsets(r *client.Request, req *kmsg.DeleteShareGroupOffsetsRequest) (kmsg.Response, error) {
 	resp, names := kmsg.NewPtrDeleteShareGroupOffsetsResponse(), client.Distinct(client.TopicNames(req))
-	c, problem := beginQueueChange(r, rights.Delete, req.GroupID, names, func(yield func(string, int32) bool) {
+	c, problem := beginShareOffsetChange(r, rights.Delete, req.GroupID, names, func(yield func(string, int32) bool) {
 		for _, name := range names {
 			if !yield(name, 0) {
 				return

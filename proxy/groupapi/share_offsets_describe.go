@@ -12,13 +12,13 @@ import (
 )
 
 type (
-	askedQueues     = kmsg.DescribeShareGroupOffsetsRequestGroup
-	describedQueues = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+	requestedShareGroup = kmsg.DescribeShareGroupOffsetsRequestGroup
+	describedShareTopic = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
 )
 
 // DescribeShareGroupOffsets 0 and 1. The coordinator asks the partitions' leaders.
 func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsetsRequest) (kmsg.Response, error) {
-	asked, _ := client.OnceEach(req.Groups, func(g *askedQueues) string { return g.GroupID })
+	asked, _ := client.OnceEach(req.Groups, func(g *requestedShareGroup) string { return g.GroupID })
 	names := make([]string, len(asked))
 	for i := range asked {
 		names[i] = asked[i].GroupID
@@ -29,12 +29,12 @@ func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsets
 	if code == 0 {
 		code = catalogCode(r.Cluster.UpToDate(ctx))
 	}
-	allowed, resp := groupRights(r, code, rights.Describe, names), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
+	allowed, resp := groupPermissions(r, code, rights.Describe, names), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	for _, g := range asked {
 		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
 		code := allowed(g.GroupID)
 		if code == 0 {
-			out.Topics, code = describeQueues(ctx, r, g)
+			out.Topics, code = describeShareTopics(ctx, r, g)
 		}
 		out.ErrorCode, out.ErrorMessage = proxy.ReadError(code, nil).Wire()
 		resp.Groups = append(resp.Groups, out)
@@ -42,8 +42,8 @@ func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsets
 	return resp, nil
 }
 
-// describeQueues describes the topics that are asked for. If those are null, they are all that the client may see.
-func describeQueues(ctx context.Context, r *client.Request, asked askedQueues) (topics []describedQueues, code int16) {
+// describeShareTopics describes the topics that are asked for. If those are null, they are all that the client may see.
+func describeShareTopics(ctx context.Context, r *client.Request, asked requestedShareGroup) (topics []describedShareTopic, code int16) {
 	positions, err := r.Cluster.QueuePositions(ctx, asked.GroupID)
 	all, at := asked.Topics == nil, make(map[partition]proxy.QueuePosition)
 	for _, p := range positions {
@@ -65,7 +65,7 @@ func describeQueues(ctx context.Context, r *client.Request, asked askedQueues) (
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
 	for _, t := range asked.Topics {
-		out, denied := describedQueues{Topic: t.Topic}, allowed.May(rights.Describe, t.Topic).Problem()
+		out, denied := describedShareTopic{Topic: t.Topic}, allowed.May(rights.Describe, t.Topic).Problem()
 		if denied != nil && all {
 			continue
 		} else if topic := v.Topics[t.Topic]; denied == nil && topic != nil {

@@ -23,8 +23,8 @@ type CreateTopics func(ctx context.Context, r *client.Request, topics []kmsg.Cre
 // createTimeout is how long a heartbeat waits for internal topics. The next one creates the rest.
 const createTimeout = 5 * time.Second
 
-// StreamsGroupHeartbeat 0: members of streams groups (KIP-1071) join, leave and get tasks by it. Deviation from
-// Kafka: internal topics are created before the response, which so has the errors of that at once.
+// StreamsGroupHeartbeat 0: members of streams groups (KIP-1071) join, leave and get tasks by it. Deviation from Kafka:
+// internal topics are created before the response, so it has their errors at once.
 func (a *API) streamsGroupHeartbeat(r *client.Request, req *kmsg.StreamsGroupHeartbeatRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	p := proxy.ReadError(code, nil)
@@ -84,8 +84,8 @@ func appendTopics(all, sources, sinks []string, repartitions, changelogs []kmsg.
 	return all
 }
 
-// createInternal returns what the status says of failures. As in Kafka, a client that may not create all of the
-// topics creates none.
+// createInternal returns the failures, as text for the heartbeat's status. As in Kafka, a client that may not create
+// all of the topics creates none.
 func (a *API) createInternal(r *client.Request, missing []kmsg.CreateTopicsRequestTopic) string {
 	ctx, cancel := context.WithTimeout(r.Context, createTimeout)
 	defer cancel()
@@ -114,7 +114,7 @@ func (a *API) createInternal(r *client.Request, missing []kmsg.CreateTopicsReque
 func streamsGroupDescribe(r *client.Request, req *kmsg.StreamsGroupDescribeRequest) (kmsg.Response, error) {
 	names := client.Distinct(req.Groups)
 	c, code := coordinatorHere(r)
-	allowed := groupRights(r, code, rights.Describe, names)
+	allowed := groupPermissions(r, code, rights.Describe, names)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, names)
 	resp := kmsg.NewPtrStreamsGroupDescribeResponse()
 	for _, name := range names {

@@ -1,4 +1,4 @@
-// Package memory bounds the bytes of requests and answers that are held at once.
+// Package memory bounds the bytes of requests and responses that are held at once.
 package memory
 
 import (
@@ -89,11 +89,10 @@ func (b *Budget) InUse() int64 {
 	return b.used
 }
 
-// Hold is memory with one or more holders. It is given back when the last one releases it. A nil
-// Hold is valid and holds nothing.
+// Hold is reference-counted memory of budgets. The last Release gives it back. A nil Hold is valid and holds nothing.
 type Hold struct {
 	holders   atomic.Int32
-	givenBack atomic.Bool // a holder that comes later gives nothing back
+	givenBack atomic.Bool // a reference that is taken later gives nothing back
 	parts     []Part
 	request   *RequestHold // nil, but for a request
 	buffer    []byte       // to be used again
@@ -112,7 +111,7 @@ func NewHold(request *RequestHold, parts ...Part) *Hold {
 	return h
 }
 
-// Retain adds a holder.
+// Retain adds a reference.
 func (h *Hold) Retain() {
 	if h != nil {
 		h.holders.Add(1)
@@ -126,7 +125,7 @@ func (h *Hold) Recycle(b []byte) {
 	}
 }
 
-// Release removes one holder.
+// Release drops a reference.
 func (h *Hold) Release() {
 	if h == nil || h.holders.Add(-1) != 0 || h.givenBack.Swap(true) {
 		return

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// The broker's large answers, and the beginnings of large requests, are read into buffers that are
+// The broker's large responses, and the beginnings of large requests, are read into buffers that are
 // used again. To allocate and clear a megabyte costs as much as to copy it.
 const (
 	minPooled = 64 << 10

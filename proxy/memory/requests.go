@@ -11,7 +11,7 @@ const (
 	// SmallRequest is the largest request that takes its memory at once. Some of these can always
 	// be read. Most requests are not larger.
 	SmallRequest = 1 << 20
-	// smallShare is the part of the memory that large requests never take.
+	// smallShare: large requests never take this fraction (1/n) of the memory.
 	smallShare = 8
 )
 
@@ -49,7 +49,7 @@ type memoryWaiter struct {
 
 // NewRequests returns memory of capacity bytes. If the largest request leaves less than the share of
 // small ones, the capacity is raised: one upload could otherwise stop all other clients, and wait for
-// answers that only their requests bring about.
+// responses that only their requests bring about.
 func NewRequests(capacity, largest int64) *Requests {
 	if largest <= SmallRequest {
 		return &Requests{capacity: capacity, largest: largest, reserved: capacity}
@@ -148,8 +148,8 @@ func (m *Requests) fits(h *RequestHold, n int64) bool {
 	if m.used-m.small+n > room || m.used+n > m.capacity {
 		return false
 	}
-	// left is what is free when all complete requests are answered. A request that can be read
-	// with it then gives back what it holds. Those that want least come first.
+	// left is what is free when all complete requests are done. A request that can be read with it then gives back what
+	// it holds. Those that want least come first.
 	left := room - n
 	for _, r := range m.reading {
 		left -= r.used

@@ -85,7 +85,7 @@ func TestSmallRequestsPassLargeOnes(t *testing.T) {
 }
 
 // TestLargestRequestLeavesRoom: if a request may need all of the memory, it does not wait for the
-// answer to a small one, such as a JoinGroup, and does not stop the requests that this answer
+// response to a small one, such as a JoinGroup, and does not stop the requests that this response
 // depends on.
 func TestLargestRequestLeavesRoom(t *testing.T) {
 	const mb = 1 << 20

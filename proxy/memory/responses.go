@@ -8,12 +8,12 @@ const (
 	MaxFetch = 8 << 20
 )
 
-// Responses is the memory for the broker's answers on their way to clients. The Budget is the limit:
-// an answer is read only when it fits. Claims keep answers so small that they seldom wait for it,
+// Responses is the memory for the broker's responses on their way to clients. The Budget is the limit:
+// a response is read only when it fits. Claims keep responses so small that they seldom wait for it,
 // because clients on slow links hold theirs for long.
 //
-// Only a Fetch that is not answered yet has a claim, so idle connections cost nothing. Consumers at
-// the end of their logs always have such a Fetch, and get little by it. They share a part of their own.
+// Only a pending Fetch has a claim, so idle connections cost nothing. Consumers at the end of their logs always have
+// one pending, and get few bytes by it. They share a separate part of the memory.
 type Responses struct {
 	*Budget
 
@@ -30,17 +30,17 @@ func NewResponses(capacity int64) *Responses {
 	return &Responses{Budget: NewBudget(capacity), polling: part{capacity / 8}, behind: part{capacity / 8 * 3}}
 }
 
-// Claim is one connection's claim. It has one at most, because it holds one large answer at a time.
+// Claim is one connection's claim. It has one at most, because it holds one large response at a time.
 // The zero value claims nothing.
 type Claim struct {
 	request any // that it is for
 	of      *part
 	bytes   int64
-	behind  bool // the last answer was large
+	behind  bool // the last response was large
 }
 
-// Claim returns how many of the bytes that it wants a Fetch may bring. It gets a quarter of what is
-// free, so consumers that keep fetching come to equal shares.
+// Claim returns the max_bytes that a Fetch gets, at most want. It gets a quarter of what is free, so consumers that
+// keep fetching come to equal shares.
 func (r *Responses) Claim(c *Claim, request any, want int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,9 +53,9 @@ func (r *Responses) Claim(c *Claim, request any, want int64) int64 {
 	return c.bytes
 }
 
-// Answered notes that an answer of size bytes was written. It ends the claim, unless a later request
+// Responded notes that a response of size bytes was written. It ends the claim, unless a later request
 // has it by now.
-func (r *Responses) Answered(c *Claim, request any, size int) {
+func (r *Responses) Responded(c *Claim, request any, size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c.behind = size >= MinFetch/2; c.request == request {

@@ -4,10 +4,10 @@ import "testing"
 
 const testCapacity, plenty = 128 << 20, 50 << 20
 
-// behindClaim is the claim of a consumer whose last answer was large.
+// behindClaim is the claim of a consumer whose last response was large.
 func behindClaim(r *Responses) *Claim {
 	c := new(Claim)
-	r.Answered(c, nil, MinFetch)
+	r.Responded(c, nil, MinFetch)
 	return c
 }
 
@@ -35,7 +35,7 @@ func TestClaimsBecomeEqualAndComeBack(t *testing.T) {
 	r, claims := NewResponses(testCapacity), make([]Claim, 40)
 	for range 100 {
 		for i := range claims {
-			r.Answered(&claims[i], i, MinFetch)
+			r.Responded(&claims[i], i, MinFetch)
 			r.Claim(&claims[i], i, plenty)
 		}
 	}
@@ -44,7 +44,7 @@ func TestClaimsBecomeEqualAndComeBack(t *testing.T) {
 			t.Errorf("consumer %d of 40 may bring %d bytes", i, got)
 		}
 		r.Claim(&claims[i], "pipelined", plenty)
-		if r.Answered(&claims[i], i, 0); claims[i].bytes == 0 {
+		if r.Responded(&claims[i], i, 0); claims[i].bytes == 0 {
 			t.Error("an earlier answer ends a later request's claim")
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy"
 )
 
-// noTopics is a Metadata request about nothing, which needs no right. Null would be all topics.
+// noTopics is a Metadata request about nothing, which needs no permission. Null would be all topics.
 func noTopics() *kmsg.MetadataRequest {
 	return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
 }
@@ -20,19 +20,19 @@ func noTopics() *kmsg.MetadataRequest {
 // errNotLoggedIn is the cause when the broker refuses a client that has begun to authenticate.
 var errNotLoggedIn = errors.New("authentication is not finished")
 
-// Admitted returns why the broker does not answer this client at all, or nil.
-func (j Judge) Admitted(ctx context.Context) error {
+// Admitted returns why the broker does not serve this client at all, or nil.
+func (j Checker) Admitted(ctx context.Context) error {
 	resp, err := askAnyway[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
 	if err == nil && resp.ClusterID == nil && len(resp.Brokers) == 0 {
-		// An empty answer is Kafka's ILLEGAL_SASL_STATE, for which Metadata has no place.
+		// An empty response is Kafka's ILLEGAL_SASL_STATE, for which Metadata has no place.
 		return errNotLoggedIn
 	}
 	return err
 }
 
 // ClusterOperations returns what the client may do with the cluster: nothing without DESCRIBE, and
-// NoOperations if the broker's answer does not tell.
-func (j Judge) ClusterOperations(ctx context.Context) (Operations, error) {
+// NoOperations if the broker's response does not tell.
+func (j Checker) ClusterOperations(ctx context.Context) (Operations, error) {
 	if !j.Authorizes {
 		return AllOfCluster, nil
 	}
@@ -61,7 +61,7 @@ func (j Judge) ClusterOperations(ctx context.Context) (Operations, error) {
 }
 
 // DescribeCluster asks for DESCRIBE on the cluster.
-func (j Judge) DescribeCluster(ctx context.Context) Decision {
+func (j Checker) DescribeCluster(ctx context.Context) Decision {
 	switch allowed, err := j.ClusterOperations(ctx); {
 	case err != nil:
 		return Decision{cause: err}
@@ -73,9 +73,9 @@ func (j Judge) DescribeCluster(ctx context.Context) Decision {
 	return yes
 }
 
-// AlterCluster asks for ALTER on the cluster. Clients that may not DESCRIBE it are not told its
-// operations, so the question is that of AlterACLs, which needs the same right.
-func (j Judge) AlterCluster(ctx context.Context) Decision {
+// AlterCluster checks ALTER on the cluster. A client without DESCRIBE is not told its authorized operations, so this
+// uses the probe of AlterACLs, which needs the same permission.
+func (j Checker) AlterCluster(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}
@@ -87,7 +87,7 @@ func (j Judge) AlterCluster(ctx context.Context) Decision {
 }
 
 // AlterACLs asks whether the client may alter ACLs. A broker without an authorizer says no.
-func (j Judge) AlterACLs(ctx context.Context) Decision {
+func (j Checker) AlterACLs(ctx context.Context) Decision {
 	req := kafkawire.MayIAlterACLs()
 	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, req.Version, req)
 	switch {
@@ -105,7 +105,7 @@ func (j Judge) AlterACLs(ctx context.Context) Decision {
 
 // DescribeBrokers asks for DESCRIBE_CONFIGS on the cluster. The broker is asked for none of the
 // settings that all brokers have in common.
-func (j Judge) DescribeBrokers(ctx context.Context) Decision {
+func (j Checker) DescribeBrokers(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}

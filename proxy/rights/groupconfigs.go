@@ -10,8 +10,8 @@ import (
 )
 
 // GroupConfigs asks for DescribeConfigs or AlterConfigs on groups. If the broker knows no group configs, the same
-// right on the cluster counts.
-func (j Judge) GroupConfigs(ctx context.Context, op Operations, names []string) Decisions {
+// permission on the cluster counts.
+func (j Checker) GroupConfigs(ctx context.Context, op Operations, names []string) Decisions {
 	if !j.Authorizes || len(names) == 0 {
 		return allYes
 	}
@@ -32,17 +32,17 @@ func (j Judge) GroupConfigs(ctx context.Context, op Operations, names []string) 
 }
 
 // brokerConfigs asks about the settings that all brokers have in common.
-func (j Judge) brokerConfigs(ctx context.Context, op Operations) Decision {
+func (j Checker) brokerConfigs(ctx context.Context, op Operations) Decision {
 	codes, err := j.askConfigs(ctx, op, kmsg.ConfigResourceTypeBroker, []string{""})
-	code, answered := codes[""]
-	if !answered {
+	code, found := codes[""]
+	if !found {
 		return j.unknown(cmp.Or(err, errLeftOut))
 	}
 	return j.read(code, nil, nil).and(j.Hosts(ctx).Cluster(op))
 }
 
 // askConfigs describes none of the resources' configs, or validates a change of none. It returns the codes by name.
-func (j Judge) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
+func (j Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
 	describe, alter := new(kmsg.DescribeConfigsRequest), &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true}
 	for _, name := range names {
 		describe.Resources = append(describe.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{}})

@@ -9,12 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-type groupRight struct {
+type groupPermission struct {
 	op    Operations
 	group string
 }
 
-// The broker checks the right first, also if its own coordinator is not ready (KafkaApis,
+// The broker checks the permission first, also if its own coordinator is not ready (KafkaApis,
 // GroupCoordinatorService). It may have a consumer group of that name, from before the adoption.
 var (
 	afterGroup     = []*kerr.Error{kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.InvalidGroupID, kerr.GroupIDNotFound}
@@ -23,15 +23,15 @@ var (
 )
 
 // Group asks whether the client may Read, Describe or Delete a consumer group.
-func (j Judge) Group(ctx context.Context, op Operations, name string) Decision {
+func (j Checker) Group(ctx context.Context, op Operations, name string) Decision {
 	if !j.Authorizes {
 		return yes
 	}
 	return j.Groups(ctx, op, []string{name}).Of(name)
 }
 
-// Groups is Group for several. It stops asking when the broker is silent.
-func (j Judge) Groups(ctx context.Context, op Operations, names []string) Decisions {
+// Groups is Group for several. It stops probing when the broker does not respond.
+func (j Checker) Groups(ctx context.Context, op Operations, names []string) Decisions {
 	if !j.Authorizes {
 		return allYes
 	}
@@ -39,9 +39,9 @@ func (j Judge) Groups(ctx context.Context, op Operations, names []string) Decisi
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	var missing []string
 	for _, name := range distinct(names) {
-		if _, ok := j.groups.get(groupRight{op, name}, now); ok {
+		if _, ok := j.groups.get(groupPermission{op, name}, now); ok {
 			vs.each[name] = yes
-		} else if op == Describe && !utf8.ValidString(name) { // the broker would answer about another name
+		} else if op == Describe && !utf8.ValidString(name) { // the broker would check another name
 			vs.each[name] = noGroup
 		} else {
 			missing = append(missing, name)
@@ -52,7 +52,7 @@ func (j Judge) Groups(ctx context.Context, op Operations, names []string) Decisi
 	}
 	for _, name := range missing {
 		if vs.each[name].yes && len(name) <= maxNameBytes {
-			j.groups.put(groupRight{op, name}, struct{}{}, now)
+			j.groups.put(groupPermission{op, name}, struct{}{}, now)
 		}
 	}
 	if len(vs.each) > 0 {
@@ -64,8 +64,8 @@ func (j Judge) Groups(ctx context.Context, op Operations, names []string) Decisi
 	return vs
 }
 
-// askGroups fills in the broker's decisions, as far as it answers.
-func (j Judge) askGroups(ctx context.Context, op Operations, names []string, decisions map[string]Decision) error {
+// askGroups fills in the broker's decisions, as far as it responds.
+func (j Checker) askGroups(ctx context.Context, op Operations, names []string, decisions map[string]Decision) error {
 	if op == Describe && len(names) > 0 {
 		resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names})
 		if err != nil {
@@ -96,7 +96,7 @@ func (j Judge) askGroups(ctx context.Context, op Operations, names []string, dec
 
 // GroupOperations returns all that the client may do with consumer groups, to show it. It grants
 // nothing. A consumer group is NoOperations if the broker does not say.
-func (j Judge) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
+func (j Checker) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
 	allowed := make(map[string]Operations, len(names))
 	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
 	if hosts := j.Hosts(ctx); err != nil {

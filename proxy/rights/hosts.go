@@ -18,16 +18,16 @@ const ClusterName = "kafka-cluster"
 // hosts.
 var errACLsUnknown = fmt.Errorf("%w: the node does not know that its broker has the cluster's ACLs", upstream.ErrLost)
 
-// Hosts judges a client by its address, which the broker does not see. The questions of a Judge
-// include it. It is enough by itself for requests that the broker is sent and answers.
+// Hosts applies the ACLs that name a host, because the broker does not see the client's address. Every decision of a
+// Checker includes it. For requests that are forwarded to the broker it is the only check needed.
 type Hosts struct {
 	rules  *hostrules.Rules // nil if no ACL names a host
 	client hostrules.Client
-	cause  error // why nothing can be said
+	cause  error // why the decisions are unknown
 }
 
 // Ready returns an error until the broker has the cluster's ACLs and users.
-func (j Judge) Ready(ctx context.Context) error {
+func (j Checker) Ready(ctx context.Context) error {
 	if j.Authorizes && j.HostRules(ctx) == nil {
 		return errACLsUnknown
 	}
@@ -35,7 +35,7 @@ func (j Judge) Ready(ctx context.Context) error {
 }
 
 // Hosts returns the decisions of the ACLs that name hosts.
-func (j Judge) Hosts(ctx context.Context) Hosts {
+func (j Checker) Hosts(ctx context.Context) Hosts {
 	if !j.Authorizes {
 		return Hosts{}
 	}
@@ -55,7 +55,7 @@ func (j Judge) Hosts(ctx context.Context) Hosts {
 
 // Principal returns who the client is to the broker's authorizer, such as User:alice, by the
 // broker's own mapping rules. It is empty if the broker has no way to tell.
-func (j Judge) Principal(ctx context.Context) (string, error) {
+func (j Checker) Principal(ctx context.Context) (string, error) {
 	if j.principal != nil {
 		return *j.principal, nil
 	}
@@ -128,7 +128,7 @@ func (h Hosts) decision(barred bool, refusal Decision) Decision {
 	return yes
 }
 
-// and is yes if both are. A no comes before an unknown.
+// and combines two decisions: yes if both are yes. A no takes precedence over an unknown.
 func (v Decision) and(o Decision) Decision {
 	if v.yes || !v.No() && o.No() {
 		return o

@@ -10,20 +10,20 @@ import (
 	"lockstep/internal/security/hostrules"
 )
 
-// fixedBroker answers every question about a consumer group with one code.
+// fixedBroker responds to every probe about a consumer group with one code.
 type fixedBroker struct{ code int16 }
 
-func (b *fixedBroker) AskRights(context.Context, kmsg.Request) (kmsg.Response, error) {
+func (b *fixedBroker) Probe(context.Context, kmsg.Request) (kmsg.Response, error) {
 	return &kmsg.HeartbeatResponse{ErrorCode: b.code}, nil
 }
 
 func (*fixedBroker) NoteBroker(error) {}
 
-// While the broker may have outdated ACLs, its answers and the remembered ones are neither yes nor no.
-// None of its answers from that time counts later.
+// While the broker may have outdated ACLs, its responses and the remembered ones are neither yes nor no.
+// None of its responses from that time counts later.
 func TestOutdatedACLsDecideNothing(t *testing.T) {
 	rules, b := new(hostrules.Rules), new(fixedBroker)
-	j := Judge{Broker: b, Authorizes: true, Client: &Client{HostRules: func(context.Context) *hostrules.Rules { return rules }}}
+	j := Checker{Broker: b, Authorizes: true, Client: &Client{HostRules: func(context.Context) *hostrules.Rules { return rules }}}
 	may := func(group string) Decision { return j.Group(t.Context(), Read, group) }
 	if v := may("remembered"); !v.Yes() {
 		t.Fatalf("with current ACLs: %+v", v)

@@ -12,9 +12,9 @@ import (
 	"lockstep/proxy"
 )
 
-// ProducerID asks whether the client may have a producer id. That needs IDEMPOTENT_WRITE on the
-// cluster or WRITE on any topic, which no other question covers. The broker's id is never used.
-func (j Judge) ProducerID(ctx context.Context) Decision {
+// ProducerID asks whether the client may have a producer id. That needs IDEMPOTENT_WRITE on the cluster or WRITE on any
+// topic, which no other probe covers. The broker's id is never used.
+func (j Checker) ProducerID(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}
@@ -34,15 +34,15 @@ var (
 	afterDescribeTxn = append([]*kerr.Error{kerr.TransactionalIDNotFound}, afterTransaction...)
 )
 
-// ErrNoTransactionalID refuses a transaction's batch whose request names no id, whatever the client's rights.
+// ErrNoTransactionalID refuses a transaction's batch whose request names no id, whatever the client's permissions.
 var ErrNoTransactionalID = proxy.Errorf(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 
 // WriteTransaction asks for WRITE on a transactional id, by ending the transaction of no producer.
-func (j Judge) WriteTransaction(ctx context.Context, id string) Decision {
+func (j Checker) WriteTransaction(ctx context.Context, id string) Decision {
 	if !j.Authorizes {
 		return yes
 	}
-	// Every Produce of a transaction asks, so ids of any length are remembered.
+	// Every Produce in a transaction needs this, so ids of any length are cached.
 	key, now := sha256.Sum256([]byte(id)), time.Now()
 	v := yes
 	if _, known := j.transactions.get(key, now); !known {
@@ -57,11 +57,11 @@ func (j Judge) WriteTransaction(ctx context.Context, id string) Decision {
 	return v.and(j.Hosts(ctx).transaction(Write, id))
 }
 
-// maxAskedBytes bounds the ids in one question. The catalog may have more than a broker takes at once.
+// maxAskedBytes bounds the ids in one probe. The catalog may have more than a broker takes at once.
 const maxAskedBytes = 1 << 20
 
-// DescribeTransactions asks for DESCRIBE on transactional ids. It stops asking when the broker is silent.
-func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Decisions {
+// DescribeTransactions asks for DESCRIBE on transactional ids. It stops when the broker does not respond.
+func (j Checker) DescribeTransactions(ctx context.Context, ids []string) Decisions {
 	if !j.Authorizes || len(ids) == 0 {
 		return allYes
 	}
@@ -70,7 +70,7 @@ func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Decisions
 	for _, id := range distinct(ids) {
 		if utf8.ValidString(id) {
 			missing = append(missing, id)
-		} else { // the broker would answer about another id
+		} else { // the broker would check another id
 			vs.each[id] = noTransaction
 		}
 	}
@@ -96,9 +96,9 @@ func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Decisions
 	return vs
 }
 
-// findCoordinators asks a broker before Kafka 3.0, which closes the connection at DescribeTransactions.
-// FindCoordinator needs the same right, and takes one id at a time.
-func (j Judge) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
+// findCoordinators asks a broker before Kafka 3.0, which closes the connection at DescribeTransactions. FindCoordinator
+// needs the same permission, and takes one id at a time.
+func (j Checker) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
 	const ofTransaction = 1
 	for _, id := range ids {
 		resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, j, 1, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction})

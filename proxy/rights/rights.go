@@ -1,10 +1,9 @@
-// Package rights decides what a client may do. Nothing else in the node reads a broker's answer for
-// a permission.
+// Package rights decides what a client may do. Nothing else in the node derives a permission from a broker's response.
 //
-// The node changes and answers with its own rights, so it first asks the broker. It asks on the
-// client's own connection, where the authorizer knows the client, by requests that change nothing.
-// Each question lists the codes that Kafka gives only after it has granted the right. Those are a
-// yes, and the authorization error is a no. Silence and every other code grant nothing.
+// The node acts with its own principal, so it first sends the broker an authorization probe: a request that changes
+// nothing, on the client's own connection, where the authorizer knows the client. Each probe lists the error codes that
+// Kafka returns only after authorization has passed. Those mean yes, and the authorization error means no. Any other
+// code, or no response, grants nothing.
 package rights
 
 import (
@@ -40,25 +39,23 @@ const (
 	AlterConfigs    Operations = 1 << 11
 	IdempotentWrite Operations = 1 << 12
 
-	// NoOperations stands in answers that were not asked for operations.
+	// NoOperations is Kafka's value in a response for which authorized operations were not requested.
 	NoOperations Operations = -1 << 31
 
-	// AllOfTopic and AllOfCluster are what Kafka answers without an authorizer
-	// (AclEntry.supportedOperations).
+	// AllOfTopic and AllOfCluster are what Kafka returns without an authorizer (AclEntry.supportedOperations).
 	AllOfTopic   = Read | Write | Create | Delete | Alter | Describe | DescribeConfigs | AlterConfigs
 	AllOfCluster = Create | Alter | Describe | ClusterAction | DescribeConfigs | AlterConfigs | IdempotentWrite
 )
 
 // Broker is the client's own connection to the broker.
 type Broker interface {
-	// AskRights sends a request that has its version, and returns the answer.
-	AskRights(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
-	// NoteBroker is told why a question has no answer.
+	// Probe sends a request that has its version, and returns the response.
+	Probe(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
+	// NoteBroker is told why a probe has no response.
 	NoteBroker(err error)
 }
 
-// Client is a client's connection, with what the broker has said about it. The connection's reader
-// owns it.
+// Client is a client's connection, with the cached results of its probes. The connection's reader owns it.
 type Client struct {
 	Addr netip.Addr
 
@@ -70,8 +67,8 @@ type Client struct {
 	memory
 }
 
-// Judge decides about one request.
-type Judge struct {
+// Checker checks the permissions of one request.
+type Checker struct {
 	*Client
 	Broker Broker
 
@@ -89,7 +86,7 @@ type Decision struct {
 
 var yes = Decision{yes: true}
 
-// The refusals of the node's own, in Kafka's words.
+// The node's own authorization errors, with Kafka's messages.
 var (
 	noTopic       = Decision{refusal: proxy.ReadError(kerr.TopicAuthorizationFailed.Code, nil)}
 	noGroup       = Decision{refusal: proxy.ReadError(kerr.GroupAuthorizationFailed.Code, nil)}
@@ -97,17 +94,16 @@ var (
 	noTransaction = Decision{refusal: proxy.ReadError(kerr.TransactionalIDAuthorizationFailed.Code, nil)}
 )
 
-// errLeftOut is the cause when the broker's answer lacks what it was asked about.
+// errLeftOut is the cause when the broker's response lacks what it was asked about.
 var errLeftOut = fmt.Errorf("%w: it does not report the client's permissions", upstream.ErrGarbage)
 
-// ErrNotSaid is a client's error when the broker does not say what the client may do. Another
-// node's broker may.
-var ErrNotSaid = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker is unavailable to authorize this request; try another node"}
+// ErrPermissionsUnknown is a client's error when the authorization probe fails. Another node's broker may be available.
+var ErrPermissionsUnknown = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker is unavailable to authorize this request; try another node"}
 
-// Yes reports whether the client has the right.
+// Yes reports whether the client has the permission.
 func (v Decision) Yes() bool { return v.yes }
 
-// No reports whether the client is known to lack the right.
+// No reports whether the client is known to lack the permission.
 func (v Decision) No() bool { return v.refusal != nil }
 
 // Unknown returns why the decision is neither yes nor no, or nil.
@@ -118,8 +114,8 @@ func (v Decision) Unknown() error {
 	return errLeftOut
 }
 
-// Code returns 0 for yes, Kafka's error for no, and else unsure. It comes before every other error:
-// those tell what exists.
+// Code returns 0 for yes, Kafka's authorization error for no, and unsure for unknown. It must take precedence over
+// every other error, because those reveal what exists.
 func (v Decision) Code(unsure *kerr.Error) int16 {
 	switch {
 	case v.yes:
@@ -130,12 +126,12 @@ func (v Decision) Code(unsure *kerr.Error) int16 {
 	return unsure.Code
 }
 
-// Problem is Code with a text, and with ErrNotSaid.
+// Problem is Code with a message, and with ErrPermissionsUnknown for unknown.
 func (v Decision) Problem() *proxy.KafkaError {
 	if v.yes || v.No() {
 		return v.refusal
 	}
-	return ErrNotSaid
+	return ErrPermissionsUnknown
 }
 
 // Decisions are about several names. A name that was not asked about is unknown.
@@ -164,7 +160,7 @@ func (vs Decisions) Unknown(names []string) error {
 	return nil
 }
 
-// IsRefusal reports whether an error code tells a client that it lacks a right.
+// IsRefusal reports whether an error code is an authorization error.
 func IsRefusal(code int16) bool {
 	return has(code, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed)
 }
@@ -173,9 +169,9 @@ func has(code int16, codes ...*kerr.Error) bool {
 	return slices.ContainsFunc(codes, func(e *kerr.Error) bool { return e.Code == code })
 }
 
-// read turns the code of an answer into a decision. granted are the errors that Kafka gives only
-// after it has checked the right.
-func (j Judge) read(code int16, message *string, granted []*kerr.Error) Decision {
+// read turns the code of a response into a decision. granted are the errors that Kafka gives only after authorization
+// has passed.
+func (j Checker) read(code int16, message *string, granted []*kerr.Error) Decision {
 	switch {
 	case code == 0 || has(code, granted...):
 		return yes
@@ -185,8 +181,8 @@ func (j Judge) read(code int16, message *string, granted []*kerr.Error) Decision
 	return j.unknown(unclear(code))
 }
 
-// unclear is the cause when a code says nothing of rights. An authorizer that throws is
-// UNKNOWN_SERVER_ERROR, a login that is not finished ILLEGAL_SASL_STATE.
+// unclear is the cause when a code says nothing of permissions. An authorizer that throws is UNKNOWN_SERVER_ERROR, a
+// login that is not finished ILLEGAL_SASL_STATE.
 func unclear(code int16) error {
 	if code == 0 {
 		return errLeftOut
@@ -194,22 +190,22 @@ func unclear(code int16) error {
 	return fmt.Errorf("%w: error code %d while checking the client's permissions", upstream.ErrGarbage, code)
 }
 
-func (j Judge) unknown(cause error) Decision {
+func (j Checker) unknown(cause error) Decision {
 	j.Broker.NoteBroker(cause)
 	return Decision{cause: cause}
 }
 
-// ask asks about a right. What a broker with outdated ACLs says is neither used nor remembered.
-func ask[T kmsg.Response](ctx context.Context, j Judge, version int16, req kmsg.Request) (T, error) {
+// ask sends a probe. The response of a broker with outdated ACLs is neither used nor cached.
+func ask[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
 	outdated := j.Ready(ctx)
 	resp, err := askAnyway[T](ctx, j, version, req) // if the broker is down, that is the cause
 	return resp, cmp.Or(err, outdated)
 }
 
-// askAnyway is for questions whose answer depends on no ACL.
-func askAnyway[T kmsg.Response](ctx context.Context, j Judge, version int16, req kmsg.Request) (T, error) {
+// askAnyway is for probes whose response depends on no ACL.
+func askAnyway[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
 	req.SetVersion(version)
-	got, err := j.Broker.AskRights(ctx, req)
+	got, err := j.Broker.Probe(ctx, req)
 	resp, ok := got.(T)
 	if err == nil && !ok {
 		err = errLeftOut
@@ -218,24 +214,23 @@ func askAnyway[T kmsg.Response](ctx context.Context, j Judge, version int16, req
 }
 
 const (
-	// Lifetime is how long a connection remembers an answer: a right that is withdrawn ends
-	// within that time.
+	// Lifetime is how long a connection caches a probe's result: a revoked permission ends within that time.
 	Lifetime = 5 * time.Second
 
-	maxRemembered = 4096 // answers of each kind
+	maxRemembered = 4096 // results of each kind
 	maxNameBytes  = 255  // of a name that is remembered
 )
 
-// memory is what the broker has said about a client.
+// memory caches the results of a client's probes.
 type memory struct {
 	topics       remembered[string, operations]
-	groups       remembered[groupRight, struct{}]        // rights that the client has
+	groups       remembered[groupPermission, struct{}]   // permissions that the client has
 	transactions remembered[[sha256.Size]byte, struct{}] // ids on which it has WRITE
 	cluster      remembered[struct{}, Operations]
 	principal    *string // nil until the broker was asked
 }
 
-// Forget is called when the client may have become another one.
+// Forget clears the cache. It is called when the client's principal may have changed.
 func (c *Client) Forget() { c.memory = memory{} }
 
 type remembered[K comparable, V any] map[K]timed[V]

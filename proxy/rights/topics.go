@@ -17,7 +17,7 @@ type operations struct {
 	code    int16 // the error that came with them
 }
 
-// known reports whether the broker has told the rights. Kafka tells those on missing topics, too.
+// known reports whether the broker returned the authorized operations. Kafka does so for missing topics, too.
 func (o operations) known() bool {
 	return o.code == kerr.TopicAuthorizationFailed.Code ||
 		o.allowed != NoOperations && (o.code == 0 || has(o.code, kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable, kerr.InvalidTopicException))
@@ -50,7 +50,7 @@ func (t Topics) MayAll(op Operations, names []string) Decision {
 	return all
 }
 
-// Unknown returns why the rights on one of the topics are not known, or nil.
+// Unknown returns why the permissions on one of the topics are not known, or nil.
 func (t Topics) Unknown() error { return t.cause }
 
 // Operations returns all that the client may do with one of the topics.
@@ -62,7 +62,7 @@ func (t Topics) Operations(name string) Operations {
 }
 
 // Topics finds out what the client may do with topics (KIP-430).
-func (j Judge) Topics(ctx context.Context, names []string) Topics {
+func (j Checker) Topics(ctx context.Context, names []string) Topics {
 	if !j.Authorizes {
 		return Topics{open: true}
 	}
@@ -86,7 +86,7 @@ func (j Judge) Topics(ctx context.Context, names []string) Topics {
 }
 
 // learnTopics fills allowed. It asks about the topics that the connection does not remember.
-func (j Judge) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
+func (j Checker) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
 	now := time.Now()
 	missing := make(map[string]bool)
 	var asked []kmsg.MetadataRequestTopic
@@ -140,9 +140,9 @@ func readOperations(t *kmsg.MetadataResponseTopic) operations {
 	return o
 }
 
-// CreateTopics asks whether the client may create topics. The broker only validates: it checks the
-// rights on the cluster and on the topic, and create.topic.policy.
-func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Decisions {
+// CreateTopics asks whether the client may create topics. The broker only validates: it checks the permissions on the
+// cluster and on the topic, and create.topic.policy.
+func (j Checker) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Decisions {
 	if !j.Authorizes || len(names) == 0 {
 		return allYes
 	}
@@ -166,10 +166,9 @@ func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Du
 	return vs
 }
 
-// eitherCounts judges by hosts a yes that rests on a right on the cluster or on one on the topic.
-// The broker does not say on which. So if the first does not count, the client must be known to
-// have the second.
-func (j Judge) eitherCounts(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
+// eitherCounts applies the ACLs that name hosts to a yes that may rest on a cluster permission or a topic permission.
+// The broker does not say on which. So if the first is barred, the client must be known to have the second.
+func (j Checker) eitherCounts(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
 	hosts := j.Hosts(ctx)
 	ofCluster := hosts.Cluster(onCluster)
 	if !ofCluster.No() {
@@ -186,7 +185,7 @@ var afterCreate = []*kerr.Error{kerr.TopicAlreadyExists, kerr.InvalidTopicExcept
 
 // LogEnds asks whether the client may learn where the logs of topics end. CLUSTER_ACTION on the
 // cluster is enough for that, and so is DESCRIBE on the topic.
-func (j Judge) LogEnds(ctx context.Context, names []string) Decisions {
+func (j Checker) LogEnds(ctx context.Context, names []string) Decisions {
 	if !j.Authorizes || len(names) == 0 {
 		return allYes
 	}

@@ -90,7 +90,7 @@ func aclOf(topic string) kmsg.CreateACLsRequestCreation {
 	return c
 }
 
-// createACLs returns the answered codes.
+// createACLs returns the response's codes.
 func createACLs(c *rawClient, version int16, creations ...kmsg.CreateACLsRequestCreation) (codes []int16) {
 	req := kmsg.NewPtrCreateACLsRequest()
 	req.Creations = creations
@@ -113,7 +113,7 @@ func deleteACLs(c *rawClient, version int16, filters ...kmsg.DeleteACLsRequestFi
 	return do[*kmsg.DeleteACLsResponse](c, version, req).Results
 }
 
-// judgeACLs makes the fixture's broker answer a code to a client that would alter ACLs;
+// judgeACLs makes the fixture's broker return a code to a client that would alter ACLs;
 // it counts how often it is asked, and refuses to be altered itself.
 func (f *fixture) judgeACLs(code *atomic.Int32) *atomic.Int32 {
 	asked := new(atomic.Int32)
@@ -194,7 +194,7 @@ func TestCreateACLs(t *testing.T) {
 	f.broker.Close()
 	unasked := kmsg.NewPtrCreateACLsRequest()
 	unasked.Version, unasked.Creations = 3, []kmsg.CreateACLsRequestCreation{aclOf("unjudged")}
-	f.sentAway(unasked)
+	f.redirected(unasked)
 	if after, _ := f.cluster.has(); !slices.Equal(before, after) {
 		t.Errorf("the catalog has %v, had %v", after, before)
 	}
@@ -353,7 +353,7 @@ func TestAlterClientQuotas(t *testing.T) {
 	f.broker.Close()
 	unasked := kmsg.NewPtrAlterClientQuotasRequest()
 	unasked.Version, unasked.Entries = 1, entries[:1]
-	f.sentAway(unasked)
+	f.redirected(unasked)
 	if _, after := f.cluster.has(); !slices.Equal(before, after) {
 		t.Errorf("the catalog has %+v, had %+v", after, before)
 	}

@@ -18,13 +18,13 @@ var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9]
 
 // ApiVersions 0 to 4.
 //
-// kafkawire's table is advertised as far as every member's broker offers it, so that a client
-// may move to any node. transaction.version is 1, so that no client chooses the second protocol.
+// The APIs of kafkawire.Served are advertised as far as every member's broker offers them, so that a client may move to
+// any node. transaction.version is 1, so that no client chooses transaction protocol v2 (KIP-890).
 func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error) {
 	if r.Version >= 3 && !(softwareName.MatchString(req.ClientSoftwareName) && softwareName.MatchString(req.ClientSoftwareVersion)) {
-		return client.AnswerCode(req, kerr.InvalidRequest.Code), nil
+		return client.CodeResponse(req, kerr.InvalidRequest.Code), nil
 	}
-	r.c.habits.noteSoftware(req)
+	r.c.clientState.noteSoftware(req)
 	r.Producer.NoteLibrary(req)
 	v := r.Cluster.View()
 	resp := kafkawire.ApiVersionsResponse(r.Version, r.c.srv.offered())
@@ -53,11 +53,11 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 // an API out, librdkafka would give up for good.
 func mayHave(v *proxy.View, level int) bool { return !v.CatalogReady || v.FeatureLevel >= level }
 
-// newestFeatures is above the epoch of any broker's features. Java keeps those with the highest epoch
-// that it has seen. So a producer that came with a broker leaves the second transaction protocol.
+// newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it
+// has seen, so a producer that ran before its broker was adopted gives up transaction protocol v2.
 const newestFeatures = 1 << 62
 
-// unsupportedAPIVersions answers a version above those served: in version 0, with error 35 and
+// unsupportedAPIVersions responds to an ApiVersions request that is too new: in version 0, with UNSUPPORTED_VERSION and
 // the range that is served (KIP-511).
 func (r *request) unsupportedAPIVersions() error {
 	frame := kafkawire.AppendResponse(nil, r.Key, 0, r.CorrelationID, kafkawire.UnsupportedApiVersionsResponse())
@@ -65,15 +65,15 @@ func (r *request) unsupportedAPIVersions() error {
 	return nil
 }
 
-// offered is the table as it can be served now.
+// offered returns the APIs and versions that can be served now.
 func (s *Server) offered() []kafkawire.API {
 	v := s.cluster.View()
 	served := slices.DeleteFunc(kafkawire.Served(), func(a kafkawire.API) bool { return !mayHave(v, a.Level) })
 	for i := range served {
 		switch kmsg.Key(served[i].Key) {
 		case kmsg.OffsetCommit, kmsg.OffsetFetch:
-			// Members of the consumer protocol need version 9 of these, which a broker may lack. By
-			// then the catalog answers both alone.
+			// Members of the consumer protocol need version 9 of these, which a broker may lack. At that feature level
+			// the node serves both from the catalog.
 			served[i].NeedsNoBroker = mayHave(v, kafkawire.ConsumerProtocolLevel)
 		case kmsg.Produce:
 			if v.FeatureLevel < kafkawire.TopicIDLevel {

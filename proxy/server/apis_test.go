@@ -120,7 +120,7 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 			{true, 2, 8},
 			{true, 3, 9},
 			{false, 3, 9},
-			{false, 2, 9}, // the consumer protocol is offered, and the client keeps this answer
+			{false, 2, 9}, // the consumer protocol is offered, and the client keeps this response
 		} {
 			f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.FeatureLevel = tc.catalogReady, tc.level })
 			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {

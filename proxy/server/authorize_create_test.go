@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestUnclearAnswerIsNoPermission: if the broker answers before it has checked the client's
-// rights, nothing is created.
+// TestUnclearAnswerIsNoPermission: if the broker responds before it has checked the client's
+// permissions, nothing is created.
 func TestUnclearAnswerIsNoPermission(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// judge makes the fixture's broker give the client these rights, by topic; it
+// judge makes the fixture's broker give the client these permissions, by topic; it
 // counts how often it is asked.
 func (f *fixture) judge(rights map[string]int32) *atomic.Int32 {
 	asked := new(atomic.Int32)
@@ -58,7 +58,7 @@ func (f *fixture) judge(rights map[string]int32) *atomic.Int32 {
 	return asked
 }
 
-// TestAuthorization: nothing is done for a client that lacks the right at the broker.
+// TestAuthorization: nothing is done for a client that lacks the permission at the broker.
 func TestAuthorization(t *testing.T) {
 	f := newFixture(t, nil)
 	for _, name := range []string{"all", "read", "hidden"} {

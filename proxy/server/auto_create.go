@@ -22,7 +22,7 @@ const (
 type autoCreator struct {
 	ctx    context.Context // ends the creations
 	create func(context.Context, string) error
-	wait   time.Duration // that ensure waits
+	wait   time.Duration // how long ensure waits
 
 	mu      sync.Mutex
 	running map[string]*creation

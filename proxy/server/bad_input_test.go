@@ -31,7 +31,7 @@ func resized(frame []byte, size int32) []byte {
 	return b
 }
 
-// TestBadFramesCloseTheConnection: each is closed without an answer, with one
+// TestBadFramesCloseTheConnection: each is closed without a response, with one
 // log line that names the cause; nothing is appended, another connection works.
 func TestBadFramesCloseTheConnection(t *testing.T) {
 	good := frameOf(produceTo("orders", 0, batchOf("a")))

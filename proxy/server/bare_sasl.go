@@ -13,20 +13,19 @@ import (
 	"lockstep/proxy/memory"
 )
 
-// Clients that send SaslHandshake in version 0 (kafka-python to 2.0, sarama to 1.38) have
-// no SaslAuthenticate. The mechanism's tokens follow, each in a frame without Kafka's
-// header, and so do the answers, until the exchange is over. The broker gets the same
-// tokens in SaslAuthenticate, so that it says why it refuses, and when the session ends.
+// Clients that send SaslHandshake in version 0 (kafka-python to 2.0, sarama to 1.38) have no SaslAuthenticate. The
+// mechanism's tokens follow, each in a frame without Kafka's header, and so do the responses, until the exchange is over.
+// The broker gets the same tokens in SaslAuthenticate, whose response has the error and the session's lifetime.
 
 // maxToken is the largest token (Kafka: sasl.server.max.receive.size).
 const maxToken = 512 << 10
 
-// bareHandshake answers a SaslHandshake of version 0, and takes the tokens that follow.
+// bareHandshake serves a SaslHandshake of version 0, and reads the tokens that follow.
 func (r *request) bareHandshake(req *kmsg.SASLHandshakeRequest) error {
 	req.SetVersion(1)
-	resp, err := client.Question[*kmsg.SASLHandshakeResponse](r.Context, &r.Request, req)
+	resp, err := client.AskInternal[*kmsg.SASLHandshakeResponse](r.Context, &r.Request, req)
 	if err != nil {
-		return r.Unanswered(err)
+		return r.BrokerFailed(err)
 	}
 	r.Reply(resp)
 	r.c.handshake(req.Mechanism, resp.ErrorCode)
@@ -38,8 +37,7 @@ func (r *request) bareHandshake(req *kmsg.SASLHandshakeRequest) error {
 	return nil
 }
 
-// takeToken reads one token and answers it in its turn. It reports whether the exchange is
-// over.
+// takeToken reads one token and responds to it in request order. It reports whether the exchange is over.
 func (c *conn) takeToken() (over bool, err error) {
 	token, mem, err := c.readToken()
 	if err != nil {
@@ -49,8 +47,8 @@ func (c *conn) takeToken() (over bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	answer, over, err := c.passToken(token, s)
-	s.finish(0, answer, nil, err)
+	challenge, over, err := c.passToken(token, s)
+	s.finish(0, challenge, nil, err)
 	return over, err
 }
 
@@ -78,19 +76,19 @@ func (c *conn) readToken() ([]byte, *memory.Hold, error) {
 	return token, mem, nil
 }
 
-// passToken has the broker judge a token. A refused client gets no answer: the exchange has
-// no place for one, and a Kafka broker closes the connection, too.
-func (c *conn) passToken(token []byte, s *slot) (answer []byte, over bool, err error) {
+// passToken has the broker verify a token. A refused client gets no response: the exchange has no place for one, and a
+// Kafka broker closes the connection, too.
+func (c *conn) passToken(token []byte, s *slot) (challenge []byte, over bool, err error) {
 	r := c.newRequest(kafkawire.RequestHeader{Key: s.key}, kmsg.NameForKey(s.key), nil, nil, s)
-	if err := r.mayJudge(token); err != nil {
+	if err := r.checkSCRAMUser(token); err != nil {
 		return nil, false, err
 	}
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.SASLAuthBytes = token
 	req.SetVersion(c.BrokerVersion(s.key, 1))
-	resp, err := client.Question[*kmsg.SASLAuthenticateResponse](c.Context, &r.Request, req)
+	resp, err := client.AskInternal[*kmsg.SASLAuthenticateResponse](c.Context, &r.Request, req)
 	if err != nil {
-		return nil, false, r.Unanswered(err)
+		return nil, false, r.BrokerFailed(err)
 	}
 	mechanism := c.session.mechanism
 	if resp.ErrorCode != 0 {
@@ -98,15 +96,15 @@ func (c *conn) passToken(token []byte, s *slot) (answer []byte, over bool, err e
 		if resp.ErrorMessage != nil {
 			reason = *resp.ErrorMessage
 		}
-		return nil, false, &client.Violation{Reason: "SASL authentication failed", Err: fmt.Errorf("%w: %s: %s", errNotToldWhy, mechanism, reason)}
+		return nil, false, &client.Violation{Reason: "SASL authentication failed", Err: fmt.Errorf("%w: %s: %s", errBareSASLFailed, mechanism, reason)}
 	}
 	c.session.step(resp)
 	over = c.session.login == loginDone
-	if over && mechanism == "GSSAPI" { // its last token is not answered (RFC 4752, section 3.2)
+	if over && mechanism == "GSSAPI" { // its last token gets no response (RFC 4752, section 3.2)
 		return nil, true, nil
 	}
 	return append([]byte{}, resp.SASLAuthBytes...), over, nil
 }
 
-// errNotToldWhy is the cause when a client of this exchange is refused.
-var errNotToldWhy = errors.New("the client, which authenticates as before Kafka 1.0, is not told why")
+// errBareSASLFailed is the cause when such a client's authentication fails.
+var errBareSASLFailed = errors.New("the client, which authenticates as before Kafka 1.0, is not told why")

@@ -13,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// tokens are what a client sends after SaslHandshake 0, and the broker's answers.
+// tokens are what a client sends after SaslHandshake 0, and the broker's responses.
 type tokens struct {
 	f    *fixture
 	mu   sync.Mutex
 	seen []string
-	say  []string // answers, in order
+	say  []string // responses, in order
 	code int16    // with the last of them
 	ms   int64
 }
@@ -71,7 +71,7 @@ func (k *tokens) begin(c *rawClient, mechanism string, code int16, say ...string
 	}
 }
 
-// token sends one, and returns the answer, which has no header either.
+// token sends one, and returns the response, which has no header either.
 func (c *rawClient) token(s string) string {
 	c.t.Helper()
 	c.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(s))), s...))
@@ -119,7 +119,7 @@ func TestBareTokens(t *testing.T) {
 	}
 }
 
-// TestBareTokensOfGSSAPI: the last token of GSSAPI is not answered.
+// TestBareTokensOfGSSAPI: the last token of GSSAPI gets no response.
 func TestBareTokensOfGSSAPI(t *testing.T) {
 	k := newTokens(t, nil)
 	c := k.f.dial()
@@ -133,7 +133,7 @@ func TestBareTokensOfGSSAPI(t *testing.T) {
 	}
 }
 
-// TestBareTokensThatAreRefused: the connection of a refused client is closed without an answer,
+// TestBareTokensThatAreRefused: the connection of a refused client is closed without a response,
 // and the log has the reason. A client that claims too much gets no memory.
 func TestBareTokensThatAreRefused(t *testing.T) {
 	k := newTokens(t, nil)

@@ -9,14 +9,13 @@ import (
 	"lockstep/proxy/client"
 )
 
-// The APIs that are called most look at the View first, and catch up (client.ViewServing) only
-// if it denies something.
+// The busiest APIs check the current View first, and wait for a newer one (ViewServing) only if they would fail.
 
-// viewToProduce returns the View by which a Produce is judged.
+// viewToProduce returns the View against which a Produce is checked.
 //
-// After a suspension, View hides this node's leaderships for a moment. That could reject one
-// of several pipelined requests, and so reorder their records. Changed hides nothing, and
-// Raft checks leadership when the batch is proposed.
+// After the process was suspended, View hides this node's leaderships for a moment. That could reject one of several
+// pipelined requests, and so reorder their records. Changed hides nothing, and Raft checks leadership when the batch is
+// proposed.
 func (r *request) viewToProduce(req *kmsg.ProduceRequest) *proxy.View {
 	v, _ := r.Cluster.Changed()
 	for i := range req.Topics {
@@ -31,8 +30,8 @@ func (r *request) viewToProduce(req *kmsg.ProduceRequest) *proxy.View {
 	return v
 }
 
-// catchUp judges the partitions again if some are denied.
-func (f *fetching) catchUp() {
+// catchUp looks the partitions up again in an up-to-date View, if some have an error.
+func (f *fetchState) catchUp() {
 	if !slices.ContainsFunc(f.parts, func(p fetchPart) bool { return p.code != 0 }) {
 		return
 	}
@@ -44,7 +43,7 @@ func (f *fetching) catchUp() {
 		}
 	})
 	for i := range f.parts {
-		f.judge(&f.parts[i])
+		f.lookUp(&f.parts[i])
 	}
 }
 
@@ -60,8 +59,7 @@ func (r *request) viewToList(asked func(*proxy.View) (names []string, all bool))
 	})
 }
 
-// namesInMetadata is the argument of viewToList for Metadata. An id that no topic has stands for
-// a name that none has.
+// namesInMetadata is the argument of viewToList for Metadata. An unknown topic id counts as an unknown topic name.
 func namesInMetadata(version int16, req *kmsg.MetadataRequest) func(*proxy.View) ([]string, bool) {
 	return func(v *proxy.View) ([]string, bool) {
 		if asksForAll(version, req) {

@@ -29,15 +29,15 @@ type Config struct {
 	// never dialled: it may lead past this node.
 	Upstream string
 
-	// UpstreamTLS, if not nil, is spoken with the broker. Its ServerName must be set.
+	// UpstreamTLS, if not nil, secures connections to the broker. Its ServerName must be set.
 	UpstreamTLS *tls.Config
 
 	// UpstreamLogin says that no client may use Upstream before it has authenticated, whatever its
 	// listener.
 	UpstreamLogin bool
 
-	// Certified, if not nil, returns the way to the broker for a client that has shown a certificate
-	// at a listener without SASL. The broker knows the client there by that certificate's names.
+	// Certified, if not nil, returns how to dial the broker for a client that presented a certificate on a listener
+	// without SASL. On that connection the broker identifies the client by the certificate's names.
 	Certified func(client *x509.Certificate) (addr string, secure *tls.Config)
 
 	// BrokerVersions returns the versions that every member's broker offers. Clients are
@@ -52,15 +52,15 @@ type Config struct {
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
 
-	// OutdatedUsers returns the SCRAM users of whom the broker may have an earlier credential, and false if
-	// they are not known before ctx ends. nil: there are none.
+	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
+	// are not known before ctx ends.
 	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
 
 	// Quotas returns the clients' quotas. It is called for every Produce.
 	Quotas func() *quota.Table
 
-	// BrokerAuthenticates says that the broker's listener may require authentication. Until the
-	// broker has answered a client, that client gets nothing but ApiVersions and SASL.
+	// BrokerAuthenticates says that the broker's listener may require authentication. Until the broker has served a
+	// client, that client gets nothing but ApiVersions and SASL.
 	BrokerAuthenticates bool
 
 	// BrokerDefects returns what the local broker does wrong for consumers.
@@ -75,8 +75,8 @@ type Config struct {
 	// Transactions coordinates transactions, and appends their batches.
 	Transactions proxy.Transactions
 
-	// LinearizableReads has a majority confirm that this node leads, after the request, before
-	// any answer that says where a log ends. Otherwise the leader's lease is enough.
+	// LinearizableReads has a majority confirm this node's leadership after each request whose response reveals a log
+	// end offset. Otherwise the leader's lease is enough.
 	LinearizableReads bool
 
 	// AwaitOpening, if not nil, returns when clients may be accepted. They wait in the listeners' queues
@@ -88,7 +88,7 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// ReadDefects are mistakes of the local broker that the node keeps from consumers.
+// ReadDefects are bugs of the local broker that the node hides from consumers.
 type ReadDefects struct {
 	WaitsPerPartition bool // a Fetch waits its whole time for one partition after the other
 	NoTimeSearch      bool // a search by timestamp gives a wrong offset
@@ -99,12 +99,11 @@ type Listener struct {
 	Name string // selects the endpoints in proxy.Node.Listeners (Kafka: what precedes "://" in listeners)
 	Addr string // host:port to bind
 
-	// TLS, if not nil, is spoken on the port. It may choose another configuration for each
-	// connection (GetConfigForClient).
+	// TLS, if not nil, secures the port. It may choose another configuration for each connection (GetConfigForClient).
 	TLS *tls.Config
 
-	// SASL requires clients to authenticate first, as Kafka's SASL_PLAINTEXT and SASL_SSL do.
-	// The local broker judges them.
+	// SASL requires clients to authenticate first, as Kafka's SASL_PLAINTEXT and SASL_SSL do. The local broker verifies
+	// their credentials.
 	SASL bool
 
 	// Upstream, if set, is the broker's host:port for these clients, in place of Config.Upstream.
@@ -119,17 +118,17 @@ type Listener struct {
 // Limits bound what clients can make the node hold or wait for. Zeros stand for defaults.
 type Limits struct {
 	MaxFrameBytes           int           // largest request (Kafka: socket.request.max.bytes)
-	MaxResponseBytes        int           // largest answer of the broker, and all of them together
+	MaxResponseBytes        int           // largest response of the broker, and all of them together
 	MaxInflightBytesPerConn int64         // request bytes held for one connection
 	MaxInflightBytes        int64         // request bytes held for all connections
 	FetchSessionBytes       int64         // memory of all fetch sessions; share sessions have as much
 	MaxConnections          int           // more are closed at once
 	IdleTimeout             time.Duration // silence between requests (Kafka: connections.max.idle.ms)
 	PartialRequestTimeout   time.Duration // without progress while a request comes in
-	WriteTimeout            time.Duration // without progress while an answer is written
-	UpstreamTimeout         time.Duration // for the broker to dial and to answer, beyond any wait the client asked for
-	RightsTimeout           time.Duration // for the broker to say what the client may do, if it answers nothing else first
-	CutOffWait              time.Duration // of a Produce on a node that is cut off; after a shorter cut it gets its real outcome
+	WriteTimeout            time.Duration // without progress while a response is written
+	UpstreamTimeout         time.Duration // to dial the broker and for its response, beyond any wait the client asked for
+	ProbeTimeout            time.Duration // for an authorization probe, if no other response of the broker is pending
+	CutOffWait              time.Duration // how long a Produce waits for its result on a node that reaches no majority
 }
 
 func (l Limits) withDefaults() Limits {
@@ -144,7 +143,7 @@ func (l Limits) withDefaults() Limits {
 		PartialRequestTimeout:   cmp.Or(l.PartialRequestTimeout, 10*time.Second),
 		WriteTimeout:            cmp.Or(l.WriteTimeout, 30*time.Second),
 		UpstreamTimeout:         cmp.Or(l.UpstreamTimeout, 30*time.Second),
-		RightsTimeout:           cmp.Or(l.RightsTimeout, 5*time.Second),
+		ProbeTimeout:            cmp.Or(l.ProbeTimeout, 5*time.Second),
 		CutOffWait:              cmp.Or(l.CutOffWait, 5*time.Second),
 	}
 }
@@ -164,7 +163,7 @@ type Topics struct {
 // ErrServerClosed is returned by Listen and Serve after Shutdown or Close.
 var ErrServerClosed = errors.New("proxy is closed")
 
-// complete fills in the defaults, and refuses what cannot work.
+// complete fills in the defaults and validates the config.
 func (c *Config) complete() error {
 	if len(c.Listeners) == 0 {
 		return errors.New("no listener: at least one is needed")

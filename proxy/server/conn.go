@@ -23,9 +23,9 @@ import (
 	"lockstep/proxy/upstream"
 )
 
-// conn is one client connection. Two goroutines own it: the reader takes frames and runs
-// the handlers, the writer answers in the order of the slots. Work that waits longer, for
-// a commit or the broker, finishes its slot from another goroutine.
+// conn is one client connection. Two goroutines own it: the reader reads requests and runs their handlers, and the
+// writer sends the responses in request order (see slot). A handler that waits for a commit or for the broker finishes
+// its slot from another goroutine.
 type conn struct {
 	client.Conn // Context is done when the connection takes no more work
 
@@ -37,20 +37,20 @@ type conn struct {
 	work sync.WaitGroup // goroutines of requests, ended by Context
 
 	cancel context.CancelCauseFunc // of Context
-	deadCh chan struct{}           // closed when unanswered requests stay so
+	deadCh chan struct{}           // closed when pending requests will get no response
 	dead   sync.Once
 
 	slots    chan *slot           // reader to writer, in request order; closed by the reader
 	awaited  atomic.Pointer[slot] // what the writer waits for, nil while it does not
 	budget   *memory.Budget       // this connection's request bytes
-	lastDone atomic.Int64         // UnixNano of the last answer
+	lastDone atomic.Int64         // UnixNano of the last response
 	inFlight atomic.Int32         // slots that the writer has not released
 
 	// Owned by the reader.
-	habits      habits
+	clientState clientState
 	session     session
 	mutedUntil  time.Time // by a quota; zero: not muted
-	knowsTopics bool      // from Metadata
+	knowsTopics bool      // the client has had a Metadata response with topics
 	earlier     earlier
 }
 
@@ -74,16 +74,16 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	}
 	c.Conn = client.Conn{
 		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings,
-		BrokerTimeout: limits.UpstreamTimeout, RightsTimeout: limits.RightsTimeout,
+		BrokerTimeout: limits.UpstreamTimeout, ProbeTimeout: limits.ProbeTimeout,
 		BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard, Stop: c.stop,
 		Transactions: s.cfg.Transactions, Origin: transactionapi.NewOrigin(s.cfg.Transactions),
 		Go: func(what string, fn func()) { c.work.Go(func() { c.guard(what, fn) }) },
 	}
-	from, _ := netip.ParseAddrPort(remote) // without an address every DENY applies
-	c.Rights = rights.Client{Addr: from.Addr(), HostRules: s.cfg.HostRules, Offered: s.brokerOffers}
+	from, _ := netip.ParseAddrPort(remote) // if that fails, every DENY ACL that names a host applies
+	c.Permissions = rights.Client{Addr: from.Addr(), HostRules: s.cfg.HostRules, Offered: s.brokerOffers}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
 	c.Broker = &upstream.Conn{Addr: cmp.Or(l.Upstream, s.cfg.Upstream), Dial: l.on().Dial, TLS: s.cfg.UpstreamTLS,
-		Timeout: limits.UpstreamTimeout, MaxAnswer: limits.MaxResponseBytes,
+		Timeout: limits.UpstreamTimeout, MaxResponse: limits.MaxResponseBytes,
 		Responses: s.responses.Budget, Own: memory.NewBudget(memory.MinFetch), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
 	if !l.SASL && !s.cfg.UpstreamLogin {
 		c.session.login = loginOptional
@@ -103,26 +103,26 @@ func (c *conn) serve(l Listener) {
 	if errors.Is(err, errClientGone) {
 		c.kill(err)
 	}
-	// Polls end now, so that a client that broke the protocol still gets its earlier
-	// answers before the connection closes.
+	// Long polls end now, so that a client that broke the protocol still gets its earlier responses before the connection
+	// closes.
 	c.Broker.Close(err)
 	writer.Wait()
 	c.kill(err)
 	c.Broker.Wait()
 	c.work.Wait()
-	c.srv.responses.Drop(&c.habits.claim)
-	c.srv.fetchSessions.Close(&c.habits.fetches.client)
+	c.srv.responses.Drop(&c.clientState.claim)
+	c.srv.fetchSessions.Close(&c.clientState.fetches.client)
 	c.explain(err)
 }
 
-// stop ends the reading; requests that were read are still answered. Any goroutine.
+// stop stops reading; requests that were read still get their responses. Any goroutine may call it.
 func (c *conn) stop(cause error) {
 	c.cancel(cause)
-	c.nc.SetReadDeadline(time.Unix(1, 0)) // wakes the reader; it looks at Context before it sets another
+	c.nc.SetReadDeadline(time.Unix(1, 0)) // wakes the reader, which checks Context before it sets a deadline
 	c.Broker.Close(cause)
 }
 
-// kill ends the connection at once. Any goroutine.
+// kill ends the connection at once. Any goroutine may call it.
 func (c *conn) kill(cause error) {
 	c.cancel(cause)
 	c.dead.Do(func() { close(c.deadCh) })

@@ -19,7 +19,7 @@ import (
 )
 
 // TestAnswersKeepTheRequestOrder completes pipelined Produces in reverse, mixed
-// with requests that are answered at once and by the broker.
+// with requests that are served at once and by the broker.
 func TestAnswersKeepTheRequestOrder(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 4, nil)
@@ -48,7 +48,7 @@ func TestAnswersKeepTheRequestOrder(t *testing.T) {
 		ask(list)
 	}
 	select {
-	case <-all: // every Produce was handed over although none was answered
+	case <-all: // every Produce was handed over although none had its response
 	case <-time.After(patience):
 		t.Fatal("pipelined Produces did not all reach the Producer")
 	}
@@ -74,7 +74,7 @@ func TestAnswersKeepTheRequestOrder(t *testing.T) {
 }
 
 // TestBudgetStopsTheReader holds commits back until a connection's budget is used up. The reader
-// stops, other connections go on, and all requests are answered in the end.
+// stops, other connections go on, and all requests are served in the end.
 func TestBudgetStopsTheReader(t *testing.T) {
 	const frame = 64 << 10
 	f := newFixture(t, func(c *Config) {
@@ -319,7 +319,7 @@ func assertNoProxyGoroutines(t *testing.T) {
 	}
 }
 
-// TestUpstreamGarbageIsNotPassedOn has the broker answer with another correlation id than the
+// TestUpstreamGarbageIsNotPassedOn has the broker respond with another correlation id than the
 // request's.
 func TestUpstreamGarbageIsNotPassedOn(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -10,14 +10,14 @@ import (
 	"lockstep/proxy/client"
 )
 
-// A batch that was under way when this node was cut off has no outcome until the cut ends. Its
-// producer would wait for its request timeout, and so would all later answers on the connection.
-// A closed connection says the same as that timeout, earlier: the outcome is unknown.
+// If this node loses contact with the majority, a batch in flight has no result until contact returns. Its producer
+// would wait for its request timeout, and so would all later responses on the connection. Closing the connection tells
+// it the same sooner: the outcome is unknown.
 
 // releaseProducers closes the connections that wait for such a batch, until the server ends.
 func (s *Server) releaseProducers() {
 	wait := s.cfg.Limits.CutOffWait
-	var since time.Time // of the cut; zero if there is none
+	var since time.Time // when the node was cut off; zero if it is not
 	for {
 		v, changed := s.cluster.Changed()
 		if v.Contact != proxy.CutOff {
@@ -32,7 +32,7 @@ func (s *Server) releaseProducers() {
 		if since.IsZero() {
 			since = time.Now()
 		}
-		// A process that was suspended hears nobody for a moment, and has old requests.
+		// A process that was suspended looks cut off for a moment, and its requests look old.
 		if time.Since(since) >= wait/2 {
 			s.abandonProduces(wait)
 		}

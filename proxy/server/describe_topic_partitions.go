@@ -21,10 +21,9 @@ var errCatalogUnknown = errors.New("this node has not heard from the catalog's l
 
 // DescribeTopicPartitions 0.
 //
-// It is Metadata in pages. Deviations from Kafka: leader epochs are those of Metadata, and there are no
-// eligible leader replicas (KIP-966). Clients take the error of a topic for the last word. So
-// if this node does not know a topic yet, or the broker does not say whether the client may see
-// it, the connection is closed, and the client asks again.
+// It is Metadata in pages. Deviations from Kafka: leader epochs are those of Metadata, and there are no eligible leader
+// replicas (KIP-966). Clients treat a topic's error as final. So if this node does not know a topic yet, or the
+// authorization probe fails, the connection is closed, and the client retries.
 func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
 	v := r.viewToList(func(*proxy.View) ([]string, bool) { return client.TopicNames(req), len(req.Topics) == 0 })
 	names, valid := r.describedTopics(v, req)
@@ -37,7 +36,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 	}
 	allowed := r.May().Topics(r.Context, names)
 	if err := allowed.Unknown(); err != nil {
-		return nil, r.Unanswered(err)
+		return nil, r.BrokerFailed(err)
 	}
 	page := &topicPage{allowed: allowed, view: v, nodes: v.LiveNodes(r.Listener), cursor: req.Cursor,
 		left: max(1, min(maxDescribedPartitions, int(req.ResponsePartitionLimit))), resp: kmsg.NewPtrDescribeTopicPartitionsResponse()}
@@ -51,7 +50,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 		}
 	}
 	page.resp.Topics = append(page.resp.Topics, denied...)
-	return page.resp, r.SendAwayBy(v)
+	return page.resp, r.RedirectIfOutOfTouch(v)
 }
 
 // describedTopics returns the topics of the request, each once and in order, from the cursor's
@@ -83,7 +82,7 @@ func invalidCursor(req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopic
 	return resp
 }
 
-// topicPage is an answer of a bounded number of partitions.
+// topicPage is a response of a bounded number of partitions.
 type topicPage struct {
 	allowed rights.Topics
 	view    *proxy.View
@@ -114,7 +113,7 @@ func (p *topicPage) add(name string) {
 	}
 	to := min(len(shown.Partitions), from+p.left)
 	for _, mp := range shown.Partitions[from:to] {
-		// As in Kafka it has no error: a partition without a leader has leader -1.
+		// As in Kafka, a partition without a leader has leader -1 and no error.
 		rt.Partitions = append(rt.Partitions, kmsg.DescribeTopicPartitionsResponseTopicPartition{
 			Partition: mp.Partition, LeaderID: mp.Leader, LeaderEpoch: mp.LeaderEpoch,
 			Replicas: mp.Replicas, ISR: mp.ISR, OfflineReplicas: mp.OfflineReplicas,

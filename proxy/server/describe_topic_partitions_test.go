@@ -64,7 +64,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 			t.Errorf("%v by %d: %v, want %v", tc.topics, tc.limit, got, tc.want)
 		}
 	}
-	// Kafka answers empty lists, which is not null, where no replica is one of these.
+	// Kafka returns empty lists, which is not null, where no replica is one of these.
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit, req.Topics = 1, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "b"}}
 	if p := do[*kmsg.DescribeTopicPartitionsResponse](c, 0, req).Topics[0].Partitions[0]; p.EligibleLeaderReplicas == nil || p.LastKnownELR == nil || len(p.EligibleLeaderReplicas)+len(p.LastKnownELR) > 0 {
@@ -79,7 +79,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	}
 }
 
-// TestUnknownTopicIsNotDescribedTooEarly: clients take an unknown topic for the last word.
+// TestUnknownTopicIsNotDescribedTooEarly: clients treat an unknown topic as final.
 func TestUnknownTopicIsNotDescribedTooEarly(t *testing.T) {
 	f := newFixture(t, noAuthorizer)
 	f.createTopic("orders", 1, nil)

@@ -90,7 +90,7 @@ func (c *fakeCluster) update(change func(*proxy.View)) {
 	c.changed = make(chan struct{})
 }
 
-// behave changes what the cluster answers.
+// behave changes what the cluster returns.
 func (c *fakeCluster) behave(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

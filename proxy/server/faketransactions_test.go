@@ -16,7 +16,7 @@ import (
 	"lockstep/proxy"
 )
 
-// fakeTransactions notes what it is asked to change, and answers with one code.
+// fakeTransactions notes what it is asked to change, and responds with one code.
 type fakeTransactions struct {
 	mu        sync.Mutex
 	index     uint64
@@ -28,7 +28,7 @@ type fakeTransactions struct {
 
 	code    int16
 	each    []int16       // of StageOffsets
-	release chan struct{} // if not nil, each answer waits for a value
+	release chan struct{} // if not nil, each response waits for a value
 	calls   []transactionCall
 	taken   int // calls
 }

@@ -12,16 +12,16 @@ import (
 	"lockstep/proxy/client"
 )
 
-// A broker returns the first batch of a response whole, whatever the limits. A consumer may rely on
-// its producers' batches being small, and refuse a larger response. So a merged batch is cut.
+// The leader merges small batches of several producers into one, and a broker returns a response's first batch whole,
+// whatever the limits. A consumer that counts on small batches may refuse that, so a merged batch is cut.
 //
-// Of the other partitions the broker returns no batch above their limit. A consumer that always names
-// them in the same order would wait there while the first has records. So those are read again.
+// For the other partitions the broker returns no batch above their limit: it passes them over. A consumer that keeps
+// the order of its partitions would starve there while the first has records, so the node fetches those again.
 
 // cuts bounds how many batches are cut at once: each takes a compressor's memory.
 var cuts = make(chan struct{}, runtime.GOMAXPROCS(0))
 
-// asLimit returns a request's limit in bytes. One that no batch can meet asks for one whole batch.
+// asLimit returns a request's byte limit. A limit too small for any batch means "one whole batch": nothing is cut.
 func asLimit(n int) int {
 	if n <= kafkawire.BatchHeaderLen {
 		return math.MaxInt
@@ -29,8 +29,8 @@ func asLimit(n int) int {
 	return n
 }
 
-// withinLimit returns a partition's records as they are, or the piece of the first batch at which the
-// client reads. p may be nil.
+// withinLimit cuts an oversized first batch to the piece at the fetch offset. Other records are returned unchanged. p
+// may be nil.
 func (p *fetchPart) withinLimit(records []byte) []byte {
 	if p == nil {
 		return records
@@ -48,9 +48,9 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 	return piece
 }
 
-// passedOver reports whether a partition may have got no batch because its next one is merged. room is
-// what the answer leaves of the request's limit.
-func (f *fetching) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
+// passedOver reports whether a partition may be empty only because its next batch is a merged one above its limit. room
+// is what the response leaves of the request's max_bytes.
+func (f *fetchState) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
 	if len(f.parts) == 1 || p == nil || !p.served() || p.limit >= kafkawire.MaxMergedBytes ||
 		p.limit > room || p.offset >= f.readable(e) {
 		return false
@@ -61,18 +61,18 @@ func (f *fetching) passedOver(p *fetchPart, records []byte, e ends, room int) bo
 
 // withPassedOver adds a piece of the next batch to the partitions that were passed over. It may ask
 // the broker. If that fails, they stay without records, as the broker left them.
-func (f *fetching) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	if !f.small {
 		return resp
 	}
-	question, empty := f.askAgain(resp)
+	brokerReq, empty := f.refetchRequest(resp)
 	if len(empty) == 0 {
 		return resp
 	}
-	f.r.Memory.Release() // the second answer may need its room
+	f.r.Memory.Release() // the second response may need this memory
 	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 	defer cancel()
-	again, err := client.Question[*kmsg.FetchResponse](ctx, &f.r.Request, question)
+	again, err := client.AskInternal[*kmsg.FetchResponse](ctx, &f.r.Request, brokerReq)
 	if err != nil || f.lostSince() {
 		return resp
 	}
@@ -92,9 +92,9 @@ func (f *fetching) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchResponse 
 	return resp
 }
 
-// askAgain returns the partitions that were passed over, as far as the answer has room for them, and
-// a request that leaves room for a merged batch of each.
-func (f *fetching) askAgain(resp *kmsg.FetchResponse) (*kmsg.FetchRequest, map[*fetchPart]*kmsg.FetchResponseTopicPartition) {
+// refetchRequest returns a Fetch for the partitions that were passed over and still fit into the response, with limits
+// that a merged batch meets, and those partitions' entries in resp.
+func (f *fetchState) refetchRequest(resp *kmsg.FetchResponse) (*kmsg.FetchRequest, map[*fetchPart]*kmsg.FetchResponseTopicPartition) {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.MaxBytes = f.r.Version, -1, f.req.MaxBytes
 	room := int(f.req.MaxBytes)

@@ -59,7 +59,7 @@ func TestLimitThatNoBatchMeetsCutsNothing(t *testing.T) {
 	}
 }
 
-// answering has the broker answer its next request with the records of some partitions of orders.
+// answering has the broker respond to its next request with the records of some partitions of orders.
 func (b *handBroker) answering(up io.Writer, corr uint32, records map[int32][]byte) {
 	b.t.Helper()
 	resp := &kmsg.FetchResponse{Version: 12, Topics: []kmsg.FetchResponseTopic{{Topic: "orders"}}}
@@ -89,7 +89,7 @@ func TestPartitionBehindABusyOneGetsItsPiece(t *testing.T) {
 		t.Errorf("batches %v and %v", first, second)
 	}
 
-	// Without room in the response the broker is not asked again: it would get no answer here.
+	// Without room in the response the broker is not asked again: it would get no response here.
 	req.MaxBytes = 20_050
 	corr = c.send(req)
 	b.answering(up, b.asked(up), map[int32][]byte{0: batchOf("a"), 1: {}})
@@ -98,7 +98,7 @@ func TestPartitionBehindABusyOneGetsItsPiece(t *testing.T) {
 	}
 }
 
-// An answer that needs no cut is not decoded, so the client is sent the buffer into which it was read.
+// A response that needs no cut is not decoded, so the client is sent the buffer into which it was read.
 // TestFetchIsPassedOnWhileItComes has the limits that most consumers have.
 func TestFetchThatNeedsNoCutIsNotCopied(t *testing.T) {
 	merged := manyRecords()
@@ -116,9 +116,9 @@ func TestFetchThatNeedsNoCutIsNotCopied(t *testing.T) {
 		resp := &kmsg.FetchResponse{Version: 12, Topics: []kmsg.FetchResponseTopic{
 			{Topic: "orders", Partitions: []kmsg.FetchResponseTopicPartition{partitionWith(100, 100, c.records)}}}}
 		raw := kafkawire.AppendResponse(nil, int16(kmsg.Fetch), 12, 1, resp)[4:]
-		f := &fetching{r: new(request), small: true, parts: []fetchPart{{name: "orders", limit: c.limit}}}
+		f := &fetchState{r: new(request), small: true, parts: []fetchPart{{name: "orders", limit: c.limit}}}
 		f.r.Key, f.r.Version, f.req.MaxBytes = int16(kmsg.Fetch), 12, 1<<20
-		a, err := f.patchAnswer(raw)
+		a, err := f.patchResponse(raw)
 		if err != nil || (a.decoded != nil) != c.copied || !bytes.Contains(raw, c.records[min(len(c.records), 17):min(len(c.records), 500)]) {
 			t.Errorf("%s: decoded %v, %v", name, a.decoded != nil, err)
 		}

@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy"
 )
 
-// A broker's own leader epochs reach no consumer, whether the answer is read whole or passed
+// A broker's own leader epochs reach no consumer, whether the response is read whole or passed
 // on while it comes.
 func TestFetchedBatchesHaveOneLeaderEpoch(t *testing.T) {
 	fetchedEpochs(t, 0)

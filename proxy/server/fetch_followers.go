@@ -10,21 +10,19 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// Reads from followers, as Kafka has them (KIP-392, ReplicaManager). The leader sends a
-// consumer that names its rack to an in-sync node of that rack, by PreferredReadReplica and
-// without records. That node serves it from its own broker, to which nothing uncommitted is
-// ever written. Only nodes with a rack take part, and none if reads are linearizable: a
-// follower cannot know what was acknowledged.
+// Fetch from followers, as in Kafka (KIP-392, ReplicaManager). The leader redirects a consumer that names its rack to
+// an in-sync node of that rack: it responds with PreferredReadReplica and no records. That node serves it from its own
+// broker, which only ever gets committed batches. Only nodes with a rack take part, and none if reads are linearizable:
+// a follower cannot know what was acknowledged.
 //
-// If a client comes back to the leader at the offset at which it was sent away, the leader
-// serves it. It may not reach the follower, or the follower's log may lag or start later.
+// If a client returns to the leader at the offset at which it was redirected, the leader serves it: the follower may be
+// unreachable for it, or lag, or have a higher log start offset.
 
-// maxSentAway bounds the partitions that a connection remembers.
-const maxSentAway = 4096
+// maxRedirected bounds the partitions that a connection remembers.
+const maxRedirected = 4096
 
-// useFollowers decides whether this node serves partitions as a follower, or as their leader
-// sends the client away.
-func (f *fetching) useFollowers() {
+// useFollowers decides whether this node serves partitions as a follower or, as their leader, redirects the client.
+func (f *fetchState) useFollowers() {
 	if len(f.req.Rack) == 0 || f.r.c.srv.cfg.LinearizableReads {
 		return
 	}
@@ -33,7 +31,7 @@ func (f *fetching) useFollowers() {
 		if n.Rack != rack {
 			continue
 		}
-		if n.ID == f.view.Self { // the client reads here what this node has, also what it leads
+		if n.ID == f.view.Self { // this node is in the client's rack, so it serves all that it has
 			f.follow()
 			return
 		}
@@ -45,7 +43,7 @@ func (f *fetching) useFollowers() {
 }
 
 // follow serves the partitions that another node leads and this one has.
-func (f *fetching) follow() {
+func (f *fetchState) follow() {
 	for i := range f.parts {
 		p := &f.parts[i]
 		if p.code != kerr.NotLeaderForPartition.Code || p.topic == nil {
@@ -57,10 +55,10 @@ func (f *fetching) follow() {
 	}
 }
 
-func (f *fetching) follows(p *fetchPart) bool { return f.r.Cluster.Follows(p.topic.At(p.partition)) }
+func (f *fetchState) follows(p *fetchPart) bool { return f.r.Cluster.Follows(p.topic.At(p.partition)) }
 
-// redirectToRack names another node for the partitions that one of the rack has.
-func (f *fetching) redirectToRack(rack string) {
+// redirectToRack sets a preferred read replica for the partitions that a node of the rack can serve.
+func (f *fetchState) redirectToRack(rack string) {
 	c := f.r.c
 	var led []*fetchPart
 	var keys []proxy.TopicPartition
@@ -70,8 +68,8 @@ func (f *fetching) redirectToRack(rack string) {
 			continue
 		}
 		key := p.topic.At(p.partition)
-		if offset, sent := c.habits.sentAway[key]; sent && offset == p.offset {
-			delete(c.habits.sentAway, key)
+		if offset, sent := c.clientState.redirected[key]; sent && offset == p.offset {
+			delete(c.clientState.redirected, key)
 			continue
 		}
 		led, keys = append(led, p), append(keys, key)
@@ -83,7 +81,7 @@ func (f *fetching) redirectToRack(rack string) {
 		if _, live := nodes[id]; !live || id == f.view.Self {
 			continue
 		}
-		// Beyond the end only the leader can judge.
+		// Only the leader can tell whether an offset beyond the end is out of range.
 		e, known := f.endsOf(f.r.Context, p)
 		if !known || p.offset < 0 || p.offset > e.end {
 			continue
@@ -91,7 +89,7 @@ func (f *fetching) redirectToRack(rack string) {
 		p.replica, p.ends = id, e
 		names = append(names, p.name)
 	}
-	// The broker refuses a client that may not read, which must not learn the log's end.
+	// A client that may not read must not learn the log end offset. It is left to the broker, which refuses it.
 	allowed := f.r.May().Topics(f.r.Context, names)
 	for i, p := range led {
 		if !allowed.May(rights.Read, p.name).Yes() {
@@ -100,16 +98,15 @@ func (f *fetching) redirectToRack(rack string) {
 		if p.replica == 0 {
 			continue
 		}
-		if c.habits.sentAway == nil || len(c.habits.sentAway) >= maxSentAway {
-			c.habits.sentAway = make(map[proxy.TopicPartition]int64)
+		if c.clientState.redirected == nil || len(c.clientState.redirected) >= maxRedirected {
+			c.clientState.redirected = make(map[proxy.TopicPartition]int64)
 		}
-		c.habits.sentAway[keys[i]] = p.offset
+		c.clientState.redirected[keys[i]] = p.offset
 	}
 }
 
-// stillServes reports whether the local broker's answer about a partition may be passed on,
-// by v.
-func (f *fetching) stillServes(v *proxy.View, p *fetchPart) bool {
+// stillServes reports whether, according to v, the local broker's data of a partition may still be passed on.
+func (f *fetchState) stillServes(v *proxy.View, p *fetchPart) bool {
 	if !p.followed {
 		return v.StillLeads(p.topic, p.partition)
 	}
@@ -117,12 +114,11 @@ func (f *fetching) stillServes(v *proxy.View, p *fetchPart) bool {
 	return now != nil && now.ID == p.topic.ID && f.follows(p)
 }
 
-// confirmEnds has a majority confirm that this node leads (ReadIndex, Raft section 6.4), where
-// the answer could show a high watermark that another leader has passed. A leader without a
-// lease always asks. With LinearizableReads every leader asks before it tells a client that it has
-// reached the end. Records need no confirmation, because brokers have only committed ones.
-func (f *fetching) confirmEnds() {
-	var doubted []*fetchPart
+// confirmEnds has a majority confirm that this node leads (ReadIndex, Raft section 6.4) if the response could show a
+// stale high watermark. A leader without a lease always confirms. With LinearizableReads every leader does before it
+// tells a client that it has reached the end. Records need no confirmation: brokers have only committed ones.
+func (f *fetchState) confirmEnds() {
+	var unconfirmed []*fetchPart
 	var keys []proxy.TopicPartition
 	for i := range f.parts {
 		p := &f.parts[i]
@@ -130,7 +126,7 @@ func (f *fetching) confirmEnds() {
 			continue
 		}
 		if key := p.topic.At(p.partition); !f.r.Cluster.Leads(key) || f.r.c.srv.cfg.LinearizableReads && f.atEnd(p) {
-			doubted, keys = append(doubted, p), append(keys, key)
+			unconfirmed, keys = append(unconfirmed, p), append(keys, key)
 		}
 	}
 	if len(keys) == 0 {
@@ -140,13 +136,13 @@ func (f *fetching) confirmEnds() {
 	defer cancel()
 	for i, ok := range confirmed(ctx, &f.r.Request, keys) {
 		if !ok {
-			doubted[i].code = kerr.NotLeaderForPartition.Code
+			unconfirmed[i].code = kerr.NotLeaderForPartition.Code
 		}
 	}
 }
 
 // atEnd reports whether the client may get no records of a partition.
-func (f *fetching) atEnd(p *fetchPart) bool {
+func (f *fetchState) atEnd(p *fetchPart) bool {
 	e, known := f.endsOf(f.r.Context, p)
 	return !known || p.offset >= f.readable(e)
 }

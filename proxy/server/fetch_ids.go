@@ -11,15 +11,14 @@ import (
 	"lockstep/proxy/client"
 )
 
-// Fetch 12 names topics by their names. @platformatic/kafka for Node.js writes the text of a
-// topic's id in place of the name, and expects that in the answer, too. No Kafka from 3.1 on
-// notices, because they serve versions with ids.
+// Fetch 12 has topic names, but @platformatic/kafka for Node.js sends a topic's id as text in place of the name, and
+// expects the same in the response. Kafka from 3.1 on never sees that, because it serves versions with ids.
 
 // idTextLen is how long an id is in hexadecimal digits with four dashes.
 const idTextLen = 36
 
-// nameTopics puts the names into a request that has the ids' texts.
-func (f *fetching) nameTopics() error {
+// nameTopics replaces such ids in the request by the topics' names.
+func (f *fetchState) nameTopics() error {
 	if f.r.Version != 12 || !mayHaveIDText(f.r.Body) {
 		return nil
 	}
@@ -55,8 +54,7 @@ func parseTopicID(text string) (id [16]byte) {
 	return id
 }
 
-// mayHaveIDText reports whether a body has a compact string of the length, with dashes where
-// they belong.
+// mayHaveIDText is a quick test for a compact string that has the length and the dashes of an id.
 func mayHaveIDText(body []byte) bool {
 	for {
 		at := bytes.IndexByte(body, idTextLen+1) // a compact string's length

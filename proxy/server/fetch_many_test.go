@@ -67,7 +67,7 @@ func TestFetchOfHundredsOfPartitions(t *testing.T) {
 	check("one moved", partitionKey{"orders-1", 77})
 }
 
-// TestFetchAnswerIsPassedThrough: the client gets the broker's answer byte for byte, also where
+// TestFetchAnswerIsPassedThrough: the client gets the broker's response byte for byte, also where
 // encoding it again would give other bytes.
 func TestFetchAnswerIsPassedThrough(t *testing.T) {
 	f := newFixture(t, nil)

@@ -12,19 +12,19 @@ import (
 	"lockstep/proxy/fetchsession"
 )
 
-// fetches are a connection's Fetch requests.
+// fetches is a connection's state across its Fetch requests.
 type fetches struct {
 	client  fetchsession.Client
-	read    uint64      // how many; owned by the reader
-	written watch.Index // how many are answered; raised by the writer
-	// wholeUntil is the Unix time in nanoseconds before which no answer is streamed; see visitStreamed.
+	read    uint64      // requests read; owned by the reader
+	written watch.Index // responses written; raised by the writer
+	// wholeUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
 	wholeUntil atomic.Int64
 }
 
-// joinSession opens, continues or closes the connection's fetch session, as the request says. Afterwards
-// the request names all of its partitions, unless it is answered.
-func (f *fetching) joinSession() (answered bool, err error) {
-	r, all := f.r, &f.r.c.habits.fetches
+// joinSession opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is
+// a full Fetch, unless joinSession has responded with an error.
+func (f *fetchState) joinSession() (responded bool, err error) {
+	r, all := f.r, &f.r.c.clientState.fetches
 	earlier := all.read
 	all.read++
 	id, epoch := kafkawire.FetchSessionOf(r.Version, r.Body)
@@ -33,8 +33,8 @@ func (f *fetching) joinSession() (answered bool, err error) {
 	}
 	incremental := fetchsession.Incremental(epoch)
 	if incremental {
-		// What an answer leaves out depends on the one before. And a client that sends many short
-		// requests at once must not make the node hold as many full ones.
+		// An incremental response depends on the one before. And a client that pipelines many incremental requests must
+		// not make the node hold as many full ones.
 		if _, err := all.written.Wait(r.Context, earlier); err != nil {
 			return false, err
 		}

@@ -47,7 +47,7 @@ func (c *sessionClient) next(req *kmsg.FetchRequest) *kmsg.FetchRequest {
 	return inSession(c.id, c.epoch-1, req)
 }
 
-// news is what an answer says of partitions: the error code, or withRecords.
+// news is what a response says of partitions: the error code, or withRecords.
 type news map[int32]int16
 
 const withRecords = -1
@@ -65,7 +65,7 @@ func (c *sessionClient) check(what string, resp *kmsg.FetchResponse, want news) 
 	}
 }
 
-// poll names the partitions whose offsets have changed, and checks the answer.
+// poll names the partitions whose offsets have changed, and checks the response.
 func (c *sessionClient) poll(what string, want news, moved ...fetchPart) *kmsg.FetchResponse {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c.rawClient, c.version, c.next(fetchOf(0, moved...)))
@@ -139,7 +139,7 @@ func TestSessionPollEndsWithLeadership(t *testing.T) {
 	c.poll("on a new connection to the broker", news{0: withRecords, 1: 0})
 }
 
-// The broker is asked for all partitions each time, so a right that is taken away takes effect. It
+// The broker is asked for all partitions each time, so a permission that is taken away takes effect. It
 // sees no session.
 func TestSessionAsksForRightsEachTime(t *testing.T) {
 	f := newFixture(t, nil)
@@ -210,7 +210,7 @@ func TestSessionByIDText(t *testing.T) {
 	}
 }
 
-// In a session, too, the client has the first half of a large answer before the broker has written
+// In a session, too, the client has the first half of a large response before the broker has written
 // the second.
 func TestSessionIsPassedOnWhileItComes(t *testing.T) {
 	f, b := newHandFixture(t)

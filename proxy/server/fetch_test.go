@@ -127,7 +127,7 @@ func TestUnknownIsNotSaidBeforeTheCatalogIsKnown(t *testing.T) {
 	}
 }
 
-// TestOffsetOutOfRange has the broker answer out of range, and checks the client's answer.
+// TestOffsetOutOfRange has the broker return OFFSET_OUT_OF_RANGE, and checks the client's response.
 func TestOffsetOutOfRange(t *testing.T) {
 	outOfRange, notAvailable, notLeader := kerr.OffsetOutOfRange.Code, kerr.OffsetNotAvailable.Code, kerr.NotLeaderForPartition.Code
 	cases := []struct {
@@ -174,8 +174,8 @@ func TestOffsetOutOfRange(t *testing.T) {
 	}
 }
 
-// TestOffsetOutOfRangeBeforeALargeAnswer: the question about the offset is answered after the next
-// request, whose large answer holds all of the connection's memory.
+// TestOffsetOutOfRangeBeforeALargeAnswer: the request about the offset is served after the next
+// request, whose large response holds all of the connection's memory.
 func TestOffsetOutOfRangeBeforeALargeAnswer(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 2, nil)
@@ -220,7 +220,7 @@ func TestBrokerErrorsBecomeNotLeader(t *testing.T) {
 	f.createTopic("orders", 1, nil)
 	codes := map[int16]int16{3: 6, 5: 6, 6: 6, 9: 6, 74: 6, 75: 6, 56: 56, 29: 29}
 	c := f.dial()
-	for _, hints := range []bool{true, false} { // without hints the answer's bytes are kept
+	for _, hints := range []bool{true, false} { // without hints the response's bytes are kept
 		for from, to := range codes {
 			f.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				return troubledAnswer(t, req.(*kmsg.FetchRequest), from, hints), nil, true
@@ -239,7 +239,7 @@ func TestBrokerErrorsBecomeNotLeader(t *testing.T) {
 	}
 }
 
-// troubledAnswer is a broker's answer with an error, and with all that it may
+// troubledAnswer is a broker's response with an error, and with all that it may
 // tell of itself. It checks what the broker gets to see of the client.
 func troubledAnswer(t *testing.T, req *kmsg.FetchRequest, code int16, hints bool) *kmsg.FetchResponse {
 	p := req.Topics[0].Partitions[0]
@@ -274,7 +274,7 @@ func TestUpstreamIsDialledAgain(t *testing.T) {
 	}
 }
 
-// TestSlowReadersDoNotStarveOthers leaves large answers unread on many connections. Another one
+// TestSlowReadersDoNotStarveOthers leaves large responses unread on many connections. Another one
 // still gets its own.
 func TestSlowReadersDoNotStarveOthers(t *testing.T) {
 	const perFetch = 1 << 20

@@ -53,7 +53,7 @@ func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, part kafkawir
 	go done(proxy.AppendResult{BaseOffset: 1, LogStartOffset: 0})
 }
 
-// fuzzBroker answers every request with an empty message, or with answer if it
+// fuzzBroker responds to every request with an empty message, or with answer if it
 // is set. kfake is not used: hostile requests can bring it down.
 type fuzzBroker struct {
 	ln net.Listener
@@ -132,7 +132,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	return fx
 }
 
-// exchange sends bytes on a connection of their own, reads until the answer with
+// exchange sends bytes on a connection of their own, reads until the response with
 // the correlation id last (0: none is awaited) or until the proxy closes, and
 // waits until the connection is gone.
 func (fx *fuzzFixture) exchange(t *testing.T, data []byte, last uint32) {
@@ -263,8 +263,8 @@ func FuzzStream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) { fx.exchange(t, data, 0) })
 }
 
-// FuzzBrokerAnswer lets the broker answer arbitrary bytes to a request of every
-// kind that reads the answer. Clients get an answer or a closed connection.
+// FuzzBrokerAnswer lets the broker return arbitrary bytes to a request of every
+// kind that reads the response. Clients get a response or a closed connection.
 func FuzzBrokerAnswer(f *testing.F) {
 	fx := newFuzzFixture(f)
 	requests := []kmsg.Request{

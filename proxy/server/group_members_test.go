@@ -176,7 +176,7 @@ func TestRightsOnGroupsAtTheCatalogsLeader(t *testing.T) {
 		resp.Groups = []kmsg.DescribeGroupsResponseGroup{{Group: "g", ErrorCode: denied}}
 		return resp
 	})
-	f.answer(kmsg.OffsetDelete, func(req kmsg.Request) kmsg.Response { return client.AnswerCode(req, denied) })
+	f.answer(kmsg.OffsetDelete, func(req kmsg.Request) kmsg.Response { return client.CodeResponse(req, denied) })
 	for key, row := range groupRequests("g") {
 		api := apiOf(t, key)
 		for version := api.Min; version <= api.Max; version++ {
@@ -188,7 +188,7 @@ func TestRightsOnGroupsAtTheCatalogsLeader(t *testing.T) {
 }
 
 // TestConsumerProtocol: members of the consumer protocol share a topic that they name by a
-// pattern, and are described. A client without the right to the consumer group or its topics is
+// pattern, and are described. A client without the permission to the consumer group or its topics is
 // refused.
 func TestConsumerProtocol(t *testing.T) {
 	f := newFixture(t, nil)

@@ -16,7 +16,7 @@ type javaNames struct{}
 
 func (javaNames) NoteBroker(error) {}
 
-func (javaNames) AskRights(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (javaNames) Probe(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	for _, name := range req.(*kmsg.DescribeGroupsRequest).Groups {
 		resp.Groups = append(resp.Groups, kmsg.DescribeGroupsResponseGroup{Group: strings.ToValidUTF8(name, "\ufffd")})
@@ -26,7 +26,7 @@ func (javaNames) AskRights(_ context.Context, req kmsg.Request) (kmsg.Response, 
 
 // One unknown decision would keep every user from listing consumer groups.
 func TestGroupNameThatIsNoText(t *testing.T) {
-	j := rights.Judge{Broker: javaNames{}, Authorizes: true, Client: &rights.Client{HostRules: func(context.Context) *hostrules.Rules { return new(hostrules.Rules) }}}
+	j := rights.Checker{Broker: javaNames{}, Authorizes: true, Client: &rights.Client{HostRules: func(context.Context) *hostrules.Rules { return new(hostrules.Rules) }}}
 	names := []string{"app", "app-\xff"}
 	if got := j.Groups(t.Context(), rights.Describe, names); got.Unknown(names) != nil || !got.Of(names[0]).Yes() || !got.Of(names[1]).No() {
 		t.Errorf("%+v", got)

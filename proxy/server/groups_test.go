@@ -11,7 +11,7 @@ import (
 )
 
 // groupRequests makes a request of each API about one group, and how to read
-// the error from its answer.
+// the error from its response.
 func groupRequests(group string) map[kmsg.Key]struct {
 	req  kmsg.Request
 	code func(kmsg.Response) int16
@@ -48,7 +48,7 @@ func groupRequests(group string) map[kmsg.Key]struct {
 		switch {
 		case resp.Version >= 8:
 			return resp.Groups[0].ErrorCode
-		case resp.Version < 2 && len(resp.Topics) > 0: // else the broker's own short answer
+		case resp.Version < 2 && len(resp.Topics) > 0: // else the broker's own short response
 			return resp.Topics[0].Partitions[0].ErrorCode
 		}
 		return resp.ErrorCode
@@ -85,7 +85,7 @@ func groupRequests(group string) map[kmsg.Key]struct {
 	return rows
 }
 
-// TestGroupsOfOthers: every API in every version answers NOT_COORDINATOR for a consumer group of
+// TestGroupsOfOthers: every API in every version returns NOT_COORDINATOR for a consumer group of
 // another node, and COORDINATOR_NOT_AVAILABLE for one without a node.
 func TestGroupsOfOthers(t *testing.T) {
 	f := newFixture(t, nil)

@@ -130,10 +130,10 @@ func (s swollen) largest() int {
 }
 
 func newPatientNode(t testing.TB) *stubNode {
-	return newStubNode(t, route{listener: "PLAINTEXT", broker: "PLAINTEXT"}, Limits{RightsTimeout: time.Hour, UpstreamTimeout: time.Hour})
+	return newStubNode(t, route{listener: "PLAINTEXT", broker: "PLAINTEXT"}, Limits{ProbeTimeout: time.Hour, UpstreamTimeout: time.Hour})
 }
 
-// exchange sends a request on a connection of its own, and returns the size of the answer.
+// exchange sends a request on a connection of its own, and returns the size of the response.
 func (n *stubNode) exchange(frame []byte) (int, error) {
 	c := n.dial()
 	defer c.Close()

@@ -28,7 +28,7 @@ func TestUnfinishedAuthentication(t *testing.T) {
 
 // TestClientsThatTheBrokerRefuses: if the broker's listener requires authentication, the node
 // closes the connections of other clients, although its own listener does not require it. While
-// the broker is down, the last answer counts.
+// the broker is down, the last response counts.
 func TestClientsThatTheBrokerRefuses(t *testing.T) {
 	for _, open := range []bool{false, true} {
 		f := newFixture(t, func(c *Config) { c.BrokerAuthenticates = true })
@@ -44,7 +44,7 @@ func TestClientsThatTheBrokerRefuses(t *testing.T) {
 				continue
 			}
 			c := f.dial()
-			c.alive() // ApiVersions is answered
+			c.alive() // ApiVersions is served
 			req := kmsg.RequestForKey(api.Key)
 			req.SetVersion(api.Max)
 			if open {

@@ -10,7 +10,7 @@ import (
 )
 
 // TestLinearizableReads: a leader that no majority confirms does not tell the log end offset.
-// Records are served without a question.
+// Records are served without a leadership check.
 func TestLinearizableReads(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.LinearizableReads = true })
 	f.createTopic("led", 1, nil)

@@ -24,19 +24,18 @@ const (
 
 // ListOffsets 1 to 11.
 //
-// The local broker is asked for the partitions that this node leads. The others are answered
-// NOT_LEADER_OR_FOLLOWER. Leader epochs are -1 both ways. With linearizable reads a majority
-// first confirms that this node leads, except for the earliest offsets. Deviation from Kafka:
-// a request with a replica id other than -1, of a follower or the debugger, is refused with
-// INVALID_REQUEST, because followers see more than clients.
+// The local broker is asked for the partitions that this node leads. The others get NOT_LEADER_OR_FOLLOWER. Leader
+// epochs are -1 both ways. With linearizable reads a majority first confirms that this node leads, except for the
+// earliest offsets. Deviation from Kafka: a request with a replica id other than -1, of a follower or the debugger, is
+// refused with INVALID_REQUEST, because followers see more than clients.
 func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
-	resp := &offsetsAnswer{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
+	resp := &offsetsResponse{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
 	listOwnOffsets(r, req, resp)
 	refused := s.refusedOffsets(r, req)
 	kept := keptLogs(r, req)
-	question := *req
-	question.Topics = nil
-	question.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
+	brokerReq := *req
+	brokerReq.Topics = nil
+	brokerReq.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
 	for _, t := range req.Topics {
 		var parts []kmsg.ListOffsetsRequestTopicPartition
 		for _, p := range t.Partitions {
@@ -45,22 +44,22 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 				continue
 			}
 			if p.Timestamp == pendingUploadTimestamp {
-				question.SetVersion(r.Version)
+				brokerReq.SetVersion(r.Version)
 			}
 			p.CurrentLeaderEpoch = -1
 			parts = append(parts, p)
 		}
 		if t.Partitions = parts; len(parts) > 0 {
-			question.Topics = append(question.Topics, t)
+			brokerReq.Topics = append(brokerReq.Topics, t)
 		}
 	}
-	if len(question.Topics) == 0 {
+	if len(brokerReq.Topics) == 0 {
 		return resp.ListOffsetsResponse, nil
 	}
-	got, err := client.Ask[*kmsg.ListOffsetsResponse](r, &question)
+	got, err := client.Ask[*kmsg.ListOffsetsResponse](r, &brokerReq)
 	if err != nil {
 		r.NoteBroker(err)
-		for _, t := range question.Topics {
+		for _, t := range brokerReq.Topics {
 			for _, p := range t.Partitions {
 				resp.add(t.Topic, unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code))
 			}
@@ -83,7 +82,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	return resp.ListOffsetsResponse, nil
 }
 
-// keptLog is a log whose beginning is deleted, and what a request looks for in it.
+// keptLog is a log whose start offset is above 0, and what a request looks for in it.
 type keptLog struct {
 	topic     *proxy.Topic
 	start     int64 // committed
@@ -110,8 +109,8 @@ func keptLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]
 	return kept
 }
 
-// refusedOffsets returns the errors of the partitions for which the broker is not asked. A
-// client that may not describe a topic is told so, and nothing else.
+// refusedOffsets returns the errors of the partitions for which the broker is not asked. A client that may not describe
+// a topic gets only the authorization error.
 func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]int16 {
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	refused := make(map[partitionKey]int16)
@@ -131,7 +130,7 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 			case code != 0:
 				refused[key] = code
 			case (p.Timestamp >= 0 || p.Timestamp == maxTimestamp) && s.cfg.BrokerDefects().NoTimeSearch:
-				refused[key] = kerr.UnsupportedForMessageFormat.Code // as Kafka answers for a log without timestamps
+				refused[key] = kerr.UnsupportedForMessageFormat.Code // Kafka's error for a log without timestamps
 			case p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp:
 			case s.cfg.LinearizableReads || !r.Cluster.Leads(topic.At(p.Partition)):
 				led, ids = append(led, key), append(ids, topic.At(p.Partition))
@@ -162,13 +161,13 @@ func unknownOffset(partition int32, code int16) kmsg.ListOffsetsResponseTopicPar
 	return p
 }
 
-// offsetsAnswer names each topic once.
-type offsetsAnswer struct {
+// offsetsResponse builds a response in which each topic appears once.
+type offsetsResponse struct {
 	*kmsg.ListOffsetsResponse
 	at map[string]int // in Topics
 }
 
-func (a *offsetsAnswer) add(topic string, p kmsg.ListOffsetsResponseTopicPartition) {
+func (a *offsetsResponse) add(topic string, p kmsg.ListOffsetsResponseTopicPartition) {
 	i, ok := a.at[topic]
 	if !ok {
 		i = len(a.Topics)

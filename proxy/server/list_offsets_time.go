@@ -21,9 +21,8 @@ type Found struct {
 	Partial             bool  // a part of the log before it was not read
 }
 
-// searchAgain replaces the broker's answer to a search by time, which names a deleted record or none.
-// Deleted records can hide the others from the broker's search. The broker has already judged the
-// client's rights.
+// searchAgain repeats a search by timestamp in which the broker found a deleted record or none: deleted records can
+// hide the others from its search. The broker has already checked the client's permissions.
 func (s *Server) searchAgain(r *client.Request, req *kmsg.ListOffsetsRequest, log keptLog, p *kmsg.ListOffsetsResponseTopicPartition) {
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
 	defer cancel()

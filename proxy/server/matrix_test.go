@@ -17,8 +17,8 @@ import (
 )
 
 // The authorization matrix is every served API, on every route, in every state of a login, with every
-// answer of the broker. A request has passed if it changed something, or if its answer is the one
-// that a client with all rights gets. TestAuthorizationMatrix in e2e/protocol compares with real Kafka.
+// response of the broker. A request has passed if it changed something, or if its response is the one
+// that a client with all permissions gets. TestAuthorizationMatrix in e2e/protocol compares with real Kafka.
 
 var wholeMatrix = flag.Bool("matrix", false, "try every state and error code on every route, not each on one")
 
@@ -62,7 +62,7 @@ func (r route) served(s loginState) bool {
 }
 
 // connect brings a new connection into a state. At the step "use" it sends the row's request, so
-// that the node remembers the client's rights.
+// that the node remembers the client's permissions.
 func (n *stubNode) connect(s loginState, row matrixRow) *matrixConn {
 	c := n.dial()
 	for _, step := range s.steps {
@@ -86,7 +86,7 @@ func (n *stubNode) once(s loginState, row matrixRow) outcome {
 	return n.try(c, row)
 }
 
-// control is what a row does for a client with all rights.
+// control is what a row does for a client with all permissions.
 type control struct {
 	matrixRow
 	granted   outcome
@@ -189,7 +189,7 @@ func TestMatrixOfErrorCodes(t *testing.T) {
 					conn = n.connect(loggedIn, c.matrixRow)
 				}
 				o := n.try(conn, c.matrixRow)
-				if conn.closed && conn.used { // it may have been closed after the last answer
+				if conn.closed && conn.used { // it may have been closed after the last response
 					conn.Close()
 					conn = n.connect(loggedIn, c.matrixRow)
 					o = n.try(conn, c.matrixRow)
@@ -213,7 +213,7 @@ func TestMatrixOfErrorCodes(t *testing.T) {
 
 func TestMatrixOfSilence(t *testing.T) {
 	t.Parallel()
-	short := Limits{RightsTimeout: 20 * time.Millisecond, UpstreamTimeout: 50 * time.Millisecond}
+	short := Limits{ProbeTimeout: 20 * time.Millisecond, UpstreamTimeout: 50 * time.Millisecond}
 	for limits, f := range map[Limits]fault{{}: {hangUp: true}, short: {silent: true}} {
 		onRoutes(t, limits, serving, func(n *stubNode, c control, mine func(int) bool) {
 			for i, question := range c.questions {

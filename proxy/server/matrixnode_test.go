@@ -189,7 +189,7 @@ func (n *stubNode) dial() *matrixConn {
 	return &matrixConn{Conn: nc}
 }
 
-// ask returns nil if the connection is closed in place of an answer.
+// ask returns nil if the connection is closed in place of a response.
 func (c *matrixConn) ask(t testing.TB, req kmsg.Request) kmsg.Response {
 	c.SetDeadline(time.Now().Add(patience))
 	_, _ = c.Write(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req)) // reading fails, too

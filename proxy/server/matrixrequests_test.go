@@ -19,15 +19,15 @@ const (
 	theCluster  = "kafka-cluster"
 )
 
-// matrixRow is a request of the authorization matrix. Its answer is the same each time.
+// matrixRow is a request of the authorization matrix. Its response is the same each time.
 type matrixRow struct {
 	req   kmsg.Request
 	needs []right // by Kafka's manual, "Operations and Resources on Protocols"; all of them
 
-	onlyChange     bool     // the answer is the same whether it has passed or not
+	onlyChange     bool     // the response is the same whether it has passed or not
 	onlyAnswer     bool     // it makes an entry in the log also if it is left with nothing to do
-	withoutCluster bool     // the client has no right on the cluster, so that others are asked for
-	onlyShows      kmsg.Key // a question that decides what is shown, and not what is done
+	withoutCluster bool     // the client has no permission on the cluster, so that others are asked for
+	onlyShows      kmsg.Key // a probe that decides what is shown, and not what is done
 }
 
 type right struct {
@@ -35,7 +35,7 @@ type right struct {
 	op   kmsg.ACLOperation
 }
 
-// needsNoRight are the APIs that Kafka answers to every client that has logged in.
+// needsNoRight are the APIs that Kafka serves to every client that has logged in.
 var needsNoRight = map[kmsg.Key]bool{kmsg.ApiVersions: true, kmsg.SASLHandshake: true, kmsg.SASLAuthenticate: true, kmsg.DescribeCluster: true}
 
 // matrixRows returns the requests of every served API but those of the login itself.
@@ -197,7 +197,7 @@ func adminRows() []matrixRow {
 }
 
 // afterTheCheck has, for each request that a node asks by, the errors that Kafka 3.9 to 4.3 can give
-// only to a client that has the right. It is read from Kafka's source, apart from package rights.
+// only to a client that has the permission. It is read from Kafka's source, apart from package rights.
 var afterTheCheck = func() map[kmsg.Key][]*kerr.Error {
 	coordinator := func(more ...*kerr.Error) []*kerr.Error {
 		return append(more, kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator)

@@ -15,14 +15,15 @@ import (
 
 // Metadata 0 to 13.
 //
-// The answer is made from the View. Deviations from Kafka: leader epochs are -1, because those
-// of different brokers are unrelated, or stay as they were adopted; a topic that waits for adoption, and
-// any unknown one until this node has heard from the catalog's leader, is LEADER_NOT_AVAILABLE, which
-// clients retry; a new topic is shown with its
-// leaders if they are there within autoCreateWait. The broker decides what the client may see.
-// While it does not say, topics are LEADER_NOT_AVAILABLE, and the client is sent to another
-// node, without an answer if it knows topics. A node that is out of touch answers what it knows,
-// and closes the connection.
+// The response is built from the View, and the broker's authorizer decides what the client may see. Deviations from
+// Kafka:
+//   - Leader epochs are -1, because those of different brokers are unrelated. An adopted partition keeps its epoch.
+//   - A topic that awaits adoption is LEADER_NOT_AVAILABLE, which clients retry. So is any unknown topic until this
+//     node has heard from the catalog's leader.
+//   - An auto-created topic is shown with its leaders if it has them within autoCreateWait.
+//   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
+//     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
+//   - A node that cannot reach the catalog's leader responds with what it knows, and closes the connection.
 func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if invalidNames(r.Version, req) {
 		return invalidMetadata(req), nil
@@ -35,15 +36,14 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	allowed := r.May().Topics(r.Context, asked.names)
 	silent := allowed.Unknown()
 	if silent != nil && (asked.all || r.c.knowsTopics || !upstream.IsFault(silent)) {
-		// A client keeps the leaders of topics that it knows if it gets no answer, and asks
-		// another node. LEADER_NOT_AVAILABLE would make it forget them, and a list without a
-		// topic would say that it does not exist. A client that knows nothing yet must get an
-		// answer: some take silence for a broker that is none.
-		return nil, r.Unanswered(silent)
+		// Without a response a client keeps the leaders that it knows, and asks another node. LEADER_NOT_AVAILABLE
+		// would make it forget them, and omitting a topic would say that it does not exist. A client that knows nothing
+		// yet needs a response: some conclude from silence that this is no broker.
+		return nil, r.BrokerFailed(silent)
 	}
 	r.c.knowsTopics = r.c.knowsTopics || silent == nil && len(asked.names) > 0
 	created := map[string]error{}
-	mayCreate := r.Version < 4 || req.AllowAutoTopicCreation // version 3 has no way to refuse
+	mayCreate := r.Version < 4 || req.AllowAutoTopicCreation // up to version 3 a client cannot opt out
 	if !asked.all && !asked.byID && v.CatalogReady && r.c.srv.cfg.Topics.AutoCreate && mayCreate {
 		created = r.autoCreate(missingTopics(v, asked.names, allowed))
 		v = r.Cluster.View()
@@ -53,7 +53,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if req.IncludeClusterAuthorizedOperations {
 		var err error
 		if resp.AuthorizedOperations, err = r.May().ClusterOperations(r.Context); err != nil {
-			return nil, r.Unanswered(err)
+			return nil, r.BrokerFailed(err)
 		}
 	}
 	nodes := v.LiveNodes(r.Listener)
@@ -75,7 +75,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if silent != nil {
 		return resp, r.CloseAfterReply(silent)
 	}
-	return resp, r.SendAwayBy(v)
+	return resp, r.RedirectIfOutOfTouch(v)
 }
 
 func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
@@ -100,7 +100,7 @@ func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 	return resp
 }
 
-// metadataSize is about how many bytes an answer takes, so that a large one is not copied
+// metadataSize is about how many bytes a response takes, so that a large one is not copied
 // again and again while it grows.
 func metadataSize(resp *kmsg.MetadataResponse) int {
 	n := 1 << 10
@@ -161,7 +161,7 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 		if _, ok := nodes[p.Leader]; !ok {
 			mp.Leader, mp.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 		}
-		mp.Replicas, mp.ISR = p.Replicas, p.ISR // the View's, which nothing changes
+		mp.Replicas, mp.ISR = p.Replicas, p.ISR // shared with the View, which is immutable
 		for _, id := range p.Replicas {
 			if !slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.ID == id && n.Alive }) {
 				mp.OfflineReplicas = append(mp.OfflineReplicas, id)
@@ -191,7 +191,7 @@ type topicsAsked struct {
 	names   []string // each once
 	all     bool
 	byID    bool                         // the request has their ids; all names are of the View
-	unknown []kmsg.MetadataResponseTopic // answers about ids that no topic has
+	unknown []kmsg.MetadataResponseTopic // entries for ids that no topic has
 }
 
 func asksForAll(version int16, req *kmsg.MetadataRequest) bool {
@@ -239,8 +239,8 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 	return a
 }
 
-// unseen is the answer about a topic that the client may not describe, or of which the broker
-// does not say whether it may. It has only what the request had.
+// unseen is the entry for a topic that the client may not describe, or whose authorization probe failed. It only
+// repeats what the request had.
 func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
 	mt.AuthorizedOperations, mt.ErrorCode = rights.NoOperations, code
@@ -253,7 +253,7 @@ func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.Metada
 }
 
 // invalidNames reports whether a request of version 10 or 11 names a topic by its id. These
-// versions have ids in answers only.
+// versions have ids in responses only.
 func invalidNames(version int16, req *kmsg.MetadataRequest) bool {
 	return (version == 10 || version == 11) && slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool {
 		return t.Topic == nil || t.TopicID != proxy.NoTopicID

@@ -10,7 +10,7 @@ import (
 	"lockstep/proxy"
 )
 
-// BenchmarkMetadataAll makes the answer to who asks for a thousand topics of ten
+// BenchmarkMetadataAll makes the response to who asks for a thousand topics of ten
 // partitions.
 func BenchmarkMetadataAll(b *testing.B) {
 	v := &proxy.View{Topics: map[string]*proxy.Topic{}, Nodes: []proxy.Node{{ID: 1, Alive: true}, {ID: 2, Alive: true}, {ID: 3, Alive: true}}}

@@ -156,7 +156,7 @@ func TestAutoCreate(t *testing.T) {
 }
 
 // TestAutoCreateIsBounded: many names lead to few creations, each once, and a slow catalog does
-// not delay the answer.
+// not delay the response.
 func TestAutoCreateIsBounded(t *testing.T) { simulate(t, autoCreateIsBounded) }
 
 func autoCreateIsBounded(t *testing.T, on network) {

@@ -15,10 +15,9 @@ import (
 	"lockstep/proxy/client"
 )
 
-// metrics counts clients' requests and the answers. Labels are the APIs and versions that are
-// served, and Kafka's names of errors, so their number is bounded. The connection's writer
-// counts an answer once it is written. After the first of its kind that takes no lock and
-// allocates nothing.
+// metrics counts clients' requests and the responses. Labels are the APIs and versions that are served, and Kafka's names
+// of errors, so their number is bounded. The connection's writer counts a response once it is written. After the first
+// response of a kind, counting takes no lock and allocates nothing.
 type metrics struct {
 	requests  *prometheus.CounterVec
 	in, out   *prometheus.CounterVec
@@ -29,24 +28,23 @@ type metrics struct {
 	notAllowed *prometheus.CounterVec
 
 	mu   sync.Mutex // taken to add to seen
-	seen atomic.Pointer[map[kindOfAnswer]*answered]
+	seen atomic.Pointer[map[responseKind]*responseCounters]
 }
 
-// kindOfAnswer distinguishes answers.
-type kindOfAnswer struct {
+// responseKind is the key by which responses are counted.
+type responseKind struct {
 	key, version int16
 	code         int16
-	closed       bool // the connection was closed in place of an answer
+	closed       bool // the connection was closed in place of a response
 }
 
-// answered are the counters of one kind.
-type answered struct {
+// responseCounters are the counters of one responseKind.
+type responseCounters struct {
 	requests, in, out prometheus.Counter
 	seconds           prometheus.Observer
 }
 
-// closedInPlace stands where an error's name would, for a request that has no
-// answer because its connection was closed.
+// closedInPlace is the error label of a request whose connection was closed in place of a response.
 const closedInPlace = "closed"
 
 func newMetrics() *metrics {
@@ -66,13 +64,13 @@ func newMetrics() *metrics {
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
 	}
 	m.notAllowed = counter("connections_not_allowed_total", "Connections that were closed because the client's address is not in allowed_clients.", "listener")
-	m.seen.Store(&map[kindOfAnswer]*answered{})
+	m.seen.Store(&map[responseKind]*responseCounters{})
 	return m
 }
 
-// answer counts one request. Any goroutine.
-func (m *metrics) answer(s *slot) {
-	k := kindOfAnswer{s.key, s.version, s.code, s.closeErr != nil}
+// count counts one request and its response. Any goroutine may call it.
+func (m *metrics) count(s *slot) {
+	k := responseKind{s.key, s.version, s.code, s.closeErr != nil}
 	a := (*m.seen.Load())[k]
 	if a == nil {
 		a = m.addKind(k)
@@ -83,7 +81,7 @@ func (m *metrics) answer(s *slot) {
 	a.seconds.Observe(time.Since(s.since).Seconds())
 }
 
-func (m *metrics) addKind(k kindOfAnswer) *answered {
+func (m *metrics) addKind(k responseKind) *responseCounters {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	api, version, name := kmsg.NameForKey(k.key), strconv.Itoa(int(k.version)), errorName(k.code)
@@ -95,9 +93,9 @@ func (m *metrics) addKind(k kindOfAnswer) *answered {
 	} else if !known.Accepts(k.version) {
 		version = "other"
 	}
-	a := &answered{requests: m.requests.WithLabelValues(api, version, name),
+	a := &responseCounters{requests: m.requests.WithLabelValues(api, version, name),
 		in: m.in.WithLabelValues(api), out: m.out.WithLabelValues(api), seconds: m.seconds.WithLabelValues(api)}
-	// What a client makes up must not fill the map.
+	// Versions that a client makes up must not fill the map.
 	if version != "other" {
 		next := maps.Clone(*m.seen.Load())
 		next[k] = a
@@ -113,7 +111,7 @@ func errorName(code int16) string {
 	return kerr.TypedErrorForCode(code).Message // UNKNOWN_SERVER_ERROR for a code without a name
 }
 
-// Collect and Describe of a Server: its connections, and what they asked.
+// A Server is a Prometheus collector of its connections and their requests.
 
 var descConnections = prometheus.NewDesc("lockstep_client_connections", "Connections of clients.", []string{"listener"}, nil)
 
@@ -150,7 +148,7 @@ func (m *metrics) all() []prometheus.Collector {
 	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled, m.outdated, m.notAllowed}
 }
 
-// firstError returns the first error code in an answer, 0 if there is none.
+// firstError returns the first error code in a response, 0 if there is none.
 func firstError(resp kmsg.Response) int16 {
 	switch r := resp.(type) {
 	case *kmsg.ProduceResponse: // the API that is called most

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
@@ -36,7 +37,7 @@ func (f *fixture) scrape() map[string]float64 {
 	return out
 }
 
-// TestRequestsAreCounted: every request is counted once, with the first error of its answer,
+// TestRequestsAreCounted: every request is counted once, with the first error of its response,
 // whether the node or the broker gave it.
 func TestRequestsAreCounted(t *testing.T) {
 	t.Parallel()
@@ -45,7 +46,7 @@ func TestRequestsAreCounted(t *testing.T) {
 	c := f.dial()
 	expect := func(what string, want map[string]float64) {
 		t.Helper()
-		c.alive() // the writer counts an answer before it turns to the next one
+		c.alive() // the writer counts a response before it turns to the next one
 		got := f.scrape()
 		for key, n := range want {
 			if got[key] != n {
@@ -99,17 +100,17 @@ func (f *fixture) eventuallyCounts(key string, want float64) {
 	}
 }
 
-// TestCountingAllocatesNothing for an answer of a kind that was seen before.
+// TestCountingAllocatesNothing for a response of a kind that was seen before.
 func TestCountingAllocatesNothing(t *testing.T) {
 	m := newMetrics()
 	s := &slot{key: int16(kmsg.Produce), version: 9}
-	m.answer(s)
-	if n := testing.AllocsPerRun(100, func() { m.answer(s) }); n > 0 {
+	m.count(s)
+	if n := testing.AllocsPerRun(100, func() { m.count(s) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 	// Made-up versions do not fill the map.
 	for v := range int16(1000) {
-		m.answer(&slot{key: int16(kmsg.Produce), version: v, code: 7})
+		m.count(&slot{key: int16(kmsg.Produce), version: v, code: kerr.RequestTimedOut.Code})
 	}
 	if n := len(*m.seen.Load()); n > 40 {
 		t.Errorf("%d kinds are kept", n)
@@ -120,6 +121,6 @@ func BenchmarkCount(b *testing.B) {
 	m := newMetrics()
 	s := &slot{key: int16(kmsg.Produce), version: 9}
 	for b.Loop() {
-		m.answer(s)
+		m.count(s)
 	}
 }

@@ -20,9 +20,9 @@ type notices struct {
 	log hclog.Logger
 	now func() time.Time
 
-	mu   sync.Mutex
-	seen map[noticeKey]*noticeState
-	told map[noticeKey]bool // by once
+	mu     sync.Mutex
+	seen   map[noticeKey]*noticeState
+	logged map[noticeKey]bool // what once has logged
 }
 
 type noticeKey struct{ host, reason string }
@@ -33,7 +33,7 @@ type noticeState struct {
 }
 
 func newNotices(log hclog.Logger) *notices {
-	return &notices{log: log, now: time.Now, seen: make(map[noticeKey]*noticeState), told: make(map[noticeKey]bool)}
+	return &notices{log: log, now: time.Now, seen: make(map[noticeKey]*noticeState), logged: make(map[noticeKey]bool)}
 }
 
 // warn logs event for the host, unless the same reason was logged for it within noticeEvery. The
@@ -66,13 +66,13 @@ func (n *notices) warn(host, reason, event string, args ...any) {
 func (n *notices) once(host, subject, event string, args ...any) {
 	key := noticeKey{host, subject}
 	n.mu.Lock()
-	told, full := n.told[key], len(n.told) >= maxNotices
+	logged, full := n.logged[key], len(n.logged) >= maxNotices
 	if !full {
-		n.told[key] = true
+		n.logged[key] = true
 	}
 	n.mu.Unlock()
 	switch {
-	case told:
+	case logged:
 	case full:
 		n.warn("", event, event, args...)
 	default:

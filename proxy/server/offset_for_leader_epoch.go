@@ -15,11 +15,10 @@ import (
 
 // OffsetForLeaderEpoch 2 to 4.
 //
-// A client asks where the log of an epoch ended, to see whether its position was truncated.
-// Committed records are never truncated, so the answer is the epoch of the request and the log
-// end offset. A majority confirms that this node leads: a consumer that is told of an older end
-// goes back there, and reads records twice. Deviation from Kafka: current leader epochs are not
-// checked; replica ids are refused.
+// A client asks where the log of an epoch ended, to see whether its position was truncated. Committed records are never
+// truncated, so the response has the epoch of the request and the log end offset. A majority confirms that this node
+// leads: a consumer that is told of an older end goes back there, and reads records twice. Deviation from Kafka:
+// current leader epochs are not checked; replica ids are refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)

@@ -17,7 +17,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// The node answers for proxy.OffsetsTopic itself. The broker has another topic of that name.
+// The node serves proxy.OffsetsTopic itself. The broker's own topic of that name is unrelated.
 
 // maxOffsetsWait bounds a poll. The connection's reader waits with it, and does not notice if the client goes.
 const maxOffsetsWait = 5 * time.Second
@@ -45,7 +45,7 @@ func offsetsLog(r *client.Request, op rights.Operations, partition int32) (proxy
 }
 
 // readOffsets gives the topic's partition its records. It waits for some only if no other partition is asked for.
-func (f *fetching) readOffsets() {
+func (f *fetchState) readOffsets() {
 	i := slices.IndexFunc(f.parts, func(p fetchPart) bool { return p.name == proxy.OffsetsTopic && p.partition == 0 })
 	if i < 0 {
 		return
@@ -67,8 +67,8 @@ func (f *fetching) readOffsets() {
 	}
 }
 
-// pauseIfEmpty keeps a client from spinning whose broker was not asked to wait.
-func (f *fetching) pauseIfEmpty(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+// pauseIfEmpty delays an empty response if the broker was asked not to wait, so that the client does not spin.
+func (f *fetchState) pauseIfEmpty(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
@@ -80,8 +80,8 @@ func (f *fetching) pauseIfEmpty(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	return resp
 }
 
-// listOwnOffsets answers for the topic, and takes it out of the request.
-func listOwnOffsets(r *client.Request, req *kmsg.ListOffsetsRequest, resp *offsetsAnswer) {
+// listOwnOffsets serves ListOffsets for the topic, and removes it from the request.
+func listOwnOffsets(r *client.Request, req *kmsg.ListOffsetsRequest, resp *offsetsResponse) {
 	var asked []kmsg.ListOffsetsRequestTopicPartition
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
 		if t.Topic == proxy.OffsetsTopic {

@@ -12,19 +12,19 @@ import (
 // Kafka serves one request of a connection at a time, and clients count on that. A node serves
 // several at once, so a request waits for the earlier ones on which it depends.
 
-// earlier are a connection's requests that may be unanswered, by what they change.
+// earlier are a connection's requests that may still be in flight, by what they change.
 type earlier struct {
-	offsets      unanswered // committed offsets
-	transactions unanswered // a transaction, at its coordinator
-	batches      unanswered // a partition, in a transaction
+	offsets      pendingRequests // committed offsets
+	transactions pendingRequests // a transaction, at its coordinator
+	batches      pendingRequests // a partition, in a transaction
 }
 
-// unanswered are the doneCh of slots.
-type unanswered []<-chan struct{}
+// pendingRequests holds the doneCh of each request's slot.
+type pendingRequests []<-chan struct{}
 
-func (u *unanswered) add(s *slot) { *u = append(slices.DeleteFunc(*u, watch.Closed), s.doneCh) }
+func (u *pendingRequests) add(s *slot) { *u = append(slices.DeleteFunc(*u, watch.Closed), s.doneCh) }
 
-// keepOrder waits for what must precede a request. Produce does that by itself (judgeTransaction).
+// keepOrder waits for the requests that must precede this one. Produce does that itself (checkTransaction).
 func (c *conn) keepOrder(s *slot) (err error) {
 	e := &c.earlier
 	switch kmsg.Key(s.key) {
@@ -47,9 +47,9 @@ func (c *conn) keepOrder(s *slot) (err error) {
 	return err
 }
 
-// await returns when the requests are answered. It fails if the connection has ended by then: one
-// of the answers may have ended it.
-func (c *conn) await(lists ...unanswered) error {
+// await returns when the requests have their responses. It fails if the connection has ended by then, which one of
+// those responses may have caused.
+func (c *conn) await(lists ...pendingRequests) error {
 	for _, list := range lists {
 		for _, done := range list {
 			select {

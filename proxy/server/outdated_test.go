@@ -49,7 +49,7 @@ func TestMadeUpClientIDsFillNothing(t *testing.T) {
 	for i := range 2 * maxNotices {
 		n.once("host", fmt.Sprint(i), "event")
 	}
-	if lines := len(log.lines("event")); len(n.told) != maxNotices || lines <= maxNotices || lines > maxNotices+10 {
-		t.Errorf("%d are remembered, %d logged", len(n.told), lines)
+	if lines := len(log.lines("event")); len(n.logged) != maxNotices || lines <= maxNotices || lines > maxNotices+10 {
+		t.Errorf("%d are remembered, %d logged", len(n.logged), lines)
 	}
 }

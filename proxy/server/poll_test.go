@@ -33,7 +33,7 @@ func TestPollEndsWithLeadership(t *testing.T) {
 	}
 	f.waitUpstream(1) // the poll of the kept partition alone goes on
 	c.alive()
-	f.fill("orders", 1, "c") // and is answered by data
+	f.fill("orders", 1, "c") // and ends when data comes
 	receive[*kmsg.FetchResponse](other, other.corr, otherReq)
 	// The connection dials the broker again for the next poll.
 	resp := do[*kmsg.FetchResponse](c, 12, fetchOf(longPoll, fetchPart{name: "orders", partition: 1, offset: 2}))
@@ -60,7 +60,7 @@ func TestPollSeesAViewThatChangedBeforeIt(t *testing.T) {
 	}
 }
 
-// TestAnswerInDoubtIsNotPassedOn: when the broker answers, this node is not sure that it still
+// TestAnswerInDoubtIsNotPassedOn: when the broker responds, this node is not sure that it still
 // leads. No new View announces that after a suspension.
 func TestAnswerInDoubtIsNotPassedOn(t *testing.T) {
 	f := newFixture(t, nil)
@@ -86,7 +86,7 @@ func TestAnswerInDoubtIsNotPassedOn(t *testing.T) {
 }
 
 // TestPollEndsWithItsConnection: a client that breaks the protocol after a poll gets the poll's
-// answer at once. Then the connection ends.
+// response at once. Then the connection ends.
 func TestPollEndsWithItsConnection(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
@@ -145,7 +145,7 @@ func TestPollEndsWithTheServer(t *testing.T) {
 	}
 }
 
-// TestPollEndsWithTheBroker: requests that need no broker are still answered.
+// TestPollEndsWithTheBroker: requests that need no broker are still served.
 func TestPollEndsWithTheBroker(t *testing.T) {
 	f := newFixture(t, noAuthorizer)
 	f.createTopic("orders", 1, nil)
@@ -198,7 +198,7 @@ func TestClientThatLeavesEndsItsPoll(t *testing.T) {
 	eventually(t, "the connection to end", func() bool { return len(f.srv.snapshot()) == 0 })
 }
 
-// If the broker would wait for each partition in turn, a long poll is answered soon, but an idle
+// If the broker would wait for each partition in turn, a long poll ends soon, but an idle
 // consumer does not spin.
 func TestNodeWaitsInTheBrokersPlace(t *testing.T) {
 	f := newFixture(t, func(c *Config) {

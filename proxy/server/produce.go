@@ -17,37 +17,37 @@ import (
 
 // Produce 3 to 13.
 //
-// Every batch is checked for all that a broker might refuse or rewrite, written again if
-// the topic's settings require it (produce_batch.go), and given to the Producer in the
-// order of the connection, so that pipelined requests commit together. The answer follows
-// when every partition has its outcome, which the Producer reports at the latest at the
-// deadline. Deviations from Kafka: acks 1 waits for the commit, as acks -1 does;
-// no current-leader hint is sent. Batches of a transaction: produce_transaction.go.
+// The node checks each batch for everything that a broker might refuse or rewrite, because a committed batch cannot be
+// taken back. It rewrites the batch if the topic's configs require it (produce_batch.go), and hands it to the Producer,
+// which replicates it through Raft. Batches keep the connection's order, and pipelined requests commit together. The
+// response is sent when every partition has its result, at the latest at the deadline. Deviations from Kafka: acks=1
+// waits for the commit, like acks=all; no current-leader hint is sent. For transactional batches see
+// produce_transaction.go.
 
 const (
 	// maxProduceWait bounds timeout_ms, which a client may set to 24 days.
 	maxProduceWait = 5 * time.Minute
-	// defaultProduceWait bounds a batch whose timeout_ms means nothing: with acks 0, and with
-	// acks 1 and no time at all. Kafka reads the field only with acks -1.
+	// defaultProduceWait applies where timeout_ms means nothing: with acks=0, and with acks=1 and a timeout of 0. Kafka
+	// reads the field only with acks=all.
 	defaultProduceWait = 30 * time.Second
 )
 
-// producing is one Produce request.
-type producing struct {
+// produceState is one Produce request while it is served.
+type produceState struct {
 	r        *request
 	acks     int16
 	deadline time.Time
-	resp     *kmsg.ProduceResponse // each entry is written by the goroutine that has its outcome
-	open     atomic.Int32          // partitions without an outcome, and one until all are checked
-	named    int                   // bad records in the answer
+	resp     *kmsg.ProduceResponse // each entry is written by the goroutine that gets its result
+	open     atomic.Int32          // partitions without a result, plus one until all are checked
+	named    int                   // record errors listed in the response so far
 
-	transaction *string           // its transactional id, if it has a transaction's batch
-	refused     *proxy.KafkaError // the error of every partition; see judgeTransaction
+	transaction *string           // the transactional id, if the request has a transactional batch
+	refused     *proxy.KafkaError // an error for all partitions; see checkTransaction
 
-	// Of the batch that is being checked.
+	// For the batch that is being checked.
 	limits  kafkawire.Limits
-	reserve func(int64) error // hold
-	mem     int64             // of checkMemory
+	reserve func(int64) error // p.hold, bound once per request
+	mem     int64             // bytes reserved in checkMemory
 }
 
 func handleProduce(r *request) error {
@@ -60,17 +60,17 @@ func handleProduce(r *request) error {
 	if req.Acks == 0 || req.Acks == 1 && wait == 0 {
 		wait = defaultProduceWait
 	}
-	// If the connection ends while batches are checked, its writer releases the request.
+	// Keep the request's memory: if the connection ends during the checks, the writer releases its reference.
 	r.slot.request.Retain()
 	defer r.slot.request.Release()
 	keepLast(req)
 	unknown := r.nameTopics(req)
-	p := &producing{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
+	p := &produceState{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
 	p.reserve, p.resp.Topics = p.hold, append(p.resp.Topics, unknown...)
 	p.open.Store(1)
 	p.resp.ThrottleMillis = r.throttle()
 
-	if err := p.judgeTransaction(req); err != nil {
+	if err := p.checkTransaction(req); err != nil {
 		return err
 	}
 	v := r.viewToProduce(req)
@@ -85,16 +85,16 @@ func handleProduce(r *request) error {
 				p.noteDenial(topic, part.Records, out)
 				continue
 			}
-			p.tellDenials(topic.At(part.Partition))
-			// One batch is proposed before the next is checked, so that it holds no memory
-			// while the next waits for some.
+			p.replicateDenials(topic.At(part.Partition))
+			// Propose each batch before checking the next, so that its memory is freed even while the next waits for
+			// some.
 			batch, refused := p.check(topic, part.Partition, part.Records)
 			if refused != nil {
 				if kafkawire.IsMessageSet(part.Records) {
 					r.noteOutdated()
 				}
 				p.refuseBatch(out, t.Topic, refused)
-				p.noteRefusal(topic, part.Records, r.c.habits.java, out)
+				p.noteRefusal(topic, part.Records, r.c.clientState.java, out)
 				continue
 			}
 			if p.open.Load() == 1 {
@@ -103,11 +103,11 @@ func handleProduce(r *request) error {
 			p.propose(topic, batch, out)
 		}
 	}
-	p.answered()
+	p.partitionDone()
 	return nil
 }
 
-// topicsOf is client.TopicNames for the API that is called most.
+// topicsOf is client.TopicNames without reflection, for speed.
 func topicsOf(req *kmsg.ProduceRequest) []string {
 	names := make([]string, len(req.Topics))
 	for i := range names {
@@ -116,7 +116,7 @@ func topicsOf(req *kmsg.ProduceRequest) []string {
 	return names
 }
 
-// produceSize is about the size of an answer without errors.
+// produceSize estimates the size of a response without errors.
 func produceSize(resp *kmsg.ProduceResponse) int {
 	size := 32
 	for i := range resp.Topics {
@@ -125,8 +125,8 @@ func produceSize(resp *kmsg.ProduceResponse) int {
 	return size
 }
 
-// produceOutline makes the answer's entries, in the request's order, each saying that the
-// outcome is unknown. It is client.Outline for the API that is called most.
+// produceOutline makes a response with an entry for each partition, in the request's order, preset to REQUEST_TIMED_OUT
+// (outcome unknown). It is client.Outline without reflection, for speed.
 func produceOutline(req *kmsg.ProduceRequest) *kmsg.ProduceResponse {
 	resp := kmsg.NewPtrProduceResponse()
 	for _, t := range req.Topics {
@@ -148,9 +148,9 @@ func setProduceError(out *kmsg.ProduceResponseTopicPartition, code int16, messag
 	}
 }
 
-// rejection says why a partition takes no batch now, or returns nil; code is the error that the
-// client may be told of the partition.
-func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Decision, code int16) *proxy.KafkaError {
+// rejection returns why a partition takes no batch now, or nil. code is the partition's error according to the View; an
+// authorization error takes precedence.
+func (p *produceState) rejection(topic *proxy.Topic, partition int32, may rights.Decision, code int16) *proxy.KafkaError {
 	switch {
 	case p.refused != nil:
 		return p.refused
@@ -162,7 +162,7 @@ func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.De
 		return &proxy.KafkaError{Code: code}
 	case !p.r.Settings.DefaultsKnown():
 		return proxy.Errorf(kerr.NotLeaderForPartition, "the broker has not reported its default topic configs yet")
-	case topic.Partitions[partition].Full && p.r.Version < 4: // as Kafka does: these clients do not know the next code
+	case topic.Partitions[partition].Full && p.r.Version < 4: // as in Kafka: these clients do not know KAFKA_STORAGE_ERROR
 		return &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code}
 	case topic.Partitions[partition].Full:
 		return proxy.Errorf(kerr.KafkaStorageError, "the brokers' disks have reached disk.reserve; lockstep status names the largest topics")
@@ -172,8 +172,8 @@ func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.De
 	return nil
 }
 
-// refuseBatch answers what is wrong with a batch, and logs it.
-func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic string, refused *kafkawire.Rejection) {
+// refuseBatch puts the error of an invalid batch into the response, and logs it.
+func (p *produceState) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic string, refused *kafkawire.Rejection) {
 	setProduceError(out, refused.Code, refused.Reason)
 	for _, bad := range refused.Records {
 		if p.named++; p.named > kafkawire.MaxBadRecords && len(out.ErrorRecords) > 0 {
@@ -188,12 +188,11 @@ func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic s
 		"topic", topic, "partition", out.Partition, "code", refused.Code, "reason", refused.Reason)
 }
 
-// propose gives a batch to the Producer, which holds the request's bytes until it has the
-// outcome.
-func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.ProduceResponseTopicPartition) {
+// propose hands a batch to the Producer. The request's memory stays reserved until the result is in.
+func (p *produceState) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.ProduceResponseTopicPartition) {
 	p.open.Add(1)
 	p.r.slot.request.Retain()
-	java := p.r.c.habits.java
+	java := p.r.c.clientState.java
 	done := func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
 		defer releaseChecked(b.mem)
@@ -202,10 +201,10 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 			out.LogStartOffset = res.LogStartOffset
 			if res.Code == 0 {
 				out.BaseOffset, out.LogAppendTime = res.BaseOffset, b.appendTime
-			} else if res.Code == kerr.MessageTooLarge.Code { // for a Raft entry
+			} else if res.Code == kerr.MessageTooLarge.Code { // too large for a Raft entry
 				p.noteRefusal(topic, b.Batch, java, out)
 			}
-			p.answered()
+			p.partitionDone()
 		})
 	}
 	if b.Batch.IsTransactional() {
@@ -215,10 +214,9 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, done)
 }
 
-// answered notes an outcome. After the last one the client gets its answer. With acks 0 it
-// gets none, and an error closes the connection, as in Kafka
-// (KafkaApis.handleProduceRequest).
-func (p *producing) answered() {
+// partitionDone counts one result, and sends the response after the last. With acks=0 there is none, and an error
+// closes the connection, as in Kafka (KafkaApis.handleProduceRequest).
+func (p *produceState) partitionDone() {
 	if p.open.Add(-1) > 0 {
 		return
 	}

@@ -11,10 +11,9 @@ import (
 	"lockstep/proxy/memory"
 )
 
-// checkMemory bounds what checks of batches take beside the requests' own bytes: large
-// windows to decompress in, and batches that are written again, until they are committed.
-// It is the process's, as the memory is. A check takes all that it needs at once, so checks
-// do not wait for each other for ever.
+// checkMemory bounds the memory that batch checks need beyond the requests' own bytes: large decompression windows, and
+// rewritten batches until they are committed. The whole process shares it. A check reserves all that it needs at once,
+// so checks cannot deadlock.
 var checkMemory = memory.NewBudget(checkMemoryBytes)
 
 const checkMemoryBytes = 128 << 20
@@ -26,16 +25,16 @@ func releaseChecked(mem int64) {
 	}
 }
 
-// checkedBatch is a batch that passed.
+// checkedBatch is a batch that passed the checks.
 type checkedBatch struct {
 	kafkawire.Part
-	mem        int64 // of checkMemory, until the batch is committed
-	appendTime int64 // that the leader gave the records, -1 if none
+	mem        int64 // bytes reserved in checkMemory until the batch is committed
+	appendTime int64 // the LogAppendTime that the leader set, -1 if none
 }
 
-// check returns a batch as it is to be appended.
-func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (checkedBatch, *kafkawire.Rejection) {
-	defer func() { // also after a panic; a batch that passed has taken it
+// check validates a batch, and returns it as it is to be appended.
+func (p *produceState) check(topic *proxy.Topic, partition int32, records []byte) (checkedBatch, *kafkawire.Rejection) {
+	defer func() { // also after a panic; a batch that passed has taken over p.mem
 		releaseChecked(p.mem)
 		p.mem = 0
 	}()
@@ -57,15 +56,15 @@ func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (
 	return b, nil
 }
 
-// hold is kafkawire.Limits.Reserve.
-func (p *producing) hold(n int64) error {
+// hold implements kafkawire.Limits.Reserve: it sets this check's reservation to n bytes.
+func (p *produceState) hold(n int64) error {
 	if n <= p.mem {
 		checkMemory.Release(p.mem - n)
 		p.mem = n
 		return nil
 	}
 	if p.mem > 0 {
-		return nil // it is all of checkMemory, and less than what was asked for
+		return nil // n exceeds checkMemory, all of which is reserved already
 	}
 	mem, err := checkMemory.Acquire(p.r.Context, n)
 	if err != nil {
@@ -80,8 +79,7 @@ type partitionKey struct {
 	partition int32
 }
 
-// keepLast leaves the last batch for each partition in a request, and the topics that have
-// one, as Kafka does.
+// keepLast drops all but the last batch of a repeated partition, and topics without partitions, as Kafka does.
 func keepLast(req *kmsg.ProduceRequest) {
 	if len(req.Topics) == 1 && plainlyDistinct(req.Topics[0].Partitions) {
 		return
@@ -112,7 +110,7 @@ func keepLast(req *kmsg.ProduceRequest) {
 	req.Topics = topics
 }
 
-// plainlyDistinct reports whether there are partitions, and a quick look shows that none is named twice.
+// plainlyDistinct is a quick test that parts is not empty and repeats no partition. False proves nothing.
 func plainlyDistinct(parts []kmsg.ProduceRequestTopicPartition) bool {
 	var seen [16]uint64
 	for i := range parts {

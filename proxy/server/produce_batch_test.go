@@ -127,7 +127,7 @@ func TestStoredForm(t *testing.T) {
 }
 
 // TestTimestampTypeAfterASwitch: after a topic begins to use the leader's time, each batch is
-// shown with its own type, also in a large answer.
+// shown with its own type, also in a large response.
 func TestTimestampTypeAfterASwitch(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("switched", 1, nil)
@@ -180,7 +180,7 @@ func TestMemoryOfChecks(t *testing.T) {
 // afterwards.
 func TestPanicHoldsNoMemory(t *testing.T) {
 	before := checkMemory.InUse()
-	p := &producing{r: &request{c: &conn{}, Request: client.Request{Conn: &client.Conn{Context: t.Context()}}}}
+	p := &produceState{r: &request{c: &conn{}, Request: client.Request{Conn: &client.Conn{Context: t.Context()}}}}
 	if err := p.hold(1 << 20); err != nil {
 		t.Fatal(err)
 	}

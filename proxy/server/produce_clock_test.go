@@ -14,7 +14,7 @@ func (c *fakeCluster) NowMs() int64 {
 	return cmp.Or(c.peers.nowMs, time.Now().UnixMilli())
 }
 
-// A node whose clock is behind must not stamp records as old: they would expire at once.
+// A node whose clock is behind must not give records old timestamps: they would expire at once.
 func TestRecordsGetTheClustersTime(t *testing.T) {
 	f := newFixture(t, nil)
 	c := f.dial()

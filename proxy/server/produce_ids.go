@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// nameTopics gives the topics of a Produce 13 their names. It takes those that do not exist out of the request,
-// and returns their answers.
+// nameTopics resolves the topic ids of a Produce 13 to names. It removes unknown topics from the request, and returns
+// their entries for the response.
 func (r *request) nameTopics(req *kmsg.ProduceRequest) []kmsg.ProduceResponseTopic {
 	if r.Version < 13 {
 		return nil
@@ -30,13 +30,13 @@ func (r *request) nameTopics(req *kmsg.ProduceRequest) []kmsg.ProduceResponseTop
 		return nil
 	}
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.Topic == "" })
-	answers := produceOutline(&unknown).Topics
-	for _, t := range answers {
+	entries := produceOutline(&unknown).Topics
+	for _, t := range entries {
 		for i := range t.Partitions {
 			t.Partitions[i].ErrorCode = code
 		}
 	}
-	return answers
+	return entries
 }
 
 // servesProduce is View.Serves for a producer.
@@ -45,7 +45,7 @@ func servesProduce(v *proxy.View, t *kmsg.ProduceRequestTopic, partition int32) 
 	switch {
 	case t.Topic == proxy.OffsetsTopic:
 		return nil, kerr.InvalidTopicException.Code
-	case topic != nil && t.TopicID != proxy.NoTopicID && t.TopicID != topic.KafkaID: // it was created again just now
+	case topic != nil && t.TopicID != proxy.NoTopicID && t.TopicID != topic.KafkaID: // it was just deleted and recreated
 		return nil, kerr.UnknownTopicID.Code
 	}
 	return topic, code

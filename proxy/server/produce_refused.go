@@ -11,9 +11,9 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// A new producer must begin with sequence 0, so that no batch overtakes one that will be sent again.
-// After a refusal that is not retriable, some clients go on with the next sequence. So the cluster
-// learns of such a refusal before the client does (fsm.RefusedBatch).
+// A new producer must begin with sequence 0, so that no batch overtakes one that will be retried. But after a
+// non-retriable error some clients go on with the next sequence. So such a rejection is replicated before the client
+// learns of it (fsm.RefusedBatch), and every later leader accepts the gap.
 
 // maxDenied bounds the partitions for which a connection remembers denied batches.
 const maxDenied = 1024
@@ -27,10 +27,9 @@ func refusedBatch(topic *proxy.Topic, partition int32, records []byte) (proxy.Re
 	return proxy.RefusedBatch{Partition: topic.At(partition), Producer: b.ProducerID(), Epoch: b.ProducerEpoch(), Sequence: b.BaseSequence(), Count: b.Count()}, true
 }
 
-// noteRefusal holds the answer back until the cluster knows of the error in out, if the client will
-// not send the records again. java says that the client is Java's: it splits a batch that is too
-// large, and sends the parts with the same sequences.
-func (p *producing) noteRefusal(topic *proxy.Topic, records []byte, java bool, out *kmsg.ProduceResponseTopicPartition) {
+// noteRefusal delays the response until the rejection in out is replicated, unless the client will send the records
+// again. Java's client (java) does so for a batch that is too large: it splits the batch, and keeps the sequences.
+func (p *produceState) noteRefusal(topic *proxy.Topic, records []byte, java bool, out *kmsg.ProduceResponseTopicPartition) {
 	b, idempotent := refusedBatch(topic, out.Partition, records)
 	splits := java && out.ErrorCode == kerr.MessageTooLarge.Code && b.Count > 1
 	if !idempotent || splits || kerr.IsRetriable(kerr.ErrorForCode(out.ErrorCode)) {
@@ -39,23 +38,23 @@ func (p *producing) noteRefusal(topic *proxy.Topic, records []byte, java bool, o
 	p.open.Add(1)
 	p.r.c.srv.producer.Refused(b, p.deadline, func(noted bool) {
 		p.r.Guard(p.r.API, func() {
-			if !noted { // the next leader refuses it again
+			if !noted { // the client retries, and the next leader rejects it again
 				out.ErrorRecords = nil
 				setProduceError(out, kerr.NotLeaderForPartition.Code, "the batch is not written; send it again")
 			}
-			p.answered()
+			p.partitionDone()
 		})
 	})
 }
 
-// noteDenial remembers first batches that the client may not write. Such a client must not cause
-// entries in the Raft log, so the cluster learns of them when the client has the permission.
-func (p *producing) noteDenial(topic *proxy.Topic, records []byte, out *kmsg.ProduceResponseTopicPartition) {
+// noteDenial remembers a producer's first batches if they fail authorization. An unauthorized client must not cause
+// Raft log entries, so the rejection is replicated only once the client has the permission.
+func (p *produceState) noteDenial(topic *proxy.Topic, records []byte, out *kmsg.ProduceResponseTopicPartition) {
 	b, idempotent := refusedBatch(topic, out.Partition, records)
 	if !idempotent || !rights.IsRefusal(out.ErrorCode) {
 		return
 	}
-	h := &p.r.c.habits
+	h := &p.r.c.clientState
 	switch all, known := h.denied[b.Partition]; {
 	case b.Sequence == 0 && (known || len(h.denied) < maxDenied):
 		if h.denied == nil {
@@ -68,10 +67,10 @@ func (p *producing) noteDenial(topic *proxy.Topic, records []byte, out *kmsg.Pro
 	}
 }
 
-// tellDenials passes on what noteDenial remembers of a partition, before the next batch.
-func (p *producing) tellDenials(partition proxy.TopicPartition) {
-	if b, known := p.r.c.habits.denied[partition]; known {
-		delete(p.r.c.habits.denied, partition)
+// replicateDenials replicates what noteDenial remembered for a partition, ahead of its next batch.
+func (p *produceState) replicateDenials(partition proxy.TopicPartition) {
+	if b, known := p.r.c.clientState.denied[partition]; known {
+		delete(p.r.c.clientState.denied, partition)
 		p.r.c.srv.producer.Refused(b, p.deadline, func(bool) {})
 	}
 }

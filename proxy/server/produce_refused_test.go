@@ -76,7 +76,7 @@ func TestRefusalsForGoodAreNoted(t *testing.T) {
 // Batches that a client may not write cost the cluster nothing until it may.
 func TestDenialsAreNotedWithThePermission(t *testing.T) {
 	noted := new(fakeProducer)
-	p := &producing{r: &request{c: &conn{srv: &Server{producer: noted}}}}
+	p := &produceState{r: &request{c: &conn{srv: &Server{producer: noted}}}}
 	topic := &proxy.Topic{ID: 3}
 	for _, c := range []struct {
 		sequence int32
@@ -87,8 +87,8 @@ func TestDenialsAreNotedWithThePermission(t *testing.T) {
 	if got := noted.takeRefused(); got != nil {
 		t.Errorf("without the permission: %+v", got)
 	}
-	p.tellDenials(topic.At(0))
-	p.tellDenials(topic.At(0))
+	p.replicateDenials(topic.At(0))
+	p.replicateDenials(topic.At(0))
 	if got := noted.takeRefused(); !slices.Equal(got, []proxy.RefusedBatch{{Partition: topic.At(0), Producer: 7, Count: 4}}) {
 		t.Errorf("with it: %+v", got)
 	}

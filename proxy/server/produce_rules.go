@@ -13,31 +13,30 @@ import (
 	"lockstep/proxy"
 )
 
-// topicRules is what a topic's settings require of batches. To read them takes longer than to
-// check a small batch, so a connection keeps those of the topic that it wrote to last.
+// topicRules is what a topic's configs require of batches. Parsing the configs takes longer than checking a small
+// batch, so a connection caches the rules of the topic that it last wrote to.
 type topicRules struct {
-	// What they were read from. Neither is ever modified.
+	// The cache key. Neither is ever modified.
 	topic    *proxy.Topic
 	defaults map[string]string
 
-	limits    kafkawire.Limits
-	stamps    bool // the leader gives records their timestamps
-	minInSync int
+	limits        kafkawire.Limits
+	logAppendTime bool // message.timestamp.type is LogAppendTime
+	minInSync     int
 }
 
 // rulesOf returns the rules of a topic. Only the connection's reader calls it.
 func (r *request) rulesOf(t *proxy.Topic) *topicRules {
-	kept := r.c.habits.rules
+	kept := r.c.clientState.rules
 	all, _ := r.Settings.Brokers.TopicDefaults()
 	if kept == nil || kept.topic != t || reflect.ValueOf(kept.defaults).Pointer() != reflect.ValueOf(all).Pointer() {
 		kept = readRules(r.Settings, t)
-		kept.defaults, r.c.habits.rules = all, kept
+		kept.defaults, r.c.clientState.rules = all, kept
 	}
 	return kept
 }
 
-// codecs are the values of compression.type beside producer, and the settings of their
-// levels.
+// codecs maps the values of compression.type, except "producer", to the codec and the config of its level.
 var codecs = map[string]struct {
 	codec int8
 	level string
@@ -66,7 +65,7 @@ func readRules(s *topicsettings.Effective, t *proxy.Topic) *topicRules {
 			lim.Compression.Level = int(s.Number(t, c.level))
 		}
 	}
-	return &topicRules{topic: t, limits: lim, stamps: s.LeaderStamps(t), minInSync: int(min(s.Number(t, kafkaconfig.MinInSyncReplicas), math.MaxInt32))}
+	return &topicRules{topic: t, limits: lim, logAppendTime: s.LeaderStamps(t), minInSync: int(min(s.Number(t, kafkaconfig.MinInSyncReplicas), math.MaxInt32))}
 }
 
 // limitsAt returns the limits for a batch of a partition.
@@ -78,15 +77,14 @@ func (r *topicRules) limitsAt(s *topicsettings.Effective, partition int32, nowMs
 		config, stillInEffect := r.topic.Before(partition)
 		lim.Compacted = stillInEffect && s.Compacts(&proxy.Topic{Config: config})
 	}
-	if r.stamps {
+	if r.logAppendTime {
 		lim.AppendTimeMs = nowMs
 	}
 	return lim
 }
 
-// tooFewInSync refuses a batch with acks -1 if fewer replicas are in sync than
-// min.insync.replicas, or than all replicas if those are fewer. It is checked before
-// anything is proposed.
+// tooFewInSync refuses a batch with acks=all if fewer replicas are in sync than min.insync.replicas, or than all
+// replicas if those are fewer. It is checked before anything is proposed.
 func (r *topicRules) tooFewInSync(partition int32) *proxy.KafkaError {
 	if inSync, all := r.topic.Partitions[partition].Copies(); inSync < min(r.minInSync, all) {
 		return proxy.Errorf(kerr.NotEnoughReplicas, "%d of %d replicas are in sync, min.insync.replicas is %d", inSync, all, r.minInSync)

@@ -109,7 +109,7 @@ func TestProduceWithATransactionsName(t *testing.T) {
 	}
 }
 
-// TestNoPartitionsOfATopic: as in Kafka such a topic is not in the answer.
+// TestNoPartitionsOfATopic: as in Kafka such a topic is not in the response.
 func TestNoPartitionsOfATopic(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, map[string]string{"cleanup.policy": "delete"})
@@ -128,7 +128,7 @@ func TestNoPartitionsOfATopic(t *testing.T) {
 	}
 }
 
-// TestProduceNamesAPartitionTwice: the last batch counts and is answered once, as
+// TestProduceNamesAPartitionTwice: the last batch counts and gets one entry, as
 // in Kafka.
 func TestProduceNamesAPartitionTwice(t *testing.T) {
 	f := newFixture(t, nil)
@@ -147,7 +147,7 @@ func TestProduceNamesAPartitionTwice(t *testing.T) {
 	}
 }
 
-// TestProduceTimesOut answers REQUEST_TIMED_OUT for partitions without an outcome at timeout_ms,
+// TestProduceTimesOut expects REQUEST_TIMED_OUT for partitions without an outcome at timeout_ms,
 // and keeps the outcome of the others.
 func TestProduceTimesOut(t *testing.T) {
 	f := newFixture(t, nil)
@@ -181,8 +181,8 @@ func TestProduceTimesOut(t *testing.T) {
 	c.alive()
 }
 
-// TestProduceWithoutAcks gets no answer if it succeeds. If it fails, the connection closes after
-// the earlier answers.
+// TestProduceWithoutAcks gets no response if it succeeds. If it fails, the connection closes after
+// the earlier responses.
 func TestProduceWithoutAcks(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
@@ -190,7 +190,7 @@ func TestProduceWithoutAcks(t *testing.T) {
 	quiet := produceTo("orders", 0, batchOf("a"))
 	quiet.Acks = 0
 	c.send(quiet)
-	c.alive() // the next answer on the wire is this one's
+	c.alive() // the next response on the wire is this one's
 	if end, err := listOffset(f.upstream, "orders", 0, -1); err != nil || end != 1 {
 		t.Errorf("end %d, %v", end, err)
 	}

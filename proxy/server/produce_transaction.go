@@ -10,10 +10,10 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// judgeTransaction looks for batches of a transaction. As in Kafka, their headers decide: a request
-// with one needs WRITE on its transactional id, or all of it fails. In a request without one the
-// id means nothing. An error closes the connection.
-func (p *producing) judgeTransaction(req *kmsg.ProduceRequest) error {
+// checkTransaction authorizes the request if it has a transactional batch. As in Kafka the batch headers decide: such a
+// request needs WRITE on its transactional id, or all of it fails. Without such a batch the id is ignored. An error
+// closes the connection.
+func (p *produceState) checkTransaction(req *kmsg.ProduceRequest) error {
 	found, several := transactionalProducers(req)
 	if !found {
 		return nil
@@ -39,8 +39,8 @@ func (p *producing) judgeTransaction(req *kmsg.ProduceRequest) error {
 	return nil
 }
 
-// refuseAll fails every partition of a request that no client library sends, and logs it.
-func (p *producing) refuseAll(why *proxy.KafkaError) {
+// refuseAll fails all partitions, and logs it. No client library sends such a request.
+func (p *produceState) refuseAll(why *proxy.KafkaError) {
 	p.refused = why
 	p.r.Warn(p.r.Host, why.Message, "refused a record batch", "remote", p.r.Remote, "code", why.Code, "reason", why.Message)
 }
@@ -64,8 +64,8 @@ func transactionalProducers(req *kmsg.ProduceRequest) (found, several bool) {
 	return found, false
 }
 
-// produceCode returns an append's code for a version of Produce. From version 11 on a client is told
-// that it may abort the transaction and go on (KIP-890).
+// produceCode adapts an append's error code to the Produce version. From version 11 on, INVALID_TXN_STATE becomes
+// TRANSACTION_ABORTABLE (KIP-890).
 func produceCode(version, code int16) int16 {
 	if code == kerr.InvalidTxnState.Code && version >= 11 {
 		return kerr.TransactionAbortable.Code

@@ -104,7 +104,7 @@ func TestRefusedBatchesOfATransaction(t *testing.T) {
 	}
 }
 
-// A connection remembers the right to its transactional id, however long that is.
+// A connection remembers the permission to its transactional id, however long that is.
 func TestTransactionalProduceAsksTheBrokerOnce(t *testing.T) {
 	f := transactionFixture(t, nil)
 	id := strings.Repeat("long", 1000)

@@ -29,7 +29,7 @@ func (f *fixture) openAt(offset int64) {
 	f.transactions.behave(func() { f.transactions.stable = map[proxy.TopicPartition]int64{p: offset} })
 }
 
-// brokerShows makes the broker answer read_committed with what the result holds, for each partition.
+// brokerShows makes the broker respond to read_committed with what the result holds, for each partition.
 func (f *fixture) brokerShows(p kmsg.FetchResponseTopicPartition) *atomic.Pointer[kmsg.FetchResponseTopicPartition] {
 	shown := new(atomic.Pointer[kmsg.FetchResponseTopicPartition])
 	shown.Store(&p)
@@ -52,7 +52,7 @@ func partitionWith(stable, end int64, records []byte) kmsg.FetchResponseTopicPar
 	return p
 }
 
-// Where the node answers without the broker, an open transaction ends what read_committed may read.
+// Where the node responds without the broker, an open transaction ends what read_committed may read.
 func TestNodeTellsTheStableOffset(t *testing.T) {
 	f := newRacks(t, nil)
 	f.openAt(1)
@@ -87,7 +87,7 @@ func TestLinearizableReadsAtTheStableOffset(t *testing.T) {
 	}
 }
 
-// Markers and aborted transactions reach the client on every path of an answer, of a leader and of a follower.
+// Markers and aborted transactions reach the client on every path of a response, of a leader and of a follower.
 func TestAbortedTransactionsReachTheClient(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
@@ -146,7 +146,7 @@ func TestStableOffsetIsNotBelowTheLogStart(t *testing.T) {
 	f.cluster.behave(func() { f.cluster.reads.starts = map[proxy.TopicPartition]int64{{Topic: 1}: 4} })
 	f.brokerShows(partitionWith(2, 9, []byte{}))
 	f.answer(kmsg.ListOffsets, func(req kmsg.Request) kmsg.Response {
-		resp := client.AnswerCode(req, 0).(*kmsg.ListOffsetsResponse)
+		resp := client.CodeResponse(req, 0).(*kmsg.ListOffsetsResponse)
 		resp.Topics[0].Partitions[0].Offset = map[int8]int64{0: 9, 1: 2}[req.(*kmsg.ListOffsetsRequest).IsolationLevel]
 		return resp
 	})

@@ -20,16 +20,15 @@ import (
 var (
 	// errClientGone is the cause when the client closed or reset the connection.
 	errClientGone = errors.New("client closed the connection")
-	// errClientIdle is the cause when nothing was asked for IdleTimeout.
+	// errClientIdle is the cause when no request came for IdleTimeout.
 	errClientIdle = errors.New("client was idle")
-	// errClientWrite is the cause when an answer could not be written.
+	// errClientWrite is the cause when a response could not be written.
 	errClientWrite = errors.New("client does not read its responses")
 	// errPanic is the cause when a request made the node panic.
 	errPanic = errors.New("panic while serving a request")
 )
 
-// readLoop takes requests until the connection takes no more. It returns the cause, never
-// nil.
+// readLoop reads and dispatches requests until the connection ends. It returns the cause, never nil.
 func (c *conn) readLoop() error {
 	for {
 		if err := c.awaitRequest(); err != nil {
@@ -55,7 +54,7 @@ func (c *conn) readLoop() error {
 	}
 }
 
-// newSlot gives a request of size bytes its place in the order of answers.
+// newSlot gives a request of size bytes its place in the order of responses.
 func (c *conn) newSlot(key, version int16, size int, mem *memory.Hold) (*slot, error) {
 	s := &slot{doneCh: make(chan struct{}), request: mem, since: time.Now(), asked: size, key: key, version: version}
 	c.inFlight.Add(1)
@@ -68,7 +67,7 @@ func (c *conn) newSlot(key, version int16, size int, mem *memory.Hold) (*slot, e
 	}
 }
 
-// endOf returns the first cause: an error after the end only follows from it.
+// endOf prefers the cause for which the connection was stopped: a later error only follows from it.
 func (c *conn) endOf(err error) error {
 	if cause := context.Cause(c.Context); cause != nil {
 		return cause
@@ -77,7 +76,7 @@ func (c *conn) endOf(err error) error {
 }
 
 // awaitRequest waits for the first byte of a request. A client that waits for its own
-// answers, such as a long poll, is not idle.
+// responses, such as a long poll, is not idle.
 func (c *conn) awaitRequest() error {
 	if c.br.Buffered() > 0 { // it came with the last one
 		return context.Cause(c.Context)
@@ -131,7 +130,7 @@ func frameViolation(err error) error {
 }
 
 // dispatch starts the work of one request. An error closes the connection after the
-// earlier answers.
+// earlier responses.
 func (c *conn) dispatch(frame []byte, s *slot) error {
 	h, body, err := kafkawire.ParseRequestHeader(frame)
 	switch {
@@ -151,7 +150,7 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	r := c.newRequest(h, api.Name, frame, body, s)
 	if err != nil || !api.Accepts(h.Version) {
 		// Kafka 4 closes the connection (SocketServer.parseRequestHeader), except for
-		// ApiVersions, whose answer tells the client the versions.
+		// ApiVersions, whose response tells the client the versions.
 		if h.Key == int16(kmsg.ApiVersions) {
 			return r.unsupportedAPIVersions()
 		}
@@ -172,7 +171,7 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	return failed
 }
 
-// explain logs the end of a connection at the level it deserves.
+// explain logs why a connection ended: as a warning if the client misbehaved.
 func (c *conn) explain(err error) {
 	const event = "closed client connection"
 	var v *client.Violation

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// maxOtherRequest is the largest request that is not a Produce. Decoded lists of names
-	// take many times their bytes, and no client has so many.
+	// maxOtherRequest is the largest request other than Produce. Decoded lists of names take many times their bytes,
+	// and no client has so many.
 	maxOtherRequest = 16 << 20
 
 	// sizeAndKey is how many bytes are looked at before a request gets memory.
@@ -33,7 +33,7 @@ const (
 )
 
 var (
-	// errNotProduce is returned for a large request of an API that has none.
+	// errNotProduce is returned for a request above maxOtherRequest that is not a Produce.
 	errNotProduce = errors.New("only Produce may be so large")
 	// errNotAuthenticated is returned for a large request of a client that has not authenticated.
 	errNotAuthenticated = errors.New("the client has not authenticated")
@@ -85,11 +85,11 @@ func (c *conn) awaitBody(size int32) error {
 	return nil
 }
 
-// progress is how a request comes in. It may take any time as long as bytes come.
+// progress tracks the arrival of one request, which may take any time as long as bytes keep coming.
 type progress struct {
 	c     *conn
 	since time.Time
-	bytes int // that came since
+	bytes int // received since then
 }
 
 // restart sets the deadline for the next bytes. conn.stop may have set one to end the
@@ -105,8 +105,8 @@ func (p *progress) enough() bool {
 	return p.bytes >= leastProgress || p.bytes > 0 && !p.c.srv.requests.Contended()
 }
 
-// nextSize returns the next size of a request's buffer, which have bytes have filled. The last
-// step is the largest, because the smaller buffer is not counted while it is copied.
+// nextSize returns the next size of a request's buffer, which is full at have bytes. The last step is the largest,
+// because the smaller buffer is not counted while it is copied.
 func nextSize(have, size int) int {
 	next := size
 	for next > max(firstStep, growthFactor*have) {

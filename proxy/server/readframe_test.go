@@ -192,7 +192,7 @@ func TestRequestBufferGrows(t *testing.T) {
 }
 
 // TestLargeAnswerToASlowReader reads the metadata of many topics slowly. Another client is
-// answered in the meantime.
+// served in the meantime.
 func TestLargeAnswerToASlowReader(t *testing.T) {
 	t.Parallel()
 	const timeout, topics = 3 * time.Second, 10_000

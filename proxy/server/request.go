@@ -13,7 +13,7 @@ import (
 	"lockstep/proxy/transactionapi"
 )
 
-// request is a client's request with its place in the order of answers.
+// request is a client's request with its place in the order of responses.
 type request struct {
 	client.Request
 	c     *conn
@@ -54,7 +54,7 @@ func (s *Server) newHandlers() map[int16]handler {
 	return handlers
 }
 
-// handle is client.Handle for what needs the connection.
+// handle is client.Handle for handlers that need this package's request.
 func handle[T kmsg.Request](serve func(*request, T) (kmsg.Response, error)) handler {
 	return func(r *request) error {
 		return r.Serve(client.Handle(func(_ *client.Request, req T) (kmsg.Response, error) { return serve(r, req) }))
@@ -64,11 +64,11 @@ func handle[T kmsg.Request](serve func(*request, T) (kmsg.Response, error)) hand
 func (c *conn) newRequest(h kafkawire.RequestHeader, api string, frame, body []byte, s *slot) *request {
 	r := &request{c: c, frame: frame, slot: s}
 	r.Request = client.Request{Conn: &c.Conn, RequestHeader: h, API: api, Body: body,
-		Authorizes: c.srv.cfg.BrokerAuthorizes(), Java: c.habits.java, Finish: r.finish}
+		Authorizes: c.srv.cfg.BrokerAuthorizes(), Java: c.clientState.java, Finish: r.finish}
 	return r
 }
 
-// finish gives the client an answer of the node's own.
+// finish encodes and sends a response that the node has built.
 func (r *request) finish(resp kmsg.Response, mem *memory.Hold) {
 	size := 0
 	switch m := resp.(type) {
@@ -81,10 +81,10 @@ func (r *request) finish(resp kmsg.Response, mem *memory.Hold) {
 	r.slot.finish(firstError(resp), frame[4:], mem, nil)
 }
 
-// relay gives the client the broker's answer as it is; code is its first error. Its buffer
-// is used again once it is written.
+// relay sends the broker's response without decoding it; code is its first error. The buffer is reused once it is
+// written.
 func (r *request) relay(code int16, resp []byte, mem *memory.Hold) {
-	_ = kafkawire.SetCorrelationID(resp, r.CorrelationID) // the answer was matched by its id, so it has one
+	_ = kafkawire.SetCorrelationID(resp, r.CorrelationID) // the response was matched by its id, so it has one
 	mem.Recycle(resp)
 	r.slot.finish(code, resp, mem, nil)
 }

@@ -13,7 +13,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// TestDeniedFirst: a client without the right to a topic does not learn whether it exists, which
+// TestDeniedFirst: a client without the permission to a topic does not learn whether it exists, which
 // node leads it, or what is wrong with the request.
 func TestDeniedFirst(t *testing.T) {
 	f := newFixture(t, nil)
@@ -61,7 +61,7 @@ func TestDeniedFirst(t *testing.T) {
 }
 
 // TestDeleteTopicsOfMissingTopics: a client that may describe a topic learns that it does not
-// exist, also without the right to delete it (ControllerApis.deleteTopics).
+// exist, also without the permission to delete it (ControllerApis.deleteTopics).
 func TestDeleteTopicsOfMissingTopics(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("here", 1, nil)
@@ -90,7 +90,7 @@ func TestCreatedTopicIsNotDescribed(t *testing.T) {
 	}
 }
 
-// TestSettingsOfOthersAreJudged: a client without the right is told so, also about resources that
+// TestSettingsOfOthersAreJudged: a client without the permission is told so, also about resources that
 // no client can alter here.
 func TestSettingsOfOthersAreJudged(t *testing.T) {
 	for _, may := range []bool{false, true} {

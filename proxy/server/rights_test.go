@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// answer makes the fixture's broker answer an API; fn returns nil for what the
-// broker shall answer by itself.
+// answer makes the fixture's broker serve an API; fn returns nil for what the
+// broker shall serve by itself.
 func (f *fixture) answer(key kmsg.Key, fn func(kmsg.Request) kmsg.Response) {
 	f.broker.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		f.broker.KeepControl()
@@ -21,7 +21,7 @@ func (f *fixture) answer(key kmsg.Key, fn func(kmsg.Request) kmsg.Response) {
 	})
 }
 
-// ofCluster makes the broker give the client these rights on the cluster.
+// ofCluster makes the broker give the client these permissions on the cluster.
 func (f *fixture) ofCluster(ops int32) {
 	f.answer(kmsg.Metadata, func(req kmsg.Request) kmsg.Response {
 		if !req.(*kmsg.MetadataRequest).IncludeClusterAuthorizedOperations {
@@ -38,7 +38,7 @@ func (f *fixture) ofCluster(ops int32) {
 func TestFindCoordinatorNeedsDescribe(t *testing.T) {
 	f := newFixture(t, nil)
 	f.answer(kmsg.DescribeGroups, func(req kmsg.Request) kmsg.Response {
-		resp := client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code).(*kmsg.DescribeGroupsResponse) // the broker's own is of no account
+		resp := client.CodeResponse(req, kerr.CoordinatorNotAvailable.Code).(*kmsg.DescribeGroupsResponse) // the broker's own is of no account
 		for i := range resp.Groups {
 			if resp.Groups[i].Group == "hidden" {
 				resp.Groups[i].ErrorCode = kerr.GroupAuthorizationFailed.Code
@@ -120,7 +120,7 @@ func TestInitProducerIDNeedsARight(t *testing.T) {
 	}
 	nameless := func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") }
 	f.answer(kmsg.EndTxn, func(req kmsg.Request) kmsg.Response {
-		return client.AnswerCode(req, kerr.TransactionalIDAuthorizationFailed.Code)
+		return client.CodeResponse(req, kerr.TransactionalIDAuthorizationFailed.Code)
 	})
 	if got := ask(c, 4, nameless); got.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code {
 		t.Errorf("an empty name of who may not: %+v", got)

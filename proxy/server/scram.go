@@ -20,9 +20,9 @@ var (
 	errUserOutdated = fmt.Errorf("%w: the broker did not take the last change of this SCRAM user", upstream.ErrLost)
 )
 
-// mayJudge returns the error that closes the connection if a token begins the login of a user of whom
-// the broker may have an earlier credential. The other users' logins go on.
-func (r *request) mayJudge(token []byte) error {
+// checkSCRAMUser returns an error, which closes the connection, if a token begins the login of a user whose credential
+// on the broker may be stale. Other users can still log in.
+func (r *request) checkSCRAMUser(token []byte) error {
 	mechanism, isSCRAM := scramMechanisms[r.c.session.mechanism]
 	ask := r.c.srv.cfg.OutdatedUsers
 	if !isSCRAM || ask == nil || bytes.HasPrefix(token, []byte("c=")) { // the final message names nobody
@@ -30,13 +30,13 @@ func (r *request) mayJudge(token []byte) error {
 	}
 	outdated, known := ask(r.Context)
 	if !known {
-		return r.Unanswered(errUsersUnknown)
+		return r.BrokerFailed(errUsersUnknown)
 	}
 	if len(outdated) == 0 {
 		return nil
 	}
 	if m := scramFirst.FindSubmatch(token); m == nil || outdated[kafkawire.User{Name: scramName.Replace(string(m[1])), Mechanism: mechanism}] {
-		return r.Unanswered(errUserOutdated)
+		return r.BrokerFailed(errUserOutdated)
 	}
 	return nil
 }

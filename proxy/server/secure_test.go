@@ -258,7 +258,7 @@ func TestSessionThatEnded(t *testing.T) {
 	})
 }
 
-// served sends a request and reports whether an answer came: if none did, the
+// served sends a request and reports whether a response came: if none did, the
 // connection was closed.
 func served(c *rawClient, req kmsg.Request) bool {
 	c.t.Helper()

@@ -1,5 +1,5 @@
-// Package server is the client side of a node: the Kafka listeners, the connections, and the
-// APIs to write, read and find topics. Packages groupapi, transactionapi and adminapi serve the others.
+// Package server has a node's Kafka listeners and client connections, and serves Produce, Fetch, Metadata and their
+// like. Packages groupapi, shareapi, transactionapi and adminapi serve the other APIs.
 package server
 
 import (
@@ -36,7 +36,7 @@ type Server struct {
 	metrics  *metrics
 
 	requests  *memory.Requests  // request bytes of all connections
-	responses *memory.Responses // bytes of the broker's answers on their way to clients
+	responses *memory.Responses // bytes of the broker's responses on their way to clients
 	auto      *autoCreator
 	quotas    *quota.Meter
 
@@ -46,7 +46,7 @@ type Server struct {
 	groups   *groupapi.API
 	handlers map[int16]handler // by the key of the API
 
-	openListener atomic.Bool // the broker has answered a client that had not authenticated
+	openListener atomic.Bool // the broker has served an unauthenticated client
 
 	stopCtx context.Context // done when the server is to end
 	stop    context.CancelCauseFunc
@@ -161,7 +161,7 @@ func (s *Server) accept(ln net.Listener, l Listener) {
 func (s *Server) admit(nc net.Conn, l Listener) {
 	if l.Admits != nil && !l.Admits(nc.RemoteAddr()) {
 		s.metrics.notAllowed.WithLabelValues(l.Name).Inc()
-		// One line for a listener, not for each host: strangers may have any number of addresses.
+		// One line for a listener, not for each host: rejected clients may have any number of addresses.
 		s.notices.warn("", "not allowed at "+l.Name, "refused a client: its address is not in allowed_clients", "listener", l.Name,
 			"remote", nc.RemoteAddr().String())
 		nc.Close()
@@ -189,7 +189,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	})
 }
 
-// recheckCalls ends calls to the brokers that a new View makes pointless.
+// recheckCalls aborts long polls at the broker whose partitions have lost their leader here.
 func (s *Server) recheckCalls() {
 	for {
 		_, changed := s.cluster.Changed()
@@ -217,9 +217,9 @@ func (s *Server) clients() (all []*client.Conn) {
 	return all
 }
 
-// Shutdown ends the server: it takes no new connection and no new request, ends long polls at
-// once, and answers what is being committed. Connections that are still busy when ctx ends are
-// closed, and ctx's error is returned. All goroutines of the server have ended then.
+// Shutdown ends the server: it takes no new connection and no new request, ends long polls at once, and waits for
+// commits in flight. Connections that are still busy when ctx ends are closed, and ctx's error is returned. All
+// goroutines of the server have ended then.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.stop(ErrServerClosed)
@@ -248,7 +248,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Close is Shutdown without waiting for answers.
+// Close is Shutdown without waiting for responses.
 func (s *Server) Close() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -270,13 +270,13 @@ func (s *Server) autoCreate(ctx context.Context, name string) error {
 		s.notices.warn("", "auto-create", "auto-creating a topic failed", "topic", name, "error", err)
 		return err
 	}
-	if made := s.cluster.View().Topics[name]; made != nil { // it may be a broker's empty topic
+	if made := s.cluster.View().Topics[name]; made != nil { // it may have been adopted from a broker, empty
 		spec.Partitions = int32(len(made.Partitions))
 	}
 	s.cfg.Logger.Info("auto-created topic", "topic", name, "partitions", spec.Partitions)
 	return nil
 }
 
-// RedirectMembers gives members of consumer groups the time to hear that another node coordinates.
-// Call it between handing leadership over and Shutdown.
+// RedirectMembers gives members of consumer groups time to learn of the new coordinator. Call it between the leadership
+// transfer and Shutdown.
 func (s *Server) RedirectMembers(ctx context.Context) { s.groups.RedirectMembers(ctx) }

@@ -15,14 +15,13 @@ import (
 	"lockstep/proxy/upstream"
 )
 
-// session is the state of a client's authentication, which the broker judges. The
-// connection's reader owns it.
+// session is the state of a client's authentication, which the broker verifies. The connection's reader owns it.
 type session struct {
 	login     login
 	certified bool      // the broker is shown a certificate in the client's name
 	mechanism string    // of SASL, as the broker accepted it last; "" if it has not
 	end       time.Time // when the client must have authenticated again; zero: never
-	admitted  int       // the connection to the broker on which it answered this client; 0: none
+	admitted  int       // the number of the broker connection on which this client was served; 0: none
 }
 
 // login is how far a client is with SASL.
@@ -32,21 +31,20 @@ const (
 	loginDue      login = iota // it must begin an exchange
 	loginOptional              // it has begun none, and its listener requires none
 	loginUnderWay              // an exchange has begun, the first or a later one
-	loginDone                  // by all that the node can see of the exchange
+	loginDone                  // as far as the node can tell
 )
 
 // pending reports whether the client must authenticate before anything else.
 func (s *session) pending() bool { return s.login == loginDue || s.login == loginUnderWay }
 
-// anonymous reports whether the broker knows the client by nothing.
+// anonymous reports whether the client has neither a login nor a certificate.
 func (s *session) anonymous() bool { return s.mechanism == "" && !s.certified }
 
-// maxSession is the longest session that differs from one without an end.
+// maxSession is the longest session lifetime. A longer one counts as unlimited.
 const maxSession = 10 * 365 * 24 * time.Hour
 
-// handshake notes the broker's answer to SaslHandshake. With ILLEGAL_SASL_STATE a broker that has no
-// SASL, or lets nobody authenticate twice, goes on as before. After any other error the client is
-// nobody.
+// handshake notes the broker's response to SaslHandshake. With ILLEGAL_SASL_STATE a broker that has no SASL, or lets
+// nobody authenticate twice, goes on as before. After any other error the client is unauthenticated.
 func (c *conn) handshake(mechanism string, code int16) {
 	c.Broker.MarkAuthenticated()
 	if code == kerr.IllegalSaslState.Code {
@@ -57,11 +55,11 @@ func (c *conn) handshake(mechanism string, code int16) {
 	if code != 0 {
 		s.login = loginDue
 	}
-	c.Rights.Forget()
+	c.Permissions.Forget()
 }
 
-// step notes the broker's answer to SaslAuthenticate. An earlier end stays until the broker names
-// another: mechanisms of several steps name it only in the last.
+// step notes the broker's response to SaslAuthenticate. The session's old expiry stays until the broker sends a new one,
+// which comes only with a mechanism's last step.
 func (s *session) step(resp *kmsg.SASLAuthenticateResponse) {
 	switch {
 	case s.login != loginUnderWay: // the broker has refused it, and goes on as before
@@ -75,16 +73,16 @@ func (s *session) step(resp *kmsg.SASLAuthenticateResponse) {
 	}
 }
 
-// exchangeOver reports whether an answer without an error may be the last. Only SCRAM's last has the
+// exchangeOver reports whether a response without an error may be the last. Only SCRAM's last has the
 // server's signature (RFC 5802, section 5.1). Those of GSSAPI and OAUTHBEARER are empty: a refused
 // token gets a challenge first (RFC 7628, section 3.2.2). Of other mechanisms any may be the last,
 // and checkAdmitted asks the broker.
-func exchangeOver(answer []byte, mechanism string) bool {
+func exchangeOver(challenge []byte, mechanism string) bool {
 	switch {
 	case strings.HasPrefix(mechanism, "SCRAM-"):
-		return bytes.HasPrefix(answer, []byte("v="))
+		return bytes.HasPrefix(challenge, []byte("v="))
 	case mechanism == "GSSAPI", mechanism == "OAUTHBEARER":
-		return len(answer) == 0
+		return len(challenge) == 0
 	}
 	return true
 }
@@ -93,9 +91,9 @@ func isSASL(key int16) bool {
 	return key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)
 }
 
-// allows reports whether a request may come now (SaslServerAuthenticator). After the end of
-// the session only a new authentication may (KIP-368, SocketServer): the broker would
-// close its connection, but does not see the requests that the node answers itself.
+// allows reports whether a request may come now (SaslServerAuthenticator). After the end of the session only a new
+// authentication may (KIP-368, SocketServer): the broker would close its connection, but does not see the requests that
+// the node serves itself.
 func (s *session) allows(api kafkawire.API) error {
 	switch {
 	case isSASL(api.Key):
@@ -122,7 +120,7 @@ func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, e
 	}
 	resp, err := client.Ask[*kmsg.SASLHandshakeResponse](&r.Request, req)
 	if err != nil {
-		return nil, r.Unanswered(err)
+		return nil, r.BrokerFailed(err)
 	}
 	r.c.handshake(req.Mechanism, resp.ErrorCode)
 	return resp, nil
@@ -130,27 +128,27 @@ func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, e
 
 var errUsersUnknown = fmt.Errorf("%w: the node does not know that its broker has the cluster's SCRAM users", upstream.ErrLost)
 
-// mayLogIn returns the error that closes the connection while the broker may lack users, or have
-// deleted ones. Clients take a refused login as final, and try another node after a closed connection.
+// mayLogIn returns an error, which closes the connection, while the broker may lack users or still have deleted ones.
+// Clients treat a failed login as final, but try another node after a closed connection.
 func (r *request) mayLogIn(mechanism string) error {
 	if err := r.May().Ready(r.Context); err != nil {
-		return r.Unanswered(err)
+		return r.BrokerFailed(err)
 	}
 	if ask := r.c.srv.cfg.OutdatedUsers; ask != nil && strings.HasPrefix(mechanism, "SCRAM-") {
 		if _, known := ask(r.Context); !known {
-			return r.Unanswered(errUsersUnknown)
+			return r.BrokerFailed(errUsersUnknown)
 		}
 	}
 	return nil
 }
 
-// saslAuthenticate asks the broker in version 1 even if the client asks in version 0: its
-// session ends, though it is not told when.
+// saslAuthenticate always uses version 1 with the broker, to learn the session's lifetime. A version 0 client's session
+// expires too, though it is not told when.
 func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Response, error) {
 	if err := r.mayLogIn(r.c.session.mechanism); err != nil {
 		return nil, err
 	}
-	if err := r.mayJudge(req.SASLAuthBytes); err != nil {
+	if err := r.checkSCRAMUser(req.SASLAuthBytes); err != nil {
 		return nil, err
 	}
 	if r.Version == 0 {
@@ -158,16 +156,15 @@ func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Respo
 	}
 	resp, err := client.Ask[*kmsg.SASLAuthenticateResponse](&r.Request, req)
 	if err != nil {
-		return nil, r.Unanswered(err)
+		return nil, r.BrokerFailed(err)
 	}
 	r.c.session.step(resp)
 	return resp, nil
 }
 
-// checkAdmitted asks the broker whether it answers this client at all: its listener may require
-// a login or a certificate. It asks before the first request, after each login, and when the
-// connection to the broker is another one. If the broker does not answer, the client's
-// connection is closed.
+// checkAdmitted probes whether the broker serves this client at all: its listener may require a login or a certificate.
+// It does so before the first request, after each login, and after reconnecting to the broker. If the broker does not
+// respond, the client's connection is closed.
 func (r *request) checkAdmitted() error {
 	s, srv := &r.c.session, r.c.srv
 	anonymous := s.anonymous()

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// hangs makes the fixture's broker leave Metadata unanswered while it is true. It
+// hangs makes the fixture's broker leave Metadata without a response while it is true. It
 // comes before judge.
 func (f *fixture) hangs() *atomic.Bool {
 	hung := new(atomic.Bool)
@@ -47,13 +47,13 @@ func TestQuestionBehindAPollThatLostItsLeader(t *testing.T) {
 }
 
 // TestQuestionIsGivenUpThoughProducesWait: Produces in flight wait for a majority, not for the
-// broker, so the broker must answer at once what the client may do.
+// broker, so the broker must say at once what the client may do.
 func TestQuestionIsGivenUpThoughProducesWait(t *testing.T) {
 	simulate(t, questionIsGivenUpThoughProducesWait)
 }
 
 func questionIsGivenUpThoughProducesWait(t *testing.T, on network) {
-	f := newFixtureOn(t, on, func(c *Config) { c.Limits.RightsTimeout, c.Limits.UpstreamTimeout = 50*time.Millisecond, time.Hour })
+	f := newFixtureOn(t, on, func(c *Config) { c.Limits.ProbeTimeout, c.Limits.UpstreamTimeout = 50*time.Millisecond, time.Hour })
 	f.createTopic("orders", 1, nil)
 	f.createTopic("payments", 1, nil)
 	hung := f.hangs()
@@ -87,13 +87,13 @@ func questionIsGivenUpThoughProducesWait(t *testing.T, on network) {
 }
 
 // TestMetadataForClientsThatKnowTopics: while the broker does not say what they may see, they get
-// no answer. An answer would make them forget the leaders.
+// no response. A response would make them forget the leaders.
 func TestMetadataForClientsThatKnowTopics(t *testing.T) {
 	simulate(t, metadataForClientsThatKnowTopics)
 }
 
 func metadataForClientsThatKnowTopics(t *testing.T, on network) {
-	f := newFixtureOn(t, on, func(c *Config) { c.Limits.RightsTimeout = 50 * time.Millisecond })
+	f := newFixtureOn(t, on, func(c *Config) { c.Limits.ProbeTimeout = 50 * time.Millisecond })
 	f.createTopic("orders", 1, nil)
 	hung := f.hangs()
 	f.judge(map[string]int32{"orders": rights.Describe})
@@ -150,7 +150,7 @@ func TestMetadataAfterTheServerEndsACall(t *testing.T) {
 	}
 }
 
-// TestAllTopicsOrNoAnswer: a list without a topic whose rights the broker does not tell would say
+// TestAllTopicsOrNoAnswer: a list without a topic whose permissions the broker does not tell would say
 // that it does not exist. A client that names the topic is asked to retry.
 func TestAllTopicsOrNoAnswer(t *testing.T) {
 	f := newFixture(t, nil)

@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy/upstream"
 )
 
-// slot is a request's place in the order of answers.
+// slot is a request's place in the order of responses.
 type slot struct {
 	doneCh   chan struct{} // closed by finish
 	finished atomic.Bool
@@ -21,20 +21,20 @@ type slot struct {
 	rest     *upstream.Stream      // what follows resp, nil if nothing does
 	pass     func(io.Writer) error // writes rest
 	size     int                   // of the frame, with rest
-	mem      *memory.Hold          // of the broker's answer
-	closeErr error                 // close the connection in place of an answer
+	mem      *memory.Hold          // of the broker's response
+	closeErr error                 // close the connection in place of a response
 	released chan struct{}         // closed by release; nil unless resp is large
 
 	request *memory.Hold // of the request; released by the writer
 
-	// What metrics count. Set by the reader, but for code, which is set with resp.
+	// For metrics. The reader sets them, except code, which is set with resp.
 	since        time.Time
 	asked        int // bytes of the request
 	key, version int16
-	code         int16 // the first error in the answer
+	code         int16 // the first error in the response
 }
 
-// finish gives the slot its outcome; code is the answer's first error. Only the first call counts.
+// finish gives the slot its outcome; code is the response's first error. Only the first call counts.
 func (s *slot) finish(code int16, resp []byte, mem *memory.Hold, closeErr error) {
 	if !s.finished.CompareAndSwap(false, true) {
 		mem.Release()
@@ -47,11 +47,11 @@ func (s *slot) finish(code int16, resp []byte, mem *memory.Hold, closeErr error)
 	close(s.doneCh)
 }
 
-// abandon closes the connection in place of an answer, after the earlier ones.
+// abandon closes the connection in place of a response, after the earlier ones.
 func (s *slot) abandon(err error) { s.finish(0, nil, nil, err) }
 
-// finishStream is finish for an answer of which only the start has come. It reports
-// false, and has done nothing, if the slot was finished before. The writer must wait for it.
+// finishStream is finish for a response of which only the start has arrived. It reports false, and does nothing, if the
+// slot is finished already. The writer must be waiting for this slot.
 func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, pass func(io.Writer) error) bool {
 	if !s.finished.CompareAndSwap(false, true) {
 		return false
@@ -63,7 +63,7 @@ func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, pass f
 
 // release gives back what the slot holds, now or when its work ends.
 func (s *slot) release() {
-	if s.finished.CompareAndSwap(false, true) { // the later finish releases its answer
+	if s.finished.CompareAndSwap(false, true) { // the later finish releases its response
 		s.request.Release()
 		return
 	}
@@ -76,11 +76,11 @@ func (s *slot) release() {
 	}
 }
 
-// largeResponse is the size from which a connection has only one response that no budget counts. A small request may
-// ask for all topics, or for all offsets of a group.
+// largeResponse is the size from which a connection may hold only one response outside the memory budgets. A small
+// request may ask for all topics, or for all offsets of a group.
 const largeResponse = 256 << 10
 
-// awaitWritten returns when a slot holds no such response.
+// awaitWritten waits until the slot's response is written, if it is such a large one.
 func (s *slot) awaitWritten(ctx context.Context) {
 	if watch.Closed(s.doneCh) && s.released != nil {
 		select {

@@ -17,7 +17,7 @@ import (
 	"lockstep/proxy"
 )
 
-// handBroker is a broker whose answers the test writes by hand.
+// handBroker is a broker whose responses the test writes by hand.
 type handBroker struct {
 	t     *testing.T
 	ln    net.Listener
@@ -82,7 +82,7 @@ func (b *handBroker) asked(nc net.Conn) uint32 {
 	return binary.BigEndian.Uint32(frame[4:])
 }
 
-// awaitWriter returns when the proxy's writer waits for an answer. One that comes earlier is
+// awaitWriter returns when the proxy's writer waits for a response. One that comes earlier is
 // read whole first.
 func (f *fixture) awaitWriter() {
 	f.t.Helper()
@@ -92,7 +92,7 @@ func (f *fixture) awaitWriter() {
 	})
 }
 
-// fetchAnswer is the frame of an answer with random records of one partition.
+// fetchAnswer is the frame of a response with random records of one partition.
 func fetchAnswer(version int16, corr uint32, records int) (frame []byte, resp *kmsg.FetchResponse) {
 	resp = kmsg.NewPtrFetchResponse()
 	resp.Version, resp.ThrottleMillis = version, 4
@@ -115,8 +115,8 @@ func oneFetch(version int16) *kmsg.FetchRequest {
 	return req
 }
 
-// TestFetchIsPassedOnWhileItComes: the client has the first half of an answer before the broker
-// has written the second, in every version. The whole is the broker's answer, except for what is
+// TestFetchIsPassedOnWhileItComes: the client has the first half of a response before the broker
+// has written the second, in every version. The whole is the broker's response, except for what is
 // patched.
 func TestFetchIsPassedOnWhileItComes(t *testing.T) {
 	f, b := newHandFixture(t)
@@ -149,7 +149,7 @@ func TestFetchIsPassedOnWhileItComes(t *testing.T) {
 		}
 		c.alive() // and so is the connection
 	}
-	// The next answer on the same two connections, small and with an error.
+	// The next response on the same two connections, small and with an error.
 	req := oneFetch(11)
 	corr := c.send(req)
 	_, small := fetchAnswer(11, b.asked(up), 10)
@@ -170,7 +170,7 @@ func TestFetchCutOffWhilePassedOn(t *testing.T) {
 	c.send(oneFetch(12))
 	up := b.next()
 	frame, _ := fetchAnswer(12, b.asked(up), 1<<20)
-	c.send(kmsg.NewPtrApiVersionsRequest()) // its answer must not be taken for records
+	c.send(kmsg.NewPtrApiVersionsRequest()) // its response must not be taken for records
 	if _, err := up.Write(frame[:300<<10]); err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +183,7 @@ func TestFetchCutOffWhilePassedOn(t *testing.T) {
 	eventually(t, "the connection to be forgotten", func() bool { return len(f.srv.snapshot()) == 1 })
 }
 
-// TestRequestWhilePassedOn: another request does not change the deadline of an answer that is
+// TestRequestWhilePassedOn: another request does not change the deadline of a response that is
 // being passed on.
 func TestRequestWhilePassedOn(t *testing.T) { simulate(t, requestWhilePassedOn) }
 
@@ -259,8 +259,8 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	eventually(t, "the log to say so", func() bool { return len(f.log.lines("client does not read its responses")) == 1 })
 }
 
-// TestFetchBehindAnUnfinishedRequest: an answer whose turn has not come is read first, because an
-// earlier request waits for a later answer on the same connection.
+// TestFetchBehindAnUnfinishedRequest: a response whose turn has not come is read first, because an
+// earlier request waits for a later response on the same connection.
 func TestFetchBehindAnUnfinishedRequest(t *testing.T) {
 	f, b := newHandFixture(t)
 	c := f.dial()
@@ -293,7 +293,7 @@ func TestFetchBehindAnUnfinishedRequest(t *testing.T) {
 	eventually(t, "nothing to be held", func() bool { return f.srv.responses.InUse() == 0 })
 }
 
-// TestStreamOfAnotherRequest: an answer with another correlation id is not passed on.
+// TestStreamOfAnotherRequest: a response with another correlation id is not passed on.
 func TestStreamOfAnotherRequest(t *testing.T) {
 	f, b := newHandFixture(t)
 	c := f.dial()
@@ -309,7 +309,7 @@ func TestStreamOfAnotherRequest(t *testing.T) {
 	}
 }
 
-// BenchmarkFetchThrough has a client read answers of 1 MiB through a proxy: all
+// BenchmarkFetchThrough has a client read responses of 1 MiB through a proxy: all
 // of one partition, passed on while they come; and the same where two are asked
 // for, which are read first. CPU is that of client, proxy and broker together.
 func BenchmarkFetchThrough(b *testing.B) {
@@ -349,7 +349,7 @@ func BenchmarkFetchThrough(b *testing.B) {
 	}
 }
 
-// benchFetch is a client's connection to a proxy whose broker answers every
+// benchFetch is a client's connection to a proxy whose broker responds to every
 // request with 1 MiB.
 func benchFetch(b *testing.B) net.Conn {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

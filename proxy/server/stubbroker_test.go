@@ -18,11 +18,11 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// secret is in all that a client without rights must not learn.
+// secret is in all that a client without permissions must not learn.
 const secret = "secret"
 
 // stubBroker is a broker without records. It authenticates as Kafka does, allows everything, and
-// can be told to answer one API otherwise.
+// can be told to serve one API otherwise.
 type stubBroker struct {
 	brokerKind
 	addr string
@@ -42,7 +42,7 @@ type brokerKind struct {
 	sasl bool
 }
 
-// fault is what the broker does in place of answering an API.
+// fault is what the broker does in place of serving an API.
 type fault struct {
 	key            kmsg.Key
 	code           int16
@@ -121,12 +121,12 @@ func (b *stubBroker) answer(s *stubSession, req kmsg.Request) (resp kmsg.Respons
 	return answerWith(req, 0, b.clusterOps.Load()), true
 }
 
-// authenticate does what the client's token says: "CODE ANSWER LIFETIME". An answer of "more" or a
+// authenticate does what the client's token says: "CODE ANSWER LIFETIME". A response of "more" or a
 // SCRAM challenge does not end the exchange.
 func (b *stubBroker) authenticate(s *stubSession, req kmsg.Request) kmsg.Response {
 	step, isStep := req.(*kmsg.SASLAuthenticateRequest)
 	if !b.sasl || isStep != s.exchanging {
-		return client.AnswerCode(req, kerr.IllegalSaslState.Code)
+		return client.CodeResponse(req, kerr.IllegalSaslState.Code)
 	}
 	if s.exchanging = true; !isStep {
 		return req.ResponseKind()
@@ -142,7 +142,7 @@ func (b *stubBroker) authenticate(s *stubSession, req kmsg.Request) kmsg.Respons
 	return resp
 }
 
-// note records a request, and reports whether Kafka would check a right for it.
+// note records a request, and reports whether Kafka would check a permission for it.
 func (b *stubBroker) note(req kmsg.Request) bool {
 	harmless := true
 	switch q := req.(type) {
@@ -222,7 +222,7 @@ func answerWith(req kmsg.Request, code int16, clusterOps int32) kmsg.Response {
 			return kmsg.DescribeTransactionsResponseTransactionState{ErrorCode: code, TransactionalID: id}
 		})}
 	case *kmsg.FetchRequest: // its error is that of each partition
-		resp := client.AnswerCode(req, code).(*kmsg.FetchResponse)
+		resp := client.CodeResponse(req, code).(*kmsg.FetchResponse)
 		resp.ErrorCode = 0
 		return resp
 	case *kmsg.DescribeLogDirsRequest:
@@ -230,7 +230,7 @@ func answerWith(req kmsg.Request, code int16, clusterOps int32) kmsg.Response {
 			return &kmsg.DescribeLogDirsResponse{Dirs: []kmsg.DescribeLogDirsResponseDir{{Dir: "/" + secret}}}
 		}
 	}
-	return client.AnswerCode(req, code)
+	return client.CodeResponse(req, code)
 }
 
 func stubMetadata(req *kmsg.MetadataRequest, code int16, clusterOps int32) *kmsg.MetadataResponse {

@@ -14,8 +14,8 @@ import (
 // anonymousUser is Kafka's user for a client without a login and without a certificate.
 const anonymousUser = "ANONYMOUS"
 
-// throttle counts a Produce against the client's quota, and returns its throttle time. As in Kafka
-// the request is served and answered, and the connection's next one waits (KIP-219).
+// throttle counts a Produce against the client's quota, and returns its throttle time. As in Kafka the request is
+// served at once, and the connection's next one waits (KIP-219).
 func (r *request) throttle() int32 {
 	table := r.c.srv.cfg.Quotas()
 	if table == nil {
@@ -54,7 +54,7 @@ func (r *request) mute(wait time.Duration) (ms int32) {
 func (r *request) user() string {
 	principal, err := r.May().Principal(r.Context)
 	r.NoteBroker(err)
-	if _, name, told := strings.Cut(principal, ":"); told || !r.c.session.anonymous() {
+	if _, name, known := strings.Cut(principal, ":"); known || !r.c.session.anonymous() {
 		return name
 	}
 	return anonymousUser

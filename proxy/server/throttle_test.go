@@ -48,7 +48,7 @@ func producerAboveItsQuota(t *testing.T, on network) {
 	}
 }
 
-// The broker's rules make a user's name, and only its known answers tell it.
+// The broker's rules make a user's name, and only its known responses tell it.
 func TestQuotaOfAUser(t *testing.T) {
 	for _, c := range []struct {
 		quotaOf, told string

@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy"
 )
 
-// TestMetadataByID asks for topics by their ids, which 10 and 11 have in answers
+// TestMetadataByID asks for topics by their ids, which 10 and 11 have in responses
 // only, and for ids that no topic has.
 func TestMetadataByID(t *testing.T) {
 	f := newFixture(t, nil)
@@ -67,7 +67,7 @@ func TestMetadataByID(t *testing.T) {
 	}
 }
 
-// TestMetadataAsRecorded answers what sarama 1.41 to 1.45 ask if their configured version is 2.8
+// TestMetadataAsRecorded serves what sarama 1.41 to 1.45 ask if their configured version is 2.8
 // or newer.
 func TestMetadataAsRecorded(t *testing.T) {
 	f := newFixture(t, nil)
@@ -86,7 +86,7 @@ func TestMetadataAsRecorded(t *testing.T) {
 	}
 }
 
-// TestDeleteTopicsCreatedAgain: while the broker is asked for the client's rights, the topic is
+// TestDeleteTopicsCreatedAgain: while the broker is asked for the client's permissions, the topic is
 // deleted and created again. The new one stays.
 func TestDeleteTopicsCreatedAgain(t *testing.T) {
 	f := newFixture(t, nil)

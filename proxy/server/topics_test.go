@@ -78,7 +78,7 @@ func TestCreateTopicsChecks(t *testing.T) {
 		{"setting that cannot be kept", newTopicOf("x", 1, 1, setting("remote.storage.enable", "true")), 40},
 		{"setting twice", newTopicOf("x", 1, 1, setting("retention.ms", "1"), setting("retention.ms", "2")), 40},
 	} {
-		// What is only validated is answered the same and does not come to be.
+		// What is only validated gets the same response and does not come to be.
 		tc.req.ValidateOnly = true
 		dry := do[*kmsg.CreateTopicsResponse](c, 6, tc.req).Topics[0]
 		if dry.ErrorCode != tc.code || f.cluster.View().Topics[tc.name] != nil {

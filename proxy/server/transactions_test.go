@@ -37,7 +37,7 @@ func ofCoordinator(id string) map[kmsg.Request]string {
 	}
 }
 
-// codesOf returns the error codes of an answer, in its order.
+// codesOf returns the error codes of a response, in its order.
 func codesOf(c *rawClient, req kmsg.Request) string {
 	return strings.TrimSpace(essentials(reflect.ValueOf(do[kmsg.Response](c, req.GetVersion(), req))))
 }
@@ -143,7 +143,7 @@ func TestAnotherNodeCoordinates(t *testing.T) {
 	}
 }
 
-// The second request of a connection is begun only when the first is answered.
+// The second request of a connection is begun only when the first has its response.
 func TestRequestsOfATransactionKeepTheirOrder(t *testing.T) {
 	f := transactionFixture(t, noAuthorizer)
 	release := make(chan struct{}, 2)
@@ -237,7 +237,7 @@ func TestLimitsOfATransactionalProducer(t *testing.T) {
 	}
 }
 
-// mayUseIDs makes the broker give the client all rights on these transactional ids, and none on others.
+// mayUseIDs makes the broker give the client all permissions on these transactional ids, and none on others.
 // It returns how often the broker is asked.
 func (f *fixture) mayUseIDs(ids ...string) *atomic.Int32 {
 	asked := new(atomic.Int32)
@@ -257,13 +257,13 @@ func (f *fixture) mayUseIDs(ids ...string) *atomic.Int32 {
 	})
 	f.answer(kmsg.EndTxn, func(req kmsg.Request) kmsg.Response {
 		asked.Add(1)
-		return client.AnswerCode(req, code(req.(*kmsg.EndTxnRequest).TransactionalID))
+		return client.CodeResponse(req, code(req.(*kmsg.EndTxnRequest).TransactionalID))
 	})
 	return asked
 }
 
-// While transactions are off, a client without the right to its id is told that, and a new id is refused
-// with errors that do not speak of rights. An id that the catalog has can end its transaction.
+// While transactions are off, a client without the permission to its id is told that, and a new id is refused
+// with errors that do not speak of permissions. An id that the catalog has can end its transaction.
 func TestWhileTransactionsAreOff(t *testing.T) {
 	f := transactionFixture(t, nil)
 	f.mayUseIDs("new", "open")

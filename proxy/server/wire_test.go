@@ -33,7 +33,7 @@ func roundTrip[T kmsg.Response](broker endpoint, req kmsg.Request) (T, error) {
 	return decodeAny[T](req, frame)
 }
 
-// decodeAny decodes an answer as a client does, of any API.
+// decodeAny decodes a response as a client does, of any API.
 func decodeAny[T kmsg.Response](req kmsg.Request, frame []byte) (T, error) {
 	var none T
 	_, body, err := kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), frame)
@@ -99,7 +99,7 @@ func (c *rawClient) write(b []byte) {
 	}
 }
 
-// receive reads the next response and decodes it as the answer to req.
+// receive reads the next response and decodes it as the response to req.
 func receive[T kmsg.Response](c *rawClient, corr int32, req kmsg.Request) T {
 	c.t.Helper()
 	frame, err := kafkawire.ReadResponseFrame(c.nc, 64<<20)
@@ -135,7 +135,7 @@ func (c *rawClient) closed() {
 	}
 }
 
-// alive asserts that the connection answers.
+// alive asserts that the connection responds.
 func (c *rawClient) alive() {
 	c.t.Helper()
 	resp := do[*kmsg.ApiVersionsResponse](c, 0, kmsg.NewPtrApiVersionsRequest())

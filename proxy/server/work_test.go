@@ -110,7 +110,7 @@ func sendSwollen(t *testing.T) {
 	}
 }
 
-// A name that a request repeats is answered once, if its answer can be large.
+// A name that a request repeats gets one entry, if its response can be large.
 func TestRepeatsDoNotMultiplyTheAnswer(t *testing.T) {
 	t.Parallel()
 	n, tried := newPatientNode(t), 0

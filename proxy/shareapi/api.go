@@ -1,9 +1,9 @@
 // Package shareapi serves the requests by which members of share groups get and acknowledge records. Those to
 // the coordinator are in package groupapi.
 //
-// A share session belongs to a connection and a member. The broker does not see these reads, so the node asks
-// for the right to read at every request. Deviations from Kafka: a session is not found on another connection,
-// and no answer names another leader.
+// A share session belongs to a connection and a member. The broker does not see these reads, so the node checks READ
+// for every request. Deviations from Kafka: a session is not found on another connection, and no response names another
+// leader.
 package shareapi
 
 import (
@@ -50,15 +50,15 @@ func New(responses *memory.Responses, room int64) *API {
 
 type member struct{ group, id string }
 
-// connection serves one request at a time, as in Kafka. Its reader owns hurry and answered.
+// connection serves one request at a time, as in Kafka. Its reader owns hurry and responded.
 type connection struct {
-	sessions map[member]*session // nil once it has ended
-	claim    memory.Claim
-	hurry    chan struct{}
-	answered chan struct{}
+	sessions  map[member]*session // nil once it has ended
+	claim     memory.Claim
+	hurry     chan struct{}
+	responded chan struct{}
 }
 
-// connectionOf returns when the request before is answered. If that waits for records, it ends now.
+// connectionOf waits for the response to the connection's previous request, and ends that one's wait for records.
 func (a *API) connectionOf(r *client.Request) *connection {
 	a.mu.Lock()
 	conn := r.Conn
@@ -71,7 +71,7 @@ func (a *API) connectionOf(r *client.Request) *connection {
 	a.mu.Unlock()
 	if c.hurry != nil {
 		close(c.hurry)
-		<-c.answered
+		<-c.responded
 		c.hurry = nil
 	}
 	return c
@@ -90,18 +90,18 @@ func (a *API) end(conn *client.Conn) {
 	delete(a.conns, conn)
 }
 
-// later answers on another goroutine. So the reader notices if the client goes, and no record is delivered to it.
-func (c *connection) later(r *client.Request, answer func(hurry <-chan struct{})) {
-	hurry, answered := make(chan struct{}), make(chan struct{})
-	c.hurry, c.answered = hurry, answered
+// later responds on another goroutine, so that the reader notices if the client leaves, and it gets no more records.
+func (c *connection) later(r *client.Request, respond func(hurry <-chan struct{})) {
+	hurry, responded := make(chan struct{}), make(chan struct{})
+	c.hurry, c.responded = hurry, responded
 	r.Go(r.API, func() {
-		defer close(answered)
-		answer(hurry)
+		defer close(responded)
+		respond(hurry)
 	})
 }
 
-// admit returns who sends a request, or its error. An error of the second kind closes the connection: no code of
-// the whole request makes clients try another node.
+// admit returns who sends a request, or its error. The last result closes the connection: no top-level error code makes
+// clients try another node.
 func admit(r *client.Request, group, id *string) (member, *proxy.KafkaError, error) {
 	if group == nil || len(*group) > math.MaxInt16 {
 		return member{}, proxy.Errorf(kerr.InvalidRequest, "Invalid group id in the request."), nil
@@ -120,7 +120,7 @@ var (
 	errSessionBytes = proxy.Errorf(kerr.ShareSessionLimitReached, "share sessions have used up their part of this node's limits.memory_budget")
 )
 
-// What a session takes here and at its queues, with a request that waits.
+// The memory of a session, here and in its share-partitions, with one waiting request.
 const sessionBytes, partitionBytes = 2 << 10, 512
 
 // charge counts the partitions that a session has now. If they do not fit, it closes the session.

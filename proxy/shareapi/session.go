@@ -84,8 +84,8 @@ func (ps *parts) of(at place) *part {
 	return ps.at[at]
 }
 
-// judge finds out which partitions the client may read here. Java's client throws at most other codes than these.
-func (ps *parts) judge(r *client.Request) {
+// authorize decides which partitions the client may read here. Java's client throws on most other error codes.
+func (ps *parts) authorize(r *client.Request) {
 	ids := make([][16]byte, len(ps.all))
 	for i, p := range ps.all {
 		ids[i] = p.topicID
@@ -109,7 +109,7 @@ func (ps *parts) judge(r *client.Request) {
 	}
 }
 
-// byTopic groups partitions, as answers have them.
+// byTopic groups partitions, as responses have them.
 func byTopic(all []*part) (topics [][]*part) {
 	at := make(map[[16]byte]int)
 	for _, p := range all {

@@ -13,8 +13,8 @@ import (
 
 type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
 
-// Acknowledge serves ShareAcknowledge 1 and 2. Deviation from Kafka: records that are done already are
-// INVALID_RECORD_STATE also below the start offset, so no record has two confirmed acknowledgements.
+// Acknowledge serves ShareAcknowledge 1 and 2. Deviation from Kafka: records that are acknowledged or archived already
+// are INVALID_RECORD_STATE also below the start offset, so no record has two confirmed acknowledgements.
 func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) (kmsg.Response, error) {
 	c, resp := a.connectionOf(r), kmsg.NewPtrShareAcknowledgeResponse()
 	m, refused, err := admit(r, req.GroupID, req.MemberID)
@@ -38,7 +38,7 @@ func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) 
 			p.acks = append(p.acks, asked.AcknowledgementBatches...)
 		}
 	}
-	ps.judge(r)
+	ps.authorize(r)
 	s.acknowledge(ps.all, req.IsRenewAck, req.ShareSessionEpoch)
 	resp.AcquisitionLockTimeoutMillis = int32(s.LockDuration().Milliseconds())
 	for _, of := range byTopic(ps.all) {
@@ -58,9 +58,9 @@ func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) 
 // acknowledge proposes the acknowledgements of all partitions. The last request of a session releases the rest.
 func (s *session) acknowledge(parts []*part, renews bool, epoch int32) {
 	refuse := func(code int16) <-chan int16 {
-		answer := make(chan int16, 1)
-		answer <- code
-		return answer
+		result := make(chan int16, 1)
+		result <- code
+		return result
 	}
 	for _, p := range parts {
 		switch acks, valid := readAcks(p.acks, renews); {

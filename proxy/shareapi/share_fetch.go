@@ -21,8 +21,8 @@ type Quota struct {
 	Count          func(bytes int)
 }
 
-// fetching is one ShareFetch.
-type fetching struct {
+// fetchState is one ShareFetch.
+type fetchState struct {
 	r     *client.Request
 	req   *kmsg.ShareFetchRequest
 	parts parts
@@ -43,7 +43,7 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 	if refused = cmp.Or(refused, invalidFetch(req)); refused == nil {
 		s, refused = a.sessionOf(r, c, m, req.ShareSessionEpoch)
 	}
-	f := &fetching{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait, OneNode: asksOneNode(r, req)}}
+	f := &fetchState{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait, OneNode: asksOneNode(r, req)}}
 	if refused == nil {
 		f.update(s)
 		refused = a.charge(c, m, s)
@@ -92,7 +92,7 @@ func invalidFetch(req *kmsg.ShareFetchRequest) *proxy.KafkaError {
 
 // update gives the session the partitions that the request names, takes away those that it forgets, and notes
 // which are read.
-func (f *fetching) update(s *session) {
+func (f *fetchState) update(s *session) {
 	for i := range s.parts {
 		f.parts.of(s.parts[i].place)
 	}
@@ -110,7 +110,7 @@ func (f *fetching) update(s *session) {
 			forgotten[place{t.TopicID, n}] = true
 		}
 	}
-	f.parts.judge(f.r)
+	f.parts.authorize(f.r)
 	kept := slices.DeleteFunc(slices.Clone(f.parts.all), func(p *part) bool { return forgotten[p.place] })
 	s.forget(func(p *part) bool { return forgotten[p.place] })
 	s.keep(kept)
@@ -124,14 +124,14 @@ func (f *fetching) update(s *session) {
 	}
 }
 
-// deliver acquires records, and the memory for their answer.
-func (a *API) deliver(c *connection, s *session, f *fetching) {
+// deliver acquires records, and the memory for their response.
+func (a *API) deliver(c *connection, s *session, f *fetchState) {
 	f.asked.MaxBytes = int(a.responses.Claim(&c.claim, f, int64(f.req.MaxBytes)))
 	bytes := 0
 	for _, d := range s.Fetch(f.r.Context, f.asked) {
 		f.read[d.Partition].delivery, bytes = d, bytes+d.Bytes
 	}
-	defer a.responses.Answered(&c.claim, f, bytes)
+	defer a.responses.Responded(&c.claim, f, bytes)
 	if bytes == 0 {
 		return
 	}
@@ -144,9 +144,9 @@ func (a *API) deliver(c *connection, s *session, f *fetching) {
 	}
 }
 
-// fill waits for the acknowledgements, and returns the bytes of the records. After a session's first answer,
-// partitions without news are left out.
-func (f *fetching) fill(resp *kmsg.ShareFetchResponse) (bytes int) {
+// fill waits for the acknowledgements, and returns the bytes of the records. After a session's first response, unchanged
+// partitions are left out.
+func (f *fetchState) fill(resp *kmsg.ShareFetchResponse) (bytes int) {
 	news := slices.DeleteFunc(f.parts.all, func(p *part) bool {
 		return f.req.ShareSessionEpoch != epochOpens && p.acked == nil && p.delivery.Code == 0 && len(p.delivery.Acquired) == 0
 	})
@@ -165,7 +165,7 @@ func (f *fetching) fill(resp *kmsg.ShareFetchResponse) (bytes int) {
 }
 
 // records returns the batches as every consumer sees them.
-func (f *fetching) records(p *part) []byte {
+func (f *fetchState) records(p *part) []byte {
 	records := make([]byte, 0, p.delivery.Bytes)
 	for _, s := range p.delivery.Batches {
 		records = kafkawire.AppendSelected(records, s.Batch, s.Wanted)
@@ -179,7 +179,7 @@ func (f *fetching) records(p *part) []byte {
 }
 
 // acquired divides the ranges by batch_size.
-func (f *fetching) acquired(p *part) (all []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
+func (f *fetchState) acquired(p *part) (all []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
 	for _, a := range p.delivery.Acquired {
 		step := cmp.Or(max(int64(f.req.BatchSize), 0), a.End-a.First)
 		for first := a.First; first < a.End; first += step {

@@ -15,36 +15,36 @@ import (
 // AddPartitionsToTxn 0 to 3 (4 is sent by brokers). It adds all of the partitions or none.
 func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
 	if code := mayWrite(r, req.TransactionalID); code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
 	if allowed.Unknown() != nil {
-		return client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code), nil
+		return client.CodeResponse(req, kerr.CoordinatorNotAvailable.Code), nil
 	}
 	r.CoordinatorView()
 	v := r.ViewWith(client.PartitionsOf(req))
 	if slices.ContainsFunc(client.TopicNames(req), func(name string) bool { return v.Awaits(name) && allowed.May(rights.Write, name).Yes() }) {
-		return client.AnswerCode(req, kerr.CoordinatorLoadInProgress.Code), nil
+		return client.CodeResponse(req, kerr.CoordinatorLoadInProgress.Code), nil
 	}
 	partitions, refusal := toAdd(v, req, allowed)
 	if refusal != nil && v.CatalogReady {
 		return refusal, nil
 	}
 	if code := coordinates(v); code != 0 { // also if the View may lack a partition that exists
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	r.Transactions.AddPartitions(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), partitions, replyToAdd(r, req))
 	return nil, nil
 }
 
-// toAdd returns the partitions of a request, or the answer if one of them cannot be added. The others
+// toAdd returns the partitions of a request, or the response if one of them cannot be added. The others
 // are OPERATION_NOT_ATTEMPTED then.
 func toAdd(v *proxy.View, req *kmsg.AddPartitionsToTxnRequest, allowed rights.Topics) ([]proxy.TopicPartition, kmsg.Response) {
 	var partitions []proxy.TopicPartition
 	resp, refused := kmsg.NewPtrAddPartitionsToTxnResponse(), false
 	for _, t := range req.Topics {
 		topic, denied := v.Topics[t.Topic], allowed.May(rights.Write, t.Topic).Code(kerr.CoordinatorNotAvailable)
-		told := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
+		entry := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 		for _, n := range t.Partitions {
 			code := kerr.OperationNotAttempted.Code
 			if denied == 0 && topic.Has(n) {
@@ -52,9 +52,9 @@ func toAdd(v *proxy.View, req *kmsg.AddPartitionsToTxnRequest, allowed rights.To
 			} else {
 				code, refused = cmp.Or(denied, kerr.UnknownTopicOrPartition.Code), true
 			}
-			told.Partitions = append(told.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: n, ErrorCode: code})
+			entry.Partitions = append(entry.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: n, ErrorCode: code})
 		}
-		resp.Topics = append(resp.Topics, told)
+		resp.Topics = append(resp.Topics, entry)
 	}
 	if refused {
 		return nil, resp

@@ -1,9 +1,8 @@
-// Package transactionapi serves the requests about producers and their transactions, in Kafka's
-// first transaction protocol.
+// Package transactionapi serves the requests about producers and their transactions, in the transaction protocol before
+// KIP-890.
 //
-// The catalog's leader coordinates all transactions (internal/transactions). Other nodes answer
-// NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only says what
-// the client may do.
+// The catalog's leader coordinates all transactions (internal/transactions). Other nodes return NOT_COORDINATOR, and
+// the client looks for the coordinator again. The local broker only authorizes the client.
 package transactionapi
 
 import (
@@ -72,14 +71,14 @@ func coordinates(v *proxy.View) int16 {
 // errConnectAgain is the cause when the coordinator has turned a request down.
 var errConnectAgain = errors.New("the client must connect to its transaction's coordinator again")
 
-// reply passes on what the coordinator has said; code is that of the whole. After NOT_COORDINATOR the
-// connection ends, because its requests may never count again (proxy.Origin).
-func reply(r *client.Request, code int16, answer func() kmsg.Response) {
+// reply sends the coordinator's response; code is its top-level error. After NOT_COORDINATOR the connection is closed,
+// because its requests may be ignored from then on (proxy.Origin).
+func reply(r *client.Request, code int16, respond func() kmsg.Response) {
 	r.Guard(r.API, func() {
 		if code == kerr.NotCoordinator.Code {
-			r.Stop(errConnectAgain) // before the answer, for which the next request waits
+			r.Stop(errConnectAgain) // before the response, for which the next request waits
 		}
-		r.Reply(answer())
+		r.Reply(respond())
 	})
 }
 
@@ -91,22 +90,22 @@ func fencedSince(r *client.Request, version, code int16) int16 {
 	return code
 }
 
-// replyCode returns the callback of a request whose answer has the same code everywhere.
+// replyCode returns the callback of a request whose response has the same code everywhere.
 func replyCode(r *client.Request, req kmsg.Request) func(code int16) {
 	const fenced = 2 // AddPartitionsToTxn, AddOffsetsToTxn and EndTxn
 	return func(code int16) {
-		reply(r, code, func() kmsg.Response { return client.AnswerCode(req, fencedSince(r, fenced, code)) })
+		reply(r, code, func() kmsg.Response { return client.CodeResponse(req, fencedSince(r, fenced, code)) })
 	}
 }
 
-// replyToAdd is replyCode for a request that may begin a transaction. Its answer has no room for the
-// reason why none can, so the operator is told.
+// replyToAdd is replyCode for a request that may begin a transaction. Its response has no room for the reason why none
+// can, so the node logs it.
 func replyToAdd(r *client.Request, req kmsg.Request) func(code int16) {
-	why, answer := r.Cluster.View().NoTransactions, replyCode(r, req)
+	why, respond := r.Cluster.View().NoTransactions, replyCode(r, req)
 	return func(code int16) {
 		if why != "" && code == kerr.InvalidTxnState.Code {
 			r.RefuseTransactions(why)
 		}
-		answer(code)
+		respond(code)
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 type activeProducer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
-// DescribeProducers 0. The partition's state machine answers, because brokers never see clients'
-// producer ids. As in Kafka, so does a follower. Deviation from Kafka: the coordinator epoch is -1.
+// DescribeProducers 0. The partition's state machine serves it, because brokers never see clients' producer ids. As in
+// Kafka, so does a follower. Deviation from Kafka: the coordinator epoch is -1.
 func describeProducers(r *client.Request, req *kmsg.DescribeProducersRequest) (kmsg.Response, error) {
 	req.Topics = eachOnce(req.Topics)
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
@@ -38,7 +38,7 @@ func describeProducers(r *client.Request, req *kmsg.DescribeProducersRequest) (k
 	return resp, nil
 }
 
-// eachOnce names each topic and each of its partitions once. A partition's answer may be large.
+// eachOnce names each topic and each of its partitions once. A partition's response may be large.
 func eachOnce(topics []kmsg.DescribeProducersRequestTopic) (once []kmsg.DescribeProducersRequestTopic) {
 	at := make(map[string]int)
 	for _, t := range topics {

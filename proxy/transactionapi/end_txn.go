@@ -9,12 +9,12 @@ import (
 	"lockstep/proxy/client"
 )
 
-// EndTxn 0 to 4, and 5 for producers that came with a broker and keep its second transaction protocol.
-// Deviation from Kafka: one that comes late, on a connection that its client has left, does not end the
-// next transaction (proxy.Origin).
+// EndTxn 0 to 4, and 5 for producers that ran before their broker was adopted and keep transaction protocol v2.
+// Deviation from Kafka: a late EndTxn, on a connection that its client has abandoned, does not end the next transaction
+// (proxy.Origin).
 func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	if code := cmp.Or(mayWrite(r, req.TransactionalID), coordinates(r.CoordinatorView())); code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	p := producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch)
 	if r.Version < 5 {

@@ -11,11 +11,11 @@ import (
 	"lockstep/proxy/client"
 )
 
-// outOfTouchTimeout is enough for an id of a block that the node has.
+// outOfTouchTimeout is enough to hand out an id from a block that the node has already.
 const outOfTouchTimeout = 500 * time.Millisecond
 
-// InitProducerId 0 to 4 (5 is the second transaction protocol). Ids come from the catalog, because
-// brokers of different nodes give out the same ones.
+// InitProducerId 0 to 4 (5 is transaction protocol v2). Ids come from the catalog, because brokers of different nodes
+// give out the same ones.
 func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	if req.TransactionalID == nil {
 		return initIdempotent(r, req)
@@ -50,8 +50,8 @@ func halfIdentity(req *kmsg.InitProducerIDRequest) bool {
 	return (req.ProducerID == -1) != (req.ProducerEpoch == -1)
 }
 
-// mayBegin returns 0 if the coordinator is to be asked for a transactional producer. The answer has no
-// room for words, so the node logs them.
+// mayBegin returns 0 if the coordinator is to be asked for a transactional producer. The response has no room for a
+// message, so the node logs the reason.
 func mayBegin(r *client.Request, req *kmsg.InitProducerIDRequest, timeout time.Duration) int16 {
 	v := r.CoordinatorView()
 	offered, why := r.TransactionsFor(v, *req.TransactionalID)
@@ -72,9 +72,9 @@ func mayBegin(r *client.Request, req *kmsg.InitProducerIDRequest, timeout time.D
 	return coordinates(v)
 }
 
-// initIdempotent gives a producer without transactions an id. The epoch is always 0: one that starts
-// again gets another id. If the broker does not say whether the client may have one, the answer is
-// COORDINATOR_LOAD_IN_PROGRESS, and the client is sent to another node.
+// initIdempotent gives a producer without transactions an id. The epoch is always 0: one that starts again gets another
+// id. If the authorization probe fails, the response is COORDINATOR_LOAD_IN_PROGRESS, and the client is sent to another
+// node.
 func initIdempotent(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	switch may := r.May().ProducerID(r.Context); {
 	case may.No():

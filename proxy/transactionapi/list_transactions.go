@@ -18,13 +18,13 @@ import (
 // kafkaStates are those that a filter may name. No transaction has the last two here.
 var kafkaStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead"}
 
-// ListTransactions 0 to 2. As in Kafka each node lists what it coordinates. Whatever keeps it from
-// that is COORDINATOR_LOAD_IN_PROGRESS, the one code after which admin clients ask again. Deviation
-// from Kafka: the filter by duration finds only transactions that have not ended.
+// ListTransactions 0 to 2. As in Kafka each node lists what it coordinates. Whatever keeps it from that is
+// COORDINATOR_LOAD_IN_PROGRESS, the one code after which admin clients ask again. Deviation from Kafka: the filter by
+// duration finds only transactions that are not completed.
 func listTransactions(r *client.Request, req *kmsg.ListTransactionsRequest) (kmsg.Response, error) {
 	f, unknownStates, err := newFilter(req)
 	if err != nil {
-		return client.AnswerCode(req, kerr.InvalidRegularExpression.Code), nil
+		return client.CodeResponse(req, kerr.InvalidRegularExpression.Code), nil
 	}
 	resp := &kmsg.ListTransactionsResponse{UnknownStateFilters: unknownStates}
 	code := coordinates(r.CoordinatorView())
@@ -35,7 +35,7 @@ func listTransactions(r *client.Request, req *kmsg.ListTransactionsRequest) (kms
 		resp.TransactionStates, err = visible(r, f)
 	}
 	if code != 0 || err != nil {
-		return client.AnswerCode(req, kerr.CoordinatorLoadInProgress.Code), nil
+		return client.CodeResponse(req, kerr.CoordinatorLoadInProgress.Code), nil
 	}
 	return resp, nil
 }

@@ -10,11 +10,11 @@ import (
 	"lockstep/proxy/client"
 )
 
-// Two libraries go on after a change of the coordinator only if they lose a connection. Closing one is
-// always safe: requests that were read are answered, and every client connects again.
+// Two libraries go on after a change of the coordinator only if they lose a connection. Closing one is always safe:
+// requests that were read get their responses, and every client connects again.
 //
-// KafkaJS sends EndTxn on a connection that it has had for long, where it does not count (proxy.Origin),
-// and never repeats it. So a node that becomes the coordinator closes such connections first.
+// KafkaJS sends EndTxn on a connection that it has had for long, where it is ignored (proxy.Origin), and never repeats
+// it. So a node that becomes the coordinator closes such connections first.
 //
 // librdkafka, from 2.10 on, waits without end to send TxnOffsetCommit to a node that has left Metadata. It
 // looks for the coordinator again only if one of its connections changes, a second or more after it began

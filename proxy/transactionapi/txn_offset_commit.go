@@ -12,11 +12,11 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// TxnOffsetCommit 0 to 4 (5 is the second transaction protocol).
+// TxnOffsetCommit 0 to 4 (5 is transaction protocol v2).
 func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
 	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r.CoordinatorView())); code != 0 {
-		return client.AnswerCode(req, code), nil
+		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
@@ -40,7 +40,7 @@ func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.
 	return nil, nil
 }
 
-// toStage enters the errors of partitions in the answer. It returns the offsets of the others, and
+// toStage enters the errors of partitions in the response. It returns the offsets of the others, and
 // where their codes belong.
 func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Large answers to a Fetch are passed on while they come, so little of them is in memory. Only the
-// connection's writer may write to the client. So an answer is passed on only if the writer waits for it.
-// Otherwise it is read first: the writer may wait for an earlier slot that in turn needs this connection.
+// Large Fetch responses are streamed, so little of them is in memory. Only the connection's writer may write to the
+// client, so a response is streamed only if the writer is waiting for it. Otherwise it is read whole: the writer may be
+// waiting for an earlier request that in turn needs this connection.
 
 const (
-	// MinStream is the size from which an answer is passed on while it comes.
+	// MinStream is the size from which a response is streamed.
 	MinStream = 64 << 10
-	// streamHead is how much of an answer is read first.
+	// streamHead is how much of a response is read first.
 	streamHead = 512
 )
 
-// Stream is the rest of an answer that is passed on while it comes. The client's writer reads it, and
-// the goroutine that reads from the broker waits for its end.
+// Stream is the rest of a streamed response. The client's writer reads it, and the goroutine that reads from the broker
+// waits for its end.
 type Stream struct {
 	src     net.Conn
 	timeout time.Duration // the broker's, without progress
@@ -30,7 +30,7 @@ type Stream struct {
 	err  error         // set before
 }
 
-// Read implements io.Reader. The caller must not read beyond the answer.
+// Read implements io.Reader. The caller must not read beyond the response.
 func (s *Stream) Read(b []byte) (int, error) {
 	if err := s.src.SetReadDeadline(time.Now().Add(s.timeout)); err != nil {
 		return 0, err
@@ -48,8 +48,8 @@ func (s *Stream) End(err error) {
 	}
 }
 
-// tryStream offers an answer of n bytes to c, the oldest call, and waits until it is passed on. If
-// the answer is not taken, head is what was read of it.
+// tryStream offers a response of n bytes to c, the oldest call, and waits until it is passed on. If
+// the response is not taken, head is what was read of it.
 func (l *link) tryStream(c *Call, n int) (passed bool, head []byte, err error) {
 	if c == nil || c.Offer == nil || n < MinStream {
 		return false, nil, nil
@@ -59,7 +59,7 @@ func (l *link) tryStream(c *Call, n int) (passed bool, head []byte, err error) {
 		return false, nil, fmt.Errorf("%w: read: %w", ErrLost, err)
 	}
 	if CorrelationOf(head) != c.corr {
-		return false, head, nil // readAnswers reports it
+		return false, head, nil // readResponses reports it
 	}
 	// Until the stream's end its writer sets the deadlines. A request that is sent in the meantime
 	// must not change them.

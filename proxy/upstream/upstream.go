@@ -1,5 +1,5 @@
-// Package upstream is a client connection's own connection to the local broker. The broker's
-// authorizer knows the client there.
+// Package upstream is the connection to the local broker that each client connection has for itself, so that the
+// broker's authorizer sees the client's principal.
 package upstream
 
 import (
@@ -22,7 +22,7 @@ var (
 	ErrUnreachable = errors.New("broker is unreachable")
 	// ErrLost is the cause when the connection to the broker broke or the broker took too long.
 	ErrLost = errors.New("connection to the broker was lost")
-	// ErrGarbage is the cause when the broker's answer does not fit the request.
+	// ErrGarbage is the cause when the broker's response does not fit the request.
 	ErrGarbage = errors.New("broker sent an unexpected response")
 	// ErrLeadershipLost is the cause when a poll was ended because this node no longer leads one of
 	// its partitions.
@@ -38,31 +38,31 @@ func IsFault(err error) bool {
 	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrLost) || errors.Is(err, ErrGarbage)
 }
 
-// Call is one request to the broker and what to do with its answer.
+// Call is one request to the broker and what to do with its response.
 type Call struct {
 	// Frame is the whole request without its length. The correlation id in it is overwritten.
 	Frame []byte
 
-	// Timeout is how long the broker may take once every earlier call of the connection is
-	// answered: Kafka serves them in order.
+	// Timeout is how long the broker may take once every earlier call of the connection is done: Kafka serves them in
+	// order.
 	Timeout time.Duration
 
-	// LostBy reports whether a new View makes waiting for the answer pointless. Nil: never. Any
+	// LostBy reports whether a new View makes waiting for the response pointless. Nil: never. Any
 	// goroutine may call it.
 	LostBy func(*proxy.View) bool
 
-	// Done is called exactly once, with the answer without its length and the memory that it
+	// Done is called exactly once, with the response without its length and the memory that it
 	// holds, or with an error. The goroutine that reads from the broker calls it, or Send if it
 	// could send nothing.
 	Done func(resp []byte, mem *memory.Hold, err error)
 
-	// Question says that the node asks for itself. A short answer then needs no memory of a
-	// budget: an answer for the client may hold all of it, and wait for this one.
-	Question bool
+	// Internal marks a request of the node's own. A short response to it bypasses the memory budgets: a response for
+	// the client may hold all of that memory while it waits for this one.
+	Internal bool
 
-	// Offer, if not nil, may take a large answer in place of Done, while it comes. The goroutine
-	// that reads from the broker calls it with the answer's start, without its length, and its size.
-	// It reports whether the writer takes the rest. If not, it has changed nothing.
+	// Offer, if not nil, may take a large response in place of Done, to stream it. The goroutine that reads from the
+	// broker calls it with the response's start, without its length, and its size. It reports whether the writer takes
+	// the rest. If not, it has changed nothing.
 	Offer func(head []byte, size int, rest *Stream) bool
 
 	corr int32 // set by the link
@@ -71,15 +71,15 @@ type Call struct {
 // Conn is a client connection's way to the broker: at most one TCP connection at a time, dialled when
 // it is needed.
 type Conn struct {
-	Addr      string
-	Dial      func(ctx context.Context, addr string) (net.Conn, error)
-	TLS       *tls.Config                  // nil: plaintext
-	Timeout   time.Duration                // to dial, and without progress of an answer that is passed on
-	MaxAnswer int                          // bytes
-	Responses *memory.Budget               // of all connections
-	Own       *memory.Budget               // of this one
-	OnLost    func()                       // called when a connection with a SASL session is gone
-	Guard     func(what string, fn func()) // recovers panics of callbacks
+	Addr        string
+	Dial        func(ctx context.Context, addr string) (net.Conn, error)
+	TLS         *tls.Config                  // nil: plaintext
+	Timeout     time.Duration                // to dial, and without progress of a streamed response
+	MaxResponse int                          // bytes
+	Responses   *memory.Budget               // of all connections
+	Own         *memory.Budget               // of this one
+	OnLost      func()                       // called when a connection with a SASL session is gone
+	Guard       func(what string, fn func()) // recovers panics of callbacks
 
 	dialMu sync.Mutex // held while dialling, so that there is one link
 
@@ -114,7 +114,7 @@ func (u *Conn) Waiting() int {
 	return len(l.pending)
 }
 
-// Busy reports whether the client waits for an answer of the broker.
+// Busy reports whether the client waits for a response of the broker.
 func (u *Conn) Busy() bool {
 	l := u.newest()
 	if l == nil {
@@ -122,7 +122,7 @@ func (u *Conn) Busy() bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.passing || slices.ContainsFunc(l.pending, func(c *Call) bool { return !c.Question })
+	return l.passing || slices.ContainsFunc(l.pending, func(c *Call) bool { return !c.Internal })
 }
 
 // Link returns the number of the live TCP connection, counted from 1, or 0 if there is none.
@@ -250,5 +250,5 @@ func (u *Conn) Recheck(v *proxy.View, replaced <-chan struct{}) {
 	}
 }
 
-// maxQuestionAnswer bounds an answer that needs no memory of a budget.
-const maxQuestionAnswer = 4 << 10
+// maxInternalResponse bounds a response that bypasses the memory budgets; see Call.Internal.
+const maxInternalResponse = 4 << 10

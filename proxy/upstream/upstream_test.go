@@ -2,10 +2,10 @@ package upstream
 
 import "testing"
 
-// TestLinkIsBusyWhileItPassesOn: a question then waits for the client that takes the answer
+// TestLinkIsBusyWhileItPassesOn: a probe then waits for the client that takes the response
 // slowly, and not for the broker.
 func TestLinkIsBusyWhileItPassesOn(t *testing.T) {
-	question, wanted := &Call{Question: true}, &Call{}
+	question, wanted := &Call{Internal: true}, &Call{}
 	for _, tc := range []struct {
 		name string
 		link *link

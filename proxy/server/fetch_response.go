@@ -16,15 +16,15 @@ import (
 	"lockstep/proxy/upstream"
 )
 
-// answerWhole passes the broker's answer on. If this node leads no longer, or is not sure of
-// it after a suspension, the answer says nothing of the log's end.
-func (f *fetching) answerWhole(raw []byte, mem *memory.Hold, err error) {
+// respondWhole handles a broker's response that was read completely. If this node has lost leadership, or is unsure of
+// it after the process was suspended, the response is dropped: its high watermark may be stale.
+func (f *fetchState) respondWhole(raw []byte, mem *memory.Hold, err error) {
 	if err == nil && f.lostSince() {
 		err = upstream.ErrLeadershipLost
 	}
-	var a patchedAnswer
+	var a patchedResponse
 	if err == nil {
-		if a, err = f.patchAnswer(raw); err != nil {
+		if a, err = f.patchResponse(raw); err != nil {
 			err = fmt.Errorf("%w: %w", upstream.ErrGarbage, err)
 		}
 	}
@@ -43,9 +43,9 @@ func (f *fetching) answerWhole(raw []byte, mem *memory.Hold, err error) {
 	f.passOn(a, raw, mem)
 }
 
-func (f *fetching) passOn(a patchedAnswer, raw []byte, mem *memory.Hold) {
+func (f *fetchState) passOn(a patchedResponse, raw []byte, mem *memory.Hold) {
 	if a.decoded == nil {
-		if raw, err := f.session.AnswerFrame(f.r.Version, raw); err != nil {
+		if raw, err := f.session.RespondFrame(f.r.Version, raw); err != nil {
 			f.r.slot.finish(0, nil, mem, err)
 		} else {
 			f.r.relay(a.first, raw, mem)
@@ -53,28 +53,27 @@ func (f *fetching) passOn(a patchedAnswer, raw []byte, mem *memory.Hold) {
 		return
 	}
 	if a.outOfRange || a.passedOver {
-		// Both ask the broker, whose answers this goroutine reads. They may come after a
-		// large one that needs the room.
+		// Both need another request to the broker, so they cannot run on this goroutine, which reads its responses. A
+		// large response may come first, and need this memory.
 		mem.Release()
-		f.r.Go(f.r.API, func() { f.reply(f.withPassedOver(f.completed(a.decoded))) })
+		f.r.Go(f.r.API, func() { f.reply(f.withPassedOver(f.finishResponse(a.decoded))) })
 		return
 	}
 	f.r.Memory = mem
-	f.reply(f.completed(a.decoded))
+	f.reply(f.finishResponse(a.decoded))
 }
 
-// patchedAnswer is what the broker's answer needs.
-type patchedAnswer struct {
+// patchedResponse is what patchResponse found in the broker's response.
+type patchedResponse struct {
 	first      int16               // the first error in it
 	records    bool                // a partition has records
 	outOfRange bool                // an offset is out of range
-	passedOver bool                // see fetching.passedOver
+	passedOver bool                // see fetchState.passedOver
 	decoded    *kmsg.FetchResponse // nil if it can be passed on as it is
 }
 
-// patchAnswer replaces what clients must not see in the fixed-width fields, and decodes the
-// answer if more is to be changed.
-func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
+// patchResponse fixes error codes, epochs and offsets in place, and decodes the response only if more must change.
+func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	_, body, err := kafkawire.ParseResponseHeader(f.r.Key, f.r.Version, raw)
 	if err != nil {
 		return a, err
@@ -119,22 +118,21 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 	return a, kafkawire.ReadResponse(a.decoded, body)
 }
 
-// reply answers with resp. If the client wrote ids in place of topics' names, it gets them
-// back.
-func (f *fetching) reply(resp *kmsg.FetchResponse) {
+// reply sends resp. A client that sent topic ids in place of names gets the ids back.
+func (f *fetchState) reply(resp *kmsg.FetchResponse) {
 	for i := range resp.Topics {
 		if id := f.ids[resp.Topics[i].Topic]; id != "" {
 			resp.Topics[i].Topic = id
 		}
 	}
-	f.session.Answer(resp)
+	f.session.Respond(resp)
 	f.r.Reply(resp)
 }
 
-// completed removes from the broker's answer what tells of its own ids, judges offsets out
-// of range, and adds the partitions that this node does not serve.
-func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
-	if resp.ErrorCode != 0 { // the broker sees no session, so that is its own trouble
+// finishResponse removes the broker's own node ids and epochs from its response, verifies OFFSET_OUT_OF_RANGE, hides
+// fillers, cuts oversized merged batches, and adds the partitions that this node does not serve.
+func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+	if resp.ErrorCode != 0 { // the broker sees no fetch session, so the error is not about the client's
 		return f.failed(upstream.ErrGarbage)
 	}
 	resp.SessionID, resp.Brokers, resp.UnknownTags = 0, nil, kmsg.Tags{}
@@ -169,23 +167,23 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	return f.addOthers(resp)
 }
 
-// showCleaned gives batches their timestamp type back, in place, if compaction has taken it.
-func (f *fetching) showCleaned(p *fetchPart, records []byte) {
+// showCleaned restores the timestamp type LogAppendTime, in place, in batches that lost it to compaction.
+func (f *fetchState) showCleaned(p *fetchPart, records []byte) {
 	if len(records) > 0 && f.mayHaveFillers(p) && f.r.Settings.LeaderStamps(p.topic) {
 		kafkawire.ShowLostAppendTime(records)
 	}
 }
 
 // shown changes a partition's batches, in place, to what its consumers see.
-func (f *fetching) shown(p *fetchPart, records []byte) []byte {
+func (f *fetchState) shown(p *fetchPart, records []byte) []byte {
 	kafkawire.ShowBatches(records)
 	f.showEpochs(p, records)
 	return records
 }
 
-// find returns the requested partition, nil if the broker answers what was not asked.
-func (f *fetching) find(topic string, partition int32) *fetchPart {
-	if f.next < len(f.parts) { // brokers mostly answer in the order in which they were asked
+// find returns the requested partition, nil if the broker responded with one that was not requested.
+func (f *fetchState) find(topic string, partition int32) *fetchPart {
+	if f.next < len(f.parts) { // brokers mostly keep the request's order
 		if p := &f.parts[f.next]; p.partition == partition && p.name == topic {
 			f.next++
 			return p
@@ -205,15 +203,14 @@ func (f *fetching) find(topic string, partition int32) *fetchPart {
 	return &f.parts[i]
 }
 
-// mayHaveFillers reports whether the local broker's log of a partition may have batches that
-// stand for offsets without a record. Copies of compacted logs do; other logs have them only
-// below their log start offset.
-func (f *fetching) mayHaveFillers(p *fetchPart) bool {
+// mayHaveFillers reports whether the local broker's log of a partition may have fillers: batches that only use up
+// offsets. Copies of compacted logs do; other logs have them only below their log start offset.
+func (f *fetchState) mayHaveFillers(p *fetchPart) bool {
 	return f.compacted && p != nil && p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
 }
 
-// addOthers adds the partitions that this node does not serve to an answer.
-func (f *fetching) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+// addOthers adds the partitions that this node does not serve to a response.
+func (f *fetchState) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	a := fetchReply{FetchResponse: resp}
 	for i := range f.parts {
 		switch p := &f.parts[i]; {
@@ -226,7 +223,7 @@ func (f *fetching) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	return resp
 }
 
-// fetchReply names each topic once.
+// fetchReply builds a response in which each topic appears once.
 type fetchReply struct {
 	*kmsg.FetchResponse
 	at map[string]int // in Topics; nil until add needs it
@@ -262,10 +259,9 @@ func (a *fetchReply) add(p *fetchPart, code int16, e ends) {
 	a.Topics[i].Partitions = append(a.Topics[i].Partitions, fp)
 }
 
-// failed is the answer when the broker gave none. If a poll ended because some partitions are
-// no longer served here, the others are empty, without an error. Any other cause sends the
-// client to look for the leaders again.
-func (f *fetching) failed(cause error) *kmsg.FetchResponse {
+// failed builds the response if the broker gave none. If a long poll ended because some partitions lost their leader
+// here, the others are empty, without an error. After any other cause all get NOT_LEADER_OR_FOLLOWER.
+func (f *fetchState) failed(cause error) *kmsg.FetchResponse {
 	f.r.NoteBroker(cause)
 	a := fetchReply{FetchResponse: kmsg.NewPtrFetchResponse()}
 	v := f.r.Cluster.View()
@@ -276,8 +272,7 @@ func (f *fetching) failed(cause error) *kmsg.FetchResponse {
 		}
 		code, e := kerr.NotLeaderForPartition.Code, unknownEnds
 		if errors.Is(cause, upstream.ErrLeadershipLost) && f.stillServes(v, p) {
-			// The end stands for the high watermark. Without one librdkafka would take the
-			// partition for read to its end.
+			// Send a high watermark: without one librdkafka would conclude that it has reached the end.
 			ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 			if now, known := f.endsOf(ctx, p); known {
 				code, e = 0, now
@@ -291,17 +286,15 @@ func (f *fetching) failed(cause error) *kmsg.FetchResponse {
 
 const endOffsetTimeout = 5 * time.Second
 
-// outOfRange returns the error of a partition whose offset the local broker does not have.
-// For a consumer OFFSET_OUT_OF_RANGE is an order to reset its position, so it must be true of
-// the cluster and not only of one broker:
+// outOfRange returns the error for an offset that the local broker does not have. OFFSET_OUT_OF_RANGE makes a consumer
+// reset its position, so it must be true of the cluster and not only of one broker:
 //
 //   - Below the log start offset the records are deleted: the error is true.
-//   - Up to the cluster's log end offset the broker lags: with OFFSET_NOT_AVAILABLE the client
-//     asks again.
-//   - Beyond it only a majority can confirm the end. A follower cannot: it may lag.
+//   - Up to the cluster's log end offset the broker only lags: the client retries after OFFSET_NOT_AVAILABLE.
+//   - Beyond that the error is true once a majority confirms this leader. A follower cannot know: it may lag.
 //
-// start is the broker's log start offset for the client of a follower, else -1.
-func (f *fetching) outOfRange(p *fetchPart) (code int16, start int64) {
+// start is the broker's log start offset if this node serves as a follower, else -1.
+func (f *fetchState) outOfRange(p *fetchPart) (code int16, start int64) {
 	if p == nil {
 		return kerr.NotLeaderForPartition.Code, -1
 	}
@@ -334,16 +327,16 @@ func (f *fetching) outOfRange(p *fetchPart) (code int16, start int64) {
 	return kerr.OffsetNotAvailable.Code, -1
 }
 
-// logStart asks the broker for a partition's log start offset, which its answer to a Fetch
-// out of range does not tell (UnifiedLog.read).
-func (f *fetching) logStart(ctx context.Context, p *fetchPart) (int64, error) {
+// logStart asks the broker for a partition's log start offset, which a Fetch response with OFFSET_OUT_OF_RANGE lacks
+// (UnifiedLog.read).
+func (f *fetchState) logStart(ctx context.Context, p *fetchPart) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(1)
 	req.ReplicaID = -1
 	asked := kmsg.NewListOffsetsRequestTopicPartition()
 	asked.Partition, asked.Timestamp, asked.CurrentLeaderEpoch = p.partition, earliestTimestamp, -1
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{asked}}}
-	resp, err := client.Question[*kmsg.ListOffsetsResponse](ctx, &f.r.Request, req)
+	resp, err := client.AskInternal[*kmsg.ListOffsetsResponse](ctx, &f.r.Request, req)
 	if err != nil {
 		return 0, err
 	}
@@ -357,9 +350,9 @@ func (f *fetching) logStart(ctx context.Context, p *fetchPart) (int64, error) {
 	return 0, fmt.Errorf("list offsets of %s/%d: %w", p.name, p.partition, upstream.ErrGarbage)
 }
 
-// brokerCode returns what clients are told of the local broker's error about a partition that
-// this node leads. The broker knows nothing of the cluster's leaders: "unknown", "not leader"
-// and fenced epochs only mean that it is not ready, and the client asks again.
+// brokerCode translates the local broker's error about a partition that this node leads. The broker knows nothing of
+// the cluster's leaders: "unknown", "not leader" and fenced epochs only mean that it is not ready, so the client must
+// retry.
 func brokerCode(code int16) int16 {
 	switch code {
 	case kerr.UnknownTopicOrPartition.Code, kerr.LeaderNotAvailable.Code, kerr.NotLeaderForPartition.Code,

@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// WhoAmI returns a request whose answer names the connection's principal, and that changes nothing.
+// WhoAmI returns a request whose response names the connection's principal, and that changes nothing.
 // It asks for a delegation token with a renewer that is no user. Kafka refuses that before it
 // looks whether it has tokens at all, and names the owner (KafkaApis.handleCreateTokenRequest).
 func WhoAmI() *kmsg.CreateDelegationTokenRequest {
@@ -13,19 +13,19 @@ func WhoAmI() *kmsg.CreateDelegationTokenRequest {
 		Renewers: []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Nobody", PrincipalName: "nobody"}}}
 }
 
-// YouAre reads the answer to WhoAmI: a principal such as User:alice, or "". Other errors than
+// YouAre reads the response to WhoAmI: a principal such as User:alice, or "". Other errors than
 // these two name User:ANONYMOUS, whoever asks.
 func YouAre(resp *kmsg.CreateDelegationTokenResponse) string {
-	told := resp.ErrorCode == kerr.InvalidPrincipalType.Code || resp.ErrorCode == kerr.DelegationTokenRequestNotAllowed.Code
-	if !told || resp.PrincipalType == "" {
+	named := resp.ErrorCode == kerr.InvalidPrincipalType.Code || resp.ErrorCode == kerr.DelegationTokenRequestNotAllowed.Code
+	if !named || resp.PrincipalType == "" {
 		return ""
 	}
 	return resp.PrincipalType + ":" + resp.PrincipalName
 }
 
-// MayIAlterACLs returns a request that needs ALTER on the cluster, and that changes nothing. No such
-// request only validates, so it deletes an ACL that cannot exist. The broker first checks the right,
-// and then says whether it has ACLs at all.
+// MayIAlterACLs returns a request that needs ALTER on the cluster, and that changes nothing. No such request only
+// validates, so it deletes an ACL that cannot exist. The broker first checks the permission, and then says whether it
+// has ACLs at all.
 func MayIAlterACLs() *kmsg.DeleteACLsRequest {
 	name := "\x00lockstep"
 	return &kmsg.DeleteACLsRequest{Version: 1, Filters: []kmsg.DeleteACLsRequestFilter{{
