@@ -41,7 +41,7 @@ type Admin struct {
 
 	keptOffsets    keptOffsets
 	coordinatorLog coordinatorLog
-	// permissive is what this broker needs of that list; nil until its settings were read.
+	// permissive are the permissive settings by the names that this broker knows; nil until its settings were read.
 	permissive atomic.Pointer[[]setting]
 }
 

@@ -135,7 +135,7 @@ func TestAdminTopics(t *testing.T) {
 	checkTopics(t, addr)
 }
 
-// refuseSettings makes the broker answer INVALID_CONFIG to a CreateTopics with any
+// refuseSettings makes the broker return INVALID_CONFIG to a CreateTopics with any
 // setting that ok refuses.
 func refuseSettings(c *kfake.Cluster, ok func(name, value string) bool) {
 	c.ControlKey(int16(kmsg.CreateTopics), func(kreq kmsg.Request) (kmsg.Response, error, bool) {

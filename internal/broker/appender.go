@@ -9,11 +9,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Appender holds the connection over which committed batches are appended to the
-// local broker. Safe for use by many goroutines.
+// Appender holds the connection over which committed batches are appended to the local broker. Safe for use by many
+// goroutines.
 //
-// It does not bound memory: a session keeps queued batches until the broker has
-// answered. The caller bounds how many bytes it queues.
+// It does not bound memory: a session keeps queued batches until the broker has responded. The caller bounds how many
+// bytes it queues.
 type Appender struct {
 	cfg    Config
 	ctx    context.Context // ended by Close
@@ -110,8 +110,8 @@ func (a *Appender) open() (*Session, error) {
 	return s, nil
 }
 
-// Drop ends the session. Unanswered appends get ErrConnLost or ErrNotSent, and the next
-// call of Session dials. Call Drop when the broker does not answer on another
+// Drop ends the session. Outstanding appends get ErrConnLost or ErrNotSent, and the next
+// call of Session dials. Call Drop when the broker does not respond on another
 // connection: this one would notice only after Config.RequestTimeout. Any goroutine may
 // call it, also from a callback.
 func (a *Appender) Drop(cause error) {
@@ -141,7 +141,7 @@ func (a *Appender) SetMode(m AppendMode) {
 }
 
 // Close ends the session and returns when its goroutines have ended. By then every
-// unanswered append has had its callback. Do not call it from such a callback.
+// outstanding append has had its callback. Do not call it from such a callback.
 // Idempotent.
 func (a *Appender) Close() error {
 	a.mu.Lock()

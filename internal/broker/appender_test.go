@@ -153,7 +153,7 @@ func TestAppendUnansweredEndsTheSession(t *testing.T) {
 	_, addr := brokertest.New(t)
 	r := brokertest.NewRelay(t, addr)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr(), RequestTimeout: 150 * time.Millisecond}))
-	// Idle for longer than the timeout is fine: nothing is unanswered.
+	// Idle for longer than the timeout is fine: nothing is outstanding.
 	select {
 	case <-s.Done():
 		t.Fatalf("idle session ended: %v", s.cause)
@@ -166,7 +166,7 @@ func TestAppendUnansweredEndsTheSession(t *testing.T) {
 	<-s.Done()
 }
 
-// If an answer lacks a partition, its outcome is unknown and the session ends.
+// If a response lacks a partition, its outcome is unknown and the session ends.
 func TestAppendAnswerWithoutPartition(t *testing.T) {
 	_, addr := brokertest.New(t)
 	r := brokertest.NewRelay(t, addr)
@@ -204,7 +204,7 @@ func TestSessionKeepAlive(t *testing.T) {
 	r := brokertest.NewRelay(t, addr)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr(), KeepAlive: 20 * time.Millisecond}))
 	r.NextFrame(t, kmsg.ApiVersions) // the handshake
-	for range 8 {                    // more than the slots, so answers give slots back
+	for range 8 {                    // more than the slots, so responses give slots back
 		r.NextFrame(t, kmsg.ApiVersions)
 	}
 	if got := mustAppend(t, s, 0, makeBatch(0, 1, 10)); got.Err != nil {

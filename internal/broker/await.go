@@ -13,7 +13,7 @@ import (
 // each.
 //
 // Metadata alone does not prove that: Kafka publishes it before its replica manager has
-// opened the logs, and answers Produce with NOT_LEADER_OR_FOLLOWER in between.
+// opened the logs, and fails Produce with NOT_LEADER_OR_FOLLOWER in between.
 // ListOffsets fails in the same way.
 func (a *Admin) awaitLed(ctx context.Context, name string, total int32) (TopicInfo, error) {
 	var info TopicInfo
@@ -53,8 +53,8 @@ const (
 	maxAwait = 200 * time.Millisecond
 )
 
-// await asks until the answer is yes, an error is permanent or ctx ends. It polls with
-// back-off, because a broker does not announce changes of its metadata.
+// await polls until the condition holds, an error is permanent or ctx ends. It backs off between polls. A broker does
+// not announce changes of its metadata.
 func await(ctx context.Context, ask func() (bool, error)) error {
 	wait := minAwait
 	for {

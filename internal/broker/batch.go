@@ -24,7 +24,7 @@ type span struct {
 
 // nextBatch reads the header of the batch at the start of b. If b ends before the batch
 // does, ok is false and size is the number of bytes needed, or 0 if b does not even hold
-// the length. Fetch answers may end like that.
+// the length. Fetch responses may end like that.
 func nextBatch(b []byte) (s span, ok bool, err error) {
 	if len(b) < batchPrefix {
 		return span{}, false, nil

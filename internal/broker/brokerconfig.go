@@ -19,7 +19,7 @@ const producerExpiry = "2147483647"
 
 // SetBrokerDefaults changes the settings that a running broker can change, and checks
 // those that only its configuration file can set. Each warning names a problem and the
-// next step. err is set only if the broker does not answer.
+// next step. err is set only if the broker does not respond.
 func (a *Admin) SetBrokerDefaults(ctx context.Context) (warnings []string, err error) {
 	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
 	if err != nil {
@@ -162,10 +162,9 @@ func (a *Admin) EnsureTopicConfig(ctx context.Context, name string, clientConfig
 	return true, a.ConfigureTopic(ctx, name, clientConfig)
 }
 
-// keepsNoSettings reports whether the broker shows none of the settings that ScratchTopic was
-// created with. Such a broker would get them again at every attach, and a failure of that useless
-// request would stop the partition. It only reads, unlike Limitations: Chronik may take records
-// while every change of a topic hangs.
+// keepsNoSettings reports whether the broker shows none of the settings that ScratchTopic was created with. Such a
+// broker would get them again whenever a lane connects, and a failure of that useless request would stop the partition.
+// It only reads, unlike Limitations: Chronik may take records while every change of a topic hangs.
 func (a *Admin) keepsNoSettings(ctx context.Context) bool {
 	own, err := a.OwnTopicConfig(ctx, ScratchTopic)
 	return err == nil && len(own) == 0

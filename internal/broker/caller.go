@@ -87,7 +87,7 @@ func (c *caller) try(ctx context.Context, req kmsg.Request) (kmsg.Response, erro
 	}
 	req.SetVersion(version)
 	resp, err := c.conn.call(ctx, req)
-	if errors.Is(err, ErrUnsupported) { // that is the broker's answer
+	if errors.Is(err, ErrUnsupported) { // no fault of the connection
 		return nil, err
 	}
 	if err != nil {

@@ -5,23 +5,24 @@
 // address, often the proxy's own.
 //
 // This package uses franz-go's encoding of requests, but not its client. The client gives
-// concurrent raw requests no defined order. It also redials silently, while a lane must see
+// concurrent raw requests no defined order. It also redials silently, while the applier must see
 // that its connection was lost.
 //
 // Facts about Apache Kafka 4.2.0 (KRaft, one node) that this package relies on:
 //
 //   - A producer id without state may start with any sequence, up to and across the wrap at
-//     2^31. Kafka refuses a gap with code 45 and a lower epoch with 47. A higher epoch needs
+//     2^31. Kafka refuses a gap with OUT_OF_ORDER_SEQUENCE_NUMBER and a lower epoch with
+//     INVALID_PRODUCER_EPOCH. A higher epoch needs
 //     sequence 0.
-//   - If one of the last five batches is repeated, Kafka answers with its first offset. After
-//     a restart it recognises only the last batch, and refuses older ones with 45. So read
+//   - If one of the last five batches is repeated, Kafka returns its first offset. After
+//     a restart it recognises only the last batch, and refuses older ones as out of order. So read
 //     the log end before you send a batch again.
 //   - After a refusal, Kafka still executes the requests that were pipelined behind it. Only
 //     the sequence stops them.
 //   - If a broker is suspended (SIGSTOP), it executes a Produce from a closed connection about
 //     80 ms after it resumes. A log end that was read right after reconnecting may be older.
 //   - Metadata names leaders of a new topic before Kafka can append to it. Then Produce
-//     returns code 6, for seconds with 100 partitions on a busy machine. ListOffsets fails in
+//     returns NOT_LEADER_OR_FOLLOWER, for seconds with 100 partitions on a busy machine. ListOffsets fails in
 //     the same way, so Admin waits for it.
 //   - Kafka accepts max.message.bytes=2147483647, and then a 16 MiB batch.
 //   - Fetch with a small limit returns the whole first batch, and cuts off the next one.
@@ -47,14 +48,14 @@ type Config struct {
 	SASL sasl.Mechanism
 	// DialTimeout bounds connecting, with TLS, ApiVersions and SASL. Default 5 s.
 	DialTimeout time.Duration
-	// RequestTimeout is how long a request may stay unanswered before its connection is
+	// RequestTimeout is how long a request may stay outstanding before its connection is
 	// closed. The outcome of an append is then unknown. Default 30 s.
 	RequestTimeout time.Duration
 	// KeepAlive is how long an append connection may be idle before it sends a small
 	// request. Brokers close idle connections (connections.max.idle.ms, 10 min).
 	// Default 60 s.
 	KeepAlive time.Duration
-	// MaxInFlightRequests bounds the unanswered Produce requests of one session.
+	// MaxInFlightRequests bounds the outstanding Produce requests of one session.
 	// Default 5.
 	MaxInFlightRequests int
 	// MaxRequestBytes is the target size of a Produce request with batches of several

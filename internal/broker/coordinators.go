@@ -20,7 +20,7 @@ const (
 	transactionsLog = "__transaction_state"
 )
 
-// awaitCoordinator returns when a coordinator answers for every partition of its topic. ask returns the
+// awaitCoordinator returns when a coordinator responds for every partition of its topic. ask returns the
 // code for each name. A broker without that topic has nothing to load.
 func (a *Admin) awaitCoordinator(ctx context.Context, topic string, ask func(names []string) ([]int16, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)

@@ -23,7 +23,7 @@ var (
 	// ErrUnsupported is returned when the broker lacks an API, or every version of it
 	// that this package can use.
 	ErrUnsupported = errors.New("broker does not support a needed API")
-	// ErrMalformed is returned when the broker's answer violates the protocol.
+	// ErrMalformed is returned when the broker's response violates the protocol.
 	ErrMalformed = errors.New("malformed response from the broker")
 	// ErrNoBatch is returned when the log holds no batch at the requested offset.
 	ErrNoBatch = errors.New("no batch at that offset")
@@ -33,7 +33,7 @@ var (
 	ErrPolicy = errors.New("the topic's cleanup.policy does not allow it")
 )
 
-// CodeError is an error code that the broker answered. With errors.Is it matches ErrNoTopic
+// CodeError is an error code that the broker returned. With errors.Is it matches ErrNoTopic
 // if the code means that.
 type CodeError struct {
 	Code    int16
@@ -57,14 +57,14 @@ func (e *CodeError) Is(target error) bool {
 	return target == ErrNoTopic && e.Code == kerr.UnknownTopicOrPartition.Code
 }
 
-// Retriable reports whether Kafka calls the code transient. A starting broker answers such
+// Retriable reports whether Kafka calls the code transient. A starting broker returns such
 // codes, for example LEADER_NOT_AVAILABLE.
 func (e *CodeError) Retriable() bool {
 	ke := kerr.TypedErrorForCode(e.Code)
 	return ke != nil && ke.Retriable
 }
 
-// HasCode reports whether the broker answered one of these codes.
+// HasCode reports whether the broker returned one of these codes.
 func HasCode(err error, codes ...*kerr.Error) bool {
 	e, ok := errors.AsType[*CodeError](err)
 	return ok && slices.ContainsFunc(codes, func(c *kerr.Error) bool { return c.Code == e.Code })

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// Until Kafka has created its offsets topic, it answers that the coordinator is not available.
+// Until Kafka has created its offsets topic, it responds that the coordinator is not available.
 func TestPrepareGroupsWaitsForCoordinator(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V4_0_0()))
 	if err != nil {

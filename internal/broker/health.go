@@ -24,7 +24,7 @@ type HealthState struct {
 }
 
 // Health keeps one connection to the broker and probes it. It notices a lost connection
-// at once, and a broker that does not answer after at most ProbeInterval+ProbeTimeout.
+// at once, and a broker that does not respond after at most ProbeInterval+ProbeTimeout.
 type Health struct {
 	cfg     Config
 	prepare func(context.Context) error // may be nil
@@ -34,7 +34,7 @@ type Health struct {
 	wg     sync.WaitGroup
 }
 
-// NewHealth returns a Health that reports down until Open. Whenever the broker answers again,
+// NewHealth returns a Health that reports down until Open. Whenever the broker responds again,
 // Health calls prepare and reports up once that succeeds. prepare may be nil.
 func NewHealth(cfg Config, prepare func(context.Context) error) *Health {
 	h := &Health{cfg: cfg.WithDefaults(), prepare: prepare}
@@ -137,14 +137,14 @@ func (h *Health) connect(ctx context.Context) (*conn, error) {
 // watch probes c until it fails or ctx ends. A goroutine always reads, so that watch notices a
 // closed connection between probes.
 func (h *Health) watch(ctx context.Context, c *conn) error {
-	answers := make(chan error)
+	responses := make(chan error)
 	stop := make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		for {
 			_, err := readFrame(c.br, maxResponseBytes)
 			select {
-			case answers <- err:
+			case responses <- err:
 			case <-stop:
 				return
 			}
@@ -159,10 +159,10 @@ func (h *Health) watch(ctx context.Context, c *conn) error {
 
 	ticker := time.NewTicker(h.cfg.ProbeInterval)
 	defer ticker.Stop()
-	var overdue <-chan time.Time // set while a probe is unanswered
+	var overdue <-chan time.Time // set while a probe is outstanding
 	for {
 		select {
-		case err := <-answers:
+		case err := <-responses:
 			if err != nil {
 				return fmt.Errorf("broker closed the connection: %w", err)
 			}

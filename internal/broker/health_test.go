@@ -61,7 +61,7 @@ func TestHealthFollowsTheConnection(t *testing.T) {
 	}
 }
 
-// A suspended broker accepts connections and answers nothing. It is down after the probe
+// A suspended broker accepts connections and never responds. It is down after the probe
 // timeout.
 func TestHealthSilentBroker(t *testing.T) {
 	_, addr := brokertest.New(t)

@@ -42,12 +42,12 @@ func newAdmin(t *testing.T, addr string) *Admin {
 	return a
 }
 
-// applierPID is the producer id of stamped batches in tests.
+// applierPID is the producer id of the batches in tests.
 const applierPID = 1<<40 + 7
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// makeBatch builds a stamped, uncompressed v2 batch of count records.
+// makeBatch builds the applier's uncompressed v2 batch of count records.
 func makeBatch(seq, count int32, valueBytes int) []byte {
 	var records []byte
 	value := bytes.Repeat([]byte{'v'}, valueBytes)

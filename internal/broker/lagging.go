@@ -2,28 +2,28 @@ package broker
 
 import "time"
 
-// Only the items of one transaction share a request. Lanes that work off a backlog each at its own
-// pace drift to different transactions, and then every item needs a request of its own. That is more
-// than the other brokers needed, so such a broker might never catch up. Therefore an item waits for
-// its producer's earlier ones in other partitions, and the lanes fall in step again.
+// Only the batches and markers of one transaction share a request. Partitions that work off a backlog at their own pace
+// drift to different transactions, and then every item needs a request of its own. That is more than the other brokers
+// needed, so such a broker might never catch up. Therefore an item waits for its producer's earlier ones in other
+// partitions, and the partitions fall in step again.
 
 const (
-	// nextItemWithin is how soon after an answer a lane with a backlog queues its next item.
+	// nextItemWithin is how soon after a response the applier queues the next item of a partition with a backlog.
 	nextItemWithin = time.Millisecond
-	// patience bounds an item's wait, in requests for each partition with queued batches. A lane that
-	// is far behind then slows the others, and does not stop them.
+	// patience bounds an item's wait, in requests for each partition with queued batches. A partition that is far
+	// behind then slows the others, and does not stop them.
 	patience = 4
 )
 
-// lagging is what a session knows of lanes that are behind. The session's mu guards it.
+// lagging is what a session knows of partitions that are behind. The session's mu guards it.
 type lagging struct {
 	earliest map[int64]int // step of each producer that is queued or under way; see findLagging
 	awaited  bool          // an item waits for one
 
-	// The last answer about a transaction. Its lanes are about to queue what follows.
-	producer int64
-	step     int
-	answered time.Time
+	// The last response about a transaction. The next items of its partitions are about to be queued.
+	producer  int64
+	step      int
+	responded time.Time
 }
 
 func (l *lagging) note(producer int64, step int) {
@@ -36,12 +36,12 @@ func (l *lagging) note(producer int64, step int) {
 	l.earliest[producer] = step
 }
 
-// noteAnswer reports whether an item may have waited for this request.
-func (l *lagging) noteAnswer(r *request, now time.Time) bool {
+// noteResponse reports whether an item may have waited for this request.
+func (l *lagging) noteResponse(r *request, now time.Time) bool {
 	if r.id.role == ordinary {
 		return false
 	}
-	l.producer, l.step, l.answered = r.id.Producer, r.step, now
+	l.producer, l.step, l.responded = r.id.Producer, r.step, now
 	return l.awaited
 }
 
@@ -63,7 +63,7 @@ func (s *Session) findLagging(now time.Time) (again time.Duration) {
 			l.note(r.id.Producer, r.step)
 		}
 	}
-	if again = l.answered.Add(nextItemWithin).Sub(now); again > 0 {
+	if again = l.responded.Add(nextItemWithin).Sub(now); again > 0 {
 		l.note(l.producer, l.step+1)
 	}
 	return max(again, 0)

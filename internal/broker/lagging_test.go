@@ -10,7 +10,7 @@ import (
 )
 
 // backlog plays lanes that each send one producer's steps, one at a time, from different starts up to
-// the same end. The broker answers the oldest request, and the writer takes more before the lanes
+// the same end. The broker responds to the oldest request, and the writer takes more before the lanes
 // have heard of it. It returns the number of each lane's last request.
 func backlog(t *testing.T, next []int, end int) (last []int) {
 	t.Helper()
@@ -39,7 +39,7 @@ func backlog(t *testing.T, next []int, end int) (last []int) {
 	for write(); len(s.inflight) > 0; write() {
 		r := s.inflight[0]
 		s.inflight, s.inflightBytes = s.inflight[1:], s.inflightBytes-r.bytes
-		s.lagging.noteAnswer(r, time.Now())
+		s.lagging.noteResponse(r, time.Now())
 		s.take(false)
 		for _, p := range r.batch {
 			last[p.tp.partition] = int(r.corr)

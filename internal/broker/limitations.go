@@ -32,7 +32,7 @@ var (
 
 // Limitations examines how the broker handles topics. It creates a topic for that and
 // deletes it. Concurrent callers pass different suffixes. If the broker refuses a request
-// or its answer is malformed, that is a limitation. An error means: try again later.
+// or its response is malformed, that is a limitation. An error means: try again later.
 func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, error) {
 	ctx, cancel := context.WithTimeout(ctx, limitationsTimeout)
 	defer cancel()

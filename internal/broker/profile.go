@@ -19,7 +19,7 @@ type Profile struct {
 	Limitations []Limitation `json:"limitations,omitempty"`
 }
 
-// ReadDefects are mistakes in a broker's answers to consumers. Only brokers in serial mode are
+// ReadDefects are mistakes in a broker's responses to consumers. Only brokers in serial mode are
 // examined for them.
 type ReadDefects struct {
 	// WaitsPerPartition says that a Fetch waits its whole time for one partition after the other.
@@ -33,10 +33,10 @@ type AppendMode string
 
 const (
 	// Pipelined: the applier sends several batches of a partition without waiting. It is an
-	// idempotent producer, so the broker refuses gaps and recognises repeats.
+	// idempotent producer, so the broker refuses gaps and recognises duplicates.
 	Pipelined AppendMode = "pipelined"
-	// Serial: the applier waits for each batch's answer before it sends the next one of the
-	// partition. The batches carry no producer id that the broker could check. If an answer
+	// Serial: the applier waits for each batch's response before it sends the next one of the
+	// partition. The batches carry no producer id that the broker could check. If a response
 	// is missing, the log end offset shows whether the batch was appended.
 	Serial AppendMode = "serial"
 )

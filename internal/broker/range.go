@@ -21,7 +21,7 @@ func (r *Reader) Range(ctx context.Context, topic string, partition int32, from,
 func (r *Reader) readOrLocate(ctx context.Context, want scanRange) (fetched, error) {
 	got, err := r.readRange(ctx, want)
 	if errors.Is(err, ErrNoBatch) {
-		// The answer to an offset out of range does not contain the log start offset.
+		// The response to an offset out of range does not contain the log start offset.
 		var listed error
 		if got.LogStartOffset, listed = r.OffsetAt(ctx, want.topic, want.partition, earliestTimestamp); listed != nil {
 			err = listed
@@ -36,7 +36,7 @@ func (r *Reader) readOrLocate(ctx context.Context, want scanRange) (fetched, err
 // errStop ends a scan early.
 var errStop = errors.New("enough")
 
-// readRange returns the broker's answer with only the whole batches that are wanted.
+// readRange returns the broker's response with only the whole batches that are wanted.
 func (r *Reader) readRange(ctx context.Context, want scanRange) (fetched, error) {
 	for {
 		got, err := r.fetch(ctx, want)

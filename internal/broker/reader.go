@@ -45,7 +45,7 @@ func (r *Reader) Close() error {
 // LogEnd returns the log start offset and the log end offset of a partition. It uses
 // ListOffsets with isolation level 0: with one replica that returns the log end, not the
 // last stable offset. If the broker does not have the partition, the error is ErrNoTopic.
-// A starting broker answers a retriable *CodeError.
+// A starting broker returns a retriable *CodeError.
 func (r *Reader) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
 	// Both offsets only grow, so start <= end holds if start is read first. Kafka refuses
 	// a request for both as a duplicate partition.
@@ -139,7 +139,7 @@ func (r *Reader) LastAsStored(ctx context.Context, topic string, partition int32
 func (r *Reader) last(ctx context.Context, want scanRange) ([]byte, error) {
 	var found []byte
 	err := r.scan(ctx, want, func(batch []byte) error {
-		// Copy the batch: the answer may hold 64 KiB of others.
+		// Copy the batch: the response may hold 64 KiB of others.
 		found = append([]byte(nil), batch...)
 		return nil
 	})
@@ -248,7 +248,7 @@ func walk(records []byte, want scanRange, fn func([]byte) error) (next int64, ne
 	return next, 0, nil
 }
 
-// fetched is a broker's answer about one partition. Offsets that it does not name are -1.
+// fetched is a broker's response about one partition. Offsets that it does not name are -1.
 type fetched = kmsg.FetchResponseTopicPartition
 
 // fetch reads records from an offset on, without a fetch session and without waiting.

@@ -198,7 +198,7 @@ func TestReaderClose(t *testing.T) {
 	}
 }
 
-// walk does not pass on a batch that is cut off at the end of an answer. It is read again.
+// walk does not pass on a batch that is cut off at the end of a response. It is read again.
 func TestWalkTruncated(t *testing.T) {
 	first, second := makeBatch(0, 2, 50), makeBatch(2, 1, 50)
 	binary.BigEndian.PutUint64(second, 2)

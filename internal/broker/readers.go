@@ -36,7 +36,7 @@ func (r *Readers) Range(ctx context.Context, topic string, partition int32, from
 	return batches, start, err
 }
 
-// RangeWithFates is Reader.RangeWithFates, once a reader is free.
+// RangeWithFates is Reader.RangeWithTxnStatus, once a reader is free.
 func (r *Readers) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f Fates, err error) {
 	err = r.with(ctx, func(one *Reader) error {
 		batches, start, f, err = one.RangeWithFates(ctx, topic, partition, from, to, maxBytes)

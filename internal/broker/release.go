@@ -31,8 +31,8 @@ var oldReleases = []struct {
 	{"0.10.2", kversion.V0_10_2}, {"0.10.1", kversion.V0_10_1}, {"0.10.0", kversion.V0_10_0},
 }
 
-// telling are requests whose newest versions together tell the releases apart. Other brokers may offer as
-// little as an old Kafka, but not exactly the same, down to the requests of its controller.
+// telling are the APIs whose newest versions together identify a release. Other brokers may offer as little as an old
+// Kafka, but not exactly the same, down to the requests of its controller.
 var telling = []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.Metadata, kmsg.LeaderAndISR, kmsg.UpdateMetadata,
 	kmsg.OffsetFetch, kmsg.JoinGroup, kmsg.InitProducerID}
 

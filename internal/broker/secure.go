@@ -67,7 +67,7 @@ func (c *conn) authenticate(ctx context.Context, cfg *Config) error {
 		req := kmsg.NewPtrSASLAuthenticateRequest()
 		req.Version, req.SASLAuthBytes = version, next
 		if got, err = c.call(ctx, req); err != nil {
-			// Some brokers close the connection instead of answering. io.EOF is not
+			// Some brokers close the connection instead of responding. io.EOF is not
 			// wrapped: dial would try again with an older ApiVersions request.
 			return fmt.Errorf("%w, or closed the connection during authentication: check username and password: %s", ErrAuthentication, err.Error())
 		}

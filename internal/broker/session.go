@@ -31,9 +31,9 @@ type Append struct {
 	Step int
 }
 
-// Result is the outcome of one Append. If Err is nil, the broker answered: with Code 0 it
-// has the batch at BaseOffset, any other Code is its refusal. ErrNotSent means that the
-// broker has not executed the request, ErrConnLost that the outcome is unknown.
+// Result is the outcome of one Append. If Err is nil, the broker responded: with Code 0 it has the batch at BaseOffset,
+// with any other Code it refused it. ErrNotSent means that the broker has not executed the request, ErrConnLost that
+// the outcome is unknown.
 type Result struct {
 	BaseOffset int64
 	Code       int16
@@ -46,7 +46,7 @@ type topicPartition struct {
 	partition int32
 }
 
-// pending is one queued or unanswered batch.
+// pending is one queued or outstanding batch.
 type pending struct {
 	tp   topicPartition
 	head [batchHeader]byte
@@ -61,10 +61,10 @@ type pending struct {
 func (p *pending) size() int { return len(p.head) + len(p.body) }
 
 // request is one Produce or WriteTxnMarkers request, or a keep-alive if batch is empty. The
-// session's mu guards it until the broker has answered. Then the reader goroutine owns it.
+// session's mu guards it until the broker has responded. Then the reader goroutine owns it.
 type request struct {
 	corr    int32
-	written bool // bytes of it may have been sent: the outcome is unknown until the answer
+	written bool // bytes of it may have been sent: the outcome is unknown until the response
 	sentAt  time.Time
 	id      identity // of its transaction, if it has one
 	step    int
@@ -83,7 +83,7 @@ type Session struct {
 	conn           *conn
 	produceVersion int16
 	mode           AppendMode
-	slots          chan struct{} // one token per unanswered request
+	slots          chan struct{} // one token per outstanding request
 	wake           chan struct{} // capacity 1: a batch was queued
 	lost           chan struct{} // closed by fail
 	drained        chan struct{} // closed when every callback was called after fail
@@ -93,7 +93,7 @@ type Session struct {
 	mu            sync.Mutex
 	queues        map[topicPartition]*partitionQueue // partitions with queued batches
 	order         []*partitionQueue                  // the same, in the order in which they are served
-	inflight      []*request                         // unanswered, oldest first; the last may be unwritten
+	inflight      []*request                         // outstanding, oldest first; the last may be unwritten
 	inflightBytes int
 	lastRequest   time.Time // with batches
 	cause         error     // set once, by fail
@@ -176,8 +176,8 @@ func (s *Session) Append(a Append, done func(Result)) {
 	}
 }
 
-// Fences reports whether the broker refuses gaps and recognises repeats. If it does not,
-// the caller waits for the answer to a batch before it queues the partition's next one.
+// Fences reports whether the broker refuses sequence gaps and recognises duplicates. If it does not, the caller waits
+// for the response to a batch before it queues the partition's next one.
 func (s *Session) Fences() bool { return s.mode != Serial }
 
 // Done is closed when the connection is lost and every callback was called.
@@ -196,13 +196,13 @@ func (s *Session) fail(cause error) {
 	s.conn.close()
 }
 
-// readLoop matches answers to requests until the connection is lost. Then it reports the
+// readLoop matches responses to requests until the connection is lost. Then it reports the
 // loss to every caller that waits.
 func (s *Session) readLoop() {
 	for !watch.Closed(s.lost) {
 		body, err := readFrame(s.conn.br, maxResponseBytes)
 		if err == nil {
-			err = s.answer(body)
+			err = s.handleResponse(body)
 		}
 		if err != nil {
 			s.fail(err)
@@ -211,8 +211,8 @@ func (s *Session) readLoop() {
 	s.drain()
 }
 
-// answer handles one response frame, on the reader goroutine.
-func (s *Session) answer(body []byte) error {
+// handleResponse handles one response frame, on the reader goroutine.
+func (s *Session) handleResponse(body []byte) error {
 	r, err := s.pop(correlation(body))
 	if err != nil {
 		return err
@@ -231,7 +231,7 @@ func (s *Session) answer(body []byte) error {
 	return r.deliver(results)
 }
 
-// results decodes the answer to a request.
+// results decodes the response to a request.
 func (s *Session) results(r *request, body []byte) (map[topicPartition]Result, error) {
 	switch {
 	case s.declines(r.id):
@@ -247,7 +247,7 @@ func (s *Session) results(r *request, body []byte) (map[topicPartition]Result, e
 	return produceResults(resp, len(r.batch)), nil
 }
 
-// pop removes the oldest request, to which the answer must belong, and sets the read
+// pop removes the oldest request, to which the response must belong, and sets the read
 // deadline for the next one.
 func (s *Session) pop(corr int32) (*request, error) {
 	s.mu.Lock()
@@ -258,14 +258,14 @@ func (s *Session) pop(corr int32) (*request, error) {
 	r, wasBusy := s.inflight[0], s.busy()
 	s.inflight[0] = nil
 	s.inflight = s.inflight[1:]
-	if awaited := s.lagging.noteAnswer(r, time.Now()); awaited || wasBusy && len(s.order) > 0 {
+	if awaited := s.lagging.noteResponse(r, time.Now()); awaited || wasBusy && len(s.order) > 0 {
 		watch.Signal(s.wake)
 	}
 	s.inflightBytes -= r.bytes
 	return r, s.armLocked()
 }
 
-// armLocked sets the read deadline for the oldest unanswered request. Without one there
+// armLocked sets the read deadline for the oldest outstanding request. Without one there
 // is no deadline. The caller holds mu.
 func (s *Session) armLocked() error {
 	var deadline time.Time
@@ -291,7 +291,7 @@ func produceResults(resp *kmsg.ProduceResponse, partitions int) map[topicPartiti
 	return results
 }
 
-// deliver calls the callbacks of an answered request. If the answer lacks a partition,
+// deliver calls the callbacks of a completed request. If the response lacks a partition,
 // its outcome is unknown, and the returned error ends the connection.
 func (r *request) deliver(results map[topicPartition]Result) error {
 	var missing error

@@ -17,7 +17,7 @@ const (
 	marker
 )
 
-// identity is what the broker knows a transaction's batch or marker by. That of a plain batch is zero.
+// identity is the producer of a transactional batch or marker, as the broker sees it. That of a plain batch is zero.
 type identity struct {
 	role role
 	Marker
@@ -34,7 +34,7 @@ func identityOf(a *Append) identity {
 }
 
 // share reports whether two identities may be in one request. Kafka fails a whole Produce that has two
-// transactions. It takes markers of several, but Kafka 3.9 never answers if it knows no partition of
+// transactions. It takes markers of several, but Kafka 3.9 never responds if it knows no partition of
 // the last one. The caller holds mu.
 func (s *Session) share(a, b identity) bool {
 	if a == b {
@@ -55,8 +55,8 @@ func (s *Session) markersVersion() int16 {
 	return version
 }
 
-// declines reports whether a request stays away from the broker. A keep-alive takes its place, so that
-// its results keep their order.
+// declines reports whether a request must not be sent to the broker. A keep-alive takes its place, so that its results
+// keep their order.
 func (s *Session) declines(id identity) bool { return id.role != ordinary && !s.TakesTransactions() }
 
 func declined(r *request) map[topicPartition]Result {
@@ -96,7 +96,7 @@ func (s *Session) markerResults(body []byte) (map[topicPartition]Result, error) 
 	return results, nil
 }
 
-// noteDenials looks for codes which say that a setting or a right of the broker has changed.
+// noteDenials looks for codes which say that the broker's settings or this node's permissions have changed.
 func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 	if r.id.role == ordinary {
 		return
@@ -113,12 +113,11 @@ func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 	}
 }
 
-// Doubts has a value after the broker has turned down a transaction's batch or marker because of a
-// setting or a right. A TransactionExaminer then mends it, or says what to do. Only one goroutine
-// may receive.
+// Doubts has a value after the broker has rejected a transactional batch or marker because of a setting or a
+// permission. examine.Transactions then mends it, or says what to do. Only one goroutine may receive.
 func (a *Appender) Doubts() <-chan struct{} { return a.doubts }
 
-// MissingRight names the right that a code for a transaction's batch or marker asks for, if any.
+// MissingRight names the permission whose lack causes a code for a transactional batch or marker, if any.
 func MissingRight(code int16) string {
 	switch code {
 	case kerr.TransactionalIDAuthorizationFailed.Code:

@@ -94,7 +94,7 @@ func TestTransactionsGatherBehindABusyBroker(t *testing.T) {
 	}
 }
 
-// A request of a transaction does not wait for the answer to the one before, and a partition's markers
+// A request of a transaction does not wait for the response to the one before, and a partition's markers
 // stay between its batches.
 func TestTransactionsArePipelined(t *testing.T) {
 	_, addr := brokertest.NewEmbedded(t)

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/kafkaconfig/groupconfig"
 )
 
-// The start offset that Kafka has stored for a share group is not its oldest record that is not done. It trails
-// the acknowledgements, and is -1 until the first. The lag counts what is not done, and does not say where that is.
+// The start offset that Kafka has stored for a share group is not its oldest unacknowledged record. It trails the
+// acknowledgements, and is -1 until the first. The lag counts unfinished records, but does not locate them.
 
 // shareOffsets returns where a share group continues in some topics, or with nil in all. With -1 that is where
 // share.auto.offset.reset says.

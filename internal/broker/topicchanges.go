@@ -44,7 +44,7 @@ type topicChanges struct {
 	closed  bool
 }
 
-// do returns the broker's answer. If ctx ends first, the change may or may not be made.
+// do returns the broker's response. If ctx ends first, the change may or may not be made.
 func (c *topicChanges) do(ctx context.Context, kind changeKind, topic kmsg.CreateTopicsRequestTopic) error {
 	ctx, cancel := context.WithTimeout(ctx, c.caller.cfg.RequestTimeout)
 	defer cancel()

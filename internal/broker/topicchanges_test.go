@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/testkit/brokertest"
 )
 
-// Changes that wait behind a request share the next ones, and each gets its own answer.
+// Changes that wait behind a request share the next ones, and each gets its own result.
 func TestTopicChangesShareRequests(t *testing.T) {
 	k, addr := brokertest.New(t)
 	requests, release := make(chan []string, 20), make(chan struct{})

@@ -23,7 +23,7 @@ func TestEmptyPolicy(t *testing.T) {
 	}
 }
 
-// A broker that is starting names no broker, not even itself. That is no answer for
+// A broker that is starting names no broker, not even itself. That is no result for
 // good.
 func TestDefaultsOfAStartingBroker(t *testing.T) {
 	c, addr := brokertest.New(t)

@@ -34,7 +34,7 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 	return a.createTopic(ctx, changeValidate, name, partitions, accepted)
 }
 
-// RefusesTopic reports whether an answer to CreateTopics is a permanent refusal.
+// RefusesTopic reports whether a response to CreateTopics is a permanent refusal.
 // TOPIC_ALREADY_EXISTS is not: the topic may be the requested one, or about to be
 // deleted.
 func RefusesTopic(err error) (*CodeError, bool) {

@@ -24,7 +24,7 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.DescribeACLs:                 {1, 3},
 	kmsg.DescribeClientQuotas:         {0, 1},
 	kmsg.DescribeConfigs:              {0, 4},
-	kmsg.DescribeGroups:               {0, 5}, // v6 answers unknown groups with an error
+	kmsg.DescribeGroups:               {0, 5}, // v6 returns an error for unknown groups
 	kmsg.DescribeLogDirs:              {1, 4},
 	kmsg.DescribeProducers:            {0, 0},
 	kmsg.DescribeShareGroupOffsets:    {0, 1}, // v1 has the lag

@@ -1,4 +1,4 @@
-// Package examine finds out, by trying, how a broker treats producers, reads and transactions.
+// Package examine tests, on a scratch topic, how a broker treats producers, reads and transactions.
 package examine
 
 import (
@@ -108,7 +108,7 @@ func (x *examination) run() (*broker.Profile, error) {
 	if refused != "" {
 		return pipelined(refused), nil // Kafka's behaviour is the default
 	}
-	// Read once: a late batch of an earlier examination must not part offsets from sequences.
+	// Read once: a late batch of an earlier examination must not put offsets and sequences out of step.
 	_, end, err := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition)
 	if err != nil {
 		return nil, err
@@ -216,7 +216,7 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 			if want == mustRefuse && r.Code != 0 || want != mustRefuse && r.Code == 0 && r.BaseOffset == end+want {
 				continue
 			}
-			if r.Code == kerr.UnknownServerError.Code { // Kafka's answer to any exception
+			if r.Code == kerr.UnknownServerError.Code { // Kafka's response to any exception
 				if x.e.lost++; x.e.lost < maxLost {
 					return "", fmt.Errorf("%s: it %s", test.what, describe(r))
 				}
@@ -302,7 +302,7 @@ func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
 	return false, nil
 }
 
-// describe says what the broker answered.
+// describe says what the broker returned.
 func describe(r broker.Result) string {
 	switch {
 	case r.Code != 0:
@@ -314,7 +314,7 @@ func describe(r broker.Result) string {
 }
 
 // append sends one batch of one record for each sequence, without waiting in between, and
-// returns the answers.
+// returns the responses.
 func (x *examination) append(sequences ...int32) ([]broker.Result, error) {
 	return x.appendAs(kafkawire.Compression{}, sequences...)
 }
@@ -324,7 +324,7 @@ func (x *examination) appendAs(compression kafkawire.Compression, sequences ...i
 	if err != nil {
 		return nil, err
 	}
-	answers := make(chan broker.Result, len(sequences))
+	responses := make(chan broker.Result, len(sequences))
 	now := time.Now().UnixMilli()
 	for _, seq := range sequences {
 		raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: now, Payload: broker.ScratchRecord()}}, scratchProducer, 0, seq)
@@ -340,12 +340,12 @@ func (x *examination) appendAs(compression kafkawire.Compression, sequences ...i
 		}
 		a := broker.Append{Topic: broker.ScratchTopic, Partition: x.e.partition, Body: raw[kafkawire.BatchHeaderLen:]}
 		copy(a.Head[:], raw)
-		session.Append(a, func(r broker.Result) { answers <- r })
+		session.Append(a, func(r broker.Result) { responses <- r })
 	}
 	results := make([]broker.Result, 0, len(sequences))
 	for range sequences {
 		select {
-		case r := <-answers:
+		case r := <-responses:
 			if r.Err != nil {
 				return nil, r.Err
 			}

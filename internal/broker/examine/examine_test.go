@@ -118,7 +118,7 @@ func TestExamineIsRefused(t *testing.T) {
 	}
 }
 
-// A broker that keeps no settings is not sent them at every attach. Any other one gets them,
+// A broker that keeps no settings is not sent them whenever a lane connects. Any other one gets them,
 // also for a topic that has none yet.
 func TestSettingsOnlyForABrokerThatKeepsThem(t *testing.T) {
 	for _, weak := range [][]weakbroker.Weakness{nil, {weakbroker.NoSettings}} {

@@ -25,7 +25,7 @@ func wantLikeKafka(t *testing.T, e *Examiner) {
 	}
 }
 
-// failProduce answers the next Produce with an error code.
+// failProduce fails the next Produce with an error code.
 func failProduce(c *kfake.Cluster, code int16) {
 	c.ControlKey(int16(kmsg.Produce), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		resp := kreq.ResponseKind().(*kmsg.ProduceResponse)
@@ -35,7 +35,7 @@ func failProduce(c *kfake.Cluster, code int16) {
 	})
 }
 
-// Kafka answers UNKNOWN_SERVER_ERROR for any exception. One says nothing about sequences.
+// Kafka returns UNKNOWN_SERVER_ERROR for any exception. One says nothing about sequences.
 func TestExamineMeetsAnException(t *testing.T) {
 	c, addr := brokertest.New(t)
 	failProduce(c, kerr.UnknownServerError.Code)

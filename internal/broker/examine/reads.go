@@ -12,14 +12,14 @@ const testedWait = 150 * time.Millisecond
 
 // testReads looks for ReadDefects. If the broker refuses a test, it does not have that defect.
 func (x *examination) testReads() (d broker.ReadDefects, err error) {
-	// If the broker never answers, the tests after these still need time.
+	// If the broker never responds, the tests after these still need time.
 	deadline, _ := x.ctx.Deadline()
 	ctx, cancel := context.WithTimeout(x.ctx, time.Until(deadline)/2)
 	defer cancel()
 	if d.WaitsPerPartition, err = x.testWaiting(ctx); err != nil && !broker.IsPermanent(err) {
 		return d, err
 	}
-	// No record is of tomorrow, so the right answer is offset -1. The reader calls that malformed.
+	// No record is of tomorrow, so the right result is offset -1. The reader calls that malformed.
 	_, err = x.reader.OffsetAt(ctx, broker.ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
 	if d.NoTimeSearch = err == nil; broker.IsPermanent(err) {
 		return d, nil

@@ -26,7 +26,7 @@ func isSearchTest(req kmsg.Request) bool {
 }
 
 // failRequests closes the connection at each matching request. If err is nil, the request gets no
-// answer instead.
+// respond instead.
 func failRequests(c *kfake.Cluster, key kmsg.Key, matches func(kmsg.Request) bool, err error) {
 	c.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -67,7 +67,7 @@ func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
 	}
 }
 
-// A read test that is never answered must leave time for the rest of the examination.
+// A read test that gets no response must leave time for the rest of the examination.
 func TestExamineGoesOnAfterUnansweredReadTests(t *testing.T) {
 	t.Parallel()
 	c, addr := brokertest.New(t)

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// transactionsTopic is the node's topic for this examination. In ScratchTopic a marker would break
-	// the sequence by which nodes of any release go on.
+	// transactionsTopic is the node's topic for this examination. In ScratchTopic a marker would break the sequence
+	// that nodes of every release continue.
 	transactionsTopic = broker.ScratchTopic + "-transactions"
 	// settingWait is how long a broker may take to act on a changed setting.
 	settingWait = 5 * time.Second
@@ -49,7 +49,7 @@ func unable(reason string) broker.TransactionSupport {
 // obstacle is a refusal that an operator can remove while the broker runs.
 type obstacle struct{ error }
 
-// defect is a wrong answer. It counts if it is given in each of maxLost examinations, because a late
+// defect is a wrong response. It counts if it is given in each of maxLost examinations, because a late
 // request of an interrupted one can cause it too.
 type defect struct{ error }
 
@@ -145,7 +145,7 @@ func (x *transactionTest) run() error {
 // nothing depends on what the broker remembers.
 func testProducerAt(offset int64) int64 { return scratchProducer - 1 - offset }
 
-// attempt returns a marker whose epochs are like those of a lane's attempts.
+// attempt returns a marker with epochs like those of the applier's retries (apply/markers.go).
 func attempt(producer int64, i int16, commit bool) *broker.Marker {
 	return &broker.Marker{Producer: producer, ProducerEpoch: 7 - i, CoordinatorEpoch: int32(i), Commit: commit}
 }
@@ -264,7 +264,7 @@ func (x *transactionTest) mark(m *broker.Marker) error {
 	return err
 }
 
-// send appends and waits. A missing right and a transient code are errors.
+// send appends and waits. A missing permission and a transient code are errors.
 func (x *transactionTest) send(a broker.Append) (broker.Result, error) {
 	a.Topic = x.topic
 	answer := make(chan broker.Result, 1)

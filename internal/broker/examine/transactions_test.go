@@ -32,7 +32,7 @@ func examineAgain(t *testing.T, addr string, who int32) (found broker.Transactio
 	return found, again
 }
 
-// refuseWhile answers a code to each Produce for which code has one. The front of the embedded broker
+// refuseWhile returns a code for each Produce for which code has one. The front of the embedded broker
 // passes a marker on as a Produce without a transactional id.
 func refuseWhile(c *kfake.Cluster, markers bool, code *atomic.Int32) {
 	c.ControlKey(int16(kmsg.Produce), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
@@ -48,7 +48,7 @@ func refuseWhile(c *kfake.Cluster, markers bool, code *atomic.Int32) {
 	})
 }
 
-// verify makes a broker verify transactions, and answer a change of that with the code in denial.
+// verify makes a broker verify transactions, and fail a change of that with the code in denial.
 func verify(c *kfake.Cluster) (refusal, denial *atomic.Int32) {
 	refusal, denial = new(atomic.Int32), new(atomic.Int32)
 	refusal.Store(int32(kerr.NotEnoughReplicas.Code))
@@ -150,7 +150,7 @@ func TestExamineTransactionsInVain(t *testing.T) {
 	}
 }
 
-// falsify edits a broker's answers of one kind.
+// falsify edits a broker's responses of one kind.
 func falsify[R kmsg.Response](t *testing.T, addr string, kind func() R, edit func(R) bool) string {
 	r := brokertest.NewRelay(t, addr)
 	r.EditAnswers(func(frame []byte) []byte {

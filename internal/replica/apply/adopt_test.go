@@ -37,7 +37,7 @@ func (w *world) foreignRecords(name string, records int) {
 		w.t.Fatal(err)
 	}
 	defer cl.Close()
-	// The embedded broker's producer ids are random. A copier's would make the log pass for a flat copy.
+	// The embedded broker's producer ids are random. A copy producer's would make the log pass for a flat copy.
 	if id, _, err := cl.ProducerID(w.t.Context()); err == nil && (partlog.Header{Producer: id}).ByCopier() {
 		w.foreignRecords(name, records)
 		return
@@ -59,7 +59,7 @@ func (w *world) survey(name string) *foreigntopics.Content {
 	return s
 }
 
-// openAdopted opens topic 1 with what a survey found.
+// openAdopted opens topic 1 with what a scan found.
 func (w *world) openAdopted(name string, a *fsm.Adopted) {
 	w.t.Helper()
 	w.level++
@@ -148,10 +148,10 @@ func bindUnchanged(t *testing.T, w *world) {
 }
 
 func TestAdoptedTopicWithNewRecordsIsQuarantined(t *testing.T) {
-	withAndWithoutIDs(t, quarantineGrownHolder)
+	withAndWithoutIDs(t, quarantineGrownSource)
 }
 
-func quarantineGrownHolder(t *testing.T, w *world) {
+func quarantineGrownSource(t *testing.T, w *world) {
 	w.foreignTopic("old", 3)
 	s := w.survey("old")
 	w.foreignRecords("old", 1)
@@ -213,7 +213,7 @@ func replaceDiscarded(t *testing.T, w *world) {
 	w.awaitCopying()
 }
 
-// If a holder's broker lost the topic and has an empty one of that name, it gets a copy.
+// If a source broker lost the topic and has an empty one of that name, it gets a copy.
 func TestEmptyTopicOfAHolderIsReplaced(t *testing.T) { withAndWithoutIDs(t, replaceEmptied) }
 
 func replaceEmptied(t *testing.T, w *world) {
@@ -280,7 +280,7 @@ func TestTopicWithTransactionsIsAdopted(t *testing.T) {
 	}
 }
 
-// endingBroker lets something happen between the read of a log and the question about its producers.
+// endingBroker lets something happen between the read of a log and the request for its producers.
 type endingBroker struct {
 	*local
 	meanwhile func()

@@ -8,13 +8,12 @@ import (
 // adoptedLog is the part of an adopted partition's log that is older than the adoption. It never
 // changes.
 type adoptedLog struct {
-	end      int64          // batches below it have other producers' identities; 0: the topic was not adopted
+	end      int64          // batches below it keep their original producer ids; 0: the topic was not adopted
 	unhashed int64          // end, if it was adopted with transactions; otherwise 0
 	state    *fsm.Partition // the partition when it was adopted, for a checkpoint that lacks it; nil: empty
 }
 
-// asCommitted converts batches of a topic's log on the local broker to the form in which they are
-// compared.
+// asCommitted converts batches read from the local broker to the canonical form in which they are compared.
 func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
 	if a.end == 0 {
 		return raw

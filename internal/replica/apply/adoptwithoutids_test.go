@@ -14,7 +14,7 @@ func ofNode(node int32, end int64) []string {
 	return []string{foreigntopics.CopyID(node, [16]byte{}, []int64{end})}
 }
 
-// Without topic ids, a copy counts as a holder's or as given up only on the node that was asked.
+// Without topic ids, a copy counts as a source's or as given up only on the node that was asked.
 // A copy that was given up must also be as it was then.
 func TestCopiesWithoutIDsAreToldApart(t *testing.T) {
 	for name, a := range map[string]fsm.Adopted{

@@ -1,15 +1,14 @@
-// Package apply writes the committed batches of all Raft groups to the local broker, in order,
-// at the offsets that the state machine gave, exactly once.
+// Package apply writes the committed batches of all Raft groups to the local broker: in order, exactly once, and at the
+// offsets that the state machine assigned.
 //
-// One feeder per group reads the committed log and applies it to a state machine of its own.
-// One lane per partition takes the batches from there to the broker. A lane attaches first: it
-// compares the broker's log end and last batch with the committed log. Then it appends over a
-// pipelined connection, and checks the offset in every answer. If a lane holds too much in
-// memory, it drops its batches and reads them again from the log.
+// Each Raft group has a feeder, which reads the committed Raft log into its own copy of the state machine. Each
+// partition has a lane, an append queue with a goroutine, which takes the batches from there to the broker. On
+// connecting, a lane compares the broker's log end offset and last batch with the committed log. Then it pipelines
+// Produce requests, and checks the base offset in every response. A lane that uses too much memory drops its batches
+// and later reads them from the Raft log again.
 //
-// feeder.go reads the log. lane.go lists the parts of a lane, worker.go is its goroutine, attach.go
-// compares and pipe.go appends. Package topics creates and deletes the broker's topics. checkpointer.go
-// and flush.go decide which part of the log may be trimmed.
+// Start with feeder.go and lane.go, which lists the parts of a lane. Package topics creates and deletes the broker's
+// topics. checkpointer.go and flush.go decide how much of the Raft log may be trimmed.
 package apply
 
 import (
@@ -38,36 +37,35 @@ type Config struct {
 	Broker Broker
 	// CopySession returns one of CopySessions connections for copies. nil: they use Broker.Session.
 	CopySession func(ctx context.Context, n int) (Session, error)
-	// Refills paces what a broker has lost and gets from the Raft log. nil: nothing does.
+	// Refills throttles appends from the Raft log to a broker that has lost data. nil: no throttle.
 	Refills *throttle.Gate
 
 	DataDir    string // has bindings.db
-	LaneBytes  int64  // above it, a lane reads the log again later (default 4 MiB)
-	GroupBytes int64  // for all lanes of a group (default 64 MiB)
+	LaneBytes  int64  // memory limit of a partition's append queue (default 4 MiB)
+	GroupBytes int64  // the same for all partitions of a Raft group (default 64 MiB)
 
 	// LogDirs are the broker's log directories as this node sees them. Acknowledged batches are
 	// durable after the next flush of their file systems. Without directories they count as
 	// durable after TrustAfter (default 1m).
 	LogDirs    []string
 	TrustAfter time.Duration
-	// CheckpointSpacing is how many bytes of entries lie between two possible checkpoints
-	// (default 4 MiB).
+	// CheckpointSpacing is the distance between two candidate checkpoints, in bytes of Raft log (default 4 MiB).
 	CheckpointSpacing int64
 	// TopicDefaults says that SetTopicDefaults will be called. See topics.Config.AwaitDefaults.
 	TopicDefaults bool
-	// OthersDurable reports whether a majority of the other nodes' brokers holds a group's
-	// entries durably up to an index. Only then may this node give up entries that its own
-	// broker lacks; nil forbids it. One goroutine calls it, and it must not block.
+	// OthersDurable reports whether a majority of the other nodes' brokers has a Raft group's entries on disk up to an
+	// index. Only then may this node give up (allow to be trimmed) entries that its own broker lacks; nil forbids it.
+	// One goroutine calls it, and it must not block.
 	OthersDurable func(group uint32, index uint64) bool
-	// LagsAsFollower reports whether the broker does not keep up with a group that another node
-	// leads. Nothing slows the producers then, so entries are given up as if it were down. nil:
-	// never. It is called as OthersDurable is.
+	// LagsAsFollower reports whether the broker falls behind in a Raft group that another node leads. Producers feel no
+	// backpressure then, so entries are given up as if the broker were down. nil: never. It is called like
+	// OthersDurable.
 	LagsAsFollower func(group uint32) bool
-	// Awaited reports whether the other nodes keep a group's log for this broker, as in a cluster
-	// with a witness. Entries are then given up only for partitions that are copied anyway. nil:
-	// never. It is called as OthersDurable is.
+	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a
+	// witness. Entries are then given up only for partitions that must be copied from a peer anyway. nil: never. It is
+	// called like OthersDurable.
 	Awaited func(group uint32) bool
-	// Transactions says whether the broker can hold transactions. nil: it is never examined.
+	// Transactions says whether the broker passed the test of transactions (package examine). nil: it is not tested.
 	Transactions *watch.Value[broker.TransactionSupport]
 
 	Logger hclog.Logger
@@ -80,9 +78,8 @@ const (
 	defaultCheckpointSpacing = 4 << 20
 	crowdedLaneBytes         = 256 << 10 // limit of a lane while its group is over GroupBytes
 
-	// excessAfter is how long a broker's log may be longer than the committed log before the
-	// partition is quarantined. It is longer than a message of an earlier leader can be under
-	// way.
+	// excessAfter is how long the broker's log may be longer than the committed log before the partition is
+	// quarantined. It exceeds the time that a message from an earlier leader can be in transit.
 	excessAfter = 2 * time.Second
 )
 
@@ -91,7 +88,7 @@ type Applier struct {
 	cfg Config
 	log hclog.Logger
 
-	copier   copier           // nil: copying is not set up; set before Open
+	fetcher  fetcher          // nil: copying is not set up; set before Open
 	scrubber *repair.Scrubber // nil: scrubbing is not set up; set before Open
 
 	// Set by Open.
@@ -131,8 +128,8 @@ func New(cfg Config) *Applier {
 	return a
 }
 
-// Open reads the stored bindings and starts to follow the logs. It is called once. All other
-// methods but Close and Changes are called after it.
+// Open reads the stored topic bindings and starts to follow the Raft logs. It is called once, before all other methods
+// but Close and Changes.
 func (a *Applier) Open(logs map[uint32]Log) error {
 	a.life.Lock()
 	defer a.life.Unlock()
@@ -157,9 +154,9 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if a.scrubber != nil {
 		a.wg.Go(func() { a.scrubber.Run(a.ctx) })
 	}
-	if c, copies := a.copier.(*repair.Copier); copies && a.scrubber != nil {
+	if c, copies := a.fetcher.(*repair.Fetcher); copies && a.scrubber != nil {
 		a.wg.Go(func() { a.scrubber.RunKeys(a.ctx, c) })
-		a.wg.Go(func() { a.scrubber.RunHoles(a.ctx, c) })
+		a.wg.Go(func() { a.scrubber.RunGaps(a.ctx, c) })
 	}
 	return nil
 }
@@ -183,11 +180,10 @@ func (a *Applier) Close() error {
 	return a.notes.file.Close()
 }
 
-// bump announces a change.
+// bump wakes those who wait on Changes.
 func (a *Applier) bump() { a.changes.Set(a.counts.changes.Add(1)) }
 
-// Changes grows whenever a partition becomes ready, or has stopped being ready. An answer of
-// Ready holds until Changes grows.
+// Changes grows whenever a partition becomes ready or stops being ready. A result of Ready is valid until then.
 func (a *Applier) Changes() *watch.Index { return &a.changes }
 
 func (a *Applier) lane(tp fsm.TP) *lane {
@@ -212,18 +208,16 @@ func (a *Applier) Served(tp fsm.TP) (end int64, serves bool) {
 	return 0, false
 }
 
-// WhenVisible calls fn once, when the local broker serves the partition and holds everything
-// below offset end, or with the error that prevents it. If this node has not read the
-// partition's opening yet, it waits for that. Any goroutine may call fn, also this one, so fn
-// must not block.
+// WhenVisible calls fn once: when the local broker serves the partition and has everything below offset end, or with
+// the error that prevents it. If this node has not yet applied the entry that creates the partition, it waits for that.
+// fn may run on any goroutine, also the caller's, so it must not block.
 func (a *Applier) WhenVisible(tp fsm.TP, end int64, fn func(error)) {
 	a.await(tp, waiter{end: end, fn: fn})
 }
 
-// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at
-// position at of the group's log. If the batch is truncated, fn gets a CutError, even if
-// another batch has its offsets by now. If this node skipped the entries that would tell, fn
-// gets ErrSkipped.
+// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at position at of the Raft
+// log. If the batch is truncated, fn gets a CutError, even if another batch has its offsets by now. If a leader's
+// snapshot replaced the entries that would tell, fn gets ErrSkipped.
 func (a *Applier) WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error)) {
 	a.await(tp, waiter{end, at, fn})
 }
@@ -269,9 +263,8 @@ func (a *Applier) await(tp fsm.TP, w waiter) {
 	}
 }
 
-// NoteLeaderApplied tells the applier a commit index of a leader whose leadership was just
-// confirmed. A broker whose log is longer than the committed log up to there has foreign
-// records.
+// NoteLeaderApplied reports the commit index of a leader whose leadership was just confirmed. If the broker's log is
+// longer than the committed log up to that index, another program has written to it.
 func (a *Applier) NoteLeaderApplied(group uint32, commitIndex uint64) {
 	if f := a.feeders[group]; f != nil {
 		f.noteLeaderApplied(commitIndex)
@@ -301,18 +294,17 @@ type PartitionStatus struct {
 	Salvage   *Salvage  `json:"salvage,omitempty"`
 }
 
-// GroupStatus is how much of a group's log the local broker has.
+// GroupStatus is how much of a Raft group's log the local broker has.
 type GroupStatus struct {
 	BrokerApplied   uint64            // the broker has every entry up to it, except quarantined partitions
 	Partitions      int               // lanes of the group
-	Troubled        []PartitionStatus // not ready
+	Troubled        []PartitionStatus // the partitions that are not ready
 	QueuedBytes     int64             // in memory on the way to the broker
 	QueuedBatches   int64
 	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on
 	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
 }
 
-// Status reports on one group.
 func (a *Applier) Status(group uint32) GroupStatus {
 	f := a.feeders[group]
 	if f == nil {
@@ -321,7 +313,7 @@ func (a *Applier) Status(group uint32) GroupStatus {
 	return f.status()
 }
 
-// startLane starts the lane of an opened partition.
+// startLane starts the lane of a new partition.
 func (a *Applier) startLane(l *lane, inCheckpoint bool) {
 	p := &pipe{l: l, inCheckpoint: inCheckpoint, oldRefusal: l.refusal.saved != nil}
 	a.mu.Lock()
@@ -330,7 +322,7 @@ func (a *Applier) startLane(l *lane, inCheckpoint bool) {
 	a.wg.Go((&worker{l: l, p: p, backoff: minBackoff}).run)
 }
 
-// dropLane stops the lane of a closed partition.
+// dropLane stops the lane of a deleted partition.
 func (a *Applier) dropLane(tp fsm.TP) {
 	a.mu.Lock()
 	l := a.lanes[tp]

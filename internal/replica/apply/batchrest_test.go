@@ -70,7 +70,7 @@ func TestPowerCutAfterDeleteRecordsInsideABatch(t *testing.T) {
 			w.stop()
 			w.played.do(func() { *w.played.log("a", 0) = playedLog{start: start, end: start} })
 			w.start()
-			for range 2 { // the second attach finds the rest of the batch
+			for range 2 { // the second connection finds the rest of the batch
 				if err := w.visible(tpA, w.end(tpA)); err != nil {
 					t.Fatal(err)
 				}

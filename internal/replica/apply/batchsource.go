@@ -8,8 +8,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// batchSource says where a lane's batches come from: the feeder, or a catch-up that reads the log
-// again. Before the first catch-up, the lane follows the feeder. The lane's mu guards it.
+// batchSource says where a lane's batches come from: the feeder, or a catch-up that reads the Raft log again after the
+// lane fell behind. A new lane follows the feeder. The lane's mu guards it.
 type batchSource struct {
 	following bool               // the lane takes the feeder's batches
 	resume    *resume            // where the next catch-up begins; nil: none is due
@@ -35,8 +35,8 @@ func (s *batchSource) begin(parent context.Context) (ctx context.Context, cancel
 	return ctx, s.cancel, from, s.gen
 }
 
-// resume is where a catch-up begins. If pos is below the state's log end, it copies the difference
-// first. Then it reads the Raft log from the entry after the state's.
+// resume is where a catch-up begins. If pos is below the log end offset of the state, it first copies the difference
+// from a peer. Then it reads the Raft log from the entry after that state.
 type resume struct {
 	from      *fsm.Group
 	adopted   *fsm.Partition // the adopted state, if from is older than the partition; nil: it begins empty

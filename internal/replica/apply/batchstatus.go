@@ -7,8 +7,7 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// Answers to whether a node's broker has a batch. Nodes ask each other when a broker refuses
-// it.
+// Whether a node's broker has a batch. Nodes ask each other when a broker refuses it.
 const (
 	BatchUnknown = "unknown" // unknown now: ask again
 	BatchPresent = "held"    // the broker has the batch, compared
@@ -34,20 +33,19 @@ func (b Batch) truncatedBy(c backlog.Truncation) bool {
 	return b.Index != 0 && b.Index < c.Index && b.Offset >= c.Offset
 }
 
-// BatchStatus reports whether the local broker has a batch. pledge is the node that asks for a
-// pledge, 0 for none.
+// BatchStatus reports whether the local broker has a batch. voteFor is the node that asks for a truncation vote, 0 for
+// none.
 //
-// A truncation must not remove a batch that a client was told is written. But a lane tries a
-// refused batch again, because an operator may have changed the broker's settings. If that
-// succeeds after this node answered "refused", a client could get an acknowledgement for a
-// batch that is then truncated. Therefore the node that wants to truncate asks for a pledge. A
-// lane that answers "refused" then stops trying, and a lane that is just trying answers
-// "unknown". Each node has a pledge of its own, which only that node gives back.
+// A truncation must not remove a batch that was acknowledged to a client. But a lane retries a refused batch, because
+// an operator may have changed the broker's settings. If a retry succeeded after this node reported "refused", the
+// batch could be acknowledged and then truncated. So the node that wants to truncate asks for a vote. A lane that
+// reports "refused" then stops retrying, and one in the middle of a retry reports "unknown". Each asking node gets its
+// own vote, which only that node can release.
 //
-// Pledges are only in memory. A restart also ends all waiting clients. For that batch, this
-// node then answers new clients only as the leader of a later term. Such a leader has either
-// applied the truncation, or the truncation was never committed.
-func (a *Applier) BatchStatus(b Batch, pledge int32) string {
+// Votes are kept in memory only. A restart also disconnects all waiting clients. After it, this node responds to
+// clients about that batch only as the leader of a later term. Such a leader has either applied the truncation, or the
+// truncation was never committed.
+func (a *Applier) BatchStatus(b Batch, voteFor int32) string {
 	l := a.lane(b.TP)
 	if l == nil {
 		return BatchUnknown
@@ -55,20 +53,20 @@ func (a *Applier) BatchStatus(b Batch, pledge int32) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hurry()
-	return informant{l}.batchStatus(b, pledge)
+	return batchReporter{l}.batchStatus(b, voteFor)
 }
 
-// informant says what a lane's broker has of a refused batch. The lane's mu is held.
-type informant struct{ *lane }
+// batchReporter tells other nodes whether a lane's broker has a refused batch. The lane's mu is held.
+type batchReporter struct{ *lane }
 
-func (l informant) batchStatus(b Batch, pledge int32) string {
+func (l batchReporter) batchStatus(b Batch, voteFor int32) string {
 	switch {
 	case l.quarantine.pending != "" || l.shown.state == StateClosed:
 		return BatchUnknown
 	case slices.ContainsFunc(l.history.truncations, b.truncatedBy):
 		return BatchUnknown // the asking node has not read the truncation yet
 	case l.shown.state.quarantined():
-		if l.quarantine.index == 0 || b.Index <= l.quarantine.index || !l.addPledge(b, pledge, true) {
+		if l.quarantine.index == 0 || b.Index <= l.quarantine.index || !l.addVote(b, voteFor, true) {
 			return BatchUnknown
 		}
 		return BatchMissing
@@ -76,9 +74,9 @@ func (l informant) batchStatus(b Batch, pledge int32) string {
 		return BatchPresent
 	case l.progress.maxAcked > b.Offset:
 		return BatchUnknown // the broker lost a batch that a client may have seen
-	case l.refusal.current != nil && b.matches(l.refusal.current) && l.addPledge(b, pledge, true):
+	case l.refusal.current != nil && b.matches(l.refusal.current) && l.addVote(b, voteFor, true):
 		return BatchRefused
-	case l.neverHad(b) && l.addPledge(b, pledge, false):
+	case l.neverHad(b) && l.addVote(b, voteFor, false):
 		return BatchMissing
 	}
 	return BatchUnknown
@@ -89,15 +87,15 @@ func (l informant) batchStatus(b Batch, pledge int32) string {
 // brought it since; or the broker refused the batch and has not taken it since. In both cases
 // no client got an acknowledgement from this node or read the batch here. The lane must have
 // compared the broker's log end, and no copy may have reached the batch.
-func (l informant) neverHad(b Batch) bool {
+func (l batchReporter) neverHad(b Batch) bool {
 	return l.progress.compared && l.copying.target > b.Offset && l.progress.maxQueued <= b.Offset &&
 		(b.Index > l.copying.completeIndex && l.f.log.Never(b.Index) || l.refusal.saved != nil && l.refusal.saved.Batch == b)
 }
 
-// rememberedRefusal returns the batch that the broker refused before a restart and still lacks,
-// nil if there is none. All Raft logs may begin after that batch. Then no broker refuses it
-// again, and only this note leads to its truncation.
-func (l informant) rememberedRefusal() *Refusal {
+// rememberedRefusal returns the batch that the broker refused before a restart and still lacks, nil if there is none.
+// All Raft logs may begin after that batch. Then no broker refuses it again, and only the stored refusal leads to its
+// truncation.
+func (l batchReporter) rememberedRefusal() *Refusal {
 	t := l.refusal.saved
 	if t == nil || t.Details == nil || slices.ContainsFunc(l.history.truncations, t.truncatedBy) || !l.neverHad(t.Batch) {
 		return nil
@@ -106,25 +104,23 @@ func (l informant) rememberedRefusal() *Refusal {
 		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.shown.since}
 }
 
-// addPledge makes a pledge to a node if to is not 0. It reports false if the lane is just
-// appending.
-func (l informant) addPledge(b Batch, to int32, pauses bool) bool {
+// addVote gives a node a truncation vote, unless to is 0. It reports false if an append is in progress.
+func (l batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true
 	}
 	if pauses && l.requests.cancelAttempt != nil {
 		return false
 	}
-	l.refusal.pledges.Add(to, b.Offset, b.Index, pauses)
+	l.refusal.votes.Add(to, b.Offset, b.Index, pauses)
 	return true
 }
 
-// Unpledge ends a node's pledge, because the node will not truncate. Without pledges the lane
-// continues.
+// Unpledge releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.
 func (a *Applier) Unpledge(tp fsm.TP, to int32) {
 	if l := a.lane(tp); l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.refusal.pledges, to)
+		delete(l.refusal.votes, to)
 	}
 }

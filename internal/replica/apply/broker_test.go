@@ -96,20 +96,20 @@ func (b *testBroker) wipe() {
 	}
 }
 
-// fate is what happens to one append.
-type fate int
+// outcome is what happens to one append.
+type outcome int
 
 const (
-	pass       fate = iota
-	lostBefore      // the connection is lost; the broker never saw it
-	lostAfter       // the broker executes it, then the connection is lost without an answer
-	zombie          // the connection is lost; the broker executes it after the next read of the log end
-	liar            // executed, and the answer names the wrong offset
-	silent          // executed, and the answer names no offset
-	failed          // not executed, and the answer names no offset and no error: what a weak broker does
-	invalid         // not executed: the broker says INVALID_RECORD
-	held            // executed, and answered when the test says so
-	late            // executed and answered when the test says so
+	pass       outcome = iota
+	lostBefore         // the connection is lost; the broker never saw it
+	lostAfter          // the broker executes it, then the connection is lost without a response
+	zombie             // the connection is lost; the broker executes it after the next read of the log end
+	liar               // executed, and the response names the wrong offset
+	silent             // executed, and the response names no offset
+	failed             // not executed, and the response names no offset and no error: what a weak broker does
+	invalid            // not executed: the broker says INVALID_RECORD
+	held               // executed, and responds when the test says so
+	late               // executes and responds when the test says so
 )
 
 // local is the broker as the applier sees it: internal/broker as it is, with
@@ -122,12 +122,12 @@ type local struct {
 	queued   atomic.Int64 // appends that the session has
 
 	mu       sync.Mutex
-	decide   func(a broker.Append) fate // nil passes all
+	decide   func(a broker.Append) outcome // nil passes all
 	logEnd   func(topic string, partition int32)
 	blind    int // calls of Topic that find nothing
 	current  *faultySession
 	zombies  []broker.Append
-	release  chan struct{} // held appends are answered when it is closed
+	release  chan struct{} // held appends get their responses when it is closed
 	executed sync.WaitGroup
 }
 
@@ -205,17 +205,17 @@ func (b *local) Session(ctx context.Context) (Session, error) {
 	return b.current, nil
 }
 
-func (b *local) setFate(f func(broker.Append) fate) {
+func (b *local) setOutcome(f func(broker.Append) outcome) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.decide = f
 }
 
-// once gives the n-th append from now on a fate; all others pass. The channel is closed when
+// once gives the n-th append from now on an outcome; all others pass. The channel is closed when
 // that append came.
-func (b *local) once(n int, f fate) <-chan struct{} {
+func (b *local) once(n int, f outcome) <-chan struct{} {
 	met := make(chan struct{})
-	b.setFate(func(broker.Append) fate {
+	b.setOutcome(func(broker.Append) outcome {
 		if n--; n == 0 {
 			close(met)
 			return f
@@ -225,7 +225,7 @@ func (b *local) once(n int, f fate) <-chan struct{} {
 	return met
 }
 
-func (b *local) fateOf(a broker.Append) fate {
+func (b *local) outcomeOf(a broker.Append) outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.decide == nil {

@@ -25,10 +25,10 @@ func (a *Applier) IsBound(info broker.TopicInfo) bool { return a.topics.IsBound(
 // HadTopic reports whether a topic of the catalog has or had that name on this node.
 func (a *Applier) HadTopic(name string) bool { return a.topics.HadName(name) }
 
-// TopicWarnings returns what status shall say of the bindings. The applier is open.
+// TopicWarnings returns the warnings about topic bindings for lockstep status. The applier is open.
 func (a *Applier) TopicWarnings() []string { return a.topics.Warnings() }
 
-// Compacted reports whether the local broker's copy of a topic may have holes or fillers.
+// Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers.
 func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic) }
 
 // SetTopicDefaults sets the defaults of topic settings: the local broker's, and the cluster's.

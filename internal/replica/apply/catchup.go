@@ -15,8 +15,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// catchUp feeds one lane in place of the feeder, in a goroutine of its own, until the lane can take
-// the feeder's batches again.
+// catchUp reads the Raft log for one lane that fell behind, in a goroutine of its own, until the lane can take the
+// feeder's batches again.
 type catchUp struct {
 	l   *lane
 	gen uint64 // its number; only the lane's newest catch-up may push
@@ -44,8 +44,8 @@ func startCatchUp(l *lane) {
 	})
 }
 
-// run pushes everything from r on. It copies what the log no longer holds, then reads the log. If
-// the log is trimmed faster than it reads, it copies up to the newest checkpoint.
+// run queues everything from r on. It copies from a peer what the Raft log no longer holds, then reads the Raft log. If
+// that is trimmed faster than it reads, it copies up to the newest checkpoint.
 func (c catchUp) run(ctx context.Context, r *resume) error {
 	l, f := c.l, c.l.f
 	if r.last == nil && r.pos < r.end(l.tp) {
@@ -75,7 +75,7 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 		l.mu.Lock()
 		if l.history.truncations.Below(pos, r.from.Index) { // batches that were pushed are truncated
 			l.mu.Unlock()
-			l.restartAtCheckpoint(errReattach)
+			l.restartAtCheckpoint(errReconnect)
 			return errSuperseded
 		}
 		if pos != r.pos {
@@ -99,7 +99,7 @@ var errSuperseded = errors.New("superseded")
 // errGone means that the log no longer has an entry.
 var errGone = errors.New("the entry is not in the log any more")
 
-// readOn reads the log from the state in r until it meets the feeder.
+// readOn reads the Raft log from the state in r until it reaches the feeder's position.
 func (c catchUp) readOn(ctx context.Context, r *resume) error {
 	l, f, from := c.l, c.l.f, r.from
 	for index := from.Index + 1; ; index++ {
@@ -128,7 +128,7 @@ func (c catchUp) readOn(ctx context.Context, r *resume) error {
 			}
 			it := backlog.Committed(&item)
 			it.HoldIn(len(data), false)
-			if err := c.giveWay(ctx, r, &it); err != nil {
+			if err := c.throttleRefill(ctx, r, &it); err != nil {
 				return err
 			}
 			if err := c.push(ctx, it); err != nil {
@@ -138,9 +138,9 @@ func (c catchUp) readOn(ctx context.Context, r *resume) error {
 	}
 }
 
-// giveWay makes a refill from the Raft log wait for the throttle, while another node leads the group.
-// Clients wait for a leader's broker, and one that only lags has nothing to heal.
-func (c catchUp) giveWay(ctx context.Context, r *resume, it *backlog.Item) error {
+// throttleRefill throttles the refill of a broker that lost data, while another node leads the Raft group. A leader's
+// broker is not throttled, because clients wait for it, nor is a broker that only lags.
+func (c catchUp) throttleRefill(ctx context.Context, r *resume, it *backlog.Item) error {
 	if r.lostFrom == nil || it.End() <= *r.lostFrom || !c.l.f.linger.allowed.Load() {
 		return nil
 	}
@@ -158,7 +158,7 @@ func truncatedInEntry(rest []fsm.Result, it *fsm.Item) bool {
 	return false
 }
 
-// rejoin gives the lane the feeder's batches again if the feeder reads entry next now.
+// rejoin switches the lane back to the feeder, if next is the entry that the feeder reads next.
 func (c catchUp) rejoin(next uint64) (bool, error) {
 	l, f := c.l, c.l.f
 	f.mu.Lock()
@@ -182,21 +182,21 @@ func (c catchUp) rejoin(next uint64) (bool, error) {
 	return true, nil
 }
 
-// copyUp copies from r.pos up to the log end of the state in r. After an error it pauses and
-// tries again.
+// copyUp copies from a peer, from r.pos up to the log end offset of the state in r. After an error it pauses and
+// retries.
 func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 	l := c.l
 	backoff := minBackoff
 	want := r.state(l.tp)
 	for r.pos < want.NextOffset {
-		if l.a.copier == nil {
+		if l.a.fetcher == nil {
 			l.setCopyError("and there is no peer's broker to copy it from: copying is not set up")
 			<-ctx.Done()
 			return context.Cause(ctx)
 		}
 		before := r.pos
 		failpoint.Hit(failpoint.CopyBefore)
-		err := l.a.copier.Fill(ctx, repairLane{l}, r.pos, r.last, want, func(base int64, b kafkawire.Batch) error {
+		err := l.a.fetcher.Fill(ctx, repairLane{l}, r.pos, r.last, want, func(base int64, b kafkawire.Batch) error {
 			if base != r.pos {
 				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
 			}
@@ -251,9 +251,9 @@ func (c catchUp) push(ctx context.Context, it backlog.Item) error {
 		case l.history.truncations.Removed(&it):
 			l.mu.Unlock()
 			return nil
-		case l.refusal.pledges.Forbid(&it):
+		case l.refusal.votes.Forbid(&it):
 			l.mu.Unlock()
-			return errPledged
+			return errVotedToTruncate
 		case l.queue.HasRoom(l.a.cfg.LaneBytes, l.a.cfg.GroupBytes):
 			l.enqueue(it)
 			l.mu.Unlock()

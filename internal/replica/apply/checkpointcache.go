@@ -67,8 +67,8 @@ func (f *feeder) saveCheckpoint(c *pendingCheckpoint) {
 	f.cache.checkpointIndex.Store(c.index)
 }
 
-// takeInstalled loads the checkpoint at the start, and after each installed snapshot. Only the
-// feeder's goroutine calls it.
+// takeInstalled loads the checkpoint at startup, and after each snapshot from a leader. Only the feeder's goroutine
+// calls it.
 func (f *feeder) takeInstalled() error {
 	if f.machine != nil && f.log.SnapshotsInstalled().Get() == f.cache.loadedVersion {
 		return nil
@@ -76,8 +76,8 @@ func (f *feeder) takeInstalled() error {
 	return f.loadCheckpoint()
 }
 
-// loadCheckpoint makes the newest checkpoint the feeder's state. If the checkpoint lacks a
-// partition, a skipped entry closed it. All other lanes attach again.
+// loadCheckpoint makes the newest checkpoint the feeder's state. A partition that the checkpoint lacks was deleted by a
+// skipped entry. The lanes of all others reconnect.
 func (f *feeder) loadCheckpoint() error {
 	n := f.log.SnapshotsInstalled().Get()
 	state, err := f.log.Checkpoint()
@@ -112,7 +112,7 @@ func (f *feeder) loadCheckpoint() error {
 			l.raiseLogStart(part.LogStart)
 			f.skipEntries(l.lane, index)
 			l.installState(part)
-			l.restartAtCheckpoint(errReattach)
+			l.restartAtCheckpoint(errReconnect)
 			continue
 		}
 		o := state.Topics[tp.Topic]
@@ -140,8 +140,8 @@ func (f *feeder) loadCheckpoint() error {
 // skipEntries tells a lane that this node skips the entries up to index. Waiters for their
 // batches get ErrSkipped. f.mu is held.
 func (f *feeder) skipEntries(l *lane, index uint64) {
-	skipped := inlet{l}.skip(index)
-	f.callbacks = append(f.callbacks, func() { skipped.answer(ErrSkipped) })
+	skipped := laneInput{l}.skip(index)
+	f.callbacks = append(f.callbacks, func() { skipped.notify(ErrSkipped) })
 }
 
 // skipIfAhead calls skipEntries if a lane starts over at a checkpoint that the feeder has not
@@ -154,8 +154,7 @@ func (f *feeder) skipIfAhead(l *lane, index uint64) {
 	f.unlock()
 }
 
-// newestDispatched returns the newest entry of which a lane may have got a batch, directly or
-// with a copy.
+// newestDispatched returns the newest entry from which a lane may have received a batch, also through a peer's broker.
 func (f *feeder) newestDispatched() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -176,8 +175,8 @@ func (f *feeder) closeMissing(old, now *fsm.Group) {
 	}
 }
 
-// deleteTopic deletes the broker's topic. Until that is done, the checkpoint stays before the
-// entry that closed the topic. f.mu is held.
+// deleteTopic deletes the broker's topic. Until that is done, the checkpoint stays before the entry that deleted it, so
+// a restart repeats the deletion. f.mu is held.
 func (f *feeder) deleteTopic(c *fsm.Close, index uint64) {
 	begun := f.a.topics.Remove(c, func() {
 		f.mu.Lock()

@@ -2,7 +2,7 @@ package apply
 
 import "testing"
 
-// If a lane starts over at a leader's snapshot, it shows trouble until it has compared its
+// If a lane starts over at a leader's snapshot, its partition is offline until it has compared its
 // broker, because what the broker lacks is unknown.
 func TestLaneIsTroubledUntilItComparedANewCheckpoint(t *testing.T) {
 	t.Parallel()

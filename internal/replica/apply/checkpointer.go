@@ -9,9 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// maxPending is how many states may wait to become the checkpoint. Each is as large as the
-// group's state. If there are more, every second one is dropped, and new ones are made at
-// larger distances.
+// maxPending is how many states may wait to become the checkpoint. Each is as large as the Raft group's state. Beyond
+// that, every second one is dropped, and new ones are spaced further apart.
 const maxPending = 8
 
 // stateFactor times the size of a state is the least distance between two of them in the log.
@@ -22,13 +21,13 @@ const stateFactor = 4
 // limit.
 const limitShare = 16
 
-// idleAfter is when a pending checkpoint is made although few entries came.
+// idleAfter is the time after which a pending checkpoint is made even if few entries came.
 const idleAfter = 5 * time.Second
 
 // warnAgainAfter is the least time between two warnings that entries were given up.
 const warnAgainAfter = time.Minute
 
-// pendingCheckpoint is a state of the feeder that may become the checkpoint.
+// pendingCheckpoint is a saved state of the feeder. It becomes the checkpoint once the broker has its batches on disk.
 type pendingCheckpoint struct {
 	index uint64
 	state []byte // nil: the checkpoint itself, which the broker may not hold durably yet
@@ -39,11 +38,10 @@ type pendingCheckpoint struct {
 	flushes       uint64    // flushes begun by that time
 }
 
-// checkpointer moves a group's checkpoint forward. Pending checkpoints become applied, then
-// durable, in order.
+// checkpointer advances a Raft group's checkpoint: where the feeder resumes after a restart, and up to where the Raft
+// log may be trimmed. Pending checkpoints become applied (the broker has their batches), then durable, in order.
 type checkpointer struct {
-	// blocker is the lane that the first pending checkpoint that is not applied, at blockedAt,
-	// waits for.
+	// blocker is the lane that holds up the oldest unapplied pending checkpoint, whose index is blockedAt.
 	blocker       atomic.Pointer[lane]
 	blockedAt     atomic.Uint64
 	invalidations atomic.Uint64 // grows when the broker may have lost applied batches
@@ -54,7 +52,7 @@ type checkpointer struct {
 	spacing    int64  // bytes of entries between two pending checkpoints
 	newBytes   int64  // bytes of entries after the newest one
 	newestSize int64  // of the newest one's state
-	durable    uint64 // the durable index; 0: unknown
+	durable    uint64 // the broker has every entry up to it on disk; 0: unknown
 
 	warnedAt time.Time // time of the newest warning that entries were given up; only the flusher uses it
 
@@ -144,7 +142,7 @@ func (h *checkpointer) thin() {
 	h.pending = kept
 }
 
-// markApplied finds out which pending checkpoints are applied, and reports whether any is.
+// markApplied marks the pending checkpoints whose batches the broker has, and reports whether there are any.
 func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -185,8 +183,8 @@ func (f *feeder) blocked(index uint64) bool {
 	return false
 }
 
-// promote makes the newest pending checkpoint that is applied, and that ok accepts, the
-// checkpoint. It returns the oldest applied one that is left. Only the flusher calls it.
+// promote takes the newest applied pending checkpoint that ok accepts, and makes it the checkpoint. It returns the
+// oldest applied one that is left. Only the flusher calls it.
 func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckpoint) {
 	f.checkpoints.pendingMu.Lock()
 	doubts := f.checkpoints.invalidations.Load()
@@ -227,9 +225,8 @@ func (f *feeder) overLimit() (over bool, limit int64) {
 	return limit > 0 && held > limit, limit
 }
 
-// giveUpEntries moves the checkpoint to a state that the broker does not hold. It does so if
-// the log cannot be trimmed otherwise, and the other brokers hold the entries durably. This
-// broker will need a copy.
+// giveUpEntries moves the checkpoint past entries that the broker lacks. It does so if the Raft log cannot be trimmed
+// otherwise, and the other brokers have them on disk. This broker must then copy them from a peer.
 func (f *feeder) giveUpEntries() {
 	allowed := f.a.cfg.OthersDurable
 	if allowed == nil {
@@ -285,10 +282,9 @@ func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
 	return i >= 0
 }
 
-// stalled reports whether an index will not become applied soon: the broker is down, lacks
-// batches that must be copied, or cannot hold transactions. It waits for a slow broker. Of a broker
-// that is awaited only copies count: the entries are the second disk of its other partitions. f.mu is
-// held.
+// stalled reports whether the broker will not reach an index soon: it is down, lacks batches that must be copied, or
+// does not support transactions. A slow broker is not stalled. With Config.Awaited only the need for a copy counts: for
+// the broker's other partitions, the Raft log stands in for the second replica. f.mu is held.
 func (f *feeder) stalled(index uint64, up, awaited bool) bool {
 	if !up && !awaited {
 		return true

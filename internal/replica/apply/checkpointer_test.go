@@ -15,12 +15,12 @@ func TestDurableByAge(t *testing.T) {
 	w := &world{edit: quickly}
 	w.setUp(t, 1, func(c *Config) { trusting(c); c.TrustAfter = 400 * time.Millisecond })
 	w.open(1, 1, "a", 0)
-	w.local.setFate(func(broker.Append) fate { return held })
+	w.local.setOutcome(func(broker.Append) outcome { return held })
 	w.send(tpA, 1)
 	w.dealt(1)
 	<-time.After(50 * time.Millisecond) // its age counts from the acknowledgement
 	begun := time.Now()
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.step()
 	w.settled()
 	w.based(1)
@@ -30,7 +30,7 @@ func TestDurableByAge(t *testing.T) {
 }
 
 // After a lost connection the broker may have lost unflushed batches. So batches count as
-// applied from the next attach.
+// applied from the next connection.
 func TestLostConnectionRestartsTheAge(t *testing.T) {
 	t.Parallel()
 	w, g := flushingWorld(t)

@@ -9,20 +9,20 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// A broker works on one request of a connection at a time. So copies have connections of their own:
-// no client's batch waits behind them, and several partitions are written side by side.
+// A broker processes one request of a connection at a time. So batches copied from peers get connections of their own:
+// no client's batch waits behind them, and several partitions are written in parallel.
 
 const (
 	// CopySessions is how many such connections there are.
 	CopySessions = 4
-	// Batches below smallCopy share the first one, because a request costs the broker more than they do.
-	// The broker reads every record, so an offset counts as a byte.
+	// Batches below smallCopy share the first connection, because a request costs the broker more than they do. The
+	// broker reads every record, so an offset counts as a byte.
 	smallCopy = 8 << 10
-	// keepSession is how long a lane stays with its choice.
+	// keepSession is how long a lane keeps the connection that it chose.
 	keepSession = time.Second
 )
 
-// copySession is the connection of an attachment's copied batches.
+// copySession is the connection for a lane's copied batches.
 type copySession struct {
 	Session
 	small  bool
@@ -31,19 +31,19 @@ type copySession struct {
 }
 
 // inUse returns the session of the batches in flight.
-func (at *attachment) inUse() Session {
-	if at.copies != nil && at.copies.inUse {
-		return at.copies.Session
+func (conn *connection) inUse() Session {
+	if conn.copies != nil && conn.copies.inUse {
+		return conn.copies.Session
 	}
-	return at.sess
+	return conn.sess
 }
 
-// route chooses the session of the next item. Only one session keeps the order, so it reports false if
-// batches are in flight on another. Transactions stay on the main session, which orders their steps.
-func (at *attachment) route(ctx context.Context, it *backlog.Item, now time.Time) (ready bool, err error) {
-	p, c := at.p, at.copies
+// route chooses the session for the next item. Order is only kept within a session, so it reports false while batches
+// are in flight on another. Transactional batches and markers stay on the main session, which orders them.
+func (conn *connection) route(ctx context.Context, it *backlog.Item, now time.Time) (ready bool, err error) {
+	p, c := conn.p, conn.copies
 	aside := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
-		p.l.shown.state == StateCopying && p.l.a.cfg.CopySession != nil && at.sess.Fences()
+		p.l.shown.state == StateCopying && p.l.a.cfg.CopySession != nil && conn.sess.Fences()
 	small := max(it.Length, int(it.Count)) < smallCopy
 	choose := aside && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
 	switch {
@@ -52,16 +52,16 @@ func (at *attachment) route(ctx context.Context, it *backlog.Item, now time.Time
 	case p.sent > 0:
 		return false, nil
 	case choose:
-		return true, at.chooseSession(ctx, it.Base, small)
+		return true, conn.chooseSession(ctx, it.Base, small)
 	}
 	c.inUse = aside
 	return true, nil
 }
 
-// chooseSession connects, and then reads the log end: the broker may have restarted since the attach,
+// chooseSession connects, and then reads the log end offset: the broker may have restarted since the lane last read it,
 // and the main session may not have noticed yet.
-func (at *attachment) chooseSession(ctx context.Context, next int64, small bool) error {
-	l, n := at.p.l, 0
+func (conn *connection) chooseSession(ctx context.Context, next int64, small bool) error {
+	l, n := conn.p.l, 0
 	if !small {
 		n = int((l.tp.Topic + uint64(l.tp.Partition)) % CopySessions)
 	}
@@ -74,8 +74,8 @@ func (at *attachment) chooseSession(ctx context.Context, next int64, small bool)
 	case err != nil:
 		return fmt.Errorf("read the log end offset: %w", err)
 	case end != next || !s.Fences():
-		return fmt.Errorf("the broker has changed: its log ends at offset %d, and the copy is at %d: %w", end, next, errReattach)
+		return fmt.Errorf("the broker has changed: its log ends at offset %d, and the copy is at %d: %w", end, next, errReconnect)
 	}
-	at.copies = &copySession{Session: s, small: small, chosen: time.Now(), inUse: true}
+	conn.copies = &copySession{Session: s, small: small, chosen: time.Now(), inUse: true}
 	return nil
 }

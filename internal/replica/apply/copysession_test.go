@@ -63,13 +63,13 @@ func TestCopiesHaveTheirOwnSessions(t *testing.T) {
 	}
 }
 
-// The session of a copy may reach a broker whose log is not what the attach has read.
+// The session of a copy may reach a broker whose log is not what the lane read on connecting.
 func TestCopySessionReadsTheLogEndAgain(t *testing.T) {
 	var connects atomic.Int32
 	batches := copyAside(t, 1, func(w *world) {
 		if connects.Add(1) == 1 {
 			w.mu.Lock()
-			a, b := w.want[tpA][0].StampedCopy(1), w.want[tpB][0].StampedCopy(1)
+			a, b := w.want[tpA][0].WireBytes(1), w.want[tpB][0].WireBytes(1)
 			w.mu.Unlock()
 			w.local.rawAppend(t, "a", 0, a)
 			w.local.rawAppend(t, "a", 1, b)

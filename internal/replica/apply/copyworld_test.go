@@ -32,7 +32,7 @@ func (p *twin) Call(_ context.Context, _ int32, _ uint8, payload []byte) ([]byte
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.asked++
-	a := copyAnswer{start: p.start[req.tp]}
+	a := copyResponse{start: p.start[req.tp]}
 	limit, short := p.ends[req.tp]
 	for _, it := range p.w.want[req.tp] {
 		if short && it.Base >= limit {
@@ -40,7 +40,7 @@ func (p *twin) Call(_ context.Context, _ int32, _ uint8, payload []byte) ([]byte
 		}
 		a.end = it.End()
 		if it.End() > max(req.from, a.start) && len(a.batches) < int(req.max) {
-			raw := it.StampedCopy(req.tp.Topic)
+			raw := it.WireBytes(req.tp.Topic)
 			binary.BigEndian.PutUint64(raw, uint64(it.Base))
 			a.batches = append(a.batches, raw...)
 		}
@@ -59,20 +59,20 @@ type (
 		from int64
 		max  int32
 	}
-	copyAnswer struct {
+	copyResponse struct {
 		status     byte
 		start, end int64
 		batches    []byte
 	}
 )
 
-// The statuses of a copyAnswer.
+// The statuses of a copyResponse.
 const (
 	copyOK byte = iota
 	copyNotReady
 	copyBelowStart
 	copyUnknown
-	copyHoles
+	copyGaps
 )
 
 func (r copyRequest) encode() []byte {
@@ -86,12 +86,12 @@ func decodeCopyRequest(b []byte) copyRequest {
 		int64(binary.BigEndian.Uint64(b[13:])), int32(binary.BigEndian.Uint32(b[21:]))}
 }
 
-func (a copyAnswer) encode() []byte {
+func (a copyResponse) encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{1, a.status}, uint64(a.start))
 	return append(binary.BigEndian.AppendUint64(b, uint64(a.end)), a.batches...)
 }
 
-// newCopyingWorld has a trusting world with a copier that asks a twin.
+// newCopyingWorld has a trusting world with a fetcher that asks a twin.
 func newCopyingWorld(t *testing.T) (*world, *twin) {
 	t.Helper()
 	w := newTrustingWorld(t, 1, nil)
@@ -150,7 +150,7 @@ func TestWipedBrokerIsCopied(t *testing.T) {
 	if c := w.applier.CopyProgress(); len(c.Partitions) != 0 || c.TotalBytes == 0 {
 		t.Errorf("progress after the copies: %+v", c)
 	}
-	// It answers other nodes' requests, and keeps its log starts after a restart.
+	// It serves other nodes' requests, and keeps its log starts after a restart.
 	w.based(1)
 	w.restart()
 	if err := w.visible(tpB, w.end(tpB)); err != nil {
@@ -162,13 +162,13 @@ func TestWipedBrokerIsCopied(t *testing.T) {
 	}
 }
 
-func (w *world) askCopy(req copyRequest) copyAnswer {
+func (w *world) askCopy(req copyRequest) copyResponse {
 	w.t.Helper()
 	b, err := w.applier.HandleCopy(w.t.Context(), req.encode())
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return copyAnswer{b[1], int64(binary.BigEndian.Uint64(b[2:])), int64(binary.BigEndian.Uint64(b[10:])), b[18:]}
+	return copyResponse{b[1], int64(binary.BigEndian.Uint64(b[2:])), int64(binary.BigEndian.Uint64(b[10:])), b[18:]}
 }
 
 func TestReadyLanesAnswerRequestsForCopies(t *testing.T) {
@@ -214,7 +214,7 @@ func TestReadyLanesAnswerRequestsForCopies(t *testing.T) {
 	}
 }
 
-// The answer says that a compacted log has holes, because the peer may not know the topic's
+// The response says that a compacted log has offset gaps, because the peer may not know the topic's
 // settings yet. Older builds rely on the settings.
 func TestCopiesOfCompactedLogsSaySo(t *testing.T) {
 	w, p := newCopyingWorld(t)
@@ -241,10 +241,10 @@ func TestCopiesOfCompactedLogsSaySo(t *testing.T) {
 	if err := w.applier.topics.NoteCompacted(open); err != nil {
 		t.Fatal(err)
 	}
-	want("compacted by default", copyHoles, copyHoles)
+	want("compacted by default", copyGaps, copyGaps)
 	w.setConfig(1, 1, map[string]string{"cleanup.policy": "compact"}, 1)
 	w.settled()
-	want("compacted by its settings", copyOK, copyHoles)
+	want("compacted by its settings", copyOK, copyGaps)
 }
 
 // An interrupted copy of a compacted log may end inside a batch that the Raft log still has.
@@ -259,7 +259,7 @@ func TestCompactedCopyThatEndsInsideABatch(t *testing.T) {
 		w.commit(1, w.appendCmd(tpA, 9, 20))
 		it := w.want[tpA][len(w.want[tpA])-1]
 		w.commit(1, w.appendCmd(tpA, 2, 30))
-		stored, _, err := kafkawire.ParseBatch(it.StampedCopy(1))
+		stored, _, err := kafkawire.ParseBatch(it.WireBytes(1))
 		if err != nil {
 			t.Fatal(err)
 		}

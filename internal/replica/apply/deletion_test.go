@@ -132,14 +132,14 @@ func TestBrokerThatDeletedByItself(t *testing.T) {
 	w.wantQuarantine(tpA, "for the test")
 }
 
-// judgingCopier copies over a hole, and gives the verdicts of the test.
-type judgingCopier struct {
+// judgingFetcher copies over a gap, and gives the verdicts of the test.
+type judgingFetcher struct {
 	*peerBroker
 	asked    chan struct{}
 	verdicts chan error
 }
 
-func (c *judgingCopier) ProveKeys(ctx context.Context, _ repair.CopyTarget) error {
+func (c *judgingFetcher) ProveKeys(ctx context.Context, _ repair.CopyTarget) error {
 	watch.Signal(c.asked)
 	select {
 	case err := <-c.verdicts:
@@ -149,16 +149,16 @@ func (c *judgingCopier) ProveKeys(ctx context.Context, _ repair.CopyTarget) erro
 	}
 }
 
-// A copy with a hole is not served before its keys are compared, whatever restarts in between.
+// A copy with a gap is not served before its keys are compared, whatever restarts in between.
 func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 	for _, verdict := range []error{nil, repair.Quarantinef("it missed a tombstone")} {
 		w := newTrustingWorld(t, 1, nil)
-		c := &judgingCopier{&peerBroker{w: w}, make(chan struct{}, 1), make(chan error)}
-		w.edit = func(a *Applier) { quickly(a); a.copier = c }
+		c := &judgingFetcher{&peerBroker{w: w}, make(chan struct{}, 1), make(chan error)}
+		w.edit = func(a *Applier) { quickly(a); a.fetcher = c }
 		w.openWith(map[string]string{"cleanup.policy": "compact"})
 		w.send(tpA, 4)
 		w.settled()
-		if err := (repairLane{w.applier.lane(tpA)}).NoteHole(); err != nil {
+		if err := (repairLane{w.applier.lane(tpA)}).NoteGap(); err != nil {
 			t.Fatal(err)
 		}
 		w.restart()

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// A quarantine keeps a wrong replica from being served, and keeps it as evidence. A replica that is
-// only outdated, or holds no record, is no evidence. And one that is gone needs no quarantine.
+// A quarantine keeps a wrong replica from being served, and preserves it for diagnosis. A replica that is only
+// outdated, or has no records, is not worth preserving. One that is gone needs no quarantine.
 
 // refillAgainAfter spaces the attempts to fill a replica that stays empty, as when its broker refuses
 // the first batch.
@@ -48,7 +48,7 @@ func (l *lane) quarantineReason() string {
 	return l.quarantine.pending
 }
 
-// explain adds to a proof what a replica that is not ready means for another node's rebuild.
+// explain adds to the report on a replica that is not ready what another node must know before it rebuilds its own.
 func (l *lane) explain(ctx context.Context, p repair.PartitionProof) repair.PartitionProof {
 	switch {
 	case p.Ready:
@@ -70,7 +70,7 @@ func (a *Applier) ReleaseEmpty(ctx context.Context, topic uint64) error {
 	if len(lanes) == 0 || a.notes.quarantines.Rebuilding(topic) {
 		return nil
 	}
-	// A lost topic is created first. So if the old replica returns, it is not the bound one.
+	// Create a lost topic first. If the old replica returns, its topic id then gives it away.
 	permit, err := a.topics.Ensure(ctx, lanes[0].tp)
 	if _, foreign := errors.AsType[*repair.QuarantineError](err); foreign {
 		return nil

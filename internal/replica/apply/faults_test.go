@@ -22,9 +22,9 @@ import (
 // Whatever happens to one append, the first or one of five in flight, the broker gets every
 // batch once, in its place.
 func TestOneAppendGoesWrong(t *testing.T) {
-	fates := map[string]fate{"lost before it was sent": lostBefore, "lost before the answer": lostAfter,
+	outcomes := map[string]outcome{"lost before it was sent": lostBefore, "lost before the answer": lostAfter,
 		"executed after the next look at the log end": zombie, "answered without an offset": silent, "not executed and answered without an offset": failed}
-	for name, f := range fates {
+	for name, f := range outcomes {
 		for _, n := range []int{1, 2, 6} {
 			t.Run(fmt.Sprintf("%s/append %d", name, n), func(t *testing.T) {
 				t.Parallel()
@@ -46,7 +46,7 @@ func TestOneAppendGoesWrong(t *testing.T) {
 	}
 }
 
-// refuse makes the broker answer count appends with an error. With
+// refuse makes the broker fail count appends with an error. With
 // NOT_ENOUGH_REPLICAS_AFTER_APPEND kfake appends all the same.
 func (w *world) refuse(tp fsm.TP, err *kerr.Error, count int) *kfake.FaultHandle {
 	return w.broker.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: w.names[tp.Topic], Partitions: []int32{tp.Partition}, Err: err, Count: count})
@@ -69,7 +69,7 @@ func TestTemporaryRefusalIsRetried(t *testing.T) {
 	}
 }
 
-// A broker that does not know the producer accepts any sequence. Until its first answer, a
+// A broker that does not know the producer accepts any sequence. Until its first response, a
 // second batch could take the place of a refused first one.
 func TestOneInFlightUntilTheFirstSuccess(t *testing.T) {
 	old := time.Now().Add(-48 * time.Hour).UnixMilli()
@@ -83,7 +83,7 @@ func TestOneInFlightUntilTheFirstSuccess(t *testing.T) {
 			w.open(1, 1, "a", 0)
 			var mu sync.Mutex
 			var seen int
-			w.local.setFate(func(broker.Append) fate { mu.Lock(); defer mu.Unlock(); seen++; return held })
+			w.local.setOutcome(func(broker.Append) outcome { mu.Lock(); defer mu.Unlock(); seen++; return held })
 			count := func() int { mu.Lock(); defer mu.Unlock(); return seen }
 			for i := range 20 {
 				w.commit(1, fsm.AppendCommand(tpA, makeBatchAt(1, 10, byte(i), c.at)))
@@ -93,19 +93,19 @@ func TestOneInFlightUntilTheFirstSuccess(t *testing.T) {
 			if n := count(); n != 1 {
 				t.Fatalf("%d appends before the first answer", n)
 			}
-			w.step() // answers one
+			w.step() // responds to one
 			w.await("appends after the first answer", func() bool { return count() >= 1+c.want })
 			if n := count(); n != 1+c.want {
 				t.Fatalf("%d appends under way after the first answer, want %d", n-1, c.want)
 			}
-			w.local.setFate(nil)
+			w.local.setOutcome(nil)
 			w.step()
 			w.settled()
 		})
 	}
 }
 
-// step answers every held append; later ones are held again.
+// step responds to every held append; later ones are held again.
 func (w *world) step() {
 	w.local.mu.Lock()
 	defer w.local.mu.Unlock()
@@ -125,7 +125,7 @@ func TestLateAppendOfThePreviousProcess(t *testing.T) {
 			var mu sync.Mutex
 			met := make(chan struct{})
 			var once sync.Once
-			w.local.setFate(func(broker.Append) fate {
+			w.local.setOutcome(func(broker.Append) outcome {
 				mu.Lock()
 				defer mu.Unlock()
 				once.Do(func() { close(met) })
@@ -134,7 +134,7 @@ func TestLateAppendOfThePreviousProcess(t *testing.T) {
 			w.send(tpA, 5)
 			<-met
 			w.stop()
-			w.local.setFate(nil)
+			w.local.setOutcome(nil)
 			w.send(tpA, 3)
 			w.start()
 			w.settled()
@@ -143,9 +143,9 @@ func TestLateAppendOfThePreviousProcess(t *testing.T) {
 }
 
 func TestQuarantine(t *testing.T) {
-	always := func(f fate) func(*world) {
+	always := func(f outcome) func(*world) {
 		return func(w *world) {
-			w.local.setFate(func(a broker.Append) fate {
+			w.local.setOutcome(func(a broker.Append) outcome {
 				if a.Partition == tpA.Partition {
 					return f
 				}
@@ -229,7 +229,7 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 	tps := w.partitions()
 	var mu sync.Mutex
 	faults := rand.New(rand.NewSource(seed + 1000))
-	unruly := func(broker.Append) fate {
+	unruly := func(broker.Append) outcome {
 		mu.Lock()
 		defer mu.Unlock()
 		switch faults.Intn(60) {
@@ -247,7 +247,7 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 		return pass
 	}
 	for range 12 {
-		w.local.setFate(unruly)
+		w.local.setOutcome(unruly)
 		for range 40 {
 			tp := tps[rnd.Intn(len(tps))]
 			var cmds []fsm.Command
@@ -266,7 +266,7 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 		case 1:
 			w.restart()
 		case 2: // the log loses its end, without the zombies, which would fill it
-			w.local.setFate(nil)
+			w.local.setOutcome(nil)
 			for _, tp := range tps {
 				w.send(tp, 1)
 			}
@@ -281,7 +281,7 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 			w.broker.start()
 		}
 	}
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	for _, tp := range tps { // an idle lane may not know yet what its broker lost
 		w.send(tp, 1)
 	}
@@ -294,7 +294,7 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 	it.CRC = kafkawire.StampedCRC(batch, partlog.ProducerID(5), 0, 77)
 	it.Batch = batch
 	stored := func(base byte, edit func(b []byte)) kafkawire.Batch {
-		b := it.StampedCopy(5)
+		b := it.WireBytes(5)
 		b[7] = base
 		if edit != nil {
 			edit(b)

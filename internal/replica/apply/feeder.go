@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// feeder reads one group's committed log. Only its goroutine changes machine.
+// feeder hands the batches of one Raft group's committed log to the lanes. Only its goroutine changes machine.
 type feeder struct {
 	a   *Applier
 	id  uint32
@@ -23,8 +23,8 @@ type feeder struct {
 	load   backlog.GroupLoad // of this group's lanes
 	linger groupLinger
 
-	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
-	// longer than what this node has read.
+	// leaderApplied is the newest applied index that a leader reported. A lane needs it if the broker's log is longer
+	// than what this node has read.
 	leaderApplied watch.Value[leaderReport]
 	leaderReports atomic.Uint64
 
@@ -36,10 +36,10 @@ type feeder struct {
 	mu               sync.Mutex // guards what follows; held while an entry is dispatched
 	machine          *fsm.Group // nil until the first checkpoint is loaded
 	cursor           uint64     // newest dispatched entry
-	lanes            map[fsm.TP]inlet
-	overfull         map[inlet]struct{} // lanes that may hold too much
-	callbacks        []func()           // to be called after mu is released
-	closedPartitions []fsm.TP           // their notes are deleted after mu is released
+	lanes            map[fsm.TP]laneInput
+	overfull         map[laneInput]struct{} // lanes that may be over their memory limit
+	callbacks        []func()               // to be called after mu is released
+	closedPartitions []fsm.TP               // their notes are deleted after mu is released
 }
 
 // leaderReport is a leader's applied index; n counts the reports.
@@ -47,7 +47,7 @@ type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	return &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
-		lanes: make(map[fsm.TP]inlet), overfull: make(map[inlet]struct{})}
+		lanes: make(map[fsm.TP]laneInput), overfull: make(map[laneInput]struct{})}
 }
 
 func (f *feeder) noteLeaderApplied(index uint64) {
@@ -59,9 +59,9 @@ func (f *feeder) now() repair.Moment {
 	return repair.Moment{At: time.Now(), Reports: f.leaderApplied.Get().n}
 }
 
-// hasReadUpTo reports whether this node has surely read every entry that was committed before a
-// moment. A leader must have reported its applied index twice since, and no report of an earlier
-// leader can still be under way. f.mu is held.
+// hasReadUpTo reports whether this node is sure to have read every entry that was committed before a moment. A leader
+// must have reported its applied index twice since, and no report of an earlier leader can still be in transit. f.mu is
+// held.
 func (f *feeder) hasReadUpTo(m repair.Moment) bool {
 	leader := f.leaderApplied.Get()
 	return leader.n >= m.Reports+2 && time.Since(m.At) >= f.a.excessAfter && f.cursor >= max(leader.index, f.log.Applied().Get())
@@ -96,7 +96,7 @@ func (f *feeder) run(ctx context.Context) {
 		select {
 		case <-grown:
 		case <-moved:
-		case <-idle.C: // few entries came: they shall become durable too
+		case <-idle.C: // checkpoint a quiet Raft group too
 			armed = false
 			f.addPending()
 		case <-f.checkpoints.requested:
@@ -192,8 +192,8 @@ func (f *feeder) unlock() {
 	}
 }
 
-// dropOverfull stops the feeder's batches for lanes that hold too much. They will read the log
-// again, from the state before the next entry. f.mu is held.
+// dropOverfull stops feeding lanes that are over their memory limit. They will read the Raft log themselves, from the
+// next entry on. f.mu is held.
 func (f *feeder) dropOverfull() {
 	for l := range f.overfull {
 		delete(f.overfull, l)
@@ -211,8 +211,8 @@ func (f *feeder) dropOverfull() {
 	}
 }
 
-// dispatch hands items to their lanes, in order with the commands that open, truncate and close
-// partitions. f.mu is held.
+// dispatch hands batches and markers to their lanes, in order with the commands that create (open), truncate and delete
+// (close) partitions. f.mu is held.
 func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 	items := a.Items
 	for i := range a.Answers {
@@ -226,7 +226,7 @@ func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 	}
 }
 
-// dispatchCommand does what a command means for topics and lanes. f.mu is held.
+// dispatchCommand applies a command to the broker's topics and the lanes. f.mu is held.
 func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 	switch {
 	case (r.Kind == fsm.KindOpen || r.Kind == fsm.KindOpenAdopted) && r.Verdict == fsm.Done:
@@ -255,7 +255,7 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 }
 
 func (f *feeder) addLane(l *lane, inCheckpoint bool) {
-	f.lanes[l.tp] = inlet{l}
+	f.lanes[l.tp] = laneInput{l}
 	f.a.startLane(l, inCheckpoint)
 }
 
@@ -286,7 +286,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	f.a.log.Warn("truncated the partition at a batch that all brokers reject: its producer gets an error, and later batches must be retried",
 		"topic", l.name, "partition", r.TP.Partition, "group", f.id, "offset", r.BaseOffset)
 	f.a.countPath(PathTruncate)
-	f.callbacks = append(f.callbacks, func() { gone.answer(why) })
+	f.callbacks = append(f.callbacks, func() { gone.notify(why) })
 }
 
 func (f *feeder) status() GroupStatus {
@@ -297,13 +297,13 @@ func (f *feeder) status() GroupStatus {
 	s.DurableIndex = f.checkpoints.durable
 	f.checkpoints.pendingMu.Unlock()
 	for _, l := range f.lanes {
-		oldest, trouble := l.status()
+		oldest, offline := l.status()
 		if oldest > 0 && oldest-1 < s.BrokerApplied {
 			s.BrokerApplied = oldest - 1
 		}
-		if trouble != nil {
-			s.Troubled = append(s.Troubled, *trouble)
-			if st := State(trouble.State); st == StateQuarantined || st == StateRebuilding {
+		if offline != nil {
+			s.Troubled = append(s.Troubled, *offline)
+			if st := State(offline.State); st == StateQuarantined || st == StateRebuilding {
 				s.DurableIndex = 0
 			}
 		}

@@ -14,21 +14,21 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A copy of a log with transactions begins with a flat part, which the copier wrote (see
-// internal/replica/repair/flat.go). The broker has seen no transaction there, so its stable offset may be higher
-// than the committed one. notes.flat says where that part ends: the broker was sent no item of the
-// copier above it, and no other item below it.
+// A copy of a log with transactions begins with a flat part: committed records as non-transactional batches, written
+// under the copy producer's id (see internal/replica/repair/flat.go). The broker has seen no transaction there, so its
+// last stable offset may be higher than the committed one. notes.flat says where that part ends: the broker was sent
+// only the copy producer's batches below it, and none of them above it.
 
-// noteFlatEnd keeps that true before an item is sent.
+// noteFlatEnd updates notes.flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
 	end := l.copying.flatEnd // only this goroutine changes it
-	switch copier := it.ByCopier(); {
-	case copier && it.End() > end:
+	switch fetcher := it.ByCopier(); {
+	case fetcher && it.End() > end:
 		l.mu.Lock()
 		end = max(it.End(), l.copying.target) // one write for the whole part
 		l.mu.Unlock()
-	case !copier && it.Base < end:
+	case !fetcher && it.Base < end:
 		end = it.Base
 	default:
 		return nil
@@ -42,8 +42,8 @@ func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	return nil
 }
 
-// lastOfFlatPart returns a batch in place of the broker's last one, if that is deleted and was the
-// copier's. An attach deletes the fillers of an interrupted copy.
+// lastOfFlatPart returns a stand-in for the broker's last batch, if that was the copy producer's and is deleted. A lane
+// that connects deletes the filler batches of an interrupted copy.
 func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
 	if end == 0 || end > (repairLane{l}).FlatEnd() {
 		return nil

@@ -21,8 +21,8 @@ type aheadTwin struct{ *twin }
 
 func (p aheadTwin) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {
 	b, err := p.twin.Call(ctx, node, method, payload)
-	fates := append(binary.BigEndian.AppendUint64(nil, 1<<40), 1, 0, 0, 0, 0)
-	return slices.Concat([]byte{2}, b[1:18], fates, b[18:]), err
+	outcomes := append(binary.BigEndian.AppendUint64(nil, 1<<40), 1, 0, 0, 0, 0)
+	return slices.Concat([]byte{2}, b[1:18], outcomes, b[18:]), err
 }
 
 // newFlatWorld has a played broker, and a checkpoint in which transaction 1 is open from offset 3 to 9.
@@ -76,7 +76,7 @@ func TestFlatCopyOfATransactionThatIsOpenHere(t *testing.T) {
 	}
 }
 
-// An attach deletes the fillers of an interrupted copy. It still goes on over the next gap, and one that
+// A lane that connects deletes the fillers of an interrupted copy. It still goes on over the next gap, and one that
 // has other batches does not.
 func TestInterruptedCopyPassesAGap(t *testing.T) {
 	t.Parallel()
@@ -86,7 +86,7 @@ func TestInterruptedCopyPassesAGap(t *testing.T) {
 			w, p := newFlatWorld(t, nil)
 			p.start[tpA] = 3
 			stopped := make(chan struct{})
-			w.played.judge = func(broker.Append) (fate, int16) {
+			w.played.judge = func(broker.Append) (outcome, int16) {
 				if takes--; takes > 0 {
 					return pass, 0
 				}
@@ -154,7 +154,7 @@ func TestAwaitMarkers(t *testing.T) {
 	if await(200*time.Millisecond, false) == nil || await(testWait, true) != nil {
 		t.Error("an open transaction must count, in the groups that this node holds")
 	}
-	w.played.markersMeet(slices.Repeat([]fate{failed}, 1000)...)
+	w.played.markersMeet(slices.Repeat([]outcome{failed}, 1000)...)
 	w.endTransaction(1)
 	if await(200*time.Millisecond, false) == nil {
 		t.Error("it does not wait for the broker")

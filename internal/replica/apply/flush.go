@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// flushGap is the least time between the starts of two flushes, because they cost the
-	// broker its write-back cache. A log over its limit does not wait.
+	// flushGap is the least time between the starts of two flushes, because they defeat the broker's write-back
+	// caching. A Raft log over its size limit does not wait.
 	flushGap = time.Second
-	// foundDirsFactor times longer is that gap for directories that are not configured. Their
-	// disk may serve other programs too.
+	// foundDirsFactor multiplies flushGap for directories that were found, not configured. Their disk may serve other
+	// programs too.
 	foundDirsFactor = 15
-	// healedBytes of a copy are flushed at once while there are clients. Left for the next usual flush,
-	// they would stop a Raft log on the same disk for up to a second.
+	// healedBytes of re-replicated data are flushed at once while there are clients. Left for the next regular flush,
+	// they would stall a Raft log on the same disk for up to a second.
 	healedBytes = 8 << 20
 	// flushAgain is the pause after a failed flush.
 	flushAgain = 30 * time.Second
@@ -35,8 +35,8 @@ var (
 	errForeignDirs = errors.New("broker.log_dirs do not hold the partitions of the broker that runs now")
 )
 
-// flusher decides for all groups when the broker's files are on disk. Only its goroutine uses
-// its fields, except wake and healed.
+// flusher flushes the broker's log directories, and advances the checkpoints of all Raft groups over what is on disk.
+// Only its goroutine uses its fields, except wake and healed.
 type flusher struct {
 	a    *Applier
 	wake chan struct{}             // capacity 1
@@ -55,7 +55,7 @@ type flusher struct {
 	running   bool      // a flush is running
 	startedAt time.Time // start of the newest flush
 	err       error     // of the newest flush
-	broken    bool      // the file system failed to write, so a later success proves nothing
+	broken    bool      // a write-back failed, so a later successful flush does not mean that the data is on disk
 }
 
 func newFlusher(a *Applier) *flusher {
@@ -174,7 +174,7 @@ func (fl *flusher) flush(now time.Time) {
 		failpoint.Hit(failpoint.FlushBefore)
 		err := fl.sync(dirs)
 		failpoint.Hit(failpoint.FlushAfter)
-		// After an exchange the old broker's directories are still there, perhaps on another disk.
+		// After the broker was replaced, the old one's directories are still there, perhaps on another disk.
 		switch {
 		case err != nil:
 		case found && !slices.Equal(fl.a.findLogDirs(fl.a.ctx), dirs):
@@ -211,7 +211,7 @@ func (fl *flusher) flushed(err error) {
 		next = "check the disk of the broker's log directories; this node does not flush it again until it restarts"
 	}
 	fl.a.log.Error("cannot flush the broker's log directories: acknowledged batches count as durable by age instead", "error", err, "next", next)
-	if again && !fl.broken { // attempts come sooner than TrustAfter, so nothing would ever be old enough
+	if again && !fl.broken { // retries come sooner than TrustAfter, so nothing would ever be old enough
 		return
 	}
 	for _, f := range fl.a.feeders { // their age counts from now, because the failed write may be lost

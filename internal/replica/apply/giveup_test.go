@@ -69,7 +69,7 @@ func TestEntriesAreGivenUpOnlyWithPermission(t *testing.T) {
 			t.Fatalf("the base moved to %v %s", got[len(before):], when)
 		}
 	}
-	w.local.setFate(func(broker.Append) fate { return held })
+	w.local.setOutcome(func(broker.Append) outcome { return held })
 	allowed = true
 	w.logs[1].mu.Lock()
 	w.logs[1].limit = 1
@@ -79,7 +79,7 @@ func TestEntriesAreGivenUpOnlyWithPermission(t *testing.T) {
 	mu.Lock()
 	allowed = false
 	mu.Unlock()
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.broker.stop()
 	w.step()
 	w.send(tpA, 3)
@@ -112,7 +112,7 @@ func TestSlowFollowerGivesUpEntries(t *testing.T) {
 	w.send(tpA, 3)
 	w.settled()
 	w.based(1)
-	w.local.setFate(func(broker.Append) fate { return held })
+	w.local.setOutcome(func(broker.Append) outcome { return held })
 	w.logs[1].mu.Lock()
 	w.logs[1].limit = 1
 	w.logs[1].mu.Unlock()
@@ -123,7 +123,7 @@ func TestSlowFollowerGivesUpEntries(t *testing.T) {
 	if w.applier.Status(1).DurableIndex != 0 {
 		t.Error("what was given up is called durable")
 	}
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.step()
 	w.settled()
 }

@@ -14,13 +14,11 @@ import (
 // Session is one connection to the local broker for appends. The broker executes the appends of
 // one partition in the order in which they were queued, as long as the session lives.
 type Session interface {
-	// Append queues one stamped batch or one marker without blocking. Another goroutine calls done
-	// exactly once.
+	// Append queues one batch or marker without blocking. Another goroutine calls done exactly once.
 	Append(a broker.Append, done func(broker.Result))
 	// Hurry ends the wait of the batches that were queued with MayWait. It does not block.
 	Hurry()
-	// Fences reports whether the broker refuses gaps in a producer's sequence and recognises
-	// repeats.
+	// Fences reports whether the broker checks sequence numbers: it refuses gaps and recognises duplicates.
 	Fences() bool
 	// Done is closed when the connection is lost.
 	Done() <-chan struct{}
@@ -46,17 +44,15 @@ type Log interface {
 	Entry(index uint64) ([]byte, error)
 	// Applied is the applied index of the group's state machine.
 	Applied() *watch.Index
-	// Checkpoint returns the newest checkpoint. The log is read on from the entry after its
-	// index. The caller owns it.
+	// Checkpoint returns the newest checkpoint, which the caller owns. Reading resumes at the entry after its index.
 	Checkpoint() (*fsm.Group, error)
-	// SetCheckpoint moves the checkpoint. The local broker holds every entry up to index
-	// durably, or is known to need a copy. state is the encoded state machine at index.
+	// SetCheckpoint moves the checkpoint. The local broker has every entry up to index on disk, or is known to need a
+	// copy from a peer. state is the encoded state machine at index.
 	SetCheckpoint(index uint64, state []byte)
 	// Gone reports whether an error of Entry means that the log no longer has the entry. The
 	// checkpoint is at or after it then.
 	Gone(err error) bool
-	// Bytes returns how much of the log lies after the checkpoint, so that it cannot be
-	// trimmed, and how much may; limit 0 means no limit.
+	// Bytes returns the size of the log after the checkpoint, which cannot be trimmed, and its limit; 0 means no limit.
 	Bytes() (held, limit int64)
 	// Never reports whether this node's log never had an entry, because a leader's snapshot
 	// replaced it. If that is uncertain, it returns false.
@@ -73,7 +69,7 @@ var (
 	ErrNotOpen = errors.New("partition is not open on this node")
 	// ErrQuarantined is returned when the partition is quarantined on this node.
 	ErrQuarantined = errors.New("partition is quarantined on this node")
-	// ErrClosed is returned when the partition was closed or the node stops.
+	// ErrClosed is returned when the partition was deleted or the node stops.
 	ErrClosed = errors.New("partition is closed")
 	// ErrTruncated is returned when the awaited batch was truncated, because every broker
 	// refused it or an earlier batch.

@@ -5,33 +5,32 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/kafkawire"
 )
 
-// A broker refuses records without a key in a topic that it compacts. The log may have such
-// records: from before the topic was compacted, or from a node that did not know the new
-// setting yet. Kafka's cleaner would remove them, so the broker gets fillers in their place.
-// When the topic is no longer compacted, such records stay. The parts of a transaction's batch stay
-// in that transaction, fillers too: its records may be aborted, and its sequence must go on.
+// A broker refuses records without a key in a compacted topic. The committed log may have such records: from before the
+// topic was compacted, or from a node that did not know the new setting yet. Kafka's cleaner would remove them, so the
+// broker gets fillers in their place: batches that only take up the offsets, and that clients never see. When the topic
+// is no longer compacted, such records stay. The parts of a transactional batch stay in its transaction, fillers too:
+// its records may be aborted, and its sequence numbers must continue.
 
-// invalidRecord is the broker's answer to such a batch: Kafka's INVALID_RECORD.
-const invalidRecord = 87
-
-// keylessCheckCount is how many batches are searched after the last one with such records.
+// keylessCheckCount is how many more batches are checked after the last one that had such records.
 const keylessCheckCount = 1000
 
 // replaceKeyless replaces the first pending batch if the broker refuses it for records without
 // a key. If the topic is no longer compacted, it leaves the batch until the broker knows that.
 // It reports false if the refusal has another reason.
-func (p *pipe) replaceKeyless(ref *appendError, at *attachment) bool {
-	if ref.code != invalidRecord || !p.l.compacted.Load() {
+func (p *pipe) replaceKeyless(ref *appendError, conn *connection) bool {
+	if ref.code != kerr.InvalidRecord.Code || !p.l.compacted.Load() {
 		return false
 	}
 	compacts, since := p.l.a.topics.CompactsNow(p.l.tp.Topic)
 	if !compacts {
-		return since.IsZero() || since.After(at.moment.At)
+		return since.IsZero() || since.After(conn.moment.At)
 	}
 	p.keylessChecks = keylessCheckCount
 	return p.dropKeyless(0)
@@ -69,7 +68,7 @@ func (p *pipe) dropKeyless(i int) bool {
 // keyed returns a batch in parts, with fillers in place of records without a key; nil if all
 // records have one.
 func keyed(it *backlog.Item, topic uint64) ([]backlog.Item, error) {
-	b, _, err := kafkawire.ParseBatch(it.StampedCopy(topic))
+	b, _, err := kafkawire.ParseBatch(it.WireBytes(topic))
 	if err != nil {
 		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)
 	}

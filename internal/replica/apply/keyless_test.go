@@ -78,7 +78,7 @@ func TestKeylessRecordsOfACompactedTopic(t *testing.T) {
 	w := newTrustingWorld(t, 1, nil)
 	w.openWith(map[string]string{"cleanup.policy": "compact"})
 	refused := 0
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		b, _, err := kafkawire.ParseBatch(slices.Concat(a.Head[:], a.Body))
 		if err != nil {
 			t.Error(err)
@@ -147,7 +147,7 @@ func TestKeylessRecordsOfACompactedTopic(t *testing.T) {
 	}
 }
 
-// A copy that was compacted once may have holes for ever, also after a restart and after the
+// A copy that was compacted once may have offset gaps for ever, also after a restart and after the
 // settings changed.
 func TestCompactionMarkStays(t *testing.T) {
 	w, weak := newScrubbed(t, 1, nil)

@@ -15,7 +15,7 @@ import (
 func TestKeylessRecordsAfterCompactionEnds(t *testing.T) {
 	w := newTrustingWorld(t, 1, nil)
 	w.openWith(map[string]string{"cleanup.policy": "compact"})
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		b, _, err := kafkawire.ParseBatch(slices.Concat(a.Head[:], a.Body))
 		if err != nil {
 			t.Error(err)

@@ -9,23 +9,23 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A hole in a copied log may have been a tombstone, whose key still has a value below the hole. So
-// a copy with holes is not served until its keys were compared with a peer's.
+// An offset gap in a log copied from a peer may have been a tombstone, whose key still has a value below the gap. So a
+// copy with gaps is not served until the last values of its keys were compared with a peer's.
 
 // keyProof is the state of that comparison. The lane's mu guards it.
 type keyProof struct {
 	due     bool   // also in notes.unproved, for a restart
-	holes   uint64 // counts holes: a comparison that began before one proves nothing
+	gaps    uint64 // counts gaps: a comparison that began before the newest one is void
 	running bool
 }
 
-// noteHole is called before the broker gets what follows a hole in a copy.
-func (l *lane) noteHole() error {
+// noteGap is called before the broker gets what follows a gap in a copy.
+func (l *lane) noteGap() error {
 	l.a.notes.proving.Lock()
 	defer l.a.notes.proving.Unlock()
 	l.mu.Lock()
 	l.copying.keys.due = true
-	l.copying.keys.holes++
+	l.copying.keys.gaps++
 	l.mu.Unlock()
 	if l.a.notes.unproved.Has(l.tp) {
 		return nil
@@ -33,34 +33,34 @@ func (l *lane) noteHole() error {
 	return l.a.notes.unproved.Put(l.tp, struct{}{})
 }
 
-// startKeyProof compares the keys in the background, if that is due and the copy is complete. The
-// pipe goes on meanwhile. ctx is that of the attempt.
+// startKeyProof compares the keys in the background, if that is due and the copy is complete. Appends continue
+// meanwhile. ctx ends with the lane's connection attempt.
 func startKeyProof(ctx context.Context, l *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := &l.copying.keys
-	if !k.due || k.running || l.progress.acked < l.copying.target || l.a.copier == nil {
+	if !k.due || k.running || l.progress.acked < l.copying.target || l.a.fetcher == nil {
 		return
 	}
 	k.running = true
-	holes := k.holes
+	gaps := k.gaps
 	l.a.wg.Go(func() {
-		err := l.a.copier.ProveKeys(ctx, repairLane{l})
+		err := l.a.fetcher.ProveKeys(ctx, repairLane{l})
 		if wrong, is := errors.AsType[*repair.QuarantineError](err); is && ctx.Err() == nil {
 			l.startQuarantine(wrong.Reason)
 		}
-		if err := l.endKeyProof(holes, err == nil && ctx.Err() == nil); err != nil {
+		if err := l.endKeyProof(gaps, err == nil && ctx.Err() == nil); err != nil {
 			l.a.cancel(err) // a node that cannot write its disk must stop
 		}
 	})
 }
 
-func (l *lane) endKeyProof(holes uint64, proved bool) error {
+func (l *lane) endKeyProof(gaps uint64, proved bool) error {
 	l.a.notes.proving.Lock()
 	defer l.a.notes.proving.Unlock()
 	l.mu.Lock()
 	k := &l.copying.keys
-	proved = proved && k.holes == holes
+	proved = proved && k.gaps == gaps
 	k.running, k.due = false, k.due && !proved
 	watch.Signal(l.requests.wake)
 	l.mu.Unlock()
@@ -73,17 +73,17 @@ func (l *lane) endKeyProof(holes uint64, proved bool) error {
 // waiveKeyProof lets a quarantined copy be served without the comparison.
 func (l *lane) waiveKeyProof() error {
 	l.mu.Lock()
-	holes := l.copying.keys.holes
+	gaps := l.copying.keys.gaps
 	l.mu.Unlock()
-	return l.endKeyProof(holes, true)
+	return l.endKeyProof(gaps, true)
 }
 
 // CompareKeys returns how the last values of a partition's keys differ between the local broker and
 // another node's, nil if they do not. Any goroutine may call it after Open.
 func (a *Applier) CompareKeys(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error) {
 	l := a.lane(tp)
-	if l == nil || a.copier == nil {
+	if l == nil || a.fetcher == nil {
 		return nil, ErrNotOpen
 	}
-	return a.copier.CompareKeys(ctx, repairLane{l}, node)
+	return a.fetcher.CompareKeys(ctx, repairLane{l}, node)
 }

@@ -19,11 +19,11 @@ type State string
 // The states of a lane:
 //
 //	opening      the lane has not yet found or created its topic on the broker
-//	attaching    the lane waits for the broker, or compares its log with the committed log
-//	copying      the broker lacks batches that the Raft log no longer holds
+//	attaching    the lane connects to the broker, or compares the broker's log with the committed log
+//	copying      the lane fetches batches from a peer's broker, because the Raft log no longer holds them
 //	ready        the lane appends
 //	refused      the broker permanently rejects a committed batch
-//	quarantined  the broker's copy is wrong
+//	quarantined  the broker's replica differs from the committed log, and is not served
 //	rebuilding   the quarantined topic is deleted and created again
 //	closed       the topic was deleted, or the node stops
 const (
@@ -43,22 +43,22 @@ func (s State) quarantined() bool { return s == StateQuarantined || s == StateRe
 // inactive reports whether the lane takes no batches.
 func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
-// lane is what the parts that bring one partition to the broker share, under one lock. Its own
-// methods answer questions about the partition, and keep the rules that concern more than one part.
+// lane is one partition's append queue to the local broker. This struct is the state that its parts share under one
+// lock; its methods keep the rules that concern more than one part.
 //
-//	inlet       the feeder's end: committed batches, truncations, snapshots (inlet.go)
-//	catchUp     feeds the lane from the log or a peer while it is behind the feeder (catchup.go)
-//	worker      the lane's goroutine: attempts, pauses, quarantine (worker.go)
-//	attachment  compares the broker's log with the committed one (attach.go)
-//	pipe        appends, and checks the answers (pipe.go, markers.go)
-//	informant   tells other nodes whether the broker has a refused batch (batchstatus.go)
+//	laneInput      takes committed batches, truncations and snapshots from the feeder (input.go)
+//	catchUp        reads the Raft log or a peer's broker while the lane is behind the feeder (catchup.go)
+//	worker         the lane's goroutine: retries, backoff, quarantine (worker.go)
+//	connection     compares the broker's log with the committed one after connecting (connect.go)
+//	pipe           appends, and checks the responses (pipe.go, markers.go)
+//	batchReporter  tells other nodes whether the broker has a refused batch (batchstatus.go)
 type lane struct {
 	a    *Applier
 	f    *feeder
 	tp   fsm.TP
 	name string
 
-	compacted *atomic.Bool // the broker's log may have holes; see topics/compaction.go
+	compacted *atomic.Bool // the broker's log may have offset gaps; see topics/compaction.go
 	adopted   adoptedLog
 
 	ctx    context.Context
@@ -78,16 +78,15 @@ type lane struct {
 	waiters    waiters
 }
 
-// laneStatus is the state of a lane. Only the lane's goroutine changes it, except that a rebuild
-// shows itself.
+// laneStatus is the state of a lane. Only the lane's goroutine changes it, except for showRebuilding.
 type laneStatus struct {
 	state  State
 	reason string
 	since  time.Time
 }
 
-// newLane returns a lane for a partition that the entry at index opened. If part is given, the
-// checkpoint at index has the partition. f.mu is held.
+// newLane returns a lane for a partition that the entry at index created. If part is given, the partition comes from
+// the checkpoint at index instead. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
 		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition)},
@@ -126,8 +125,8 @@ func lastBatchOf(p *fsm.Partition) backlog.Item {
 	return last
 }
 
-// takeServed removes the waiters that the lane now serves. l.mu is held; the caller answers them
-// after it releases l.mu.
+// takeServed removes the waiters whose offset is now visible. l.mu is held; the caller notifies them after it releases
+// l.mu.
 func (l *lane) takeServed() waiters {
 	if !l.serves() {
 		return nil
@@ -135,8 +134,8 @@ func (l *lane) takeServed() waiters {
 	return l.waiters.reached(l.progress.acked)
 }
 
-// blocks reports whether the broker may lack a batch of an entry up to index. A quarantined
-// copy blocks nothing, because it is not served. l.mu is held.
+// blocks reports whether the lane holds up a checkpoint at index, because the broker may lack a batch up to there. A
+// quarantined replica holds up nothing, because it is not served. l.mu is held.
 func (l *lane) blocks(index uint64) bool {
 	return !l.shown.state.inactive() && l.progress.blocks(index)
 }
@@ -177,8 +176,8 @@ func (l *lane) whyNoWait() error {
 	return nil
 }
 
-// ready reports whether the broker's copy may be shown to clients: it is not known to be wrong, it
-// reaches offset required, and it has all that it ever had or must copy.
+// ready reports whether clients may read the broker's replica: it is not known to be wrong, it reaches offset required,
+// and it has all that it ever had or must copy from a peer.
 func (l *lane) ready(required int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -188,8 +187,8 @@ func (l *lane) ready(required int64) bool {
 	return l.serves() && l.progress.acked >= max(required, l.progress.required) && !l.start.inDoubt()
 }
 
-// serves reports whether the broker's copy is right as far as it goes. A refusal or a pending
-// quarantine counts before the state shows it. l.mu is held.
+// serves reports whether the broker's replica is correct as far as it goes. A refused batch or a pending quarantine
+// counts before the state shows it. l.mu is held.
 func (l *lane) serves() bool {
 	return l.shown.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
 }
@@ -208,14 +207,14 @@ func (l *lane) setState(s State, reason string) {
 		served = l.takeServed()
 	}
 	l.mu.Unlock()
-	served.answer(nil)
+	served.notify(nil)
 	if changed {
 		l.a.bump()
 	}
 }
 
-// showTrouble shows why the lane does not serve. It reports whether a refused batch is the reason.
-func (l *lane) showTrouble(reason string) (refused bool) {
+// showOffline shows why the lane does not serve. It reports whether a refused batch is the reason.
+func (l *lane) showOffline(reason string) (refused bool) {
 	l.mu.Lock()
 	s := l.shown.state
 	if s == StateReady || s == StateCopying {
@@ -229,7 +228,7 @@ func (l *lane) showTrouble(reason string) (refused bool) {
 	return refused
 }
 
-func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
+func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	state, reason, since := l.shown.state, l.shown.reason, l.shown.since
@@ -238,7 +237,7 @@ func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 		reason = fmt.Sprintf("the broker's log starts at offset %d, and the committed one at %d", l.start.ahead, l.start.want)
 	}
 	if state == StateReady {
-		// The lane attaches again, and oldest is unknown until then.
+		// The lane is about to reconnect, and oldest is unknown until then.
 		if l.progress.compared && !l.requests.restart {
 			return l.progress.oldest, nil
 		}
@@ -255,8 +254,8 @@ func (l *lane) enqueue(it backlog.Item) {
 	watch.Signal(l.requests.wake)
 }
 
-// stopInput drops the queue and stops the feeder's batches and the catch-up. The load of the pipe
-// stays counted. l.mu is held.
+// stopInput drops the queue, and stops both the feeder's batches and the catch-up. Batches that the pipe has taken
+// still count as load. l.mu is held.
 func (l *lane) stopInput() {
 	l.queue.Drop(0)
 	l.source.stop()

@@ -68,7 +68,7 @@ func TestOnlyTheNewestCatchUpCounts(t *testing.T) {
 
 func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 	r := newLaneRequests()
-	r.interrupt(errReattach)
+	r.interrupt(errReconnect)
 	select {
 	case <-r.retryNow:
 	default:
@@ -76,8 +76,8 @@ func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 	}
 	var cause error
 	r.cancelAttempt = func(err error) { cause = err }
-	r.interrupt(errReattach)
-	if !errors.Is(cause, errReattach) || len(r.retryNow) > 0 {
+	r.interrupt(errReconnect)
+	if !errors.Is(cause, errReconnect) || len(r.retryNow) > 0 {
 		t.Errorf("the attempt ended with %v", cause)
 	}
 	for _, offset := range []int64{7, 5, 9} {
@@ -148,8 +148,8 @@ func TestWaitersAreAnsweredOnce(t *testing.T) {
 			}
 		}})
 	}
-	ws.reached(2).answer(nil)
-	ws.reached(2).answer(nil)
+	ws.reached(2).notify(nil)
+	ws.reached(2).notify(nil)
 	if !slices.Equal(got, []int64{1, 2}) || len(ws) != 1 || ws[0].end != 3 {
 		t.Errorf("answered %v, %d left", got, len(ws))
 	}
@@ -172,7 +172,7 @@ func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
 func TestAttachmentComparesTheLastBatch(t *testing.T) {
 	raw := kafkawire.Batch(kafkawire.Stamp(nil, makeBatch(3, 10, 1), partlog.ProducerID(1), 0, 7))
 	want := backlog.Copied(9, partlog.Of(raw))
-	at := &attachment{end: 3, last: raw}
+	at := &connection{end: 3, last: raw}
 	if err := at.compareLast(1, &want, false); err != nil {
 		t.Errorf("the same batch: %v", err)
 	}
@@ -184,18 +184,18 @@ func TestAttachmentComparesTheLastBatch(t *testing.T) {
 	if err := at.compareLast(1, &want, false); !errors.As(err, &fault) {
 		t.Errorf("another batch: %v", err)
 	}
-	if err := (&attachment{end: 3}).compareLast(1, &want, false); err != nil {
+	if err := (&connection{end: 3}).compareLast(1, &want, false); err != nil {
 		t.Errorf("a deleted batch: %v", err)
 	}
 }
 
-// recordingCopier notes the committed log start that a lane restores.
-type recordingCopier struct {
-	copier
+// recordingFetcher notes the committed log start that a lane restores.
+type recordingFetcher struct {
+	fetcher
 	committed int64
 }
 
-func (c *recordingCopier) RestoreLogStart(_ context.Context, _ repair.Partition, committed, start, _ int64) (int64, error) {
+func (c *recordingFetcher) RestoreLogStart(_ context.Context, _ repair.Partition, committed, start, _ int64) (int64, error) {
 	c.committed = committed
 	return start, nil
 }
@@ -216,10 +216,10 @@ func TestLaneRestoresTheCommittedLogStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	c := &recordingCopier{}
-	a.copier = c
+	c := &recordingFetcher{}
+	a.fetcher = c
 	l := newLane(newFeeder(a, 1, &memLog{group: 1, base: g.Encode()}), tpA, g.Topics[1], 3, g.Partitions[tpA])
-	if _, err := (&attachment{p: &pipe{l: l}}).restoreLogStart(t.Context(), 0, 20); err != nil || c.committed != 9 {
+	if _, err := (&connection{p: &pipe{l: l}}).restoreLogStart(t.Context(), 0, 20); err != nil || c.committed != 9 {
 		t.Errorf("committed log start %d, %v", c.committed, err)
 	}
 }

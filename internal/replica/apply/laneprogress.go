@@ -8,15 +8,15 @@ import (
 
 // laneProgress says how much of the committed log the broker has. The lane's mu guards it.
 type laneProgress struct {
-	acked     int64        // the broker has every batch below it, compared
+	acked     int64        // the broker is verified to have every batch below it
 	required  int64        // highest acked so far, or the end of a copy; below it the lane is not ready
 	maxAcked  int64        // highest acked so far; a truncation lowers it
 	maxQueued int64        // highest offset ever queued for the broker; a truncation lowers it
-	lingerEnd int64        // end of the newest batch that was allowed to wait
+	lingerEnd int64        // end of the newest batch that was allowed to linger
 	prevBatch backlog.Item // the batch before the lane's first one
 	oldest    uint64       // entry of the oldest batch that the broker lacks, 0 if none
-	compared  bool         // the broker's log end was compared since the last attach, so oldest is right
-	barred    bool         // the broker cannot hold the partition's transactions, so it gets nothing
+	compared  bool         // the broker's log end was compared on this connection, so oldest is valid
+	barred    bool         // the partition has transactions and the broker lacks support, so it gets nothing
 }
 
 // ack notes that the broker has every batch below end.

@@ -9,16 +9,16 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// Nobody waits for most batches of a follower. They linger: the session holds them for a moment,
-// until it sends a request anyway (internal/broker/linger.go). This file says which batches may
-// wait, and ends the wait when somebody begins to care.
+// On a follower, nobody waits for most batches. They linger, as with a producer's linger.ms: the session holds them
+// until it sends a request anyway (internal/broker/linger.go). This file decides which batches may linger, and ends the
+// wait once somebody needs them.
 
 const (
 	// maxLaneLingering is how many batches a lane may hold and still let them wait. With more it has a
 	// backlog, and needs all of backlog.MaxInFlight.
 	maxLaneLingering = 3
-	// lingerEntries is how many entries may pass a lingering batch. Other nodes judge a broker by the entries
-	// that it lacks, and must not take the wait for a lag.
+	// lingerEntries is how many Raft entries may overtake a lingering batch. Other nodes measure a broker's lag in
+	// entries, and must not mistake lingering for lag.
 	lingerEntries = 32
 	// followerReadFor is how long a partition counts as read after a Fetch. It is longer than a
 	// consumer lets a Fetch wait.
@@ -70,12 +70,12 @@ func (l *lane) unawaited(now time.Time) bool {
 		l.progress.acked >= max(l.progress.required, l.start.want)
 }
 
-// mayRide reports whether a batch that is about to be sent may wait. It may not if the next batch
-// could not follow before its answer. Nor may a transaction's: it shares no request with another
-// transaction, and its marker is soon behind it.
-func (p *pipe) mayRide(at *attachment, it *backlog.Item, now time.Time) bool {
+// mayLinger reports whether a batch that is about to be sent may linger. It may not if the next batch could not be
+// pipelined behind it. Nor may a transactional batch: it shares no request with another transaction, and its marker
+// follows soon.
+func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool {
 	l := p.l
-	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !at.success || !at.sess.Fences() || !p.last.Fences(it, now) || !it.IsFenced(now) {
+	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, now) || !it.IsFenced(now) {
 		return false
 	}
 	l.mu.Lock()
@@ -84,22 +84,22 @@ func (p *pipe) mayRide(at *attachment, it *backlog.Item, now time.Time) bool {
 		return false
 	}
 	l.progress.lingerEnd = it.End()
-	if s := l.f.linger.session.Load(); s == nil || *s != at.sess {
-		l.f.linger.session.Store(new(at.sess))
+	if s := l.f.linger.session.Load(); s == nil || *s != conn.sess {
+		l.f.linger.session.Store(new(conn.sess))
 	}
 	return true
 }
 
-// checkLinger hurries a lingering batch that somebody began to wait for before the session had it.
-func (p *pipe) checkLinger(at *attachment, now time.Time) {
+// checkLinger sends a lingering batch now if a waiter arrived before the session had the batch.
+func (p *pipe) checkLinger(conn *connection, now time.Time) {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	if !p.l.unawaited(now) {
-		at.sess.Hurry()
+		conn.sess.Hurry()
 	}
 }
 
-// endLinger ends the wait of the lane's lingering batches, because the next item must wait for their answers.
+// endLinger ends the wait of the lane's lingering batches, because the next item must wait for their responses.
 func (p *pipe) endLinger() {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()

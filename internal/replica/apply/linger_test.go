@@ -20,7 +20,7 @@ func followerWorld(t *testing.T) (w *world, tp, other fsm.TP, sent <-chan bool) 
 	w.send(other, 1)
 	w.settled()
 	appends := make(chan bool, 100)
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		appends <- a.MayWait
 		return pass
 	})
@@ -99,7 +99,7 @@ func TestAwaitedBatchesDoNotLinger(t *testing.T) {
 // A waiter comes after the lane has decided, and before the session has the batch.
 func TestWaiterOvertakesALingeringBatch(t *testing.T) {
 	w, tp, _, _ := followerWorld(t)
-	w.local.setFate(func(broker.Append) fate {
+	w.local.setOutcome(func(broker.Append) outcome {
 		w.applier.WhenVisible(tp, 2, func(error) {})
 		return pass
 	})
@@ -107,7 +107,7 @@ func TestWaiterOvertakesALingeringBatch(t *testing.T) {
 	w.arrives(tp)
 }
 
-// A lane that ends waits for its answers, and so for its lingering batches.
+// A lane that ends waits for its responses, and so for its lingering batches.
 func TestLingeringBatchOfADeletedTopic(t *testing.T) {
 	w, tp, _, sent := followerWorld(t)
 	w.send(tp, 1)
@@ -125,7 +125,7 @@ func TestLingeringBatchOfADeletedTopic(t *testing.T) {
 func TestOnlyLanesThatAreBehindCopy(t *testing.T) {
 	w, tp, other, _ := followerWorld(t)
 	w.applier.AllowLinger(1, false)
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		if a.Partition == tp.Partition {
 			return held
 		}

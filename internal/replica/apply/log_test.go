@@ -45,7 +45,7 @@ func TestBrokerLosesItsLog(t *testing.T) {
 				}
 				w.broker.stop()
 				c.lose(w, restore)
-				w.local.setFate(func(a broker.Append) fate {
+				w.local.setOutcome(func(a broker.Append) outcome {
 					missing := int64(kafkawire.Batch(a.Head[:]).BaseSequence()) < full[a.Partition]
 					if !restarted && missing && w.applier.Ready(fsm.TP{Topic: 1, Partition: a.Partition}, 0) {
 						t.Errorf("partition %d lacks what it once had, and is ready", a.Partition)
@@ -60,7 +60,7 @@ func TestBrokerLosesItsLog(t *testing.T) {
 				if err := w.visible(tpA, full[0]); err != nil {
 					t.Fatal(err)
 				}
-				w.local.setFate(nil)
+				w.local.setOutcome(nil)
 				w.settled()
 			})
 		}
@@ -182,16 +182,16 @@ func TestSameLengthOtherBytes(t *testing.T) {
 	w.settled()
 	w.stop() // its lane is now this test's
 	it := w.want[tpA][2]
-	stored := kafkawire.Batch(it.StampedCopy(tpA.Topic))
+	stored := kafkawire.Batch(it.WireBytes(tpA.Topic))
 	stored[7] = byte(it.Base)
 	p := &pipe{l: w.applier.lane(tpA), last: it.WithoutBytes()}
-	at := &attachment{p: p, end: it.End(), last: stored}
+	at := &connection{p: p, end: it.End(), last: stored}
 	if err := at.compareStart(); err != nil || !at.agreed {
 		t.Fatalf("the batch it wrote: agreed %t, %v", at.agreed, err)
 	}
 	stored[20] ^= 1 // the checksum
 	var d *repair.QuarantineError
-	if err := (&attachment{p: p, end: it.End(), last: stored}).compareStart(); !errors.As(err, &d) {
+	if err := (&connection{p: p, end: it.End(), last: stored}).compareStart(); !errors.As(err, &d) {
 		t.Fatalf("another batch: %v", err)
 	}
 }

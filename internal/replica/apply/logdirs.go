@@ -43,9 +43,9 @@ func (a *Applier) findLogDirs(ctx context.Context) []string {
 	return nil
 }
 
-// foreignLogDirs reports whether configured directories are known to be another broker's. It looks
-// twice, because the topic may be deleted between the broker's response and the look at the disk.
-// While the broker does not say, they stay what they were.
+// foreignLogDirs reports whether the configured directories are known to be another broker's. It checks twice, because
+// the topic may be deleted between the broker's response and the look at the disk. While the broker does not say, the
+// previous result stands.
 func (a *Applier) foreignLogDirs(ctx context.Context, configured []string, were bool) bool {
 	if !a.brokerUp() {
 		return were

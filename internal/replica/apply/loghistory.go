@@ -12,7 +12,7 @@ import (
 type logHistory struct {
 	truncations  backlog.Truncations
 	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none
-	transactions bool   // it has had a transaction's item
+	transactions bool   // the log has had a transactional batch or a marker
 }
 
 // lost returns why the awaited batch is gone, nil if it is not.

@@ -16,7 +16,7 @@ import (
 // it.
 type logStart struct {
 	want    int64   // as committed
-	have    int64   // the broker was told to start there or above; 0: unknown since the last attach
+	have    int64   // the broker was told to start there or above; 0: unknown on this connection
 	waiters waiters // for have
 	refused bool    // the broker refused the last DeleteRecords
 
@@ -24,12 +24,12 @@ type logStart struct {
 	// not read the entry that says so yet, or the broker has deleted records by itself.
 	ahead   int64
 	aheadAt repair.Moment
-	// atAttach says that an attach saw it. The lane is not ready then. A lane that is ready stays so:
-	// consumers have seen this log start already.
-	atAttach bool
+	// atConnect says that the lane found this on connecting, and so is not ready. A lane that is already ready stays so:
+	// consumers have seen this log start offset.
+	atConnect bool
 }
 
-// due returns the log start that the broker must get, if it lacks one and has the records below it.
+// due returns the offset for a DeleteRecords request, if the broker needs one and has the records below it.
 func (s *logStart) due(acked int64) (to int64, due bool) {
 	return s.want, s.want > s.have && acked >= s.want
 }
@@ -41,10 +41,10 @@ func (s *logStart) reached(start int64) waiters {
 }
 
 // inDoubt reports whether the broker may lack records that consumers can expect.
-func (s *logStart) inDoubt() bool { return s.atAttach && s.ahead > s.want }
+func (s *logStart) inDoubt() bool { return s.atConnect && s.ahead > s.want }
 
 // noteBrokerStart notes where the broker's log starts.
-func (l *lane) noteBrokerStart(start int64, attaching bool) {
+func (l *lane) noteBrokerStart(start int64, connecting bool) {
 	now := l.f.now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,8 +57,8 @@ func (l *lane) noteBrokerStart(start int64, attaching bool) {
 		start = 0
 	}
 	before := s.inDoubt()
-	if s.ahead <= s.want || attaching { // an earlier finding is settled first
-		s.ahead, s.aheadAt, s.atAttach = start, now, attaching
+	if s.ahead <= s.want || connecting { // an earlier finding is resolved first
+		s.ahead, s.aheadAt, s.atConnect = start, now, connecting
 	}
 	if s.inDoubt() != before {
 		l.a.bump()
@@ -113,17 +113,17 @@ func (a *Applier) QuarantineStart(tp fsm.TP, start int64, reason string) {
 // PeerLog returns where a partition's log starts on another node's broker, and some of its batches from
 // an offset on. Any goroutine may call it after Open.
 func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
-	if a.copier == nil {
+	if a.fetcher == nil {
 		return 0, nil, errors.New("copying is not set up on this node")
 	}
-	return a.copier.Peek(ctx, node, tp, from, maxBytes)
+	return a.fetcher.Peek(ctx, node, tp, from, maxBytes)
 }
 
 // restoreLogStart raises the broker's log start to the committed one, and above the fillers of a
 // copy. start and end are the broker's; the result is the new log start.
-func (at *attachment) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
-	l := at.p.l
-	if l.a.copier == nil {
+func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
+	l := conn.p.l
+	if l.a.fetcher == nil {
 		return start, nil
 	}
 	var committed int64
@@ -132,12 +132,11 @@ func (at *attachment) restoreLogStart(ctx context.Context, start, end int64) (in
 	} else if l.adopted.state != nil {
 		committed = l.adopted.state.LogStart
 	}
-	return l.a.copier.RestoreLogStart(ctx, repairLane{l}, committed, start, end)
+	return l.a.fetcher.RestoreLogStart(ctx, repairLane{l}, committed, start, end)
 }
 
-// deleteRecords raises the broker's log start to the committed one, when the broker has the
-// records below it. If the broker refuses, the lane goes on, because the proxy hides those records.
-// The scrub has it asked again.
+// deleteRecords raises the broker's log start offset to the committed one, once the broker has the records below it. If
+// the broker refuses, the lane goes on, because the proxy hides those records. The scrub triggers a retry.
 func (p *pipe) deleteRecords(ctx context.Context) error {
 	l := p.l
 	l.mu.Lock()
@@ -169,7 +168,7 @@ func (p *pipe) deleteRecords(ctx context.Context) error {
 		l.a.log.Warn("the broker refuses to delete records: clients do not see them, but they stay on its disk",
 			"topic", l.name, "partition", l.tp.Partition, "error", err, "next", "run lockstep doctor on this node")
 	}
-	started.answer(nil)
+	started.notify(nil)
 	return nil
 }
 

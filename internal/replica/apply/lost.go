@@ -14,10 +14,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A node that was given up may return with records whose loss was accepted. The other replicas have a hole
-// there, so this one is quarantined. It may be the only copy of those records: see GivenUp.
+// A node that was written off may return with records whose loss an operator accepted. The other replicas have an
+// offset gap there, so this one is quarantined. It may be the only copy of those records: see GivenUp.
 
-// lostRanges are the catalog's.
+// lostRanges are the offset ranges that the catalog records as lost.
 type lostRanges struct {
 	setting sync.Mutex // held while they are read from the catalog, so that they never get older
 	all     atomic.Pointer[fsm.LostRanges]
@@ -46,7 +46,7 @@ func (a *Applier) ReadLost(read func() fsm.LostRanges) {
 	}
 }
 
-// Holes says where the local broker's log of a partition may have holes. Any goroutine may call it after Open.
+// Holes says where the local broker's log of a partition may have offset gaps. Any goroutine may call it after Open.
 func (a *Applier) Holes(tp fsm.TP) repair.Holes {
 	h := repair.Holes{Some: a.topics.Compacted(tp.Topic), Lost: a.lost.get().Of(tp)}
 	if h.Anywhere = h.Some && !a.topics.OnlyLost(tp.Topic); h.Anywhere {
@@ -61,17 +61,17 @@ func (r repairLane) Holes() repair.Holes {
 	return h
 }
 
-// lostCheck is how far an attachment has looked for records in lost ranges.
+// lostCheck is how far a connection has looked for records in lost ranges.
 type lostCheck struct {
 	of     *fsm.LostRanges // all that the applier had
 	ranges fsm.LostRanges  // the partition's
 	below  int64
 }
 
-// checkLost quarantines the partition if the broker has a record in a lost range. The lane's own Raft log may
-// bring such records later, so it goes on with what is acknowledged.
-func (at *attachment) checkLost(ctx context.Context) error {
-	l, c := at.p.l, &at.lost
+// checkLost quarantines the partition if the broker has a record in a lost range. This node's own Raft log may bring
+// such records later, so the check continues as the broker acknowledges batches.
+func (conn *connection) checkLost(ctx context.Context) error {
+	l, c := conn.p.l, &conn.lost
 	if all := l.a.lost.all.Load(); all != c.of {
 		*c = lostCheck{of: all, ranges: all.Of(l.tp)}
 	}
@@ -92,13 +92,13 @@ func (at *attachment) checkLost(ctx context.Context) error {
 
 // firstRecord looks for a record that clients could see, from from to below to.
 func (l *lane) firstRecord(ctx context.Context, from, to int64) (offset int64, found bool, err error) {
-	if from >= to || l.a.copier == nil {
+	if from >= to || l.a.fetcher == nil {
 		return 0, false, nil
 	}
 	l.mu.Lock()
 	from = max(from, l.start.want)
 	l.mu.Unlock()
-	return l.a.copier.FirstRecord(ctx, repairLane{l}, from, to)
+	return l.a.fetcher.FirstRecord(ctx, repairLane{l}, from, to)
 }
 
 // GivenUp reports whether the local broker has records in some lost ranges, whatever their partitions are

@@ -17,25 +17,24 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A broker recognises no repeated marker, and may still write one that a dead connection held. But
-// of two attempts the first to land shuts the other out (partlog.Writer.MarkerEpochs). So an attempt
-// without an answer is never used again.
+// A broker does not deduplicate markers, and may still write one that came over a connection that is now dead. So each
+// attempt to write a marker has other epochs, and the first to land fences the others (partlog.Writer.MarkerEpochs). An
+// attempt that got no response is never reused.
 //
-// A marker is sent alone, when the broker has everything before it. So at most one marker of a
-// partition is in doubt, the one at the broker's log end:
-//
-//   - This process knows which marker it has no answer for, through any number of attaches.
-//   - Its predecessor's can only be the first item that this process appends. It had attempt 0, or
-//     the stored one.
+// A marker is sent alone, when the broker has everything before it. So at most one marker of a partition is in doubt,
+// the one at the broker's log end:
+//   - This process remembers which marker got no response, across any number of reconnects.
+//   - A marker left in doubt by the previous process can only be the first item that this one appends. It used
+//     attempt 0, or the stored one.
 //   - A broker that lost the end of its log has restarted, and holds no request from before.
 
 const (
-	// maxFencedMarkers is how often in a row, over about four seconds, a broker may turn down a marker
-	// that its log does not show. Then it has other epochs than the committed log gives.
+	// maxFencedMarkers is how often in a row, over about four seconds, a broker may reject a marker as fenced although
+	// its log does not show it. After that, the broker's epochs are taken to differ from the committed log's.
 	maxFencedMarkers = 10
 
-	// endCheckAfter is how long a marker may be a lane's newest item before the broker's log end is
-	// read. A marker's answer has no offset. That of the next batch proves both, and costs no request.
+	// endCheckAfter is how long a marker may be a lane's newest item before the broker's log end offset is read. The
+	// response to a marker has no offset. The next batch's response confirms both, and costs no extra request.
 	endCheckAfter = time.Second
 )
 
@@ -49,9 +48,9 @@ type storedAttempt struct {
 type markerAttempts struct {
 	storedAttempt
 	spent     bool        // the attempt may still land
-	inFlight  bool        // the next answer is the marker's
-	fenced    int         // how often the broker turned it down for its epochs
-	pastStart bool        // the broker took an item from this process, so no earlier one has a marker in doubt
+	inFlight  bool        // the next response is the marker's
+	fenced    int         // how often the broker rejected it as fenced
+	pastStart bool        // the broker accepted an item from this process, so no marker of an earlier process is in doubt
 	endCheck  *time.Timer // wakes the pipe for checkEnd; nil before the first marker
 }
 
@@ -63,8 +62,8 @@ func (m *markerAttempts) inDoubt(it *backlog.Item) bool {
 	return it.Kind == partlog.Marker && !m.pastStart
 }
 
-// note notes the answer to the oldest item in flight. An attempt that cannot land any more is not
-// used up: the next attach shows whether the broker wrote it.
+// note records the response to the oldest item in flight. An attempt that can no longer land may be reused: after
+// reconnecting, the broker's log shows whether it was written.
 func (m *markerAttempts) note(r *broker.Result) {
 	if !m.inFlight {
 		return
@@ -72,13 +71,13 @@ func (m *markerAttempts) note(r *broker.Result) {
 	m.inFlight = false
 	if r.Err != nil {
 		m.spent = !errors.Is(r.Err, broker.ErrNotSent)
-	} else { // with these two the marker is written, and the log end may not show it yet
+	} else { // with these two codes the marker is written, but the log end offset may not show it yet
 		m.spent = r.Code == kerr.RequestTimedOut.Code || r.Code == kerr.NotEnoughReplicasAfterAppend.Code
 	}
 }
 
 // sendMarker sends the first pending item. Nothing is in flight.
-func (p *pipe) sendMarker(at *attachment, it *backlog.Item) error {
+func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
 	if it.Outcome == partlog.Undecided {
 		return repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
 	}
@@ -89,12 +88,12 @@ func (p *pipe) sendMarker(at *attachment, it *backlog.Item) error {
 	m := &broker.Marker{Producer: it.Producer, Commit: it.Outcome == partlog.Commit}
 	m.ProducerEpoch, m.CoordinatorEpoch = it.Writer().MarkerEpochs(attempt)
 	p.markers.spent, p.markers.inFlight = true, true
-	p.hand(at, broker.Append{Marker: m})
+	p.submit(conn, broker.Append{Marker: m})
 	failpoint.Hit(failpoint.MarkerSent)
 	return nil
 }
 
-// nextAttempt returns an attempt of a marker that is not under way. One above 0 is on disk by then.
+// nextAttempt returns an attempt for the marker that cannot be in flight. An attempt above 0 is stored first.
 func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	l, m := p.l, &p.markers
 	if w := it.Writer(); w != m.Writer {
@@ -120,9 +119,9 @@ func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	return next.Attempt, nil
 }
 
-// markerAnswered handles the broker's answer to a marker. None is a refusal: the transaction is
-// decided, and no truncation would help.
-func (p *pipe) markerAnswered(r *broker.Result, at *attachment) error {
+// handleMarkerResponse handles the broker's response to a marker. No error leads to a truncation, as a refused batch
+// may: the transaction is already decided.
+func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 	failpoint.Hit(failpoint.MarkerAnswered)
 	m := &p.markers
 	if r.Code != 0 {
@@ -133,38 +132,38 @@ func (p *pipe) markerAnswered(r *broker.Result, at *attachment) error {
 		if m.fenced++; m.fenced >= maxFencedMarkers {
 			return repair.CauseDivergent.Errorf("%v, %d times in a row, and its log has no such marker", err, m.fenced)
 		}
-		return fmt.Errorf("%w, so another attempt may have landed: %w", err, errReattach)
+		return fmt.Errorf("%w, so another attempt may have landed: %w", err, errReconnect)
 	}
-	m.fenced, at.endCheckAt = 0, time.Now().Add(endCheckAfter)
+	m.fenced, conn.endCheckAt = 0, time.Now().Add(endCheckAfter)
 	if wake := p.l.requests.wake; m.endCheck == nil {
 		m.endCheck = time.AfterFunc(endCheckAfter, func() { watch.Signal(wake) })
 	} else {
 		m.endCheck.Reset(endCheckAfter)
 	}
-	p.appended(at)
+	p.appended(conn)
 	return nil
 }
 
 // checkEnd compares the broker's log end with the newest marker's, if no batch has followed for a while.
-func (at *attachment) checkEnd(ctx context.Context) error {
-	p, l := at.p, at.p.l
-	if at.endCheckAt.IsZero() || p.sent > 0 || time.Now().Before(at.endCheckAt) {
+func (conn *connection) checkEnd(ctx context.Context) error {
+	p, l := conn.p, conn.p.l
+	if conn.endCheckAt.IsZero() || p.sent > 0 || time.Now().Before(conn.endCheckAt) {
 		return nil
 	}
-	at.endCheckAt = time.Time{}
+	conn.endCheckAt = time.Time{}
 	switch _, end, err := l.a.cfg.Broker.LogEnd(ctx, l.name, l.tp.Partition); {
 	case err != nil:
 		return fmt.Errorf("read the log end offset: %w", err)
 	case end > p.last.End():
 		return repair.CauseBaseOffset.Errorf("the broker's log ends at offset %d after the marker committed at offset %d: something else writes to it", end, p.last.Base)
 	case end < p.last.End():
-		return fmt.Errorf("the broker's log ends at offset %d, before the marker at %d: %w", end, p.last.Base, errReattach)
+		return fmt.Errorf("the broker's log ends at offset %d, before the marker at %d: %w", end, p.last.Base, errReconnect)
 	}
 	return nil
 }
 
-// renewAttempts gives a marker that has used up its attempts new ones, when the quarantine ends: the
-// topic is another one, or an operator has looked at it.
+// renewAttempts resets a marker's used-up attempts when the quarantine ends: the topic was rebuilt, or an operator has
+// checked it.
 func (p *pipe) renewAttempts() {
 	l := p.l
 	p.markers.fenced, p.wrongStable = 0, nil

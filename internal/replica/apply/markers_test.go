@@ -45,8 +45,8 @@ func (w *world) wantAttempts(want ...int) {
 	}
 }
 
-// troubledBy waits until tpA is in trouble for a reason with these words.
-func (w *world) troubledBy(words string) {
+// offlineFor waits until tpA is offline for a reason with these words.
+func (w *world) offlineFor(words string) {
 	w.t.Helper()
 	w.await("trouble with "+words, func() bool {
 		return slices.ContainsFunc(w.applier.Status(1).Troubled, func(p PartitionStatus) bool {
@@ -59,24 +59,24 @@ func (w *world) troubledBy(words string) {
 func TestOneMarker(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		fates []fate
-		lands string // before the broker's next call of this method; otherwise at the end
-		want  []int
+		outcomes []outcome
+		lands    string // before the broker's next call of this method; otherwise at the end
+		want     []int
 	}{
 		"answered":                   {nil, "", []int{0}},
-		"never sent":                 {[]fate{failed, failed}, "", []int{0, 0, 0}},
-		"lost":                       {[]fate{lostBefore, failed, lostBefore}, "", []int{0, 1, 1, 2}},
-		"its answer lost":            {[]fate{lostAfter}, "", []int{0}},
-		"before the attach":          {[]fate{zombie}, "LogEnd", []int{0}},
-		"in the attach":              {[]fate{zombie}, "StableOffset", []int{0}},
-		"before the next attempt":    {[]fate{zombie}, "Append", []int{0, 1}},
-		"after the next attempt":     {[]fate{zombie}, "", []int{0, 1}},
-		"all after the last attempt": {slices.Repeat([]fate{zombie}, 6), "", []int{0, 1, 2, 3, 4, 5, 6}},
+		"never sent":                 {[]outcome{failed, failed}, "", []int{0, 0, 0}},
+		"lost":                       {[]outcome{lostBefore, failed, lostBefore}, "", []int{0, 1, 1, 2}},
+		"its answer lost":            {[]outcome{lostAfter}, "", []int{0}},
+		"before the attach":          {[]outcome{zombie}, "LogEnd", []int{0}},
+		"in the attach":              {[]outcome{zombie}, "StableOffset", []int{0}},
+		"before the next attempt":    {[]outcome{zombie}, "Append", []int{0, 1}},
+		"after the next attempt":     {[]outcome{zombie}, "", []int{0, 1}},
+		"all after the last attempt": {slices.Repeat([]outcome{zombie}, 6), "", []int{0, 1, 2, 3, 4, 5, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := openTransaction(t, nil)
-			w.played.markersMeet(c.fates...)
+			w.played.markersMeet(c.outcomes...)
 			w.played.do(func() {
 				w.played.before = func(method string) {
 					if method == c.lands {
@@ -99,9 +99,9 @@ func (w *world) stopAtMarker(begin func()) {
 	w.t.Helper()
 	met := make(chan struct{})
 	w.played.do(func() {
-		w.played.judge = func(broker.Append) (fate, int16) {
+		w.played.judge = func(broker.Append) (outcome, int16) {
 			w.applier.cancel(ErrClosed)
-			w.played.judge = func(broker.Append) (fate, int16) { return failed, 0 }
+			w.played.judge = func(broker.Append) (outcome, int16) { return failed, 0 }
 			close(met)
 			return zombie, 0
 		}
@@ -112,7 +112,7 @@ func (w *world) stopAtMarker(begin func()) {
 	w.played.markersMeet()
 }
 
-// A process uses no attempt that an earlier one may have sent, however often it attaches first.
+// A process uses no attempt that an earlier one may have sent, however often it connects first.
 func TestMarkerOfAnEarlierProcess(t *testing.T) {
 	t.Parallel()
 	w := openTransaction(t, nil)
@@ -142,7 +142,7 @@ func TestMarkerOfAnEarlierProcess(t *testing.T) {
 func TestAttemptsAreUsedUp(t *testing.T) {
 	t.Parallel()
 	w := openTransaction(t, nil)
-	w.played.markersMeet(slices.Repeat([]fate{lostBefore}, partlog.MarkerAttempts)...)
+	w.played.markersMeet(slices.Repeat([]outcome{lostBefore}, partlog.MarkerAttempts)...)
 	w.endTransaction(1)
 	w.wantQuarantine(tpA, "no answer in all 7 attempts")
 	w.wantAttempts(0, 1, 2, 3, 4, 5, 6)
@@ -153,7 +153,7 @@ func TestAttemptsAreUsedUp(t *testing.T) {
 	w.settled()
 }
 
-// No answer to a marker, and none about verification, makes a refusal or uses an attempt up.
+// No response to a marker, and none about verification, makes a refusal or uses an attempt up.
 func TestAnswersThatAreNoRefusal(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -170,7 +170,7 @@ func TestAnswersThatAreNoRefusal(t *testing.T) {
 			w := openTransaction(t, nil)
 			codes, shown := c.codes, false
 			w.played.do(func() {
-				w.played.judge = func(a broker.Append) (_ fate, code int16) {
+				w.played.judge = func(a broker.Append) (_ outcome, code int16) {
 					if (a.Marker != nil) == c.marker && len(codes) > 0 {
 						if code = codes[0]; shown {
 							codes = codes[1:]
@@ -183,7 +183,7 @@ func TestAnswersThatAreNoRefusal(t *testing.T) {
 				w.write(2, 0)
 			}
 			w.endTransaction(1)
-			w.troubledBy(c.words)
+			w.offlineFor(c.words)
 			w.played.do(func() { shown = true })
 			w.hasten(func() bool {
 				if r := w.applier.Refusals(); len(r) > 0 {
@@ -215,14 +215,14 @@ func TestMarkerThatIsAlwaysFenced(t *testing.T) {
 	t.Parallel()
 	w := openTransaction(t, nil)
 	w.played.do(func() {
-		w.played.judge = func(broker.Append) (fate, int16) { return pass, kerr.TransactionCoordinatorFenced.Code }
+		w.played.judge = func(broker.Append) (outcome, int16) { return pass, kerr.TransactionCoordinatorFenced.Code }
 	})
 	w.endTransaction(1)
 	w.hasten(w.applier.lane(tpA).isQuarantined)
 	w.wantQuarantine(tpA, "its log has no such marker")
 }
 
-// A marker's answer has no offset. It is checked all the same, also if nothing follows.
+// A marker's response has no offset. It is checked all the same, also if nothing follows.
 func TestMarkerAtAnotherOffset(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -238,7 +238,7 @@ func TestMarkerAtAnotherOffset(t *testing.T) {
 			t.Parallel()
 			w := openTransaction(t, nil)
 			w.played.do(func() {
-				w.played.judge = func(a broker.Append) (fate, int16) {
+				w.played.judge = func(a broker.Append) (outcome, int16) {
 					if a.Marker != nil {
 						c.happens(w.played.log("a", 0), a)
 					}
@@ -275,7 +275,7 @@ func TestOneIdentityInFlight(t *testing.T) {
 			t.Parallel()
 			w := openTransaction(t, nil)
 			w.played.do(func() {
-				w.played.judge = func(broker.Append) (fate, int16) {
+				w.played.judge = func(broker.Append) (outcome, int16) {
 					w.played.judge = nil
 					return pass, kerr.NotLeaderForPartition.Code
 				}
@@ -286,14 +286,14 @@ func TestOneIdentityInFlight(t *testing.T) {
 	}
 }
 
-// A transaction's batches follow each other without an answer, whatever their timestamps.
+// A transaction's batches follow each other without a response, whatever their timestamps.
 func TestTransactionIsPipelined(t *testing.T) {
 	t.Parallel()
 	old := backlog.Item{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), MaxMs: 5}
 	w := newPlayedWorld(t, nil)
 	sess, _ := w.played.Session(t.Context())
 	p := &pipe{last: &old, pending: []backlog.Item{old, old}, sent: 1}
-	if !p.canPipeline(&attachment{sess: sess, success: true}, w.applier.feeders[1].now().At) {
+	if !p.canPipeline(&connection{sess: sess, success: true}, w.applier.feeders[1].now().At) {
 		t.Error("the second batch of a transaction waits for the first one's answer")
 	}
 }
@@ -307,9 +307,9 @@ func TestTransactionsDoNotRide(t *testing.T) {
 	w.arrives(tpA)
 	w.played.do(func() { w.played.sent = nil })
 	w.send(tpA, 1)
-	w.await("a plain batch rides", func() (rides bool) {
-		w.played.do(func() { rides = len(w.played.sent) == 1 && w.played.sent[0].MayWait })
-		return rides
+	w.await("a plain batch rides", func() (lingers bool) {
+		w.played.do(func() { lingers = len(w.played.sent) == 1 && w.played.sent[0].MayWait })
+		return lingers
 	})
 	for nth := range int32(2) {
 		w.write(1, nth+1)

@@ -2,7 +2,7 @@ package apply
 
 import "sync/atomic"
 
-// Path is a way of recovery, as in the metric's label.
+// Path is the way in which a replica recovers. The values are metric labels.
 type Path string
 
 // The paths. docs/internals/recovery.md explains when each is taken.
@@ -10,12 +10,12 @@ const (
 	PathReplay     Path = "replay"     // after a start: the lane skips batches that the broker has, and appends the rest from the log
 	PathShorter    Path = "shorter"    // the broker lost acknowledged batches: the lane appends them again from the log
 	PathCopy       Path = "copy"       // the broker's log ends below the checkpoint: the lane copies the rest from a peer's broker
-	PathWiped      Path = "wiped"      // the same, and the broker has nothing
+	PathWiped      Path = "wiped"      // the same, and the broker's log is empty
 	PathAdopt      Path = "adopt"      // another broker held the topic before it was adopted
 	PathSnapshot   Path = "rebase"     // a leader's snapshot replaced entries of the log
-	PathGiveUp     Path = "declare"    // the node gave up entries that its broker lacks
+	PathGiveUp     Path = "declare"    // the Raft log may be trimmed past entries that the broker lacks
 	PathTruncate   Path = "cut"        // a batch that every broker refuses was truncated
-	PathQuarantine Path = "quarantine" // the broker's copy is wrong
+	PathQuarantine Path = "quarantine" // the broker's replica differs from the committed log
 )
 
 // Paths lists every path.

@@ -69,12 +69,12 @@ func TestSkippedBatchIsReportedMissing(t *testing.T) {
 			}
 			w.stands(r.Batch(), BatchMissing)
 			if s := w.applier.BatchStatus(r.Batch(), 2); s != BatchMissing {
-				t.Fatalf("asked for a pledge it says %s", s)
+				t.Fatalf("asked for a vote it says %s", s)
 			}
 			p.everywhere(tpA) // as if another broker accepted it now
 			w.await("it keeps the batch back", func() bool {
 				tr := w.applier.Status(1).Troubled
-				return len(tr) == 1 && strings.Contains(tr[0].Reason, errPledged.Error())
+				return len(tr) == 1 && strings.Contains(tr[0].Reason, errVotedToTruncate.Error())
 			})
 			if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchMissing {
 				t.Errorf("pledged it says %s", s)
@@ -97,7 +97,7 @@ func TestSkippedBatchIsReportedMissing(t *testing.T) {
 	}
 }
 
-// After the pledge ends, the copy continues.
+// After the truncation vote ends, the copy continues.
 func TestPledgeForAMissingBatchEnds(t *testing.T) {
 	t.Parallel()
 	w, p := newCopyingWorld(t)
@@ -143,7 +143,7 @@ func TestPledgeForAMissingBatchEnds(t *testing.T) {
 	}
 }
 
-// A quarantined copy never got the batches that were committed later. The pledge keeps them
+// A quarantined copy never got the batches that were committed later. The truncation vote keeps them
 // away.
 func TestQuarantinedCopyLacksLaterBatches(t *testing.T) {
 	t.Parallel()
@@ -169,14 +169,14 @@ func TestQuarantinedCopyLacksLaterBatches(t *testing.T) {
 			t.Errorf("of what it may have had it says %s", s)
 		}
 		if s := w.applier.BatchStatus(r.Batch(), 2); s != BatchMissing {
-			t.Fatalf("asked for a pledge it says %s", s)
+			t.Fatalf("asked for a vote it says %s", s)
 		}
 		if err := w.applier.Release(tpA); err != nil {
 			t.Fatal(err)
 		}
 		w.await("it keeps away", func() bool {
 			tr := w.applier.Status(1).Troubled
-			return len(tr) == 1 && strings.Contains(tr[0].Reason, errPledged.Error())
+			return len(tr) == 1 && strings.Contains(tr[0].Reason, errVotedToTruncate.Error())
 		})
 		w.cutAt(r)
 		w.send(tpA, 1)
@@ -266,7 +266,7 @@ func TestRefusalOutlivesASnapshot(t *testing.T) {
 		return l.progress.compared && l.copying.target > r.Offset
 	})
 	if s := w.applier.BatchStatus(r.Batch(), 2); s != BatchMissing {
-		t.Errorf("asked for a pledge while it copies it says %s", s)
+		t.Errorf("asked for a vote while it copies it says %s", s)
 	}
 	w.applier.Unpledge(tpA, 2)
 	w.restart()

@@ -10,16 +10,16 @@ import (
 	"lockstep/internal/replica/apply/store"
 )
 
-// notes are what a node stores about partitions, beside its log.
+// notes are the tables in bindings.db: what a node must remember about partitions across a restart.
 type notes struct {
 	file *store.File
 
 	// truncations of each partition. After a restart, the feeder reads a refused batch before its
 	// truncation. The broker must not get that batch, even if it would accept it now.
 	truncations *store.Table[fsm.TP, backlog.Truncations]
-	// refusals are the newest refused batches. A leader's snapshot may carry the node past such a
-	// batch before its truncation. Then only this note says that the broker never had it. It is
-	// deleted before the lane reports that the broker took the batch after all.
+	// refusals are the newest refused batches. A leader's snapshot may carry the node past such a batch before its
+	// truncation. Then only this table says that the broker never had it. The row is deleted before the lane reports
+	// that the broker accepted the batch after all.
 	refusals *store.Table[fsm.TP, *storedRefusal]
 	// copied says up to which entry a partition's copy was complete. It matters if a leader's
 	// snapshot replaced entries: a copy may have brought their batches to the broker. It is written
@@ -61,7 +61,7 @@ func (n *notes) open(path string) (err error) {
 	return err
 }
 
-// forgetClosed deletes the notes about closed partitions, in one write for each kind.
+// forgetClosed deletes the rows of deleted partitions, in one write for each table.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
 	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
 		n.attempts.Delete(tps...), n.flat.Delete(tps...))

@@ -19,7 +19,7 @@ func TestOverfullLaneReadsTheLogAgain(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, 1, edit)
 			w.open(1, 1, "a", 0, 1, 2)
-			w.local.setFate(func(broker.Append) fate { return held })
+			w.local.setOutcome(func(broker.Append) outcome { return held })
 			var most int64
 			for i := range 300 {
 				w.send([]fsm.TP{tpA, tpB, tpC}[i%3], 1)
@@ -34,7 +34,7 @@ func TestOverfullLaneReadsTheLogAgain(t *testing.T) {
 			}
 			// Connections are lost and new batches come during the catch-up.
 			n := 0
-			w.local.setFate(func(broker.Append) fate {
+			w.local.setOutcome(func(broker.Append) outcome {
 				if n++; n%40 == 0 {
 					return lostAfter
 				}
@@ -57,14 +57,14 @@ func TestStatusCountsTheQueue(t *testing.T) {
 	w.open(1, 1, "a", 0, 1)
 	w.send(tpA, 1)
 	w.settled()
-	w.local.setFate(func(broker.Append) fate { return held })
+	w.local.setOutcome(func(broker.Append) outcome { return held })
 	w.send(tpA, 9)
 	w.send(tpB, 2)
 	w.dealt(1)
 	if s := w.applier.Status(1); s.QueuedBatches != 11 || s.QueuedBytes < 11*61 {
 		t.Errorf("11 batches wait, the status has %d of %d bytes", s.QueuedBatches, s.QueuedBytes)
 	}
-	w.local.setFate(func(broker.Append) fate { return pass })
+	w.local.setOutcome(func(broker.Append) outcome { return pass })
 	w.step()
 	w.settled()
 }
@@ -76,7 +76,7 @@ func TestCatchUpAfterAllHeldBatchesWereAppended(t *testing.T) {
 	w.open(1, 1, "a", 0)
 	w.send(tpA, 1)
 	w.settled()
-	w.local.setFate(func(broker.Append) fate { return held })
+	w.local.setOutcome(func(broker.Append) outcome { return held })
 	l := w.applier.lane(tpA)
 	idle := func() bool { return len(l.requests.wake) == 0 }
 	w.send(tpA, 1)
@@ -89,7 +89,7 @@ func TestCatchUpAfterAllHeldBatchesWereAppended(t *testing.T) {
 		_, end, err := w.local.Reader.LogEnd(t.Context(), "a", 0)
 		return err == nil && end == w.want[tpA][1].End()
 	})
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.local.mu.Lock()
 	s := w.local.current
 	w.local.mu.Unlock()
@@ -108,7 +108,7 @@ func TestBrokerLosesItsLogDuringACatchUp(t *testing.T) {
 	w.send(tpA, 10)
 	w.settled()
 	n, met := 0, make(chan struct{})
-	w.local.setFate(func(broker.Append) fate {
+	w.local.setOutcome(func(broker.Append) outcome {
 		if n++; n == 30 {
 			close(met)
 		}
@@ -128,7 +128,7 @@ func TestBrokerLosesItsLogDuringACatchUp(t *testing.T) {
 	w.broker.stop()
 	w.broker.wipe()
 	w.broker.start()
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.step()
 	w.send(tpB, 5)
 	w.send(tpA, 5)

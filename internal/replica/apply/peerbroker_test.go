@@ -14,12 +14,12 @@ import (
 
 // peerBroker copies from a peer whose broker holds everything.
 type peerBroker struct {
-	copier // nil: no other method is called
-	w      *world
-	mu     sync.Mutex
-	gate   chan struct{} // each pushed batch takes a token; nil: no gate
-	fail   int           // calls of Fill that fail after a batch
-	got    []string      // requested ranges
+	fetcher // nil: no other method is called
+	w       *world
+	mu      sync.Mutex
+	gate    chan struct{} // each pushed batch takes a token; nil: no gate
+	fail    int           // calls of Fill that fail after a batch
+	got     []string      // requested ranges
 }
 
 func (p *peerBroker) StartsAboveZero(fsm.TP) bool { return false }
@@ -63,7 +63,7 @@ func (p *peerBroker) Fill(ctx context.Context, part repair.CopyTarget, from int6
 				return context.Cause(ctx)
 			}
 		}
-		raw := kafkawire.Batch(it.StampedCopy(tp.Topic))
+		raw := kafkawire.Batch(it.WireBytes(tp.Topic))
 		raw[7], raw[6] = byte(it.Base), byte(it.Base>>8) // the base offset, as a broker has it, below 65536
 		if err := push(it.Base, raw); err != nil {
 			return err

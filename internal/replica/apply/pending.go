@@ -61,7 +61,7 @@ func (p *pipe) handleRequests() bool {
 	return due
 }
 
-// startOver drops all batches. The next attach begins at the newest checkpoint.
+// startOver drops all batches. The next connection resumes at the newest checkpoint.
 func (p *pipe) startOver() {
 	l := p.l
 	p.pending, p.last, p.restarting = nil, nil, true

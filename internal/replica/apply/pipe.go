@@ -13,13 +13,12 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// maxSequenceRefusals in a row, without progress, show that attaching again does not repair the
-// broker's sequence.
+// maxSequenceRefusals sequence errors in a row, without progress, show that reconnecting does not help.
 const maxSequenceRefusals = 5
 
-// lateAppends is how long a lane waits after a lost connection if the broker does not recognise
-// repeats: it may still append what it received. If it appends even later, the next batch gets
-// a wrong offset and the lane quarantines the partition.
+// lateAppends is how long a lane waits after a lost connection if the broker does not recognise duplicates: it may
+// still append what it received. If it appends even later, the next batch gets a wrong offset and the lane quarantines
+// the partition.
 const lateAppends = 500 * time.Millisecond
 
 const (
@@ -31,27 +30,27 @@ const (
 	refusedBackoff = 5 * time.Second
 )
 
-// pipe has a lane's batches on their way to the broker, through one attachment after the other.
-// Only the lane's goroutine uses it.
+// pipe sends a lane's batches to the broker and checks the responses. It outlives the connections that it uses. Only
+// the lane's goroutine uses it.
 type pipe struct {
 	l                *lane
-	pending          []backlog.Item // batches without an answer, oldest first; pending[:sent] are in flight
+	pending          []backlog.Item // batches without a response, oldest first; pending[:sent] are in flight
 	sent             int
 	last             *backlog.Item // the newest batch that the broker is known to have, without its bytes
-	sequenceRefusals int           // answers in a row with a refused sequence or without an offset
+	sequenceRefusals int           // responses in a row with a sequence error or without an offset
 	failures         failureStreak
 	markers          markerAttempts
-	wrongStable      *stableFinding // of the last attach; nil: none
+	wrongStable      *stableFinding // found on the previous connection; nil: none
 	keylessChecks    int            // how many more batches to search for records without a key
 	oldRefusal       bool           // the stored refusal is from before the restart, and its batch may be truncated
-	restarting       bool           // the next attach begins at the newest checkpoint; until then no batch is pushed
+	restarting       bool           // the next connection resumes at the newest checkpoint; until then no batch is queued
 	inCheckpoint     bool           // the partition came with the checkpoint, not with an entry
-	attached         bool           // the broker's log agreed with the committed log at least once
-	noLateAppends    bool           // no unanswered batch can still reach the broker; false after a start, because the node's last process may have sent one
+	everAgreed       bool           // the broker's log agreed with the committed log at least once
+	noLateAppends    bool           // no batch sent earlier can still reach the broker; false at startup, as the previous process may have sent one
 }
 
-// serve attaches once and appends until an error. After it returns, nothing that it sent can
-// still reach the broker's log, unless the connection was lost.
+// serve connects once and appends until an error. After it returns, nothing that it sent can still reach the broker's
+// log, unless the connection was lost.
 func (p *pipe) serve(ctx context.Context) error {
 	if err := p.l.a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
@@ -61,57 +60,57 @@ func (p *pipe) serve(ctx context.Context) error {
 		return err
 	}
 	defer permit.Release()
-	at, err := attach(ctx, p, permit.Revoked)
+	conn, err := connect(ctx, p, permit.Revoked)
 	if err != nil {
 		return err
 	}
-	defer p.drain(at)
-	return p.flow(ctx, at)
+	defer p.drain(conn)
+	return p.flow(ctx, conn)
 }
 
 // flow moves batches from the queue to the broker.
-func (p *pipe) flow(ctx context.Context, at *attachment) error {
-	if err := at.compareStart(); err != nil {
+func (p *pipe) flow(ctx context.Context, conn *connection) error {
+	if err := conn.compareStart(); err != nil {
 		return err
 	}
 	for {
-		awaited, err := p.step(ctx, at)
+		awaited, err := p.step(ctx, conn)
 		if err != nil {
 			return err
 		}
 		select {
 		case <-p.l.requests.wake:
 		case <-awaited:
-		case r := <-at.results:
-			if err := p.answered(&r, at); err != nil {
+		case r := <-conn.results:
+			if err := p.handleResponse(&r, conn); err != nil {
 				return err
 			}
-		case <-at.sess.Done():
+		case <-conn.sess.Done():
 			return errConnectionLost
-		case <-at.revoked:
-			return fmt.Errorf("the topic is being created again on the broker: %w", errReattach)
+		case <-conn.revoked:
+			return fmt.Errorf("the topic is being created again on the broker: %w", errReconnect)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// step does what is due now. If the next step depends on a leader's applied index, the topic's
-// settings or the broker's examination, awaited is closed when there is news of them.
-func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{}, err error) {
+// step does what is due now. If the next step depends on a leader's applied index, the topic's settings or the test of
+// the broker's transaction support, awaited is closed when that changes.
+func (p *pipe) step(ctx context.Context, conn *connection) (awaited <-chan struct{}, err error) {
 	if p.hasRequests() {
-		return nil, errReattach
+		return nil, errReconnect
 	}
-	if err := at.skipPresent(); err != nil {
+	if err := conn.skipPresent(); err != nil {
 		return nil, err
 	}
-	if at.agreed {
-		if awaited, err = p.work(ctx, at); err != nil {
+	if conn.agreed {
+		if awaited, err = p.work(ctx, conn); err != nil {
 			return nil, err
 		}
 	} else {
 		_, awaited = p.l.f.leaderApplied.Changed()
-		if err := at.checkExcess(); err != nil {
+		if err := conn.checkExcess(); err != nil {
 			return nil, err
 		}
 	}
@@ -120,13 +119,13 @@ func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{
 }
 
 // work is the step of a lane whose broker's log agrees with the committed log.
-func (p *pipe) work(ctx context.Context, at *attachment) (awaited <-chan struct{}, err error) {
-	if err := at.checkLost(ctx); err != nil {
+func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struct{}, err error) {
+	if err := conn.checkLost(ctx); err != nil {
 		return nil, err
 	}
 	barred, awaited := p.l.whyBarred()
 	if barred == "" {
-		if err := at.compareStable(ctx); err != nil {
+		if err := conn.compareStable(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -139,15 +138,14 @@ func (p *pipe) work(ctx context.Context, at *attachment) (awaited <-chan struct{
 	if p.oldRefusal {
 		_, awaited = p.l.f.leaderApplied.Changed()
 	}
-	if settings, err := p.send(ctx, at); settings != nil || err != nil {
+	if settings, err := p.send(ctx, conn); settings != nil || err != nil {
 		return settings, err
 	}
-	return awaited, at.checkEnd(ctx)
+	return awaited, conn.checkEnd(ctx)
 }
 
-// updateState shows the lane as ready, copying or refused, or why it is barred. After a copy it may
-// ask for another attach, which raises the broker's log start above fillers, and compares the stable
-// offset.
+// updateState shows the lane as ready, copying or refused, or why the broker may not hold the partition (barred). After
+// a copy from a peer it may ask to reconnect, which deletes the leading fillers and compares the last stable offset.
 func (p *pipe) updateState(ctx context.Context, barred string) error {
 	l := p.l
 	missing := l.f.log.Missing()
@@ -184,8 +182,8 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 	if len(p.pending) == 0 {
 		p.advance(l.progress.acked, backlog.Load{})
 	}
-	if done && (transactions || l.a.copier != nil && l.a.copier.StartsAboveZero(l.tp)) {
-		return errReattach
+	if done && (transactions || l.a.fetcher != nil && l.a.fetcher.StartsAboveZero(l.tp)) {
+		return errReconnect
 	}
 	l.setState(state, reason)
 	if state == StateCopying {
@@ -196,7 +194,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 
 // send sends as many batches as may be in flight. If the broker must get the topic's settings first,
 // it returns a channel to wait on.
-func (p *pipe) send(ctx context.Context, at *attachment) (settings <-chan struct{}, err error) {
+func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan struct{}, err error) {
 	l, now := p.l, time.Now()
 	for p.sent < backlog.MaxInFlight {
 		if p.sent == len(p.pending) {
@@ -205,7 +203,7 @@ func (p *pipe) send(ctx context.Context, at *attachment) (settings <-chan struct
 				return nil, nil
 			}
 		}
-		if p.sent > 0 && !p.canPipeline(at, now) {
+		if p.sent > 0 && !p.canPipeline(conn, now) {
 			p.endLinger()
 			return nil, nil
 		}
@@ -217,48 +215,48 @@ func (p *pipe) send(ctx context.Context, at *attachment) (settings <-chan struct
 		if p.mayBeTruncated(it) {
 			return nil, nil
 		}
-		if ready, err := at.route(ctx, it, now); !ready || err != nil {
+		if ready, err := conn.route(ctx, it, now); !ready || err != nil {
 			return nil, err
 		}
 		if err := p.noteFlatEnd(it); err != nil {
 			return nil, err
 		}
 		if it.Kind == partlog.Marker {
-			return nil, p.sendMarker(at, it)
+			return nil, p.sendMarker(conn, it)
 		}
 		head, body := it.Wire(l.tp.Topic)
-		rides := p.mayRide(at, it, now)
-		p.hand(at, broker.Append{Head: head, Body: body, MayWait: rides})
-		if rides {
-			p.checkLinger(at, now)
+		lingers := p.mayLinger(conn, it, now)
+		p.submit(conn, broker.Append{Head: head, Body: body, MayWait: lingers})
+		if lingers {
+			p.checkLinger(conn, now)
 		}
 	}
 	return nil, nil
 }
 
-// hand gives the next pending item to the session.
-func (p *pipe) hand(at *attachment, a broker.Append) {
+// submit gives the next pending item to the session.
+func (p *pipe) submit(conn *connection, a broker.Append) {
 	a.Step = p.pending[p.sent].Step()
 	p.sent++
-	if at.results == nil { // most lanes never send anything
-		at.results = make(chan broker.Result, backlog.MaxInFlight)
+	if conn.results == nil { // most lanes never send anything
+		conn.results = make(chan broker.Result, backlog.MaxInFlight)
 	}
-	results := at.results
+	results := conn.results
 	a.Topic, a.Partition = p.l.name, p.l.tp.Partition
-	at.inUse().Append(a, func(r broker.Result) { results <- r })
+	conn.inUse().Append(a, func(r broker.Result) { results <- r })
 }
 
-// canPipeline reports whether the broker would refuse the next batch if it refused the one
-// before. Only then may the next one follow without an answer. The broker would not if it checks no
-// sequences, does not know their producer, or forgets it because of old timestamps. So all batches in
-// flight have the identity of the last answered one, and a marker goes alone.
-func (p *pipe) canPipeline(at *attachment, now time.Time) bool {
+// canPipeline reports whether the next batch may be sent before the response to the previous one. That is safe only if
+// the broker, having refused the previous batch, would refuse the next for its sequence number. It would not if it
+// checks no sequences, does not know the producer, or expires it because of old timestamps. So all batches in flight
+// have the producer id and epoch of the last acknowledged one, and a marker is sent alone.
+func (p *pipe) canPipeline(conn *connection, now time.Time) bool {
 	next := &p.pending[p.sent]
-	return at.success && at.sess.Fences() && p.last.Fences(next, now) && p.pending[p.sent-1].Fences(next, now)
+	return conn.success && conn.sess.Fences() && p.last.Fences(next, now) && p.pending[p.sent-1].Fences(next, now)
 }
 
-// answered handles the broker's answer to the oldest batch in flight.
-func (p *pipe) answered(r *broker.Result, at *attachment) error {
+// handleResponse handles the broker's response to the oldest batch in flight.
+func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 	p.sent--
 	p.markers.note(r)
 	if r.Err != nil {
@@ -266,14 +264,14 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 		return fmt.Errorf("%w: append: %w", errConnectionLost, r.Err)
 	}
 	if p.pending[0].Kind == partlog.Marker {
-		return p.markerAnswered(r, at)
+		return p.handleMarkerResponse(r, conn)
 	}
 	if r.Code != 0 {
 		ref := &appendError{code: r.Code, message: r.Message, ofTransaction: p.pending[0].Kind == partlog.Transactional}
 		permanent := p.failures.isPermanent(ref, &p.pending[0])
 		switch {
-		case permanent && p.replaceKeyless(ref, at):
-			return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReattach)
+		case permanent && p.replaceKeyless(ref, conn):
+			return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReconnect)
 		case permanent && p.pending[0].Copied:
 			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].Base)
 		case permanent:
@@ -288,43 +286,43 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 	it := p.pending[0]
 	switch {
 	case r.BaseOffset == it.Base, mutant.On(mutant.IgnoreBaseOffset), mutant.On(mutant.StartOverOnEmptyBroker):
-	case r.BaseOffset < 0: // unknown offset: the next attach reads the log end
+	case r.BaseOffset < 0: // unknown offset: reconnect, and read the log end offset
 		if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {
 			return repair.CauseBaseOffset.Errorf("the broker does not say where it put the batch committed at offset %d, %d times in a row", it.Base, p.sequenceRefusals)
 		}
-		return fmt.Errorf("append response has no offset: %w", errReattach)
+		return fmt.Errorf("append response has no offset: %w", errReconnect)
 	default:
 		return repair.CauseBaseOffset.Errorf("the broker put the batch committed at offset %d at offset %d", it.Base, r.BaseOffset)
 	}
-	at.endCheckAt = time.Time{}
-	p.appended(at)
+	conn.endCheckAt = time.Time{}
+	p.appended(conn)
 	return nil
 }
 
 // appended notes that the broker took the first pending item.
-func (p *pipe) appended(at *attachment) {
+func (p *pipe) appended(conn *connection) {
 	p.sequenceRefusals, p.failures = 0, failureStreak{}
-	at.success, p.markers.pastStart = true, true
+	conn.success, p.markers.pastStart = true, true
 	p.last = p.pending[0].WithoutBytes()
 	p.drop(p.last.End())
 	failpoint.Hit(failpoint.AppendProcessed)
 }
 
-// drain waits for all answers. Otherwise a late append could follow the next read of the log
-// end, or reach another topic of that name.
-func (p *pipe) drain(at *attachment) {
+// drain waits for all responses. Otherwise a late append could land after the next read of the log end offset, or in a
+// new topic of the same name.
+func (p *pipe) drain(conn *connection) {
 	if p.sent > 0 {
-		at.inUse().Hurry()
+		conn.inUse().Hurry()
 	}
 	for ; p.sent > 0; p.sent-- {
 		select {
-		case r := <-at.results:
+		case r := <-conn.results:
 			if p.markers.note(&r); r.Err != nil {
 				p.noLateAppends = false
 			}
-		case <-at.inUse().Done():
-			if len(at.results) > 0 {
-				p.markers.note(new(<-at.results)) // a marker that never left keeps its attempt
+		case <-conn.inUse().Done():
+			if len(conn.results) > 0 {
+				p.markers.note(new(<-conn.results)) // a marker that never left keeps its attempt
 			}
 			p.sent, p.noLateAppends = 0, false
 			return
@@ -357,8 +355,7 @@ func (p *pipe) drop(end int64) {
 	p.advance(end, it.Load())
 }
 
-// advance notes that the broker holds everything below end, and answers those who wait for that.
-// n has left the pipe.
+// advance notes that the broker has everything below end, and notifies the waiters. n is the load to release.
 func (p *pipe) advance(end int64, n backlog.Load) {
 	l := p.l
 	if err := p.forgetRefusal(end); err != nil {
@@ -376,5 +373,5 @@ func (p *pipe) advance(end int64, n backlog.Load) {
 	l.unblock()
 	served := l.takeServed()
 	l.mu.Unlock()
-	served.answer(nil)
+	served.notify(nil)
 }

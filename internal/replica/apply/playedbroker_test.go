@@ -25,9 +25,9 @@ type playedBroker struct {
 	zombies []broker.Append // what lost connections hold
 	asked   int             // calls of StableOffset
 
-	// judge returns pass, lostBefore, lostAfter, zombie or failed (ErrNotSent), or a code to answer
+	// judge returns pass, lostBefore, lostAfter, zombie or failed (ErrNotSent), or a code to return
 	// with. nil passes all.
-	judge func(a broker.Append) (fate, int16)
+	judge func(a broker.Append) (outcome, int16)
 	// before is called before each append and read, with the name of the method.
 	before func(method string)
 }
@@ -121,12 +121,12 @@ func (b *playedBroker) attempts() (all []int) {
 	return all
 }
 
-// markersMeet gives the next markers these fates.
-func (b *playedBroker) markersMeet(fates ...fate) {
+// markersMeet gives the next markers these outcomes.
+func (b *playedBroker) markersMeet(outcomes ...outcome) {
 	b.do(func() {
-		b.judge = func(a broker.Append) (f fate, code int16) {
-			if a.Marker != nil && len(fates) > 0 {
-				f, fates = fates[0], fates[1:]
+		b.judge = func(a broker.Append) (f outcome, code int16) {
+			if a.Marker != nil && len(outcomes) > 0 {
+				f, outcomes = outcomes[0], outcomes[1:]
 			}
 			return f, 0
 		}
@@ -217,7 +217,7 @@ func (s *playedSession) sendLingering() {
 	s.lingering = nil
 }
 
-// Append answers before it returns, which a lane bears.
+// Append responds before it returns, which a lane bears.
 func (s *playedSession) Append(a broker.Append, done func(broker.Result)) {
 	b := s.b
 	b.enter("Append", a.Topic, a.Partition)

@@ -25,9 +25,8 @@ type laneQuarantine struct {
 // err returns the error that begins the pending quarantine.
 func (q *laneQuarantine) err() error { return &repair.QuarantineError{Reason: q.pending} }
 
-// startQuarantine takes the partition out of service, because the broker's copy is wrong. Any
-// goroutine may call it; the first reason counts. It returns at once: the lane stops serving,
-// and its goroutine does the rest.
+// startQuarantine takes the partition out of service on this node, because the broker's replica is wrong. Any goroutine
+// may call it; the first reason counts. It returns at once: the lane stops serving, and its goroutine does the rest.
 func (l *lane) startQuarantine(reason string) {
 	l.mu.Lock()
 	if l.quarantine.pending == "" && !l.shown.state.inactive() {
@@ -40,7 +39,7 @@ func (l *lane) startQuarantine(reason string) {
 	l.a.bump()
 }
 
-// endQuarantine ends a quarantine: the lane attaches again, from the newest checkpoint. Any
+// endQuarantine ends a quarantine: the lane reconnects, from the newest checkpoint. Any
 // goroutine may call it. If the lane is not quarantined, it does nothing.
 func (l *lane) endQuarantine() {
 	l.mu.Lock()

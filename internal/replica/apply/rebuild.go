@@ -22,14 +22,14 @@ import (
 //	topic deleted         the same, and a binding without a topic. Lanes that were not quarantined create
 //	                      the topic again (path wiped); the rebuild deletes it again
 //	topic created, bound  the same: the empty topic is deleted and created once more
-//	quarantine deleted    the lanes attach to an empty topic and copy; then the rebuild lock ends
+//	quarantine deleted    the lanes connect to an empty topic and copy; then the rebuild lock ends
 
 // Damage is a topic with quarantined partitions on this node.
 type Damage struct {
 	Topic      uint64
 	Name       string
 	Partitions []PartitionStatus // quarantined
-	Begun      bool              // a rebuild began, and the old copy may be deleted
+	Begun      bool              // a rebuild began, so the old replica may be gone
 }
 
 // Damaged lists the topics with quarantined partitions or an unfinished rebuild. Any goroutine
@@ -39,8 +39,8 @@ func (a *Applier) Damaged() []Damage {
 	by := make(map[uint64]*Damage)
 	for tp, l := range a.lanes {
 		begun := a.notes.quarantines.Rebuilding(tp.Topic)
-		_, trouble := l.status()
-		quarantined := trouble != nil && State(trouble.State).quarantined()
+		_, offline := l.status()
+		quarantined := offline != nil && State(offline.State).quarantined()
 		if !quarantined && !begun {
 			continue
 		}
@@ -50,7 +50,7 @@ func (a *Applier) Damaged() []Damage {
 			by[tp.Topic] = d
 		}
 		if quarantined {
-			d.Partitions = append(d.Partitions, *trouble)
+			d.Partitions = append(d.Partitions, *offline)
 		}
 	}
 	a.mu.RUnlock()

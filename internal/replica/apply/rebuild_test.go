@@ -101,7 +101,7 @@ func TestRebuild(t *testing.T) {
 	}
 	old := w.uuid("a")
 	full := map[int32]int64{0: w.end(tpA), 1: w.end(tpB), 2: w.end(tpC)}
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		missing := int64(kafkawire.Batch(a.Head[:]).BaseSequence()) < full[a.Partition]
 		if missing && w.applier.Ready(fsm.TP{Topic: 1, Partition: a.Partition}, 0) {
 			t.Errorf("partition %d is being copied, and ready", a.Partition)
@@ -114,7 +114,7 @@ func TestRebuild(t *testing.T) {
 	}
 	w.send(tpA, 2)
 	w.back(tpA)
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.settled()
 	if w.uuid("a") == old {
 		t.Error("the old topic is still there")
@@ -243,11 +243,11 @@ func TestBatchStatus(t *testing.T) {
 	w := newWorld(t, 1, nil)
 	w.open(1, 1, "a", 0, 1)
 	r, cure := w.poison(tpA, 2)
-	at := func(offset int64, pledge bool) string {
-		return w.applier.BatchStatus(Batch{tpA, offset, r.Index}, map[bool]int32{true: 2}[pledge])
+	at := func(offset int64, vote bool) string {
+		return w.applier.BatchStatus(Batch{tpA, offset, r.Index}, map[bool]int32{true: 2}[vote])
 	}
 	l := w.applier.lane(tpA)
-	w.await("a pledge", func() bool { return at(r.Offset, true) == BatchRefused }) // unknown while it tries
+	w.await("a vote", func() bool { return at(r.Offset, true) == BatchRefused }) // unknown while it tries
 	if at(r.Offset-1, false) != BatchPresent || at(r.Offset+1, false) != BatchUnknown {
 		t.Error("what lies before and behind the refused batch")
 	}
@@ -257,7 +257,7 @@ func TestBatchStatus(t *testing.T) {
 	// The broker would accept the batch now, but must not get it.
 	cure()
 	sent := make(chan struct{}, 100)
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		if a.Partition == 0 {
 			sent <- struct{}{}
 		}
@@ -288,25 +288,25 @@ func TestBatchStatus(t *testing.T) {
 	}
 }
 
-// A lane that is just trying its refused batch makes no pledge.
+// A lane that is just trying its refused batch gives no truncation vote.
 func TestNoPledgeWhileTrying(t *testing.T) {
 	a := &Applier{lanes: make(map[fsm.TP]*lane)}
 	l := &lane{tp: tpA}
 	a.lanes[tpA] = l
 	l.shown.state, l.refusal.current, l.requests.cancelAttempt = StateRefused, &Refusal{Offset: 5}, func(error) {}
 	five := Batch{tpA, 5, 0}
-	if a.BatchStatus(five, 3) != BatchUnknown || l.refusal.pledges.Pause() {
+	if a.BatchStatus(five, 3) != BatchUnknown || l.refusal.votes.Pause() {
 		t.Error("it pledged in the middle of a try")
 	}
-	if a.BatchStatus(five, 0) != BatchRefused || l.refusal.pledges.Pause() {
-		t.Error("a question without a pledge")
+	if a.BatchStatus(five, 0) != BatchRefused || l.refusal.votes.Pause() {
+		t.Error("a request without a vote")
 	}
 	l.requests.cancelAttempt = nil
-	if a.BatchStatus(five, 3) != BatchRefused || !l.refusal.pledges.Pause() {
-		t.Error("it did not pledge at rest")
+	if a.BatchStatus(five, 3) != BatchRefused || !l.refusal.votes.Pause() {
+		t.Error("it did not vote at rest")
 	}
-	if a.Unpledge(tpA, 3); l.refusal.pledges.Pause() {
-		t.Error("the pledge was not given back")
+	if a.Unpledge(tpA, 3); l.refusal.votes.Pause() {
+		t.Error("the vote was not given back")
 	}
 }
 
@@ -337,7 +337,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 	}
 }
 
-// Only the node that has a pledge can end it.
+// Only the node that asked for a truncation vote can end it.
 func TestPledgesHaveOwners(t *testing.T) {
 	a := &Applier{lanes: make(map[fsm.TP]*lane)}
 	l := &lane{tp: tpA}
@@ -347,10 +347,10 @@ func TestPledgesHaveOwners(t *testing.T) {
 		a.BatchStatus(l.refusal.current.Batch(), id)
 	}
 	a.Unpledge(tpA, 3)
-	if a.Unpledge(tpA, 1); !l.refusal.pledges.Pause() {
-		t.Error("node 2's pledge was given back by others")
+	if a.Unpledge(tpA, 1); !l.refusal.votes.Pause() {
+		t.Error("node 2's vote was given back by others")
 	}
-	if a.Unpledge(tpA, 2); l.refusal.pledges.Pause() {
-		t.Error("a pledge without an owner")
+	if a.Unpledge(tpA, 2); l.refusal.votes.Pause() {
+		t.Error("a vote without an owner")
 	}
 }

@@ -4,18 +4,21 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
 )
 
 var (
-	// errReattach asks for another attach.
-	errReattach = errors.New("attach again")
+	// errReconnect makes the lane reconnect, and so compare the broker's log again.
+	errReconnect = errors.New("attach again")
 	// errConnectionLost is a lost connection. The broker may come back without the batches that
 	// it had not flushed.
 	errConnectionLost = errors.New("connection to the broker lost")
 )
 
-// appendError is an error code that the broker answered to an append.
+// appendError is the error code in the broker's response to an append.
 type appendError struct {
 	code          int16
 	message       string
@@ -24,45 +27,36 @@ type appendError struct {
 
 func (r *appendError) Error() string {
 	s := fmt.Sprintf("the broker refused an append with error %d %s", r.code, r.message)
-	if r.ofTransaction && r.verifies() {
+	if r.ofTransaction && broker.Verifies(r.code) {
 		s += "; it seems to verify transactions, and the node turns that off: if this stays, run lockstep doctor on this node"
 	}
 	return s
 }
 
-// verifies reports whether a broker with transaction.partition.verification.enable answers so. That
-// says nothing against the batch.
-func (r *appendError) verifies() bool {
-	switch r.code {
-	case 19, 48, 49, 120: // not enough replicas, transaction's state, producer id mapping, abortable
-		return true
-	}
-	return false
-}
-
-// maxUnexplained is how often in a row, over about four seconds, the broker may answer
-// UNKNOWN_SERVER_ERROR for one batch before the refusal counts as permanent. Kafka answers so
-// if it cannot decompress the records, and for any other exception.
+// maxUnexplained is how often in a row, over about four seconds, the broker may return UNKNOWN_SERVER_ERROR for one
+// batch before the refusal counts as permanent. Kafka returns it if it cannot decompress the records, and for any other
+// exception.
 const maxUnexplained = 10
 
-// permanent reports whether the refusal is about the batch or the topic's settings, not about
-// the moment.
+// permanent reports whether the batch or the topic's settings are the cause, so that a retry would fail too.
 func (r *appendError) permanent() bool {
 	switch r.code {
-	case 2, 10, 17, 18, 32, 43, 76, 87: // corrupt, too large, invalid topic, list too large, timestamp, format, codec, invalid record
+	case kerr.CorruptMessage.Code, kerr.MessageTooLarge.Code, kerr.InvalidTopicException.Code,
+		kerr.RecordListTooLarge.Code, kerr.InvalidTimestamp.Code, kerr.UnsupportedForMessageFormat.Code,
+		kerr.UnsupportedCompressionType.Code, kerr.InvalidRecord.Code:
 		return true
 	}
 	return false
 }
 
-// unexplained reports whether the broker gave no reason.
-func (r *appendError) unexplained() bool { return r.code == codeUnknownServerError }
+func (r *appendError) unexplained() bool { return r.code == kerr.UnknownServerError.Code }
 
-const codeUnknownServerError = -1 // UNKNOWN_SERVER_ERROR
+func (r *appendError) badSequence() bool {
+	return r.code == kerr.OutOfOrderSequenceNumber.Code || r.code == kerr.DuplicateSequenceNumber.Code ||
+		r.code == kerr.InvalidProducerEpoch.Code
+}
 
-func (r *appendError) badSequence() bool { return r.code == 45 || r.code == 46 || r.code == 47 }
-
-// failureStreak counts failures without a reason in a row, at one batch.
+// failureStreak counts consecutive UNKNOWN_SERVER_ERROR responses for one batch.
 type failureStreak struct {
 	index uint64
 	base  int64

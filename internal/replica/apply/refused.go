@@ -6,6 +6,8 @@ import (
 
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
@@ -15,7 +17,7 @@ import (
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
 	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
-	pledges backlog.Pledges
+	votes   backlog.TruncationVotes
 }
 
 // Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are
@@ -43,7 +45,7 @@ func (r *Refusal) Batch() Batch { return Batch{TP: r.TP, Offset: r.Offset, Index
 
 // Unexplained reports whether the broker gave no reason. The fault may be the broker's, so the
 // lane keeps trying.
-func (r *Refusal) Unexplained() bool { return r.Code == codeUnknownServerError }
+func (r *Refusal) Unexplained() bool { return r.Code == kerr.UnknownServerError.Code }
 
 // holdRefused keeps only the refused batch, to try it again, and stops all input. A truncation
 // may remove what follows.
@@ -51,7 +53,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 	l := p.l
 	it := p.pending[0]
 	l.mu.Lock()
-	if l.history.truncations.Removed(&it) { // truncated before the answer came
+	if l.history.truncations.Removed(&it) { // truncated before the response came
 		l.mu.Unlock()
 		return
 	}
@@ -88,7 +90,7 @@ func (a *Applier) Refusals() []Refusal {
 		l.mu.Lock()
 		r := l.refusal.current
 		if r == nil {
-			r = informant{l}.rememberedRefusal()
+			r = batchReporter{l}.rememberedRefusal()
 		}
 		if r != nil {
 			out = append(out, *r)
@@ -130,9 +132,8 @@ func (p *pipe) forgetRefusal(end int64) error {
 	return nil
 }
 
-// mayBeTruncated reports whether the broker refused the batch before a restart, and this node
-// has not yet read as far as a leader has applied. The batch may be truncated there, so the
-// broker must not get it now.
+// mayBeTruncated reports whether the broker refused the batch before a restart, and this node has not yet read as far
+// as a leader has applied. The unread entries may truncate the batch, so the broker must not get it now.
 func (p *pipe) mayBeTruncated(it *backlog.Item) bool {
 	l := p.l
 	if !p.oldRefusal || l.refusal.saved == nil || it.Index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
@@ -156,5 +157,5 @@ type refusalDetails struct {
 	Message  string `json:"message,omitempty"`
 }
 
-// errPledged keeps a lane from appending a batch that is about to be truncated.
-var errPledged = errors.New("the batch is about to be truncated")
+// errVotedToTruncate keeps a lane from appending a batch that is about to be truncated.
+var errVotedToTruncate = errors.New("the batch is about to be truncated")

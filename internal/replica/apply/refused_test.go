@@ -116,7 +116,7 @@ func TestRefusedBatchIsTruncated(t *testing.T) {
 	}
 }
 
-// Kafka gives no reason if it cannot decompress records. After several such answers the batch
+// Kafka gives no reason if it cannot decompress records. After several such responses the batch
 // counts as refused.
 func TestRefusalWithoutAReason(t *testing.T) {
 	t.Parallel()
@@ -143,7 +143,7 @@ func TestRefusalWithoutAReason(t *testing.T) {
 	w.settled()
 }
 
-// Failures without a reason count in a row. A lost connection or an answer with a reason ends
+// Failures without a reason count in a row. A lost connection or a response with a reason ends
 // the row, and another batch begins a new one.
 func TestFailuresWithoutAReasonInARow(t *testing.T) {
 	t.Parallel()
@@ -152,7 +152,7 @@ func TestFailuresWithoutAReasonInARow(t *testing.T) {
 	for name, end := range map[string]func(*pipe){
 		"connection lost": func(p *pipe) {
 			p.sent = 1
-			if err := p.answered(&broker.Result{Err: io.ErrUnexpectedEOF}, nil); !errors.Is(err, errConnectionLost) {
+			if err := p.handleResponse(&broker.Result{Err: io.ErrUnexpectedEOF}, nil); !errors.Is(err, errConnectionLost) {
 				t.Errorf("a lost connection is %v", err)
 			}
 		},
@@ -223,7 +223,7 @@ func TestQuarantineFromOutside(t *testing.T) {
 	for name, prepare := range map[string]func(w *world) (after func()){
 		"when it is ready": func(*world) func() { return nothing },
 		"when appends are under way": func(w *world) func() {
-			w.local.setFate(func(broker.Append) fate { return held })
+			w.local.setOutcome(func(broker.Append) outcome { return held })
 			w.send(tpA, 3)
 			return nothing
 		},
@@ -247,7 +247,7 @@ func TestQuarantineFromOutside(t *testing.T) {
 				t.Error("ready after it was quarantined")
 			}
 			l.startQuarantine("another reason")
-			w.local.setFate(nil)
+			w.local.setOutcome(nil)
 			w.step()
 			w.wantQuarantine(tpA, "somebody says so")
 			after()

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
@@ -18,14 +20,14 @@ const poisonSize = 2000
 
 func isPoison(a broker.Append) bool { return len(a.Body) >= poisonSize }
 
-func refusePoison(a broker.Append) (fate, int16) {
+func refusePoison(a broker.Append) (outcome, int16) {
 	if isPoison(a) {
-		return pass, invalidRecord
+		return pass, kerr.InvalidRecord.Code
 	}
 	return pass, 0
 }
 
-// awaitMarker returns the answer that the coordinator waits for after an end.
+// awaitMarker returns the response that the coordinator waits for after an end.
 func (w *world) awaitMarker(end fsm.Result) <-chan error {
 	answer := make(chan error, 1)
 	w.applier.WhenBatchVisible(tpA, end.Transaction.Markers[0].Offset+1, end.At, func(err error) { answer <- err })
@@ -98,11 +100,11 @@ func TestKeylessRecordsInATransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.played.do(func() {
-		w.played.judge = func(a broker.Append) (_ fate, code int16) {
+		w.played.judge = func(a broker.Append) (_ outcome, code int16) {
 			if a.Marker == nil {
 				_ = kafkawire.VisitRecords(slices.Concat(a.Head[:], a.Body), 1<<20, func(r kafkawire.Record) bool {
 					if r.Key == nil {
-						code = invalidRecord
+						code = kerr.InvalidRecord.Code
 					}
 					return true
 				})

@@ -9,8 +9,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// copier copies missing batches from a peer's broker. repair.Copier describes the methods.
-type copier interface {
+// fetcher fetches missing batches from a peer's broker. repair.Fetcher describes the methods.
+type fetcher interface {
 	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
 	StartsAboveZero(tp fsm.TP) bool
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
@@ -27,7 +27,7 @@ type copier interface {
 
 // CopyFrom sets up copying. It is called at most once, before Open.
 func (a *Applier) CopyFrom(cfg repair.CopyConfig) {
-	a.copier = repair.NewCopier(a.ctx, cfg, a.log.Named("copy"))
+	a.fetcher = repair.NewFetcher(a.ctx, cfg, a.log.Named("copy"))
 }
 
 // ScrubWith sets up the scrub. It is called at most once, before Open.
@@ -35,13 +35,12 @@ func (a *Applier) ScrubWith(cfg repair.ScrubConfig) {
 	a.scrubber = repair.NewScrubber(scrubHost{a}, cfg, a.log.Named("scrub"))
 }
 
-// HandleCopy answers another node's request for a part of a partition's log. Any goroutine may
-// call it after Open.
+// HandleCopy serves another node's request for a part of a partition's log. Any goroutine may call it after Open.
 func (a *Applier) HandleCopy(ctx context.Context, payload []byte) ([]byte, error) {
-	if a.copier == nil {
+	if a.fetcher == nil {
 		return nil, errors.New("respond to a request for a copy: copying is not set up on this node")
 	}
-	return a.copier.Serve(ctx, payload, a.copySource)
+	return a.fetcher.Serve(ctx, payload, a.copySource)
 }
 
 func (a *Applier) copySource(tp fsm.TP) repair.CopySource {
@@ -53,15 +52,15 @@ func (a *Applier) copySource(tp fsm.TP) repair.CopySource {
 
 // Read returns a part of a log that a node serves. Any goroutine may call it after CopyFrom and Open.
 func (a *Applier) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
-	return a.copier.Read(ctx, node, tp, from, a.copySource)
+	return a.fetcher.Read(ctx, node, tp, from, a.copySource)
 }
 
 // CopyProgress reports on the copies to this node's broker. Any goroutine may call it after Open.
 func (a *Applier) CopyProgress() repair.CopyProgress {
-	if a.copier == nil {
+	if a.fetcher == nil {
 		return repair.CopyProgress{Percent: 100}
 	}
-	return a.copier.Progress()
+	return a.fetcher.Progress()
 }
 
 // Scrub reports on the scrub. Any goroutine may call it.
@@ -72,9 +71,9 @@ func (a *Applier) Scrub() repair.ScrubStatus {
 	return a.scrubber.Status()
 }
 
-// Verified reads the local broker's copy of a topic, unless a recent proof exists, and reports how
-// much of each partition is right. It returns when everything is read or the context ends. Another
-// call continues the read. Any goroutine may call it after Open.
+// Verified checks the local broker's replica of a topic against the committed log, unless that was done recently, and
+// reports how much of each partition is correct. It returns when everything is read or the context ends. Another call
+// continues the read. Any goroutine may call it after Open.
 func (a *Applier) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
 	var out []repair.PartitionProof
 	for _, l := range a.lanesOf(topic) {

@@ -28,14 +28,14 @@ func (r repairLane) Topic() string                 { return r.l.name }
 func (r repairLane) Compacted() bool               { return r.l.compacted.Load() }
 func (r repairLane) AsCommitted(raw []byte) []byte { return r.l.adopted.asCommitted(r.l.tp.Topic, raw) }
 func (r repairLane) ShowCopyError(reason string)   { r.l.setCopyError(reason) }
-func (r repairLane) NoteHole() error               { return r.l.noteHole() }
+func (r repairLane) NoteGap() error                { return r.l.noteGap() }
 func (r repairLane) NoteLogStart(start int64)      { r.l.noteBrokerStart(start, false) }
 func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason) }
 
 // settings returns the topic's settings, nil if the log closed the topic.
 func (r repairLane) settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
 
-func (r repairLane) AllowHoles(anywhere bool) error {
+func (r repairLane) AllowGaps(anywhere bool) error {
 	if r.l.compacted.Load() && (!anywhere || r.Holes().Anywhere) {
 		return nil
 	}
@@ -49,11 +49,11 @@ func (r repairLane) AllowHoles(anywhere bool) error {
 	}
 }
 
-func (r repairLane) LeaderStamps() bool {
+func (r repairLane) UsesLogAppendTime() bool {
 	return r.l.a.topics.Setting(r.l.tp.Topic, kafkaconfig.TimestampType) == "LogAppendTime"
 }
 
-func (r repairLane) SettingsAllowHoles() bool {
+func (r repairLane) SettingsAllowGaps() bool {
 	open := r.settings()
 	return open == nil || broker.NamesCompact(open.Config)
 }
@@ -117,10 +117,10 @@ func (r repairLane) WhyNotServing() string {
 	return l.quarantine.pending
 }
 
-func (r repairLane) AttachAgain(reason string) {
+func (r repairLane) Reconnect(reason string) {
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
-	r.l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReattach))
+	r.l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReconnect))
 }
 
 // scrubHost is the applier as the scrub sees it.
@@ -152,7 +152,7 @@ func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
 	}
 	h.a.log.Named("scrub").Warn("the broker's topic is not the one that this node made: its partitions attach again", "topic", l.name)
 	for _, o := range h.a.lanesOf(tp.Topic) {
-		repairLane{o}.AttachAgain("the broker's topic is another one")
+		repairLane{o}.Reconnect("the broker's topic is another one")
 	}
 }
 

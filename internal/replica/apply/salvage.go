@@ -13,28 +13,28 @@ type Salvage struct {
 	Short bool `json:"short,omitempty"`
 }
 
-// lastReplica ends the reason of such a partition.
+// lastReplica is appended to the status reason of such a partition.
 const lastReplica = "; no other node has a complete replica: bring back one that has, or see lockstep accept-loss"
 
 // addSalvage completes the status of a lane. l.mu is held.
 func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {
-	if s := State(p.State); l.a.copier == nil || s != StateQuarantined && s != StateCopying {
+	if s := State(p.State); l.a.fetcher == nil || s != StateQuarantined && s != StateCopying {
 		return p
 	}
-	if left := l.a.copier.Salvage(l.tp); left != nil {
+	if left := l.a.fetcher.Salvage(l.tp); left != nil {
 		p.Salvage, p.Reason = &Salvage{*left, left.Kept < l.progress.maxAcked}, p.Reason+lastReplica
 	}
 	return p
 }
 
-// examine has a quarantined replica examined, until stop is called or its rebuild begins.
+// examine finds out how much of a quarantined replica is intact, until stop is called or its rebuild begins.
 func (l *lane) examine(reason string) (stop func()) {
 	ctx, stop := context.WithCancel(l.ctx)
 	l.mu.Lock()
 	l.quarantine.stopExamining = stop
 	l.mu.Unlock()
-	if l.a.copier != nil && !l.a.notes.quarantines.Rebuilding(l.tp.Topic) {
-		l.a.wg.Go(func() { l.a.copier.Examine(ctx, repairLane{l}, repair.CauseOf(reason)) })
+	if l.a.fetcher != nil && !l.a.notes.quarantines.Rebuilding(l.tp.Topic) {
+		l.a.wg.Go(func() { l.a.fetcher.Examine(ctx, repairLane{l}, repair.CauseOf(reason)) })
 	}
 	return stop
 }

@@ -19,7 +19,7 @@ func serial(t *testing.T) *world {
 
 // In serial mode, too, the broker has every batch once, whatever happens to one append.
 func TestSerial(t *testing.T) {
-	for name, f := range map[string]fate{"lost before it was sent": lostBefore, "lost before the answer": lostAfter,
+	for name, f := range map[string]outcome{"lost before it was sent": lostBefore, "lost before the answer": lostAfter,
 		"answered without an offset": silent, "not executed and answered without an offset": failed} {
 		for _, n := range []int{1, 2, 6} {
 			t.Run(fmt.Sprintf("%s/append %d", name, n), func(t *testing.T) {
@@ -47,12 +47,12 @@ func TestRandomFaultsSerial(t *testing.T) {
 	}
 }
 
-// In serial mode a partition never has two unanswered batches.
+// In serial mode a partition never has two outstanding batches.
 func TestSerialHasOneBatchInFlight(t *testing.T) {
 	w := serial(t)
 	var mu sync.Mutex
 	under, most := make(map[string]int), 0
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		mu.Lock()
 		defer mu.Unlock()
 		at := fmt.Sprint(a.Topic, a.Partition)
@@ -69,7 +69,7 @@ func TestSerialHasOneBatchInFlight(t *testing.T) {
 		sent++
 		w.step()
 	}
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.step()
 	w.settled()
 	if most != 1 {
@@ -78,7 +78,7 @@ func TestSerialHasOneBatchInFlight(t *testing.T) {
 }
 
 // If the broker appends a batch long after its connection was lost, the log has it twice. The
-// next answer shows that, and the partition is quarantined before anybody reads the repeat.
+// next response shows that, and the partition is quarantined before anybody reads the repeat.
 func TestSerialFindsALateAppend(t *testing.T) {
 	w := serial(t)
 	w.send(tpA, 3)
@@ -91,11 +91,11 @@ func TestSerialFindsALateAppend(t *testing.T) {
 	}
 }
 
-// If an attempt ends before it reads that an append's outcome is unknown, the next attach must
+// If an attempt ends before it reads that an append's outcome is unknown, the next connection must
 // still wait for a late append.
 func TestDrainNotesAnUnknownOutcome(t *testing.T) {
 	p := &pipe{l: &lane{a: &Applier{ctx: t.Context()}}, sent: 1, noLateAppends: true}
-	at := &attachment{sess: &faultySession{inner: new(broker.Session)}, results: make(chan broker.Result, 1)}
+	at := &connection{sess: &faultySession{inner: new(broker.Session)}, results: make(chan broker.Result, 1)}
 	at.results <- broker.Result{Err: broker.ErrConnLost}
 	p.drain(at)
 	if p.noLateAppends {

@@ -3,6 +3,8 @@ package apply
 import (
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/internal/broker"
 )
 
@@ -15,15 +17,15 @@ type faultySession struct {
 
 	mu         sync.Mutex
 	lost       bool
-	out        []*call       // unanswered, in the order of Append
+	out        []*call       // outstanding, in the order of Append
 	late       chan struct{} // closed when the newest late append was sent
-	delivering sync.Mutex    // locked while answers are passed on
+	delivering sync.Mutex    // locked while responses are passed on
 }
 
 type call struct {
 	partition int32
 	done      func(broker.Result)
-	answer    *broker.Result // set when it is due, nil before
+	respond   *broker.Result // set when it is due, nil before
 }
 
 func (s *faultySession) isLost() bool {
@@ -46,7 +48,7 @@ func (s *faultySession) watch(wg *sync.WaitGroup) {
 
 func (s *faultySession) Append(a broker.Append, done func(broker.Result)) {
 	defer s.b.queued.Add(1)
-	f := s.b.fateOf(a)
+	f := s.b.outcomeOf(a)
 	c := &call{partition: a.Partition, done: done}
 	s.mu.Lock()
 	if s.lost {
@@ -65,9 +67,9 @@ func (s *faultySession) Append(a broker.Append, done func(broker.Result)) {
 		s.b.mu.Unlock()
 		go s.lose()
 	case failed:
-		go s.answer(c, broker.Result{BaseOffset: -1})
+		go s.respond(c, broker.Result{BaseOffset: -1})
 	case invalid:
-		go s.answer(c, broker.Result{BaseOffset: -1, Code: invalidRecord})
+		go s.respond(c, broker.Result{BaseOffset: -1, Code: kerr.InvalidRecord.Code})
 	case lostAfter:
 		s.inner.Append(a, func(broker.Result) { s.lose() })
 	case late:
@@ -84,7 +86,7 @@ func (s *faultySession) Append(a broker.Append, done func(broker.Result)) {
 			if before != nil {
 				<-before
 			}
-			s.inner.Append(a, func(r broker.Result) { s.answer(c, r) })
+			s.inner.Append(a, func(r broker.Result) { s.respond(c, r) })
 		}()
 	case held:
 		s.b.mu.Lock()
@@ -93,7 +95,7 @@ func (s *faultySession) Append(a broker.Append, done func(broker.Result)) {
 		s.inner.Append(a, func(r broker.Result) {
 			go func() {
 				<-release
-				s.answer(c, r)
+				s.respond(c, r)
 			}()
 		})
 	default:
@@ -104,22 +106,22 @@ func (s *faultySession) Append(a broker.Append, done func(broker.Result)) {
 			case f == silent:
 				r.BaseOffset = -1
 			}
-			s.answer(c, r)
+			s.respond(c, r)
 		})
 	}
 }
 
-// answer passes an answer on, after those of earlier appends to the same partition. If the
-// append was reported as lost, it drops the answer.
-func (s *faultySession) answer(c *call, r broker.Result) {
+// respond passes a response on, after those of earlier appends to the same partition. If the
+// append was reported as lost, it drops the response.
+func (s *faultySession) respond(c *call, r broker.Result) {
 	s.delivering.Lock()
 	defer s.delivering.Unlock()
 	s.mu.Lock()
-	c.answer = &r
+	c.respond = &r
 	blocked := make(map[int32]bool)
 	var due, rest []*call
 	for _, o := range s.out {
-		if o.answer == nil || blocked[o.partition] {
+		if o.respond == nil || blocked[o.partition] {
 			blocked[o.partition] = true
 			rest = append(rest, o)
 		} else {
@@ -129,7 +131,7 @@ func (s *faultySession) answer(c *call, r broker.Result) {
 	s.out = rest
 	s.mu.Unlock()
 	for _, o := range due {
-		o.done(*o.answer)
+		o.done(*o.respond)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestLaneReachesTheSnapshotBeforeTheFeeder(t *testing.T) {
 	l.base, l.tail, l.first = w.heads[1].Encode(), w.heads[1].Index, uint64(len(l.entries))+1
 	l.mu.Unlock()
 	w.applier.feeders[1].forgetCheckpoint()
-	w.applier.lane(tpA).restartAtCheckpoint(errReattach)
+	w.applier.lane(tpA).restartAtCheckpoint(errReconnect)
 	if err := <-got; !errors.Is(err, ErrSkipped) {
 		t.Errorf("who waits for what was cut got %v", err)
 	}
@@ -63,17 +63,17 @@ func TestSnapshotFromAfterTheTruncation(t *testing.T) {
 func TestReadyAfterATruncation(t *testing.T) {
 	t.Parallel()
 	part := &fsm.Partition{NextOffset: 4}
-	for name, learn := range map[string]func(inlet){
-		"out of service": func(l inlet) {
+	for name, learn := range map[string]func(laneInput){
+		"out of service": func(l laneInput) {
 			l.shown.state = StateQuarantined
 			if waiters, _ := l.truncate(backlog.Truncation{Index: 12, Offset: 4}); len(waiters) > 0 {
 				t.Errorf("%d wait", len(waiters))
 			}
 			l.shown.state = StateReady
 		},
-		"from a snapshot": func(l inlet) { l.installState(part) },
+		"from a snapshot": func(l laneInput) { l.installState(part) },
 	} {
-		l := inlet{&lane{shown: laneStatus{state: StateReady}}}
+		l := laneInput{&lane{shown: laneStatus{state: StateReady}}}
 		l.progress.acked, l.progress.required, l.progress.maxAcked, l.progress.maxQueued = 4, 9, 9, 9
 		if l.ready(0) {
 			t.Errorf("%s: ready without what it once had", name)

@@ -8,25 +8,23 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// stableFinding is a broker's stable offset that does not fit its log end.
+// stableFinding is a broker's last stable offset that differs from the committed one at the same log end offset.
 type stableFinding struct{ end, stable int64 }
 
-// compareStable compares the broker's stable offset with the state machine's, once, before anything
-// is sent. A broker that ended a transaction by itself, or missed its end, has the right batches and
-// shows consumers the wrong records.
-//
-// A late append may land between the reads of the log end and of the stable offset, and a broker
-// moves one after the other. So only the same finding in two attaches counts.
-func (at *attachment) compareStable(ctx context.Context) error {
-	p, l := at.p, at.p.l
-	if at.stableCompared {
+// compareStable compares the broker's last stable offset with the state machine's, once, before anything is sent. A
+// broker that ended a transaction by itself, or missed its marker, has the right batches and still shows consumers the
+// wrong records. A late append may land between the reads of the two offsets, and a broker does not move them
+// atomically. So a difference counts only if two connections find the same.
+func (conn *connection) compareStable(ctx context.Context) error {
+	p, l := conn.p, conn.p.l
+	if conn.stableCompared {
 		return nil
 	}
-	at.stableCompared = true
+	conn.stableCompared = true
 	l.mu.Lock()
-	transactions, hidden := l.history.transactions, max(at.start, l.start.want, l.copying.flatEnd)
+	transactions, hidden := l.history.transactions, max(conn.start, l.start.want, l.copying.flatEnd)
 	l.mu.Unlock()
-	want, before := at.committedStable(), p.wrongStable
+	want, before := conn.committedStable(), p.wrongStable
 	if !transactions || !want.Known {
 		return nil
 	}
@@ -38,27 +36,27 @@ func (at *attachment) compareStable(ctx context.Context) error {
 		p.wrongStable = nil
 		return nil
 	}
-	p.wrongStable = &stableFinding{at.end, got}
-	why := fmt.Sprintf("the broker's stable offset is %d at log end offset %d, committed is %d", got, at.end, want.Offset)
+	p.wrongStable = &stableFinding{conn.end, got}
+	why := fmt.Sprintf("the broker's stable offset is %d at log end offset %d, committed is %d", got, conn.end, want.Offset)
 	if before == nil || *before != *p.wrongStable {
-		return fmt.Errorf("%s: %w", why, errReattach)
+		return fmt.Errorf("%s: %w", why, errReconnect)
 	}
 	return repair.CauseDivergent.Errorf("%s: its open transactions are not those of the committed log", why)
 }
 
 // committedStable returns the state machine's stable offset at the broker's log end.
-func (at *attachment) committedStable() backlog.StableAfter {
-	for _, it := range []*backlog.Item{at.p.last, &at.p.l.progress.prevBatch} { // only this goroutine changes them
-		if it != nil && it.End() == at.end && it.Stable.Known {
+func (conn *connection) committedStable() backlog.StableAfter {
+	for _, it := range []*backlog.Item{conn.p.last, &conn.p.l.progress.prevBatch} { // only this goroutine changes them
+		if it != nil && it.End() == conn.end && it.Stable.Known {
 			return it.Stable
 		}
 	}
 	return backlog.StableAfter{}
 }
 
-// whyBarred says why the broker may not hold the partition, empty if nothing is known against it.
-// A broker that failed the examination could write a marker twice, or show aborted records. examined
-// is closed when the answer may have changed; it is nil for a partition without transactions.
+// whyBarred says why the broker may not hold the partition, empty if it may. A broker that failed the test of
+// transactions could write a marker twice, or show aborted records. examined is closed when the result may have
+// changed; it is nil for a partition without transactions.
 func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
 	l.mu.Lock()
 	transactions := l.history.transactions

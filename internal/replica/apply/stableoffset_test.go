@@ -113,7 +113,7 @@ func TestNoStableOffsetWithoutTransactions(t *testing.T) {
 	})
 }
 
-// The attach compares a last marker by its transaction and its outcome.
+// A lane that connects compares a last marker by its transaction and its outcome.
 func TestLastBatchIsAMarker(t *testing.T) {
 	t.Parallel()
 	const length, epoch, count, outcome = 8, 51, 57, kafkawire.BatchHeaderLen + 8
@@ -162,14 +162,14 @@ func TestBrokerThatCannotHoldTransactions(t *testing.T) {
 	var found watch.Value[broker.TransactionSupport]
 	w := openTransaction(t, func(_ *world, c *Config) { c.Transactions = &found })
 	found.Set(broker.TransactionSupport{Examined: true, Reason: "it writes a marker twice"})
-	w.troubledBy("cannot hold them: it writes a marker twice")
+	w.offlineFor("cannot hold them: it writes a marker twice")
 	w.endTransaction(1)
 	for range 2 {
 		w.send(tpB, 2)
 		if err := w.visible(tpB, w.end(tpB)); err != nil {
 			t.Fatal(err)
 		}
-		w.troubledBy("cannot hold them")
+		w.offlineFor("cannot hold them")
 		if w.applier.Ready(tpA, 0) {
 			t.Error("the partition is served")
 		}

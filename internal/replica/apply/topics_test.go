@@ -102,7 +102,7 @@ func TestTopicDeletedAndCreatedAgain(t *testing.T) {
 func TestOldAppendsNeverReachTheNewTopic(t *testing.T) {
 	w := oldTopic(t)
 	sent := make(chan struct{}, 100)
-	w.local.setFate(func(a broker.Append) fate {
+	w.local.setOutcome(func(a broker.Append) outcome {
 		sent <- struct{}{}
 		return late
 	})
@@ -128,7 +128,7 @@ func TestOldAppendsNeverReachTheNewTopic(t *testing.T) {
 		t.Fatalf("the new topic was made while appends to the old one were on their way: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.step() // sends them
 	w.closeTopic(2, 1)
 	w.open(2, 2, "a", 2)
@@ -328,7 +328,7 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 	w := newWorld(t, 2, func(c *Config) { c.LaneBytes = 500 })
 	w.open(1, 1, "a", 0, 1)
 	w.open(2, 1, "a", 2)
-	w.local.setFate(func(broker.Append) fate { return held })
+	w.local.setOutcome(func(broker.Append) outcome { return held })
 	w.send(tpA, 100)
 	w.send(tpC, 100)
 	w.dealt(1)
@@ -337,7 +337,7 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 	if err := w.applier.Close(); err != nil {
 		t.Errorf("closed twice: %v", err)
 	}
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.step()
 	_ = w.local.health.Close()
 	_ = w.local.appender.Close()

@@ -31,7 +31,7 @@ type transactors struct {
 	rnd       *rand.Rand
 	newest    uint64
 	producers [4]transactor
-	poisoned  bool // a refused batch is in the log, so no end is answered
+	poisoned  bool // a refused batch is in the log, so no end gets a response
 }
 
 type transactor struct {
@@ -90,7 +90,7 @@ func (b *playedBroker) misbehave(rnd *rand.Rand) {
 			b.land(rnd.Intn(len(b.zombies)))
 		}
 	}
-	b.judge = func(a broker.Append) (fate, int16) {
+	b.judge = func(a broker.Append) (outcome, int16) {
 		n, cuts := rnd.Intn(100), 3
 		if a.Marker != nil {
 			cuts = 40
@@ -100,9 +100,9 @@ func (b *playedBroker) misbehave(rnd *rand.Rand) {
 		}
 		switch {
 		case isPoison(a):
-			return pass, invalidRecord
+			return pass, kerr.InvalidRecord.Code
 		case n < cuts:
-			return []fate{zombie, zombie, zombie, lostBefore, lostAfter, failed}[rnd.Intn(6)], 0
+			return []outcome{zombie, zombie, zombie, lostBefore, lostAfter, failed}[rnd.Intn(6)], 0
 		case n >= 94:
 			return pass, kerr.NotLeaderForPartition.Code
 		}

@@ -19,7 +19,7 @@ func TestTruncationOfBatchesInFlight(t *testing.T) {
 	w.send(tpA, 2)
 	w.settled()
 	met := make(chan struct{}, 1000)
-	w.local.setFate(func(broker.Append) fate { met <- struct{}{}; return lostBefore })
+	w.local.setOutcome(func(broker.Append) outcome { met <- struct{}{}; return lostBefore })
 	p := w.heads[1].Partitions[tpA]
 	r := Refusal{TP: tpA, Index: w.heads[1].Index + 1, Offset: p.NextOffset, Hash: p.Hash, Sequence: p.Sequence}
 	w.send(tpA, 3)
@@ -27,7 +27,7 @@ func TestTruncationOfBatchesInFlight(t *testing.T) {
 	<-met
 	w.cutAt(r)
 	w.dealt(1)
-	w.local.setFate(nil)
+	w.local.setOutcome(nil)
 	w.send(tpA, 2)
 	w.settled()
 }

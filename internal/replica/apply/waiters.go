@@ -46,8 +46,8 @@ func (ws *waiters) reached(end int64) waiters {
 	return ws.take(func(w *waiter) bool { return w.end <= end })
 }
 
-// answer calls the waiters. The caller holds no lock.
-func (ws waiters) answer(err error) {
+// notify calls the waiters. The caller holds no lock.
+func (ws waiters) notify(err error) {
 	for _, w := range ws {
 		w.fn(err)
 	}

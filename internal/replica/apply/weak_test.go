@@ -12,7 +12,7 @@ import (
 )
 
 // Brokers with weaker guarantees than Kafka's fail in these ways: offsets that go back after a
-// restart, holes, changed headers, history deleted at every start, answers that mean nothing.
+// restart, gaps, changed headers, history deleted at every start, responses that mean nothing.
 // Each is noticed, and the partition is repaired or quarantined. No client reads a wrong log.
 func TestWeakBrokers(t *testing.T) {
 	cases := map[string]struct {
@@ -26,7 +26,7 @@ func TestWeakBrokers(t *testing.T) {
 			w.local.onceOf("a", failed)
 		}},
 		"never an offset, and nothing written": {lie: func(w *world, _ *weakBroker) {
-			w.local.setFate(func(a broker.Append) fate {
+			w.local.setOutcome(func(a broker.Append) outcome {
 				if a.Topic == "a" {
 					return failed
 				}
@@ -129,7 +129,7 @@ func TestWeakBrokers(t *testing.T) {
 				t.Errorf("quarantined because %q, want %q", reason, c.words)
 			}
 			weak.set(func() { weak.batch, weak.ends = nil, nil })
-			w.local.setFate(nil)
+			w.local.setOutcome(nil)
 			if err := w.visible(other, w.end(other)); err != nil {
 				t.Error(err)
 			}
@@ -157,10 +157,10 @@ func newWeakWorld(t *testing.T) (*world, *weakBroker) {
 	return w, weak
 }
 
-// onceOf gives the next append to a topic a fate.
-func (b *local) onceOf(topic string, f fate) {
+// onceOf gives the next append to a topic an outcome.
+func (b *local) onceOf(topic string, f outcome) {
 	met := false
-	b.setFate(func(a broker.Append) fate {
+	b.setOutcome(func(a broker.Append) outcome {
 		if met || a.Topic != topic {
 			return pass
 		}

@@ -10,14 +10,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// weakBroker is a broker with edited answers, which keeps less than it promises.
+// weakBroker is a broker with edited responses, which keeps less than it promises.
 type weakBroker struct {
 	*local
 
 	mu    sync.Mutex
 	batch func(b kafkawire.Batch) kafkawire.Batch // edits batches that are read; nil removes one
 	ends  func(start, end int64) (int64, int64)   // of LogEnd
-	drop  func(a broker.Append) *broker.Result    // answers an append without executing it
+	drop  func(a broker.Append) *broker.Result    // acknowledges an append without executing it
 	reads int                                     // of Range
 }
 

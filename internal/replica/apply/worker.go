@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// worker is a lane's goroutine. It makes one attempt after the other to serve the partition through
-// its pipe, and waits between them and in quarantine.
+// worker is a lane's goroutine. It connects and appends until an error (one attempt), backs off, and tries again. It
+// also waits out a quarantine.
 type worker struct {
 	l       *lane
 	p       *pipe
@@ -21,7 +21,7 @@ type worker struct {
 }
 
 // run serves the partition until the lane is stopped. If the broker restarts, the lost connection
-// ends an attempt. The next attempt waits for the broker, and attaches again (attach.go).
+// ends an attempt. The next attempt waits for the broker, and reconnects (connect.go).
 //
 // Each partition has such a goroutine, and nearly all of them wait in run, attempt, serve and
 // flow. The garbage collector halves a stack if less than a quarter is used. The frames of
@@ -59,15 +59,15 @@ func (w *worker) afterAttempt(err error) bool {
 		w.backoff, w.warned = minBackoff, false
 		return true
 	}
-	refused := l.showTrouble(err.Error())
+	refused := l.showOffline(err.Error())
 	if l.progress.acked > w.before {
 		w.backoff, w.warned = minBackoff, false
 	}
 	if refused { // holdRefused has logged it
 		w.backoff, w.warned = refusedBackoff, true
 	}
-	// The warning comes when the pause has its full length. If each attempt takes a whole timeout,
-	// that would be minutes later, so a timeout warns at once.
+	// Warn once the backoff has reached its maximum. If each attempt takes a whole timeout, that would be minutes
+	// later, so a timeout warns at once.
 	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	if w.warned || w.backoff < maxBackoff && !timedOut {
 		l.a.log.Debug("attaching again", "topic", l.name, "partition", l.tp.Partition, "reason", err)
@@ -108,14 +108,14 @@ func (w *worker) attempt() error {
 	return w.end(err)
 }
 
-// begin reports whether the lane may serve. err is set if a pledge forbids it.
+// begin reports whether the lane may serve. err is set if a truncation vote forbids it.
 func (w *worker) begin(cancel context.CancelCauseFunc) (may bool, err error) {
 	l := w.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.refusal.pledges.Pause() {
+	if l.refusal.votes.Pause() {
 		l.requests.cancelAttempt = nil
-		return false, errPledged
+		return false, errVotedToTruncate
 	}
 	l.requests.cancelAttempt = cancel
 	return l.quarantine.pending == "", nil
@@ -176,7 +176,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	return true
 }
 
-// stopServing answers all waiters with err and releases the lane's memory.
+// stopServing fails all waiters with err and releases the lane's memory.
 func (w *worker) stopServing(s State, reason string, err error) {
 	l := w.l
 	l.setState(s, reason)
@@ -188,5 +188,5 @@ func (w *worker) stopServing(s State, reason string, err error) {
 	all := append(l.waiters, l.start.waiters...)
 	l.waiters, l.start.waiters = nil, nil
 	l.mu.Unlock()
-	all.answer(err)
+	all.notify(err)
 }

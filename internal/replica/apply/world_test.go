@@ -31,7 +31,7 @@ type world struct {
 	logs    map[uint32]*memLog
 	heads   map[uint32]*fsm.Group
 
-	peer copier                // source of copies; nil: none
+	peer fetcher               // source of copies; nil: none
 	edit func(*Applier)        // changes each applier before Open
 	weak []weakbroker.Weakness // of the broker, as the applier sees it
 
@@ -94,7 +94,7 @@ func (w *world) start() {
 	w.t.Helper()
 	w.applier = New(w.cfg)
 	if w.peer != nil {
-		w.applier.copier = w.peer
+		w.applier.fetcher = w.peer
 	}
 	if w.edit != nil {
 		w.edit(w.applier)
@@ -298,7 +298,7 @@ func (w *world) compare(tp fsm.TP) {
 	var hash uint64
 	for i, b := range got {
 		it := w.want[tp][i]
-		want := it.StampedCopy(tp.Topic)
+		want := it.WireBytes(tp.Topic)
 		same := b.BaseOffset() == it.Base && b.CRC() == it.CRC && bytes.Equal(b[8:12], want[8:12]) && bytes.Equal(b[16:], want[16:])
 		if it.Kind == partlog.Marker { // it has the broker's clock and the attempt
 			same = partlog.Of(b).Header == it.Header

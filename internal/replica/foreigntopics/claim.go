@@ -8,11 +8,10 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Claimed returns a topic that shows the broker to be part of a cluster, "" if there is none. empty says
-// that the broker has no topics.
-//
-// Every topic of a cluster has the permissive settings until lockstep leave, also one that was adopted
-// and never written. If the broker does not keep settings, the last batches must do, which stay.
+// Claimed returns a topic that shows the broker to be part of a Lockstep cluster, "" if there is none. empty says that
+// the broker has no topics. Every topic of a cluster has the settings of broker.HasPermissive until lockstep leave,
+// also one that was adopted and never written. If the broker does not store topic settings, the producer ids of the
+// last batches decide; those remain after lockstep leave.
 func (s *Scanner) Claimed(ctx context.Context) (topic string, empty bool, err error) {
 	infos, err := s.b.Topics(ctx)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 type configured struct {
-	untold
+	unsupported
 	own map[string]string
 }
 

@@ -26,12 +26,12 @@ type Content struct {
 	ShareDoubts  []broker.ShareDoubt     `json:"share_doubts,omitempty"`
 	// Stamped says that some records have the broker's time (LogAppendTime).
 	Stamped bool `json:"stamped,omitempty"`
-	// Transactions says that only flat copies can be made of it; see fsm.Adopted. Fillers need that, too.
+	// Transactions says that it has transactions or fillers, so copies get only its committed records; see fsm.Adopted.
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
 	Open string `json:"open,omitempty"`
-	// IDTaken says that an earlier cluster wrote it under the same topic id, and the broker would take
-	// the new applier for that one.
+	// IDTaken says that an earlier cluster wrote it under the same catalog topic id, so the new applier would have the
+	// old one's producer id.
 	IDTaken bool `json:"id_taken,omitempty"`
 	// Problem is why the topic cannot be adopted, empty if it can.
 	Problem string `json:"problem,omitempty"`
@@ -42,7 +42,7 @@ type Content struct {
 	// Only the node that read the topic has them.
 	Senders [][]fsm.AdoptedBatch `json:"-"`
 	Bytes   int64                `json:"-"`
-	// Batches were read, and Fillers are the offsets below the log ends that no record has. Likewise.
+	// Batches counts the batches read, and Fillers the offsets without a record. Only that node has them, too.
 	Batches int64 `json:"-"`
 	Fillers int64 `json:"-"`
 }
@@ -145,7 +145,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 		return nil, err
 	}
 	for n, r := range read {
-		out.Partitions, out.Stamped, out.Bytes = append(out.Partitions, r.p), out.Stamped || r.stamped, out.Bytes+r.total
+		out.Partitions, out.Stamped, out.Bytes = append(out.Partitions, r.p), out.Stamped || r.logAppendTime, out.Bytes+r.total
 		out.Batches, out.Fillers = out.Batches+r.batches, out.Fillers+r.p.End-r.records
 		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
 		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
@@ -156,7 +156,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	return out, s.noteProducers(ctx, info.Name, topic, out, read)
 }
 
-// beginHashAtEnd drops what flat copies will not have: the last batch, and the hashes within the log.
+// beginHashAtEnd drops what copies without transactions cannot match: the last batch, and the hashes in the log.
 func beginHashAtEnd(p *fsm.AdoptedPartition) {
 	if p.Last, p.HashPoints = (partlog.Header{}), nil; p.End > 0 {
 		p.HashPoints = []partlog.HashPoint{partlog.Position{Offset: p.End, Next: partlog.Adopted(p.End), Hash: p.Hash}.Point()}
@@ -165,7 +165,7 @@ func beginHashAtEnd(p *fsm.AdoptedPartition) {
 
 func (s *Scanner) addOffsets(ctx context.Context, out *Content, name string, partitions int32) (err error) {
 	var committed []broker.GroupOffset
-	if all := s.settled.Load(); all != nil {
+	if all := s.finalOffsets.Load(); all != nil {
 		committed = (*all)[name]
 	} else if committed, err = s.b.TopicOffsets(ctx, name, partitions); err != nil {
 		return err
@@ -210,7 +210,7 @@ type partitionScan struct {
 	compacted        bool
 	p                fsm.AdoptedPartition
 	pos              int64 // after the last batch
-	stamped          bool  // the broker set some timestamps
+	logAppendTime    bool  // the broker set some timestamps
 	bytes            int64 // since the newest hash point
 	spacing          int64 // bytes between two hash points
 	total            int64 // all bytes
@@ -253,7 +253,7 @@ func (r *partitionScan) take(raw []byte) string {
 	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
 		r.idTaken = sender.InTheWay(r.topic, r.p.End) // the last one counts
 	}
-	r.stamped = r.stamped || b.TimestampTypeAppend()
+	r.logAppendTime = r.logAppendTime || b.TimestampTypeAppend()
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
 	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a flat copy makes its own batches of these
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())

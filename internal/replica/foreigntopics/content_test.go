@@ -30,8 +30,8 @@ func TestTopicWithLogAppendTimeIsAdopted(t *testing.T) {
 			raw[7], raw[22] = 3*byte(codec), raw[22]|0x08
 			binary.BigEndian.PutUint64(raw[35:], 1_700_000_077_000) // the broker's time
 			binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
-			if why := r.take(raw); why != "" || !r.stamped {
-				t.Fatalf("codec %d: it %s; stamped by its broker: %t", codec, why, r.stamped)
+			if why := r.take(raw); why != "" || !r.logAppendTime {
+				t.Fatalf("codec %d: it %s; stamped by its broker: %t", codec, why, r.logAppendTime)
 			}
 			copied := kafkawire.Batch(partlog.AsCommitted(1, 15, raw))
 			if !copied.ChecksumOK() || partlog.Foreign(1, copied) != "" || copied.TimestampTypeAppend() {

@@ -31,8 +31,7 @@ func CopyID(node int32, uuid [16]byte, ends []int64) string {
 
 const nodePrefix = "node-"
 
-// OfNode is what all ids of a node's copies begin with, if its broker has no topic ids. IsHolder
-// takes it for an id.
+// OfNode is the prefix of all ids of a node's copies, if its broker has no topic ids. IsSource accepts it as an id.
 func OfNode(node int32) string { return fmt.Sprint(nodePrefix, node) }
 
 // NamesNode reports whether an id is of a copy without a topic id.
@@ -41,7 +40,7 @@ func NamesNode(id string) bool { return strings.HasPrefix(id, nodePrefix) }
 // IsHolder reports whether the copy with that id was adopted. It may have grown since.
 func IsHolder(a *fsm.Adopted, id string) bool {
 	id, _, _ = strings.Cut(id, "/")
-	return slices.ContainsFunc(a.Holders, func(holder string) bool { return holder == id || strings.HasPrefix(holder, id+"/") })
+	return slices.ContainsFunc(a.Holders, func(source string) bool { return source == id || strings.HasPrefix(source, id+"/") })
 }
 
 // HasRecords reports whether partitions with these log end offsets ever had a record.

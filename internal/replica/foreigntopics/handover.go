@@ -23,7 +23,7 @@ type Handover struct {
 	Coordinators Coordinators
 }
 
-// TransactionalIDs returns the coordinator's ids as their producers know them. Call it before Settle.
+// TransactionalIDs returns the coordinator's ids as their producers know them. Call it before AbortAndReadOffsets.
 func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTransactionalID, err error) {
 	ids, err := h.Coordinators.TransactionalIDs(ctx)
 	if err != nil || len(ids) == 0 {
@@ -83,7 +83,7 @@ func (h Handover) Settle(ctx context.Context) (done func(), err error) {
 		return nil, err
 	}
 	if err == nil {
-		h.settled.Store(&offsets)
+		h.finalOffsets.Store(&offsets)
 	}
-	return func() { h.settled.Store(nil) }, nil
+	return func() { h.finalOffsets.Store(nil) }, nil
 }

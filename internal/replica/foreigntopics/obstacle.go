@@ -18,8 +18,7 @@ type Obstacle struct {
 	CollidesWith string `json:"held,omitempty"`
 }
 
-// Judge asks the broker whether it would create a topic. It returns nil if it would, or if the
-// answer may change soon.
+// Judge asks the broker whether it would create a topic. It returns nil if it would, or if that may change soon.
 func (s *Scanner) Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*Obstacle, error) {
 	err := s.b.ValidateTopic(ctx, name, partitions, config)
 	code, refused := broker.RefusesTopic(err)

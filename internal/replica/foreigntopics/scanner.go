@@ -47,7 +47,7 @@ type Scanner struct {
 	owner Owner
 	b     Broker
 
-	settled atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.Settle
+	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.AbortAndReadOffsets
 }
 
 // New returns the scanner of a node's broker.

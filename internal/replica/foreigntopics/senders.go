@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// repeatable is how many batches of a partition a producer may have without an answer.
+	// repeatable is how many batches a producer may have in flight to a partition, and so may retry.
 	repeatable = 5
 	// maxSenders bounds the producers of a partition that are adopted. They are those that wrote last.
 	maxSenders = 1000
@@ -34,7 +34,7 @@ func (s *senders) note(b kafkawire.Batch) {
 		return
 	}
 	s.highest = max(s.highest, id)
-	// An open transaction is aborted, so none of its batches may pass for a repeat.
+	// An open transaction is aborted, so none of its batches may pass for a duplicate.
 	if b.IsTransactional() || sender.Sequence < 0 {
 		return
 	}
@@ -90,8 +90,8 @@ func (s *senders) batches(partition int32, remembered []broker.Producer) (all []
 	return all
 }
 
-// KeepSenders puts the newest of the senders into the partitions' descriptions. A batch without an answer
-// is among the last of its log.
+// KeepSenders puts the producers that wrote last into the partitions' descriptions. A batch that a producer may still
+// retry is among the last of its log.
 func (c *Content) KeepSenders() {
 	for n, batches := range c.Senders {
 		share := max(repeatable, sendersOfTopic/len(c.Senders))

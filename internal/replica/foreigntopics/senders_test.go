@@ -76,14 +76,14 @@ func TestWhatTransactionalProducersBelieve(t *testing.T) {
 	}
 }
 
-// untold is a broker that does not describe its producers.
-type untold struct{ Broker }
+// unsupported is a broker that does not describe its producers.
+type unsupported struct{ Broker }
 
-func (untold) Producers(context.Context, string, int32) ([]broker.Producer, error) {
+func (unsupported) Producers(context.Context, string, int32) ([]broker.Producer, error) {
 	return nil, broker.ErrUnsupported
 }
 
-func (untold) CoordinatedTransactions(context.Context, string) ([]broker.Coordinated, error) {
+func (unsupported) CoordinatedTransactions(context.Context, string) ([]broker.Coordinated, error) {
 	return nil, broker.ErrUnsupported
 }
 
@@ -94,7 +94,7 @@ func TestProducersThatTheBrokerDoesNotDescribe(t *testing.T) {
 	}
 	read, out := []*partitionScan{{}, {}}, &Content{Partitions: make([]fsm.AdoptedPartition, 2)}
 	read[1].senders.note(raw)
-	err = New(1, nil, untold{}).noteProducers(t.Context(), "t", 1, out, read)
+	err = New(1, nil, unsupported{}).noteProducers(t.Context(), "t", 1, out, read)
 	if want := []fsm.AdoptedBatch{{Producer: 7, Epoch: 1, Sequence: 40, Count: 1}}; err != nil || !slices.Equal(out.Senders[1], want) {
 		t.Errorf("%+v, %v", out.Senders, err)
 	}
@@ -102,7 +102,7 @@ func TestProducersThatTheBrokerDoesNotDescribe(t *testing.T) {
 
 // kafka25 finds open transactions in its logs only.
 type kafka25 struct {
-	untold
+	unsupported
 	open []broker.Producer
 }
 

@@ -10,11 +10,11 @@ import (
 	"lockstep/internal/broker"
 )
 
-// noteProducers adds what the broker remembers beside the logs. It may know a producer whose batches
-// are deleted. A broker without transactions need not answer that.
+// noteProducers adds the broker's producer state. It may know a producer whose batches are deleted. A broker without
+// transactions need not support that request.
 func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, out *Content, read []*partitionScan) error {
 	producers, err := s.b.Producers(ctx, name, int32(len(out.Partitions)))
-	untold := err != nil
+	unsupported := err != nil
 	if errors.Is(err, broker.ErrUnsupported) && out.Transactions {
 		producers, err = s.b.OpenProducers(ctx, name, int32(len(out.Partitions)))
 	}
@@ -23,7 +23,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 	}
 	for n, r := range read {
 		remembered := producers
-		if untold { // without them, a batch that comes again would be appended twice
+		if unsupported { // without them, a retried batch would be appended twice
 			remembered = r.senders.inTheLog(int32(n))
 		}
 		out.Senders = append(out.Senders, r.senders.batches(int32(n), remembered))
@@ -33,7 +33,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 			continue
 		}
 		sender := partlog.Sender{Producer: p.ID, Epoch: p.Epoch, Last: p.LastSequence}
-		out.IDTaken = out.IDTaken || !untold && sender.InTheWay(topic, out.Partitions[p.Partition].End)
+		out.IDTaken = out.IDTaken || !unsupported && sender.InTheWay(topic, out.Partitions[p.Partition].End)
 		if p.OpenFrom >= 0 && out.Open == "" {
 			out.Transactions = true
 			out.Open = fmt.Sprintf("producer %d has an open transaction in partition %d, from offset %d on", p.ID, p.Partition, p.OpenFrom)

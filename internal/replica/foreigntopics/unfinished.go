@@ -19,7 +19,7 @@ import (
 // MarksTopic has them in partition 0. The key is a topic's name, and a record without a value ends its mark.
 const MarksTopic = kafkawire.ScratchTopic + "-restore"
 
-// RestoreWriter is the topic id of a restore's copier. The catalog counts from 1, so no broker ever takes an
+// RestoreWriter is the topic id in a restore's copy producer id. The catalog counts from 1, so no broker ever takes an
 // applier for it.
 const RestoreWriter = 0
 

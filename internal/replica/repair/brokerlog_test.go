@@ -214,23 +214,23 @@ func (p *partLog) records(t *testing.T) map[int64]string {
 	return all
 }
 
-// serve answers a request like a node that holds the log up to limit; 0: no limit.
+// serve responds to a request like a node that holds the log up to limit; 0: no limit.
 func (p *partLog) serve(req copyRequest, limit int64) []byte {
 	end := p.end
 	if limit > 0 {
 		end = min(end, limit)
 	}
 	if p.txns.any() {
-		return p.serveWithFates(req, end)
+		return p.serveWithTxnStatus(req, end)
 	}
 	if req.from >= end {
-		return copyAnswer{status: copyOK, start: p.start, end: max(end, p.start)}.encode()
+		return copyResponse{status: copyOK, start: p.start, end: max(end, p.start)}.encode()
 	}
 	raw, start, err := p.Range(context.Background(), "", 0, req.from, end, req.max)
 	if errors.Is(err, broker.ErrNoBatch) {
-		return copyAnswer{status: copyBelowStart, start: start, end: end}.encode()
+		return copyResponse{status: copyBelowStart, start: start, end: end}.encode()
 	}
-	return copyAnswer{status: copyOK, start: start, end: end, batches: raw}.encode()
+	return copyResponse{status: copyOK, start: start, end: end, batches: raw}.encode()
 }
 
 // sealed corrects a batch's checksum in place.

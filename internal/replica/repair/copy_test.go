@@ -37,7 +37,7 @@ func TestCopiesAWholeLog(t *testing.T) {
 	w.many(40)
 	w.recover(3)
 	w.many(40)
-	w.commit(1, 3<<20) // larger than an answer should be
+	w.commit(1, 3<<20) // larger than a response should be
 	w.commit(5, 10)
 	if n := len(w.want().HashPoints); n < 3 {
 		t.Fatalf("%d checkpoints: the test compares nothing", n)

@@ -14,28 +14,28 @@ import (
 // Messages between nodes for copying a partition. Numbers are big-endian.
 //
 //	request   version 1 | topic id 8 | partition 4 | from offset 8 | max bytes 4
-//	answer    version 1 | status 1 | log start 8 | log end 8 | batches
+//	response  version 1 | status 1 | log start 8 | log end 8 | batches
 //
-// If the partition has had transactions, the answer has version 2, which every member knows by then.
+// If the partition has had transactions, the response has version 2, which every member knows by then.
 // Before its batches it has:
 //
 //	stable offset 8 | the batches are below it 1 | aborted batches 4 | the base offset of each 8
 const (
 	transactionsVersion = 2
-	fatesLen            = 13
+	txnStatusesLen      = 13
 
-	copyVersion    = 1
-	copyRequestLen = 25
-	copyAnswerLen  = 18
+	copyVersion     = 1
+	copyRequestLen  = 25
+	copyResponseLen = 18
 
-	// copyBytes is the usual size of an answer, unless a single batch is larger.
+	// copyBytes is the usual size of a response, unless a single batch is larger.
 	copyBytes = 1 << 20
 )
 
 // errCopyMessage is returned for a message that this build cannot read.
 var errCopyMessage = errors.New("malformed message about a copy")
 
-// copyStatus is the status of an answer.
+// copyStatus is the status of a response.
 type copyStatus uint8
 
 const (
@@ -43,12 +43,12 @@ const (
 	copyNotReady              // the peer does not serve the partition now
 	copyBelowStart            // the offset is below the peer's log start
 	copyUnknown               // the peer does not have the partition
-	copyHoles                 // copyOK, of a compacted log; see answerStatus
-	copyLost                  // copyOK, of a log whose only holes are lost ranges; from fsm.LostRangesLevel on
+	copyGaps                  // copyOK, of a compacted log; see responseStatus
+	copyLost                  // copyOK, of a log whose only gaps are lost ranges; from fsm.LostRangesLevel on
 )
 
-// hasHoles reports whether the status is that of a served log that may have holes.
-func (s copyStatus) hasHoles() bool { return s == copyHoles || s == copyLost }
+// hasGaps reports whether the status is that of a served log that may have gaps.
+func (s copyStatus) hasGaps() bool { return s == copyGaps || s == copyLost }
 
 // copyRequest asks for batches from an offset on.
 type copyRequest struct {
@@ -81,31 +81,31 @@ func decodeCopyRequest(b []byte) (copyRequest, error) {
 	return r, nil
 }
 
-// copyAnswer has the batches of a peer's broker from the requested offset on, up to end,
+// copyResponse has the batches of a peer's broker from the requested offset on, up to end,
 // complete and as stored. The peer has compared its log between start and end with the
 // committed log.
-type copyAnswer struct {
+type copyResponse struct {
 	status     copyStatus
 	start, end int64
 	batches    []byte
 
 	transactions bool         // the log has had some
-	fates        broker.Fates // only then
+	txnStatuses  broker.Fates // only then
 }
 
-func (a copyAnswer) encode() []byte {
-	b := make([]byte, 0, copyAnswerLen)
+func (a copyResponse) encode() []byte {
+	b := make([]byte, 0, copyResponseLen)
 	b = append(b, copyVersion, byte(a.status))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.start))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.end))
 	if a.transactions {
 		b[0] = transactionsVersion
-		b = appendFates(b, &a.fates)
+		b = appendTxnStatuses(b, &a.txnStatuses)
 	}
 	return bytes.Join([][]byte{b, a.batches}, nil) // it does not clear the memory first
 }
 
-func appendFates(b []byte, f *broker.Fates) []byte {
+func appendTxnStatuses(b []byte, f *broker.Fates) []byte {
 	var decided byte
 	if f.Decided {
 		decided = 1
@@ -118,12 +118,12 @@ func appendFates(b []byte, f *broker.Fates) []byte {
 	return b
 }
 
-func decodeFates(b []byte) (f broker.Fates, rest []byte, ok bool) {
-	if len(b) < fatesLen || b[8] > 1 {
+func decodeTxnStatuses(b []byte) (f broker.Fates, rest []byte, ok bool) {
+	if len(b) < txnStatusesLen || b[8] > 1 {
 		return f, nil, false
 	}
 	f.Stable, f.Decided = int64(binary.BigEndian.Uint64(b)), b[8] == 1
-	n, rest := binary.BigEndian.Uint32(b[9:]), b[fatesLen:]
+	n, rest := binary.BigEndian.Uint32(b[9:]), b[txnStatusesLen:]
 	if int64(n) > int64(len(rest)/8) {
 		return f, nil, false
 	}
@@ -133,23 +133,23 @@ func decodeFates(b []byte) (f broker.Fates, rest []byte, ok bool) {
 	return f, rest, f.Stable >= 0 && slices.IsSorted(f.Aborted)
 }
 
-// decodeCopyAnswer returns an answer that aliases b.
-func decodeCopyAnswer(b []byte) (copyAnswer, error) {
-	if len(b) < copyAnswerLen || b[0] != copyVersion && b[0] != transactionsVersion || copyStatus(b[1]) > copyLost {
-		return copyAnswer{}, fmt.Errorf("%w: a response of %d bytes", errCopyMessage, len(b))
+// decodeCopyResponse returns a response that aliases b.
+func decodeCopyResponse(b []byte) (copyResponse, error) {
+	if len(b) < copyResponseLen || b[0] != copyVersion && b[0] != transactionsVersion || copyStatus(b[1]) > copyLost {
+		return copyResponse{}, fmt.Errorf("%w: a response of %d bytes", errCopyMessage, len(b))
 	}
-	a := copyAnswer{
+	a := copyResponse{
 		status:  copyStatus(b[1]),
 		start:   int64(binary.BigEndian.Uint64(b[2:])),
 		end:     int64(binary.BigEndian.Uint64(b[10:])),
-		batches: b[copyAnswerLen:],
+		batches: b[copyResponseLen:],
 	}
 	ok := true
 	if a.transactions = b[0] == transactionsVersion; a.transactions {
-		a.fates, a.batches, ok = decodeFates(a.batches)
+		a.txnStatuses, a.batches, ok = decodeTxnStatuses(a.batches)
 	}
-	if !ok || a.start < 0 || a.end < a.start || a.status != copyOK && !a.status.hasHoles() && len(a.batches) > 0 {
-		return copyAnswer{}, fmt.Errorf("%w: a response for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
+	if !ok || a.start < 0 || a.end < a.start || a.status != copyOK && !a.status.hasGaps() && len(a.batches) > 0 {
+		return copyResponse{}, fmt.Errorf("%w: a response for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
 	}
 	return a, nil
 }

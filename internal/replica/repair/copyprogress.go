@@ -30,9 +30,9 @@ type CopyProgress struct {
 }
 
 // Progress reports on the copies to this node's broker. Any goroutine may call it.
-func (c *Copier) Progress() CopyProgress { return c.progress(time.Now()) }
+func (c *Fetcher) Progress() CopyProgress { return c.progress(time.Now()) }
 
-func (c *Copier) progress(now time.Time) CopyProgress {
+func (c *Fetcher) progress(now time.Time) CopyProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := CopyProgress{Percent: 100, BytesPerSecond: c.byteRate.perSecond(now), TotalBytes: c.total}

@@ -9,7 +9,7 @@ import (
 // A copy that ends while another runs stays in the percentage.
 func TestProgressKeepsEndedCopies(t *testing.T) {
 	other := fsm.TP{Topic: copyTP.Topic + 1}
-	c := &Copier{runs: map[fsm.TP]*copyRun{other: {shown: PartitionCopy{To: 100}}}}
+	c := &Fetcher{runs: map[fsm.TP]*copyRun{other: {shown: PartitionCopy{To: 100}}}}
 	r := &copyRun{c: c, p: &memPartition{}, shown: PartitionCopy{At: 100, To: 100}}
 	c.runs[copyTP] = r
 	r.unregister()

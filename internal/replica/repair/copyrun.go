@@ -15,7 +15,7 @@ import (
 
 // copyRun is one partition's copy. It belongs to the goroutine of Fill, except what c.mu guards.
 type copyRun struct {
-	c    *Copier
+	c    *Fetcher
 	p    CopyTarget
 	want *fsm.Partition
 	push func(base int64, b kafkawire.Batch) error
@@ -25,7 +25,7 @@ type copyRun struct {
 
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest one at or below at.Offset; at.Hash continues it
-	proved    bool              // everything between hashPoint and at.Offset is known to be right
+	proved    bool              // everything between hashPoint and at.Offset is verified
 
 	// c.mu guards what follows.
 	shown           PartitionCopy
@@ -33,7 +33,7 @@ type copyRun struct {
 	read, committed sample
 }
 
-// whenRoom makes push wait for the throttle, and at the disk's reserve. A copy holds nothing that a
+// whenRoom makes push wait for the throttle, and while the disk is low on space. A waiting copy holds nothing that a
 // deletion needs.
 func (r *copyRun) whenRoom(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
 	show := func(why string) {
@@ -79,7 +79,7 @@ func (r *copyRun) anchor(ctx context.Context, at partlog.Position) error {
 	}
 	h, err := r.localHash(ctx, from)
 	switch {
-	case errors.Is(err, broker.ErrNoBatch): // retention deleted it: proofs begin at the next hash point
+	case errors.Is(err, broker.ErrNoBatch): // retention deleted it: verification begins at the next hash point
 		return nil
 	case err != nil:
 		return err
@@ -136,7 +136,7 @@ func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error
 // emptyReads is how often the broker may return nothing for offsets below its log end.
 const emptyReads = 5
 
-// chain hashes the batches of a log without holes.
+// chain hashes the batches of a log without gaps.
 type chain struct {
 	topic uint64
 	partlog.Position
@@ -166,7 +166,7 @@ func (ch *chain) add(raw []byte, to int64) error {
 	return nil
 }
 
-// readItem blames the log for a batch that is none of its items.
+// readItem reports a batch that Lockstep cannot have written as a fault of the log.
 func readItem(topic uint64, b kafkawire.Batch) (partlog.Item, error) {
 	it, err := partlog.Read(topic, b)
 	if err != nil {
@@ -180,17 +180,17 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From || r.last.IsFiller() || r.last.BaseOffset() < r.p.Unhashed() {
 		return nil
 	}
-	answer, err := r.ask(ctx, node, r.last.BaseOffset(), 1)
-	if err != nil || answer.status == copyBelowStart {
+	response, err := r.ask(ctx, node, r.last.BaseOffset(), 1)
+	if err != nil || response.status == copyBelowStart {
 		return err
 	}
-	if r.p.Compacted() { // the answer may have said so
+	if r.p.Compacted() { // the peer's response may have said so
 		return nil
 	}
-	if len(answer.batches) == 0 {
-		return fmt.Errorf("its log ends at offset %d", answer.end)
+	if len(response.batches) == 0 {
+		return fmt.Errorf("its log ends at offset %d", response.end)
 	}
-	theirs, _, err := kafkawire.ParseBatch(answer.batches)
+	theirs, _, err := kafkawire.ParseBatch(response.batches)
 	if err == nil {
 		_, err = readItem(r.p.TP().Topic, theirs)
 	}
@@ -223,16 +223,16 @@ func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoin
 	}
 	ch := r.fromHashPoint()
 	for ch.Offset < to.Offset {
-		answer, err := r.ask(ctx, node, ch.Offset, copyBytes)
+		response, err := r.ask(ctx, node, ch.Offset, copyBytes)
 		switch {
 		case err != nil:
 			return err
-		case answer.status == copyBelowStart:
+		case response.status == copyBelowStart:
 			return errUndecided
-		case len(answer.batches) == 0:
+		case len(response.batches) == 0:
 			return fmt.Errorf("its log ends at offset %d", ch.Offset)
 		}
-		if err := ch.add(answer.batches, to.Offset); err != nil {
+		if err := ch.add(response.batches, to.Offset); err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,7 @@ type copyWorld struct {
 	full  *partLog // what every broker should hold
 	local *partLog
 	peers *memPeers
-	c     *Copier
+	c     *Fetcher
 	p     *memPartition
 	rng   *rand.Rand
 }
@@ -43,7 +43,7 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 	}
 	open := &fsm.Open{CatalogIndex: 1, Topic: copyTP.Topic, Name: "copied", Total: 4, Partitions: []int32{copyTP.Partition}, Config: config}
 	w.apply(fsm.Control(fsm.KindOpen, open))
-	w.c = NewCopier(context.Background(), CopyConfig{Peers: w.peers, Broker: w.local, Method: 17}, hclog.NewNullLogger())
+	w.c = NewFetcher(context.Background(), CopyConfig{Peers: w.peers, Broker: w.local, Method: 17}, hclog.NewNullLogger())
 	w.p = &memPartition{w: w}
 	w.p.compacted.Store(compacted)
 	return w
@@ -56,7 +56,7 @@ type memPartition struct {
 	onlyLost  bool
 	lost      fsm.LostRanges
 	stamps    bool // it has LogAppendTime
-	holes     int
+	gaps      int
 	adopted   int64 // the end of a part that was adopted with transactions
 	flatEnd   int64
 	findings  []string // reasons of quarantines
@@ -69,7 +69,7 @@ func (p *memPartition) Compacted() bool { return p.compacted.Load() }
 func (p *memPartition) AsCommitted(raw []byte) []byte {
 	return partlog.AsCommitted(copyTP.Topic, p.adopted, raw)
 }
-func (p *memPartition) AllowHoles(anywhere bool) error {
+func (p *memPartition) AllowGaps(anywhere bool) error {
 	p.onlyLost = !anywhere && (p.onlyLost || !p.Compacted())
 	p.compacted.Store(true)
 	return nil
@@ -78,20 +78,20 @@ func (p *memPartition) AllowHoles(anywhere bool) error {
 func (p *memPartition) Holes() Holes {
 	return Holes{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost}
 }
-func (p *memPartition) LeaderStamps() bool   { return p.stamps }
-func (p *memPartition) ShowCopyError(string) {}
+func (p *memPartition) UsesLogAppendTime() bool { return p.stamps }
+func (p *memPartition) ShowCopyError(string)    {}
 func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true
 }
 func (p *memPartition) Committed() *fsm.Partition    { return p.w.want() }
 func (p *memPartition) NoteLogStart(int64)           {}
-func (p *memPartition) NoteHole() error              { p.holes++; return nil }
+func (p *memPartition) NoteGap() error               { p.gaps++; return nil }
 func (p *memPartition) ServedEnd() (int64, bool)     { return p.w.local.end, true }
 func (p *memPartition) AwaitAppends(context.Context) {}
 func (p *memPartition) Now() Moment                  { return Moment{At: time.Now()} }
 func (p *memPartition) ReadUpTo(Moment) bool         { return !p.replaying }
 func (p *memPartition) WhyNotServing() string        { return "" }
-func (p *memPartition) AttachAgain(string)           {}
+func (p *memPartition) Reconnect(string)             {}
 func (p *memPartition) Quarantine(reason string)     { p.findings = append(p.findings, reason) }
 
 // produced is a stored batch as a producer sends it.
@@ -215,7 +215,7 @@ func (w *copyWorld) same(p *partLog) {
 	}
 }
 
-// memPeers answers from logs in memory.
+// memPeers responds from logs in memory.
 type memPeers struct {
 	w     *copyWorld
 	mu    sync.Mutex

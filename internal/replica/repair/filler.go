@@ -8,7 +8,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// gap fills any missing offsets below a position.
+// gap fills any missing offsets below a position with fillers: batches that take up offsets, and that no client sees.
 func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 	if to.Offset > s.at.Offset && !s.at.Flat && s.r.hasTransactions() {
 		return errGap
@@ -21,7 +21,7 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 		return badPeerLogf("%v", err)
 	}
 	for _, run := range runs {
-		if err := s.noteHole(); err != nil {
+		if err := s.noteGap(); err != nil {
 			return err
 		}
 		if err := s.fillers(ctx, run); err != nil {
@@ -36,19 +36,19 @@ func (s *peerCopy) checkGap(to int64) error {
 	if to <= s.at.Offset || s.at.Offset == 0 || s.at.Flat || !s.r.p.Compacted() {
 		return nil
 	}
-	holes := s.r.p.Holes()
-	if at := holes.Lost.Skip(max(s.at.Offset, s.start, s.r.want.LogStart, holes.AdoptedEnd)); at < to && !holes.Anywhere {
+	gaps := s.r.p.Holes()
+	if at := gaps.Lost.Skip(max(s.at.Offset, s.start, s.r.want.LogStart, gaps.AdoptedEnd)); at < to && !gaps.Anywhere {
 		return badPeerLogf("there is no record at offset %d, and no loss of it was accepted", at)
 	}
 	return nil
 }
 
-// noteHole notes that the copy goes on with offsets that no record has.
-func (s *peerCopy) noteHole() error {
+// noteGap notes that the copy goes on with offsets that no record has.
+func (s *peerCopy) noteGap() error {
 	if s.at.Offset == 0 || !s.r.p.Holes().Anywhere || mutant.On(mutant.ContinueCopy) {
 		return nil
 	}
-	if err := s.r.p.NoteHole(); err != nil {
+	if err := s.r.p.NoteGap(); err != nil {
 		return &pushError{err}
 	}
 	return nil
@@ -82,7 +82,7 @@ func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, s.r.want.NextOffset
 	if it.Kind == partlog.Filler { // the peer's log is a copy, too
-		if err := s.noteHole(); err != nil {
+		if err := s.noteGap(); err != nil {
 			return err
 		}
 	}
@@ -94,7 +94,7 @@ func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 		return s.flushIfLarge()
 	}
 	if it.Kind == partlog.Filler {
-		return nil // a hole
+		return nil // a gap
 	}
 	return s.takeRecords(ctx, it)
 }
@@ -102,7 +102,7 @@ func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 // takeRecords makes batches of an item's records that the copy lacks.
 func (s *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 	var failed error // not by the peer's fault
-	err := it.Runs(s.at.Offset, s.r.want.NextOffset, s.r.p.LeaderStamps(), func(base int64, records []kafkawire.Record) error {
+	err := it.Runs(s.at.Offset, s.r.want.NextOffset, s.r.p.UsesLogAppendTime(), func(base int64, records []kafkawire.Record) error {
 		here := it.At(base)
 		here.Flat = s.at.Flat
 		if failed = s.advanceTo(ctx, here); failed != nil {
@@ -123,7 +123,7 @@ func (s *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 	return s.flushIfLarge()
 }
 
-// flushIfLarge pushes the held batches if they are many. Nothing will prove them.
+// flushIfLarge pushes the buffered batches if they are many. No hash will verify them.
 func (s *peerCopy) flushIfLarge() error {
 	if s.bytes > maxBufferedBytes {
 		return s.flush()

@@ -12,15 +12,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A log with transactions is copied by replay: batches as they are, and markers written anew. A copy
-// that missed a marker would keep a transaction open, or end it with the next one's outcome. So a
-// replay never passes a gap: offsets below the peer's log start, a hole, or anything that its cleaner
-// has changed.
+// A log with transactions is copied by replay: batches as they are, and markers written anew. A copy that missed a
+// marker would keep a transaction open, or end it with the next one's outcome. So a replay never passes missing data:
+// offsets below the peer's log start, an offset gap, or anything that its log cleaner has changed.
 //
-// Only the flat part, with which a copy begins, has gaps. There the copier writes what a consumer with
-// read_committed gets as plain records, and fillers for all else. Where a hash describes the log, that
-// part ends at the peer's log start. Elsewhere it ends at the first batch whose transaction is not
-// decided at the peer. The peer's cleaner has not got that far.
+// Only the beginning of a copy, its flat part, may have gaps. There the copy producer writes what a read_committed
+// consumer gets as non-transactional records, and fillers for all else. If the log has a committed hash, that part ends
+// at the peer's log start. Otherwise it ends at the first batch whose transaction is still open at the peer. The peer's
+// cleaner has not got that far.
 
 // errGap means that a replay cannot go on with this peer.
 var errGap = errors.New("its log has a gap, and a log with transactions is not continued over one")
@@ -30,13 +29,13 @@ func (r *copyRun) outdated() error {
 	return CauseOutdated.Errorf("offset %d: the broker's log ends there, and the other brokers have deleted or compacted what follows, which may have ended transactions", r.at.Offset)
 }
 
-// hasTransactions reports whether the applier's sequence is unknown in gaps of the wanted log.
+// hasTransactions reports whether the wanted log had any. The applier's sequence is then unknown in its gaps.
 func (r *copyRun) hasTransactions() bool { return r.want.HadTransactions() || r.p.Unhashed() > 0 }
 
 // beginFlat lets a new copy begin with a flat part. The peer's log may have one although the wanted
 // state is older than the first transaction.
-func (s *peerCopy) beginFlat(answer *copyAnswer) {
-	if s.at.Offset == 0 && (answer.transactions || s.r.hasTransactions()) {
+func (s *peerCopy) beginFlat(response *copyResponse) {
+	if s.at.Offset == 0 && (response.transactions || s.r.hasTransactions()) {
 		s.at.Flat = true
 	}
 }
@@ -46,7 +45,7 @@ func (s *peerCopy) beginFlat(answer *copyAnswer) {
 // the flat part can follow that.
 func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
 	first, _, malformed := kafkawire.ParseBatch(batches)
-	if malformed != nil || !s.at.Flat || !s.hole {
+	if malformed != nil || !s.at.Flat || !s.gapBelow {
 		return false, nil // takeAll names what is wrong
 	}
 	to := min(first.BaseOffset(), s.nextAsk)
@@ -60,15 +59,15 @@ func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, 
 }
 
 // takeItem takes the peer's next item in the way that its part of the log allows.
-func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, fate broker.Fate) error {
+func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.Fate) error {
 	compacted, unhashed := s.r.p.Compacted(), s.r.p.Unhashed()
 	switch adopted := it.Base < unhashed; {
-	case !compacted && it.Base > s.nextAsk && !s.hole:
+	case !compacted && it.Base > s.nextAsk && !s.gapBelow:
 		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, s.nextAsk)
 	case compacted && s.lost.Cover(it.Base, it.End()): // the peer may have returned with them
 		return nil
 	case s.at.Flat && (compacted || adopted):
-		return s.flatten(ctx, it, fate)
+		return s.flatten(ctx, it, txnStatus)
 	case adopted, compacted && it.ByCopier():
 		return errGap
 	case compacted && s.r.hasTransactions():
@@ -84,15 +83,15 @@ func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, fate broker.Fa
 }
 
 // flatten takes an item into the flat part, or ends that part with it.
-func (s *peerCopy) flatten(ctx context.Context, it partlog.Item, fate broker.Fate) error {
+func (s *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus broker.Fate) error {
 	s.at.anchored = false
 	begins := partlog.Position{Offset: it.Base}
 	switch {
-	case fate == broker.Aborted, it.Kind == partlog.Marker, it.Batch.Count() == 0:
+	case txnStatus == broker.Aborted, it.Kind == partlog.Marker, it.Batch.Count() == 0:
 		return nil
-	case fate == broker.Undecided && it.Base < max(s.at.Offset, s.r.p.Unhashed()):
+	case txnStatus == broker.Undecided && it.Base < max(s.at.Offset, s.r.p.Unhashed()):
 		return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
-	case fate == broker.Undecided:
+	case txnStatus == broker.Undecided:
 		if err := s.gap(ctx, begins); err != nil {
 			return err
 		}
@@ -121,7 +120,7 @@ func (s *peerCopy) replay(ctx context.Context, it partlog.Item) error {
 		return errGap
 	}
 	if it.Kind == partlog.Filler { // the applier's, from before the first transaction
-		if err := s.noteHole(); err != nil {
+		if err := s.noteGap(); err != nil {
 			return err
 		}
 	}
@@ -132,7 +131,7 @@ func (s *peerCopy) replay(ctx context.Context, it partlog.Item) error {
 	return s.flushIfLarge()
 }
 
-// openWriters are the transactions that a replay has opened and not ended, by broker producer.
+// openWriters are the transactions that a replay has opened and not ended, by their producer id on the broker.
 type openWriters map[int64]partlog.Writer
 
 func (o openWriters) note(it partlog.Item) {

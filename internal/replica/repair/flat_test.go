@@ -37,7 +37,7 @@ func TestRandomCopiesWithTransactions(t *testing.T) {
 				if err := w.copyUpTo(checkpoint); err != nil {
 					t.Fatal(err)
 				}
-				w.attach()
+				w.connect()
 				w.follow(w.local)
 				w.sameCommitted(peer)
 				w.endAll()
@@ -95,7 +95,7 @@ func TestLogStartMovesDuringTheFillers(t *testing.T) {
 	if err := w.fill(copyContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	w.attach()
+	w.connect()
 	w.sameCommitted(peer)
 }
 
@@ -274,7 +274,7 @@ func TestAdoptedLogIsCopiedFlat(t *testing.T) {
 			if err := w.fill(copyContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			w.attach()
+			w.connect()
 			w.sameCommitted(peer)
 			if why := w.scrub(); why != "" || w.local.start != 0 || w.p.flatEnd != w.p.adopted || len(w.local.committed(t, w.p.adopted)) != 6 {
 				t.Fatalf("the log starts at %d and is flat up to %d; the scrub finds %q", w.local.start, w.p.flatEnd, why)

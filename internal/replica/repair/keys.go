@@ -49,37 +49,37 @@ func (l localKeys) read(ctx context.Context, from int64, maxBytes int32) (batche
 
 // peerKeys is the log of another node's broker.
 type peerKeys struct {
-	c       *Copier
+	c       *Fetcher
 	tp      fsm.TP
 	node    int32
 	limiter *rateLimiter
 }
 
 func (l peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
-	answer, err := l.c.ask(ctx, l.node, copyRequest{tp: l.tp, from: from, max: maxBytes})
+	response, err := l.c.ask(ctx, l.node, copyRequest{tp: l.tp, from: from, max: maxBytes})
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("node %d: %w", l.node, err)
 	}
-	batches, start, end = answer.committed()
-	return batches, start, end, l.limiter.take(ctx, int64(len(answer.batches)))
+	batches, start, end = response.committed()
+	return batches, start, end, l.limiter.take(ctx, int64(len(response.batches)))
 }
 
 // Peek returns where a partition's log starts on another node's broker, and some of its batches from an
 // offset on. Any goroutine may call it.
-func (c *Copier) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
-	answer, err := c.ask(ctx, node, copyRequest{tp: tp, from: from, max: maxBytes})
-	return answer.start, answer.batches, err
+func (c *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
+	response, err := c.ask(ctx, node, copyRequest{tp: tp, from: from, max: maxBytes})
+	return response.start, response.batches, err
 }
 
 // CompareKeys returns how the last values of a served partition's keys differ from those on a node's
 // broker, nil if they do not. An operator waits for it, so it has no rate, and takes none from a copy.
 // Any goroutine may call it.
-func (c *Copier) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
+func (c *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
 	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, newRateLimiter(0), false}, node)
 }
 
 // compareInTurn waits for other comparisons, to bound the memory. Only the scrub's runs beside it.
-func (c *Copier) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+func (c *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
 	select {
 	case c.comparing <- struct{}{}:
 		defer func() { <-c.comparing }()
@@ -89,13 +89,13 @@ func (c *Copier) compareInTurn(ctx context.Context, here localKeys, node int32) 
 	return c.compare(ctx, here, node)
 }
 
-func (c *Copier) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+func (c *Fetcher) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
 	return compareKeys(ctx, here, peerKeys{c, here.p.TP(), node, here.limiter}, maxKeys)
 }
 
-// ProveKeys returns nil when a peer has shown that a copy with holes missed no tombstone, and a
-// QuarantineError if it missed one. It asks until ctx ends.
-func (c *Copier) ProveKeys(ctx context.Context, p CopyTarget) error {
+// ProveKeys returns nil when a comparison with a peer shows that a copy with offset gaps missed no tombstone, and a
+// QuarantineError if it missed one. It retries until ctx ends.
+func (c *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	defer c.forgetSalvage(p.TP())
 	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
 		peers := c.cfg.Peers.Complete(p.TP())
@@ -137,7 +137,7 @@ const keysEvery = 24
 
 // RunKeys compares the keys of compacted partitions with the peers', after the start and then
 // regularly, until the context ends.
-func (s *Scrubber) RunKeys(ctx context.Context, c *Copier) {
+func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 	if s.cfg.Interval <= 0 || mutant.On(mutant.ContinueCopy) {
 		return
 	}
@@ -158,7 +158,7 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Copier) {
 
 // scrubKeys quarantines a partition whose keys differ from those of all peers, if they are a
 // majority. It reports false if that could not be found out now.
-func (s *Scrubber) scrubKeys(ctx context.Context, c *Copier, p ScrubTarget) bool {
+func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget) bool {
 	view, _, serves := p.View()
 	peers := c.cfg.Peers.Complete(p.TP())
 	if !serves || len(peers) < 2 {

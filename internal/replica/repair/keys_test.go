@@ -65,8 +65,8 @@ func missTombstone(t *testing.T) *keyedWorld {
 	w.put("-deleted", "other")
 	w.put("other")
 	w.clean(w.peer(2), 5, 5)
-	if err := w.fill(t.Context()); err != nil || w.p.holes == 0 {
-		t.Fatalf("%d holes were noted: %v", w.p.holes, err)
+	if err := w.fill(t.Context()); err != nil || w.p.gaps == 0 {
+		t.Fatalf("%d holes were noted: %v", w.p.gaps, err)
 	}
 	return w
 }
@@ -96,9 +96,9 @@ func TestFillerOfAPeerIsAHole(t *testing.T) {
 	w := missTombstone(t)
 	w.peers.logs[2].become(w.local, w.local.end)
 	w.local.become(w.full, 2)
-	w.p.holes = 0
-	if err := w.fill(t.Context()); err != nil || w.p.holes == 0 {
-		t.Errorf("%d holes were noted: %v", w.p.holes, err)
+	w.p.gaps = 0
+	if err := w.fill(t.Context()); err != nil || w.p.gaps == 0 {
+		t.Errorf("%d holes were noted: %v", w.p.gaps, err)
 	}
 }
 

@@ -8,16 +8,16 @@ import (
 )
 
 // readLocal reads the local broker's log from an offset on, and below end. With broker.ErrNoBatch the
-// answer still says where the log starts.
-func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, maxBytes int32) (a copyAnswer, err error) {
+// response still says where the log starts.
+func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, maxBytes int32) (a copyResponse, err error) {
 	topic, partition := p.Topic(), p.TP().Partition
 	switch a.transactions = p.HadTransactions(); {
 	case from >= end:
 		if a.start, _, err = b.LogEnd(ctx, topic, partition); err == nil && a.transactions {
-			a.fates.Stable, err = b.StableOffset(ctx, topic, partition)
+			a.txnStatuses.Stable, err = b.StableOffset(ctx, topic, partition)
 		}
 	case a.transactions:
-		a.batches, a.start, a.fates, err = b.RangeWithFates(ctx, topic, partition, from, end, maxBytes)
+		a.batches, a.start, a.txnStatuses, err = b.RangeWithFates(ctx, topic, partition, from, end, maxBytes)
 	default:
 		a.batches, a.start, err = b.Range(ctx, topic, partition, from, end, maxBytes)
 	}
@@ -26,23 +26,23 @@ func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, 
 	return a, err
 }
 
-// committed returns the answer as a consumer with read_committed has it: the log ends at the stable
-// offset, and markers and aborted batches have no records.
-func (a *copyAnswer) committed() (batches []byte, start, end int64) {
+// committed returns the response as a read_committed consumer sees it: the log ends at the last stable offset, and
+// markers and aborted batches have no records.
+func (a *copyResponse) committed() (batches []byte, start, end int64) {
 	if !a.transactions {
 		return a.batches, a.start, a.end
 	}
-	for raw := a.batches; len(raw) > 0 && a.fates.Decided; {
+	for raw := a.batches; len(raw) > 0 && a.txnStatuses.Decided; {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		switch {
 		case err != nil: // the reader will find it
 			batches, rest = append(batches, raw...), nil
-		case b.ChecksumOK() && (b.IsControl() || a.fates.Of(b) == broker.Aborted):
+		case b.ChecksumOK() && (b.IsControl() || a.txnStatuses.Of(b) == broker.Aborted):
 			batches = kafkawire.AppendEmptied(batches, b)
 		default:
 			batches = append(batches, b...)
 		}
 		raw = rest
 	}
-	return batches, a.start, max(min(a.end, a.fates.Stable), a.start)
+	return batches, a.start, max(min(a.end, a.txnStatuses.Stable), a.start)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // noteLogStart notes where a partition's log began at the peer.
-func (c *Copier) noteLogStart(tp fsm.TP, start int64) {
+func (c *Fetcher) noteLogStart(tp fsm.TP, start int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if start > c.logStarts[tp] { // most logs begin at 0, and need no entry
@@ -22,7 +22,7 @@ func (c *Copier) noteLogStart(tp fsm.TP, start int64) {
 }
 
 // forgetLogStart is called before a new copy.
-func (c *Copier) forgetLogStart(tp fsm.TP) {
+func (c *Fetcher) forgetLogStart(tp fsm.TP) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.logStarts, tp)
@@ -45,17 +45,16 @@ func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int
 
 // StartsAboveZero reports whether the partition was copied, since the start, from a log that began
 // above offset 0.
-func (c *Copier) StartsAboveZero(tp fsm.TP) bool {
+func (c *Fetcher) StartsAboveZero(tp fsm.TP) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.logStarts[tp] > 0
 }
 
-// RestoreLogStart raises the broker's log start above the fillers at the beginning of a copy,
-// and to the committed log start. If the broker crashes within a minute, it forgets its log
-// start. start and end are the broker's; the result is the new log start. It is called on every
-// attach, before the partition is served.
-func (c *Copier) RestoreLogStart(ctx context.Context, p Partition, committed, start, end int64) (int64, error) {
+// RestoreLogStart raises the broker's log start above the fillers at the beginning of a copy, and to the committed log
+// start. If the broker crashes within a minute, it forgets its log start. start and end are the broker's; the result is
+// the new log start. A lane calls it whenever it connects, before the partition is served.
+func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, start, end int64) (int64, error) {
 	c.mu.Lock()
 	least := max(c.logStarts[p.TP()], committed)
 	c.mu.Unlock()
@@ -83,7 +82,7 @@ func (c *Copier) RestoreLogStart(ctx context.Context, p Partition, committed, st
 
 // afterFillers returns the first offset from start on that is not in a filler. What lies below it is deleted,
 // so every batch there is read: an adopted log may have records between fillers.
-func (c *Copier) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
+func (c *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
 	at := start
 	for size := int32(1); at < end; size = copyBytes { // nearly every log has no filler, and one batch shows that
 		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, at, end, size)

@@ -1,6 +1,6 @@
-// Package repair finds and fills faults of the local broker's logs. Copier copies missing batches
-// from other nodes' brokers and answers their requests. Scrubber compares the logs with the
-// committed ones in the background. The applier serves the partitions and quarantines wrong ones.
+// Package repair finds and repairs faults in the local broker's logs. Fetcher copies missing batches from other nodes'
+// brokers and serves their requests. Scrubber compares the logs with the committed hashes in the background. Package
+// apply serves the partitions, and quarantines (stops serving) wrong ones.
 package repair
 
 import "lockstep/fsm"
@@ -9,9 +9,9 @@ import "lockstep/fsm"
 type Partition interface {
 	TP() fsm.TP
 	Topic() string // name on the broker
-	// Compacted reports whether the log may have holes where records were removed.
+	// Compacted reports whether the log may have gaps where records were removed.
 	Compacted() bool
-	// Holes says which holes those may be.
+	// Holes says which gaps those may be.
 	Holes() Holes
 	// Unhashed returns the end of the part that was adopted with transactions, 0 if there is none.
 	// Brokers differ in its batches, and may have fillers there.
@@ -24,13 +24,13 @@ type Partition interface {
 // CopyTarget is a partition whose broker lacks batches.
 type CopyTarget interface {
 	KeySource
-	// NoteHole notes that the copy passes a hole of a compacted log, so that ProveKeys must follow.
-	NoteHole() error
-	// AllowHoles notes that the partition is copied from a log that may have holes: anywhere, or only
+	// NoteGap notes that the copy passes a gap of a compacted log, so that ProveKeys must follow.
+	NoteGap() error
+	// AllowGaps notes that the partition is copied from a log that may have gaps: anywhere, or only
 	// where offsets were lost.
-	AllowHoles(anywhere bool) error
-	// LeaderStamps reports whether the topic has LogAppendTime.
-	LeaderStamps() bool
+	AllowGaps(anywhere bool) error
+	// UsesLogAppendTime reports whether the topic has LogAppendTime.
+	UsesLogAppendTime() bool
 	// ShowCopyError notes why copying waits, empty if it does not.
 	ShowCopyError(reason string)
 }
@@ -38,7 +38,7 @@ type CopyTarget interface {
 // CopySource is a partition that other nodes copy.
 type CopySource interface {
 	KeySource
-	// SettingsAllowHoles reports whether the topic's own settings say that its log may have
-	// holes, or are unknown.
-	SettingsAllowHoles() bool
+	// SettingsAllowGaps reports whether the topic's own settings say that its log may have
+	// gaps, or are unknown.
+	SettingsAllowGaps() bool
 }

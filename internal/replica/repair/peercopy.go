@@ -11,15 +11,15 @@ import (
 	"lockstep/kafkawire"
 )
 
-// peerCopy copies from one peer. It holds the batches until a hash point proves them.
+// peerCopy copies from one peer. It buffers (holds) the batches until a hash point verifies them.
 type peerCopy struct {
-	r       *copyRun
-	node    int32
-	at      logPoint // after the last held batch
-	nextAsk int64    // offset of the next request, at or above at.Offset
-	hole    bool     // the peer's log begins at nextAsk and has nothing below it
-	start   int64    // of the peer's log
-	lost    fsm.LostRanges
+	r        *copyRun
+	node     int32
+	at       logPoint // after the last held batch
+	nextAsk  int64    // offset of the next request, at or above at.Offset
+	gapBelow bool     // the peer's log begins at nextAsk and has nothing below it
+	start    int64    // of the peer's log
+	lost     fsm.LostRanges
 
 	buffered []bufferedBatch
 	bytes    int64
@@ -37,29 +37,29 @@ func (s *peerCopy) run(ctx context.Context) error {
 	peer := readAhead{r: s.r, node: s.node, size: copyBytes}
 	defer peer.close()
 	for s.at.Offset < end && s.nextAsk < end {
-		answer, err := peer.read(ctx, s.nextAsk)
+		response, err := peer.read(ctx, s.nextAsk)
 		if err != nil {
 			return err
 		}
-		s.beginFlat(&answer)
-		s.start, s.lost = max(s.start, answer.start), s.r.p.Holes().Lost
-		if answer.status == copyBelowStart {
-			if s.r.anotherStartsBelow(ctx, s.node, min(answer.start, end)) {
+		s.beginFlat(&response)
+		s.start, s.lost = max(s.start, response.start), s.r.p.Holes().Lost
+		if response.status == copyBelowStart {
+			if s.r.anotherStartsBelow(ctx, s.node, min(response.start, end)) {
 				return errStartsLater
 			}
-			s.r.c.noteLogStart(s.r.p.TP(), min(answer.start, end))
-			s.nextAsk, s.hole = min(answer.start, end), true
+			s.r.c.noteLogStart(s.r.p.TP(), min(response.start, end))
+			s.nextAsk, s.gapBelow = min(response.start, end), true
 			continue
 		}
-		if len(answer.batches) == 0 {
-			if err := s.passRest(ctx, &answer); err != nil {
+		if len(response.batches) == 0 {
+			if err := s.passRest(ctx, &response); err != nil {
 				return err
 			}
 			continue
 		}
-		filled, err := s.fillFirst(ctx, answer.batches)
+		filled, err := s.fillFirst(ctx, response.batches)
 		if err == nil && !filled {
-			err = s.takeAll(ctx, &answer)
+			err = s.takeAll(ctx, &response)
 		}
 		if err != nil {
 			return err
@@ -68,12 +68,12 @@ func (s *peerCopy) run(ctx context.Context) error {
 	return s.finish(ctx)
 }
 
-// passRest takes the answer that the peer has no more batches.
-func (s *peerCopy) passRest(ctx context.Context, answer *copyAnswer) error {
-	if answer.end < s.r.want.NextOffset {
-		return fmt.Errorf("its log ends at offset %d", answer.end)
+// passRest handles a response that says that the peer has no more batches.
+func (s *peerCopy) passRest(ctx context.Context, response *copyResponse) error {
+	if response.end < s.r.want.NextOffset {
+		return fmt.Errorf("its log ends at offset %d", response.end)
 	}
-	if !s.r.p.Compacted() && !s.hole {
+	if !s.r.p.Compacted() && !s.gapBelow {
 		return badPeerLogf("there is nothing at offset %d", s.nextAsk)
 	}
 	if l, accepted := s.r.c.loss(s.r.p.TP()); accepted && l.Node == s.node {
@@ -85,9 +85,9 @@ func (s *peerCopy) passRest(ctx context.Context, answer *copyAnswer) error {
 	return nil
 }
 
-// takeAll takes the batches of one answer.
-func (s *peerCopy) takeAll(ctx context.Context, answer *copyAnswer) error {
-	for raw := answer.batches; len(raw) > 0; {
+// takeAll takes the batches of one response.
+func (s *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
+	for raw := response.batches; len(raw) > 0; {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		if err != nil {
 			return badPeerLogf("the bytes at offset %d are no batch: %v", s.nextAsk, err)
@@ -104,16 +104,16 @@ func (s *peerCopy) takeAll(ctx context.Context, answer *copyAnswer) error {
 		if behind <= s.nextAsk {
 			return badPeerLogf("the batch at offset %d comes when offset %d was asked for", b.BaseOffset(), s.nextAsk)
 		}
-		if err := s.takeItem(ctx, it, answer.fates.Of(b)); err != nil {
+		if err := s.takeItem(ctx, it, response.txnStatuses.Of(b)); err != nil {
 			return err
 		}
-		s.nextAsk, s.hole = behind, false
+		s.nextAsk, s.gapBelow = behind, false
 		raw = rest
 	}
 	return nil
 }
 
-// take takes one batch of a log without holes.
+// take takes one batch of a log without gaps.
 func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
 	b := it.Batch
 	switch base := it.Base; {

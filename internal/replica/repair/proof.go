@@ -8,14 +8,14 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// PartitionProof is a node's report on its broker's copy of a partition.
+// PartitionProof is a node's report on how much of its broker's replica of a partition is verified.
 type PartitionProof struct {
 	Partition int32 `json:"partition"`
 	Ready     bool  `json:"ready"`
 	// Verified is the offset below which the broker's log was read not long ago and is right.
 	Verified int64  `json:"verified"`
 	Reason   string `json:"reason,omitempty"` // why Verified is not higher
-	// Start is where the broker's log starts. It is asked for each report, whatever the proof's age.
+	// Start is the broker's log start offset. It is read for each report, however old the verification is.
 	Start int64 `json:"start,omitempty"`
 	// Filling and Dispensable say more of a copy that is not ready: it is being copied, or it is
 	// quarantined and only outdated or without records.
@@ -23,9 +23,9 @@ type PartitionProof struct {
 	Dispensable bool `json:"dispensable,omitempty"`
 }
 
-// Verify reads the local broker's log of a partition, unless a recent proof exists, and reports how
-// much of it is right. It returns when everything is read or the context ends. Another call
-// continues the read. Any goroutine may call it.
+// Verify checks the local broker's log of a partition, unless that was done recently, and reports how much of it is
+// right. It returns when everything is read or the context ends. Another call continues the read. Any goroutine may
+// call it.
 func (s *Scrubber) Verify(ctx context.Context, p ScrubTarget) PartitionProof {
 	got, err := s.prove(ctx, p)
 	out := PartitionProof{Partition: p.TP().Partition, Ready: err == nil, Verified: got.to, Start: got.start}
@@ -35,7 +35,7 @@ func (s *Scrubber) Verify(ctx context.Context, p ScrubTarget) PartitionProof {
 	return out
 }
 
-// prove reads a log up to the current committed log end.
+// prove verifies a log up to the current committed log end.
 func (s *Scrubber) prove(ctx context.Context, p ScrubTarget) (proof, error) {
 	sl := s.logOf(p)
 	select {

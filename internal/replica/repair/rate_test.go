@@ -85,8 +85,8 @@ func TestCopyMessagesRoundTrip(t *testing.T) {
 	if got, err := decodeCopyRequest(req.encode()); err != nil || got != req {
 		t.Errorf("%+v, %v", got, err)
 	}
-	ans := copyAnswer{status: copyOK, start: 3, end: 1 << 41, batches: []byte("batches")}
-	got, err := decodeCopyAnswer(ans.encode())
+	ans := copyResponse{status: copyOK, start: 3, end: 1 << 41, batches: []byte("batches")}
+	got, err := decodeCopyResponse(ans.encode())
 	if err != nil || got.status != ans.status || got.start != 3 || got.end != ans.end || string(got.batches) != "batches" {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -95,8 +95,8 @@ func TestCopyMessagesRoundTrip(t *testing.T) {
 			t.Errorf("request %x: %v", bad, err)
 		}
 	}
-	for _, bad := range []copyAnswer{{status: 9}, {start: -1}, {start: 3, end: 2}, {status: copyNotReady, batches: []byte{1}}} {
-		if _, err := decodeCopyAnswer(bad.encode()); !errors.Is(err, errCopyMessage) {
+	for _, bad := range []copyResponse{{status: 9}, {start: -1}, {start: 3, end: 2}, {status: copyNotReady, batches: []byte{1}}} {
+		if _, err := decodeCopyResponse(bad.encode()); !errors.Is(err, errCopyMessage) {
 			t.Errorf("answer %+v: %v", bad, err)
 		}
 	}
@@ -104,19 +104,19 @@ func TestCopyMessagesRoundTrip(t *testing.T) {
 
 func FuzzCopyMessages(f *testing.F) {
 	f.Add(copyRequest{tp: copyTP, from: 9, max: 5}.encode())
-	f.Add(copyAnswer{end: 9, batches: []byte{1, 2, 3}}.encode())
-	f.Add(copyAnswer{end: 9, batches: []byte{1}, transactions: true, fates: broker.Fates{Stable: 7, Decided: true, Aborted: []int64{2, 5}}}.encode())
+	f.Add(copyResponse{end: 9, batches: []byte{1, 2, 3}}.encode())
+	f.Add(copyResponse{end: 9, batches: []byte{1}, transactions: true, txnStatuses: broker.Fates{Stable: 7, Decided: true, Aborted: []int64{2, 5}}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if req, err := decodeCopyRequest(b); err == nil && !bytes.Equal(req.encode(), b) {
 			t.Errorf("request %x became %x", b, req.encode())
 		}
-		if ans, err := decodeCopyAnswer(b); err == nil && !bytes.Equal(ans.encode(), b) {
+		if ans, err := decodeCopyResponse(b); err == nil && !bytes.Equal(ans.encode(), b) {
 			t.Errorf("answer %x became %x", b, ans.encode())
 		}
 	})
 }
 
-// Whatever a peer answers, only batches of its log are appended, and nothing panics.
+// Whatever a peer returns, only batches of its log are appended, and nothing panics.
 func FuzzCopyFromAPeer(f *testing.F) {
 	w := newCopyWorld(&testing.T{}, false)
 	w.commit(3, 10)
@@ -127,7 +127,7 @@ func FuzzCopyFromAPeer(f *testing.F) {
 		w.p.compacted.Store(compacted)
 		r := &copyRun{c: w.c, p: w.p, want: w.want(), push: func(int64, kafkawire.Batch) error { return nil }}
 		s := &peerCopy{r: r, open: make(openWriters)}
-		if err := s.takeAll(t.Context(), &copyAnswer{batches: raw}); err == nil && s.at.Offset > w.want().NextOffset {
+		if err := s.takeAll(t.Context(), &copyResponse{batches: raw}); err == nil && s.at.Offset > w.want().NextOffset {
 			t.Fatalf("took up to %d", s.at.Offset)
 		}
 	})
@@ -185,10 +185,10 @@ func TestMeterLooksBackTenSeconds(t *testing.T) {
 	}
 }
 
-// An answer with the largest batch fits into a message between nodes.
+// A response with the largest batch fits into a message between nodes.
 func TestLargestBatchFitsAMessage(t *testing.T) {
 	const largestBatch = int(configs.MaxEntryBytesCeiling)
-	if n := copyAnswerLen + largestBatch; n > transport.MaxAnswer {
+	if n := copyResponseLen + largestBatch; n > transport.MaxAnswer {
 		t.Errorf("%d bytes do not fit %d", n, transport.MaxAnswer)
 	}
 }

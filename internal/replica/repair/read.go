@@ -19,14 +19,14 @@ type Stretch struct {
 
 // Read returns what a copy would get of a node's log, from an offset on. The node may be this one: find is
 // as for Serve. Any goroutine may call it.
-func (c *Copier) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
+func (c *Fetcher) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
 	req := copyRequest{tp: tp, from: from, max: copyBytes}
-	var a copyAnswer
+	var a copyResponse
 	var err error
 	if node != c.cfg.Self {
 		a, err = c.ask(ctx, node, req)
-	} else if a, err = c.answer(ctx, req, find(tp)); err == nil {
+	} else if a, err = c.response(ctx, req, find(tp)); err == nil {
 		err = a.refusal(req)
 	}
-	return Stretch{a.start, a.end, a.batches, a.status.hasHoles(), a.fates}, err
+	return Stretch{a.start, a.end, a.batches, a.status.hasGaps(), a.txnStatuses}, err
 }

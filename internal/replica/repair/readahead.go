@@ -9,39 +9,38 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A copy asks for the next answer while it writes the last. It can have only one request under way,
-// because an answer says where the next begins. So if it still has to wait, as for a peer far away, it
-// asks for more at once.
+// A copy requests the next batches while it writes the last. It can have only one request in flight, because a response
+// says where the next begins. So if it still has to wait, as for a distant peer, it asks for larger responses.
 const (
 	leastCopyBytes = 256 << 10
-	mostCopyBytes  = 8 << 20 // a peer of an earlier build answers with copyBytes at most
+	mostCopyBytes  = 8 << 20 // a peer of an earlier build returns copyBytes at most
 
-	// After a wait of starved the answers grow. They shrink if one takes slowAnswer, so that a slow
+	// Responses grow when a copy waited longer than starved. They shrink if one takes slowResponse, so that a slow
 	// network does not reach copyCallTimeout.
-	starved    = 5 * time.Millisecond
-	slowAnswer = time.Second
+	starved      = 5 * time.Millisecond
+	slowResponse = time.Second
 
-	// laneBytes is the memory of a partition that is being copied: the batches that wait for their
-	// proof, the answer that is being written, and the next.
+	// laneBytes is the memory of a partition that is being copied: the batches that await verification, the response
+	// that is being written, and the next.
 	laneBytes = maxBufferedBytes + 2*copyBytes
-	// A request to the broker takes one batch of each partition, so small batches need many.
+	// A Produce request takes one batch of each partition, so small batches need many partitions at once.
 	leastLanes, mostLanes = 4, 32
-	// An answer has at least one batch, however large. So only largeLanes may wait for an answer that
-	// could pass their memory: the first with batches, and the one after an answer above largeAnswer.
-	largeLanes, largeAnswer = 4, 2 * copyBytes
+	// A response has at least one batch, however large. So only largeLanes copies may wait for one that could exceed
+	// their memory: the first with batches, and the one after a response above largeResponse.
+	largeLanes, largeResponse = 4, 2 * copyBytes
 )
 
 // lanes returns how many partitions are copied at the same time. Others wait in order.
 func (cfg *CopyConfig) lanes() int { return int(min(max(cfg.Memory/laneBytes, leastLanes), mostLanes)) }
 
-// readAhead asks one peer for the answers of a copy. It belongs to the copy's goroutine.
+// readAhead asks one peer for the responses of a copy. It belongs to the copy's goroutine.
 type readAhead struct {
 	r     *copyRun
 	node  int32
 	size  int64
 	next  *request // nil: none is under way
 	small bool     // the batches so far fit a lane
-	holds bool     // a token of Copier.large
+	holds bool     // it has a token of Fetcher.large
 }
 
 // request is under way until done is closed.
@@ -50,19 +49,19 @@ type request struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	answer copyAnswer
-	err    error
-	took   time.Duration
+	response copyResponse
+	err      error
+	took     time.Duration
 }
 
 // read returns the peer's batches from an offset on.
-func (a *readAhead) read(ctx context.Context, from int64) (copyAnswer, error) {
+func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) {
 	if !a.small && !a.holds {
 		select {
 		case a.r.c.large <- struct{}{}:
 			a.holds = true
 		case <-ctx.Done():
-			return copyAnswer{}, context.Cause(ctx)
+			return copyResponse{}, context.Cause(ctx)
 		}
 	}
 	if a.next == nil || a.next.from != from {
@@ -72,28 +71,28 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyAnswer, error) {
 	<-q.done
 	waited := time.Since(began)
 	if a.stop(); q.err != nil {
-		return copyAnswer{}, q.err
+		return copyResponse{}, q.err
 	}
-	if n := int64(len(q.answer.batches)); n > 0 {
-		if a.small = n <= max(a.size, largeAnswer); a.small {
+	if n := int64(len(q.response.batches)); n > 0 {
+		if a.small = n <= max(a.size, largeResponse); a.small {
 			a.release()
 		}
 	}
 	switch {
-	case q.took > slowAnswer:
+	case q.took > slowResponse:
 		a.size /= 2
-	case waited > starved && q.took < slowAnswer/4:
+	case waited > starved && q.took < slowResponse/4:
 		a.size *= 2
 	}
-	s := sampleOf(q.answer.batches)
+	s := sampleOf(q.response.batches)
 	a.r.showSample(s)
-	if err := a.r.received(ctx, &q.answer); err != nil {
-		return copyAnswer{}, err
+	if err := a.r.received(ctx, &q.response); err != nil {
+		return copyResponse{}, err
 	}
 	if a.small && a.r.c.cfg.Memory > 0 && s.end > from && s.end < a.r.want.NextOffset {
 		a.begin(ctx, s.end)
 	}
-	return q.answer, nil
+	return q.response, nil
 }
 
 func (a *readAhead) begin(ctx context.Context, from int64) {
@@ -107,7 +106,7 @@ func (a *readAhead) begin(ctx context.Context, from int64) {
 	go func() {
 		defer close(q.done)
 		began := time.Now()
-		q.answer, q.err = c.ask(ctx, a.node, req)
+		q.response, q.err = c.ask(ctx, a.node, req)
 		q.took = time.Since(began)
 	}()
 }
@@ -134,9 +133,9 @@ func (a *readAhead) stop() {
 	}
 }
 
-// mostToAsk returns the size of an answer that a lane's part of the memory has room for. Under a
+// mostToAsk returns the size of a response that a lane's part of the memory has room for. Under a
 // limit it is less, so that the peer works evenly.
-func (c *Copier) mostToAsk() int64 {
+func (c *Fetcher) mostToAsk() int64 {
 	most := min(max((c.cfg.Memory/int64(max(len(c.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
 	for _, rate := range []int64{c.cfg.BytesPerSecond, c.cfg.Reads.Rate()} {
 		if rate > 0 {

@@ -21,7 +21,7 @@ type farPeers struct {
 	*memPeers
 	distance time.Duration
 	perMiB   time.Duration
-	most     uint32 // of an answer; 0: as asked
+	most     uint32 // of a response; 0: as asked
 	largest  int
 }
 
@@ -29,12 +29,12 @@ func (p *farPeers) Call(ctx context.Context, node int32, method uint8, payload [
 	if size := payload[copyRequestLen-4:]; p.most > 0 {
 		binary.BigEndian.PutUint32(size, min(binary.BigEndian.Uint32(size), p.most))
 	}
-	answer, err := p.memPeers.Call(ctx, node, method, payload)
-	p.largest = max(p.largest, len(answer))
-	if !watch.Pause(ctx, p.distance+p.perMiB*time.Duration(len(answer))>>20) {
+	response, err := p.memPeers.Call(ctx, node, method, payload)
+	p.largest = max(p.largest, len(response))
+	if !watch.Pause(ctx, p.distance+p.perMiB*time.Duration(len(response))>>20) {
 		return nil, ctx.Err()
 	}
-	return answer, err
+	return response, err
 }
 
 // largeLog returns a world whose peer has that many MiB.
@@ -51,7 +51,7 @@ func largeLog(t *testing.T, mib int) *copyWorld {
 func (w *copyWorld) timedCopy(t *testing.T, cfg CopyConfig, write func(kafkawire.Batch) time.Duration) time.Duration {
 	t.Helper()
 	cfg.Broker, cfg.Method = w.local, 17
-	w.c = NewCopier(t.Context(), cfg, hclog.NewNullLogger())
+	w.c = NewFetcher(t.Context(), cfg, hclog.NewNullLogger())
 	began, end := time.Now(), int64(0)
 	err := w.c.Fill(t.Context(), w.p, 0, nil, w.want(), func(base int64, b kafkawire.Batch) error {
 		if base != end {
@@ -120,7 +120,7 @@ func TestLargeBatchesAreCopiedByFewLanes(t *testing.T) {
 		w.peer(2)
 		synctest.Test(t, func(t *testing.T) {
 			peers := &farPeers{memPeers: w.peers, distance: time.Millisecond}
-			w.c = NewCopier(t.Context(), CopyConfig{Peers: peers, Memory: 128 << 20, Broker: w.local, Method: 17}, hclog.NewNullLogger())
+			w.c = NewFetcher(t.Context(), CopyConfig{Peers: peers, Memory: 128 << 20, Broker: w.local, Method: 17}, hclog.NewNullLogger())
 			peer := readAhead{r: &copyRun{c: w.c, p: w.p, want: w.want()}, node: 2, size: copyBytes}
 			if _, err := peer.read(t.Context(), 0); err != nil {
 				t.Fatal(err)
@@ -137,7 +137,7 @@ func TestLargeBatchesAreCopiedByFewLanes(t *testing.T) {
 
 func TestLanesFollowTheMemory(t *testing.T) {
 	for memory, want := range map[int64]int{8 << 20: leastLanes, 128 << 20: 21, 1 << 40: mostLanes} {
-		if got := cap(NewCopier(t.Context(), CopyConfig{Memory: memory}, nil).slots); got != want {
+		if got := cap(NewFetcher(t.Context(), CopyConfig{Memory: memory}, nil).slots); got != want {
 			t.Errorf("%d bytes: %d lanes, want %d", memory, got, want)
 		}
 	}
@@ -146,7 +146,7 @@ func TestLanesFollowTheMemory(t *testing.T) {
 // The records are a small part of the offsets, and half of the work.
 func TestTimeLeftCountsFillersAndRecords(t *testing.T) {
 	const fillers, records = 10_000_000, 160
-	c := NewCopier(t.Context(), CopyConfig{}, nil)
+	c := NewFetcher(t.Context(), CopyConfig{}, nil)
 	now := time.Unix(1000, 0)
 	r := &copyRun{shown: PartitionCopy{To: fillers + records}, logStart: fillers}
 	c.runs[copyTP] = r

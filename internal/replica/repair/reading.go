@@ -18,7 +18,7 @@ type finding struct {
 	text          string
 	confirmations int  // how often it must be found in a row to count
 	lateStart     bool // a deletion of the log's beginning would explain it
-	gap           bool // a newer catalog might explain it
+	gap           bool // a newer catalog might list it as a lost range
 }
 
 func (f *finding) reason() string { return f.cause.Reasonf("offset %d: %s", f.offset, f.text) }
@@ -34,14 +34,14 @@ func newFinding(cause Cause, offset int64, format string, args ...any) *finding 
 	return &finding{cause: cause, offset: offset, text: fmt.Sprintf(format, args...), confirmations: confirmations}
 }
 
-// reading is one read of a partition's log, from its start on. Everything below its position was
+// reading is one pass of the scrub over a partition's log, from its start on. Everything below its position was
 // checked.
 type reading struct {
 	began   time.Time
 	first   bool   // nothing was read yet
 	size    int64  // in bytes
 	records bool   // a batch other than a filler was read
-	gap     *int64 // the first hole of a compacted log that is no lost range; nil: none
+	gap     *int64 // the first gap of a compacted log that is no lost range; nil: none
 	partlog.Position
 
 	chained  bool  // the hash began with a committed one
@@ -79,8 +79,8 @@ func (r *reading) missing(format string, args ...any) *finding {
 
 // checkBatch checks the broker's batch at the position, and moves behind it. Batches at or above
 // offset to are not checked yet.
-func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, holes Holes) *finding {
-	base, next, compacted := b.BaseOffset(), partlog.LastOffset(b)+1, holes.Anywhere
+func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, gaps Holes) *finding {
+	base, next, compacted := b.BaseOffset(), partlog.LastOffset(b)+1, gaps.Anywhere
 	switch {
 	case b.LastOffsetDelta() < 0 || next <= r.Offset:
 		return newFinding(CauseCorrupt, r.Offset, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
@@ -96,7 +96,7 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, no committed one does", next)
 	}
 	it := partlog.Of(b)
-	gap, unexplained := r.gapUpTo(it, holes)
+	gap, unexplained := r.gapUpTo(it, gaps)
 	switch {
 	case compacted:
 		if r.chained = false; unexplained && r.gap == nil {
@@ -107,7 +107,7 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 		f.gap, f.lateStart = true, true
 		return f
 	default:
-		if f := r.checkOrder(it, want, holes.Some); f != nil {
+		if f := r.checkOrder(it, want, gaps.Some); f != nil {
 			return f
 		}
 	}
@@ -118,16 +118,16 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 // gapUpTo returns the first offset from the position to the end of an item that has no record, if no loss
 // explains that. A copy also has fillers in a flat or an adopted part, and those below its first record
 // are no proof of a fault.
-func (r *reading) gapUpTo(it partlog.Item, holes Holes) (offset int64, unexplained bool) {
+func (r *reading) gapUpTo(it partlog.Item, gaps Holes) (offset int64, unexplained bool) {
 	end := it.Base
-	if it.Kind == partlog.Filler && !it.ByCopier() && (r.records || holes.Anywhere) {
+	if it.Kind == partlog.Filler && !it.ByCopier() && (r.records || gaps.Anywhere) {
 		end = it.End()
 	}
 	from := max(r.Offset, r.unhashed)
-	if !holes.Anywhere { // else a gap is only a reason to ask the peers
-		from = max(from, holes.AdoptedEnd)
+	if !gaps.Anywhere { // else a gap is only a reason to ask the peers
+		from = max(from, gaps.AdoptedEnd)
 	}
-	offset = holes.Lost.Skip(from)
+	offset = gaps.Lost.Skip(from)
 	return offset, offset < end
 }
 

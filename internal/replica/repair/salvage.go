@@ -15,15 +15,15 @@ import (
 )
 
 // If no node has a complete replica of a partition, each finds out what its own is still good for. An
-// operator may then accept the loss of the rest (fsm.Loss). The lost offsets become a hole, and the
+// operator may then accept the loss of the rest (fsm.Loss). The lost offsets become a gap, and the
 // catalog keeps them (fsm.LostRanges):
 //
-//	a replica that waits for a copy   fills the hole itself, and goes on with the Raft log
-//	a quarantined one                 gives its sound part to another broker, and is rebuilt from that
+//	a replica that waits for a copy   fills the gap itself, and goes on with the Raft log
+//	a quarantined one                 gives its intact part to another broker, and is rebuilt from that
 //
-// A log with transactions is not continued over a hole, so it goes the second way unless it is empty.
+// A log with transactions is not continued over a gap, so it goes the second way unless it is empty.
 
-// salvageEvery is how often a quarantined replica looks whether it is the last one.
+// salvageEvery is how often a quarantined replica checks whether it is the last one.
 const salvageEvery = 500 * time.Millisecond
 
 // Salvage is what is left of a partition on the local broker.
@@ -42,7 +42,7 @@ type salvaged struct {
 }
 
 // noteSalvage notes a Salvage until ctx ends or it is forgotten.
-func (c *Copier) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage, quarantined bool) {
+func (c *Fetcher) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage, quarantined bool) {
 	if c.cfg.Loss == nil {
 		return
 	}
@@ -51,7 +51,7 @@ func (c *Copier) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage, quaranti
 	c.salvaged[tp] = &salvaged{s, ctx, quarantined}
 }
 
-func (c *Copier) salvageOf(tp fsm.TP) *salvaged {
+func (c *Fetcher) salvageOf(tp fsm.TP) *salvaged {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.salvaged[tp]; s != nil && s.ctx.Err() == nil {
@@ -60,7 +60,7 @@ func (c *Copier) salvageOf(tp fsm.TP) *salvaged {
 	return nil
 }
 
-func (c *Copier) forgetSalvage(tp fsm.TP) {
+func (c *Fetcher) forgetSalvage(tp fsm.TP) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.salvaged, tp)
@@ -68,14 +68,14 @@ func (c *Copier) forgetSalvage(tp fsm.TP) {
 
 // Salvage returns what is left of a partition, nil unless no peer had it and that was found out. Any
 // goroutine may call it.
-func (c *Copier) Salvage(tp fsm.TP) *Salvage {
+func (c *Fetcher) Salvage(tp fsm.TP) *Salvage {
 	if s := c.salvageOf(tp); s != nil {
 		return new(s.Salvage)
 	}
 	return nil
 }
 
-func (c *Copier) loss(tp fsm.TP) (fsm.Loss, bool) {
+func (c *Fetcher) loss(tp fsm.TP) (fsm.Loss, bool) {
 	if c.cfg.Loss == nil {
 		return fsm.Loss{}, false
 	}
@@ -83,7 +83,7 @@ func (c *Copier) loss(tp fsm.TP) (fsm.Loss, bool) {
 }
 
 // sources returns the nodes to copy from. What is left after a loss counts only if none is complete.
-func (c *Copier) sources(tp fsm.TP) []int32 {
+func (c *Fetcher) sources(tp fsm.TP) []int32 {
 	complete := c.cfg.Peers.Complete(tp)
 	if l, accepted := c.loss(tp); len(complete) == 0 && accepted && l.Node != c.cfg.Self {
 		return []int32{l.Node}
@@ -91,8 +91,8 @@ func (c *Copier) sources(tp fsm.TP) []int32 {
 	return complete
 }
 
-// Examine keeps a quarantined replica's Salvage known while no peer has the partition, until ctx ends.
-func (c *Copier) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
+// Examine keeps a quarantined replica's Salvage up to date while no peer has the partition, until ctx ends.
+func (c *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 	defer c.forgetSalvage(p.TP())
 	kept, began := int64(-1), p.Now()
 	for c.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
@@ -104,7 +104,7 @@ func (c *Copier) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 			if !p.ReadUpTo(began) { // a node that replays its log knows less than its broker has
 				continue
 			}
-			end, err := c.soundEnd(ctx, p, cause)
+			end, err := c.intactEnd(ctx, p, cause)
 			if err != nil {
 				c.log.Debug("cannot read a quarantined replica yet", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
 				continue
@@ -115,8 +115,8 @@ func (c *Copier) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 	}
 }
 
-// soundEnd reads the local log as the scrub does, and returns where it ceases to be the committed one.
-func (c *Copier) soundEnd(ctx context.Context, p ScrubTarget, cause Cause) (int64, error) {
+// intactEnd reads the local log as the scrub does, and returns the offset from which it differs from the committed log.
+func (c *Fetcher) intactEnd(ctx context.Context, p ScrubTarget, cause Cause) (int64, error) {
 	want := p.Committed()
 	if want == nil {
 		return 0, errNotServed
@@ -128,7 +128,7 @@ func (c *Copier) soundEnd(ctx context.Context, p ScrubTarget, cause Cause) (int6
 	to := min(end, want.NextOffset)
 	r := newReading(min(want.LogStart, to), p.Unhashed(), want)
 	first := r.Offset
-	if to, err = c.readSound(ctx, p, r, want, to); err != nil {
+	if to, err = c.readIntact(ctx, p, r, want, to); err != nil {
 		return 0, err
 	}
 	if cause == CauseDivergent { // its batches look right, so only a hash tells
@@ -137,8 +137,8 @@ func (c *Copier) soundEnd(ctx context.Context, p ScrubTarget, cause Cause) (int6
 	return c.decidedEnd(ctx, p, max(to, first))
 }
 
-// readSound returns the offset of the first fault below to, or to.
-func (c *Copier) readSound(ctx context.Context, p Partition, r *reading, want *fsm.Partition, to int64) (int64, error) {
+// readIntact returns the offset of the first fault below to, or to.
+func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want *fsm.Partition, to int64) (int64, error) {
 	for r.Offset < to {
 		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.Offset, to, copyBytes)
 		code, refused := errors.AsType[*broker.CodeError](err)
@@ -155,13 +155,13 @@ func (c *Copier) readSound(ctx context.Context, p Partition, r *reading, want *f
 		if err := c.limiter.take(ctx, int64(len(raw))); err != nil {
 			return 0, err
 		}
-		holes := p.Holes()
+		gaps := p.Holes()
 		for raw = p.AsCommitted(raw); len(raw) > 0; {
 			b, rest, malformed := kafkawire.ParseBatch(raw)
 			if malformed != nil {
 				return r.Offset, nil
 			}
-			if f := r.checkBatch(p.TP(), b, want, to, holes); f != nil {
+			if f := r.checkBatch(p.TP(), b, want, to, gaps); f != nil {
 				return min(f.offset, r.Offset), nil
 			}
 			raw = rest
@@ -171,7 +171,7 @@ func (c *Copier) readSound(ctx context.Context, p Partition, r *reading, want *f
 }
 
 // decidedEnd lowers an offset to the broker's stable offset: the marker of an open transaction may be lost.
-func (c *Copier) decidedEnd(ctx context.Context, p KeySource, end int64) (int64, error) {
+func (c *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64, error) {
 	if !p.HadTransactions() || end == 0 {
 		return end, nil
 	}
@@ -207,7 +207,7 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 	}
 	c.log.Warn("filling the offsets whose loss was accepted", "topic", r.p.Topic(), "partition", tp.Partition, "from", left.Kept, "below", left.Resumes)
 	s := &peerCopy{r: r, node: c.cfg.Self, at: r.at, open: make(openWriters)}
-	s.beginFlat(new(copyAnswer))
+	s.beginFlat(new(copyResponse))
 	err := s.finish(ctx)
 	if pushed, is := errors.AsType[*pushError](err); is {
 		return pushed.err
@@ -216,7 +216,7 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 }
 
 // lose is called before the rest of the copy, from an offset on, is filled because of an accepted loss. The
-// catalog gets those offsets first. If it keeps none yet, nothing tells this hole from others.
+// catalog gets those offsets first. If it keeps none yet, nothing tells this gap from others.
 func (r *copyRun) lose(ctx context.Context, accepted fsm.Loss, from int64) error {
 	l := accepted
 	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
@@ -228,18 +228,18 @@ func (r *copyRun) lose(ctx context.Context, accepted fsm.Loss, from int64) error
 			return fmt.Errorf("note the lost offsets in the catalog: %w", err)
 		}
 	}
-	return r.p.AllowHoles(!kept)
+	return r.p.AllowGaps(!kept)
 }
 
-// answerSalvaged answers for a quarantined replica: its sound part, and a hole up to the end of the loss.
-func (c *Copier) answerSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyAnswer, error) {
+// respondSalvaged responds for a quarantined replica: its intact part, and a gap up to the end of the loss.
+func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
 	s := c.salvageOf(req.tp)
 	l, accepted := c.loss(req.tp)
 	if s == nil || !s.quarantined || !accepted || l.Node != c.cfg.Self || l.From > s.Kept {
-		return copyAnswer{status: copyNotReady}, nil
+		return copyResponse{status: copyNotReady}, nil
 	}
 	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
-	a.status, a.end = copyHoles, max(l.To, a.start)
+	a.status, a.end = copyGaps, max(l.To, a.start)
 	if c.cfg.KeepsLost() && !p.Holes().Anywhere {
 		a.status = copyLost
 	}
@@ -248,15 +248,15 @@ func (c *Copier) answerSalvaged(ctx context.Context, req copyRequest, p CopySour
 	}
 	_, end, endErr := c.cfg.Broker.LogEnd(ctx, p.Topic(), req.tp.Partition)
 	if err := errors.Join(err, endErr); err != nil {
-		return copyAnswer{}, fmt.Errorf("read the local broker for a copy: %w", err)
+		return copyResponse{}, fmt.Errorf("read the local broker for a copy: %w", err)
 	}
-	if end < l.From || s.ctx.Err() != nil { // a lost replica must not pass for a hole
-		return copyAnswer{status: copyNotReady}, nil
+	if end < l.From || s.ctx.Err() != nil { // a lost replica must not pass for a gap
+		return copyResponse{status: copyNotReady}, nil
 	}
-	// Only now is the hole certain. A peer that gets these batches from a Raft log never asks for them.
+	// Only now is the gap certain. A peer that gets these batches from a Raft log never asks for them.
 	if len(a.batches) == 0 && l.From < l.To {
 		if err := c.cfg.Forget(ctx, l); err != nil {
-			return copyAnswer{}, fmt.Errorf("give up the lost batches (see lockstep accept-loss at that node): %w", err)
+			return copyResponse{}, fmt.Errorf("give up the lost batches (see lockstep accept-loss at that node): %w", err)
 		}
 	}
 	return a, nil

@@ -22,8 +22,8 @@ import (
 //  2. The feeder's state machine: the log end N, and the hashes below it.
 //  3. The lane's acked offset A. The broker acknowledged everything below T = min(N, A), and
 //     the lane compared it while it served as in 1.
-//  4. The broker's log start and log end E. A log only grows while a lane is attached to it.
-//     If E < T, the broker lost acknowledged batches. The lane must attach again and append
+//  4. The broker's log start and log end E. A log only grows while a lane stays connected.
+//     If E < T, the broker lost acknowledged batches. The lane must reconnect and append
 //     them again.
 //  5. The state machine again, with its log end N'. A lane gets a batch only after the
 //     feeder's state machine applied its entry, so this process sent nothing above N'. If E >
@@ -71,8 +71,8 @@ type ScrubTarget interface {
 	ReadUpTo(m Moment) bool
 	// WhyNotServing describes why this node will not serve the partition soon, empty if it may.
 	WhyNotServing() string
-	// AttachAgain makes the applier compare the broker's log end again.
-	AttachAgain(reason string)
+	// Reconnect makes the applier compare the broker's log end again.
+	Reconnect(reason string)
 	Quarantine(reason string)
 }
 
@@ -82,7 +82,7 @@ type View struct {
 	Truncations int
 }
 
-// Moment is a time, with the number of applied indexes that leaders had reported by then.
+// Moment is a time, with the number of reports of a leader's applied index that had arrived by then.
 type Moment struct {
 	At      time.Time
 	Reports uint64
@@ -92,7 +92,7 @@ type Moment struct {
 type ScrubHost interface {
 	Partitions() []ScrubTarget
 	// CheckTopic checks that the topic of a partition is still the one that this node created on
-	// the broker. If it is not, the topic's partitions attach again and find out what is wrong.
+	// the broker. If it is not, the topic's partitions reconnect and find out what is wrong.
 	CheckTopic(ctx context.Context, tp fsm.TP)
 	// ForgetDeletedTopics deletes the quarantines of deleted topics.
 	ForgetDeletedTopics()
@@ -111,9 +111,9 @@ const (
 	scrubBytes    = 1 << 20 // size of one read
 	checkEndsRest = 50      // pause between two rounds of checkEnds, in times of its duration
 
-	// A proof holds for momentHolds if reading the log again takes no longer than cheapRead.
-	// Otherwise it holds for proofHolds or two intervals: a topic may take hours, and all of
-	// its partitions must be proved at the same time.
+	// A verification is valid for momentHolds if reading the log again takes no longer than cheapRead. Otherwise it is
+	// valid for proofHolds or two intervals: a topic may take hours, and all its partitions must count as verified at
+	// once.
 	momentHolds = time.Minute
 	cheapRead   = 30 * time.Second
 	proofHolds  = 6 * time.Hour
@@ -142,7 +142,7 @@ type scrubbedLog struct {
 
 	view       View
 	read       *reading // nil: begin again
-	saved      reading  // the newest state of read that was proved
+	saved      reading  // the newest state of read that a hash verified
 	start      int64    // the broker's log start at the last step
 	complete   bool     // read reached the log end, and continues with new batches
 	suspicion  *finding
@@ -156,7 +156,7 @@ type scrubbedLog struct {
 	proof proof // guarded by the scrubber's mu
 }
 
-// proof is the result of reading the whole log.
+// proof is the result of verifying the whole log.
 type proof struct {
 	to   int64
 	at   time.Time // when the read reached the log end
@@ -166,7 +166,7 @@ type proof struct {
 	start int64 // only prove sets it
 }
 
-// holds reports whether a proof is new enough that another node may delete its copy.
+// holds reports whether the verification is recent enough for another node to delete its replica.
 func (p *proof) holds(cfg *ScrubConfig) bool {
 	if cfg.BytesPerSecond <= 0 || p.size < cfg.BytesPerSecond*int64(cheapRead/time.Second) {
 		return time.Since(p.at) < momentHolds

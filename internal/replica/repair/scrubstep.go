@@ -44,7 +44,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		if now, _, still := p.View(); still && now == view {
 			s.log.Warn("the broker's log ends before what it acknowledged: the partition attaches again",
 				"topic", p.Topic(), "partition", p.TP().Partition, "log-end-offset", end, "acknowledged", to)
-			p.AttachAgain(fmt.Sprintf("the broker's log ends at offset %d, it acknowledged up to %d", end, to))
+			p.Reconnect(fmt.Sprintf("the broker's log ends at offset %d, it acknowledged up to %d", end, to))
 		}
 		return false, errNotServed
 	}
@@ -127,7 +127,7 @@ func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
 	} else {
 		sl.suspicion, sl.timesFound = f, 1
 	}
-	if sl.read != nil { // read again what was not proved
+	if sl.read != nil { // read again what no hash verified
 		saved := sl.saved
 		sl.read = &saved
 	}
@@ -192,7 +192,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		if len(raw) == 0 {
 			r.Offset = to // compaction removed everything
 		}
-		for holes := p.Holes(); len(raw) > 0; {
+		for gaps := p.Holes(); len(raw) > 0; {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err != nil {
 				return newFinding(CauseCorrupt, r.Offset, "the bytes there are no batch: %v", err), nil
@@ -201,7 +201,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 				raw = rest // a whole batch below the log start
 				continue
 			}
-			if f := r.checkBatch(p.TP(), b, want, to, holes); f != nil {
+			if f := r.checkBatch(p.TP(), b, want, to, gaps); f != nil {
 				return f, nil
 			}
 			if !r.chained || r.anchor == r.Offset {

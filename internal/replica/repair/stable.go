@@ -2,9 +2,9 @@ package repair
 
 import "context"
 
-// StableFits reports whether a broker's stable offset agrees with the committed one at the same log
-// end. Below unopened the broker may never have seen a transaction open: that is its log start, or the
-// end of a copy's flat part.
+// StableFits reports whether a broker's last stable offset agrees with the committed one at the same log end. Below
+// unopened the broker may never have seen a transaction open: that is its log start, or the end of a copy's flat part
+// (flat.go).
 func StableFits(onBroker, committed, unopened int64) bool {
 	return onBroker == committed || onBroker > committed && committed < unopened
 }

@@ -36,7 +36,7 @@ func committedSample(p *fsm.Partition) (s sample) {
 // timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's
 // start there are only fillers. Above it, offsets count like those that were read of the log, or else
 // by its committed size, or else like those of the other logs. The caller holds mu.
-func (c *Copier) timeLeft(now time.Time) time.Duration {
+func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes float64
 	for tp, r := range c.runs {
 		start := min(max(r.shown.At, r.logStart, c.logStarts[tp]), r.shown.To)

@@ -125,14 +125,14 @@ type servedLog struct {
 }
 
 func (s servedLog) ServedEnd() (int64, bool) { return s.end, true }
-func (s servedLog) SettingsAllowHoles() bool { return true }
+func (s servedLog) SettingsAllowGaps() bool  { return true }
 func (s servedLog) HadTransactions() bool    { return true }
 
-// serveWithFates answers as a node does, a few batches at a time.
-func (p *partLog) serveWithFates(req copyRequest, end int64) []byte {
+// serveWithTxnStatus responds as a node does, a few batches at a time.
+func (p *partLog) serveWithTxnStatus(req copyRequest, end int64) []byte {
 	req.max = min(req.max, 400)
-	c := &Copier{cfg: CopyConfig{Broker: p}}
-	a, err := c.answer(context.Background(), req, servedLog{&memPartition{adopted: p.adopted}, end})
+	c := &Fetcher{cfg: CopyConfig{Broker: p}}
+	a, err := c.response(context.Background(), req, servedLog{&memPartition{adopted: p.adopted}, end})
 	if err != nil {
 		return nil
 	}

@@ -129,8 +129,8 @@ func (w *txnWorld) copyUpTo(checkpoint *fsm.Group) error {
 
 func (w *txnWorld) checkpoint() *fsm.Group { return w.group.OnlyPartition(copyTP) }
 
-// attach does what a lane does after a copy.
-func (w *txnWorld) attach() {
+// connect does what a lane does after a copy.
+func (w *txnWorld) connect() {
 	w.t.Helper()
 	if _, err := w.c.RestoreLogStart(w.t.Context(), w.p, 0, w.local.start, w.local.end); err != nil {
 		w.t.Fatal(err)

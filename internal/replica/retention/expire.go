@@ -12,9 +12,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Mostly a partition's spans say what has expired. The broker's log is read in three cases: the
-// oldest span is unread; it is so long that keeping it would exceed the retention by an eighth, as
-// after the retention was lowered; or compaction has made the log smaller than its spans say.
+// The state machine knows the size and timestamps of each span (offset range) of a log, which mostly tells what has
+// expired. The broker's log is read if the oldest span is unread, if keeping it would exceed the retention by an eighth
+// (as after the retention was lowered), or if compaction has made the log smaller than its spans say.
 const (
 	leeway = 8
 
@@ -137,7 +137,7 @@ func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64
 	})
 }
 
-// waitsForClock reports whether the log begins with a batch that ages by the group's clock.
+// waitsForClock reports whether the log begins with a batch without timestamps, which ages by the Raft group's clock.
 func (x *expiry) waitsForClock() bool {
 	first := x.spans[0]
 	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0)

@@ -228,7 +228,7 @@ func TestCompactedLogCountsWithItsPresentSize(t *testing.T) {
 	}
 }
 
-// A broker that has just lost its log answers as if compaction had removed everything.
+// A broker that has just lost its log responds as if compaction had removed everything.
 func TestEmptyReadDeletesNothing(t *testing.T) {
 	w := newWorld(t, false)
 	w.write(w.nowMs(), 10)
@@ -310,8 +310,8 @@ func TestWhichDeletionsOfBrokersAreCommitted(t *testing.T) {
 				logs[int32(i+1)] = &memLog{batches: slices.Clone(w.log.batches), start: start}
 			}
 		}
-		s := &settlement{self: 1, broker: logs[1], peers: logs,
-			unsettled: &unsettled{partitionLog: partitionLog{limits: c.limits, end: 100}, voters: []int32{1, 2, 3}, brokersJob: c.brokersJob}}
+		s := &reconciliation{self: 1, broker: logs[1], peers: logs,
+			unreconciled: &unreconciled{partitionLog: partitionLog{limits: c.limits, end: 100}, voters: []int32{1, 2, 3}, brokersJob: c.brokersJob}}
 		if err := s.askStarts(t.Context()); err != nil {
 			t.Fatal(err)
 		}

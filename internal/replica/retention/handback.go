@@ -10,11 +10,11 @@ import (
 	"lockstep/internal/broker"
 )
 
-// takeBackAfter is how long the brokers keep retention although the cluster is written to. Operators
-// also run lockstep leave before a backup, which takes the topics' settings from a broker.
+// takeBackAfter is how long the brokers keep applying retention although the cluster is written to. Operators also run
+// lockstep leave before a backup that reads the topics' settings from a broker.
 const takeBackAfter = 10 * time.Minute
 
-// handBack is the state after lockstep backup or leave. A restart ends it, too.
+// handBack is the state after lockstep backup or leave, in which the brokers apply retention. A restart ends it, too.
 type handBack struct {
 	mu      sync.Mutex
 	since   time.Time // zero: the leaders apply retention

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// clockStep is the longest step of a group's clock, which so keeps up with real time.
+// clockStep is the longest step of a Raft group's clock, so that the clock keeps up with real time.
 const clockStep = fsm.MaxElapsedMs * time.Millisecond
 
 // leader deletes what has expired in one group, while this node leads it. It is one goroutine.
@@ -45,7 +45,7 @@ func (l *leader) run(ctx context.Context) {
 	}
 }
 
-// keepSpans makes the group keep spans once every node can, and keeps its clock going.
+// keepSpans turns on the Raft group's record of spans once every node supports it, and advances the group's clock.
 func (l *leader) keepSpans(ctx context.Context) {
 	due := l.needsClock.Load() && time.Since(l.ticked) >= clockStep
 	l.g.Read(func(s *fsm.Group) { due = due || !s.KeepsSpans })

@@ -53,7 +53,7 @@ func number(name string, unset int64, sources ...map[string]string) int64 {
 
 // moment is the time of a check on both clocks.
 type moment struct {
-	wallMs  int64 // for records with timestamps; 0 while no majority vouches for a time
+	wallMs  int64 // for records with timestamps; 0 while no majority of the nodes agrees on the time
 	clockMs int64 // of the Raft group, for those without
 }
 

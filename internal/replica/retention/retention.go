@@ -1,9 +1,8 @@
-// Package retention turns retention.ms and retention.bytes into committed log start offsets. Brokers
-// do not delete by time or size: they would each do it at their own moment, by the settings that they
-// happen to have.
+// Package retention turns retention.ms and retention.bytes into committed log start offsets.
 //
-// A group's leader finds what has expired (expire.go) and proposes it. Every node looks after what a
-// broker has deleted nevertheless (settle.go).
+// Brokers do not delete by time or size: they would each do it at their own moment, by the settings that they happen to
+// have. A Raft group's leader finds what has expired (expire.go) and proposes it. Every node reconciles what its broker
+// has deleted nevertheless (reconcile.go).
 package retention
 
 import (
@@ -55,7 +54,7 @@ type Config struct {
 	CheckInterval time.Duration
 	// Defaults returns the settings of topics that do not set them; known is false at first.
 	Defaults func() (all map[string]string, known bool)
-	// DeleteByMs returns the time that a majority vouches for. No record expires by this node's own clock.
+	// DeleteByMs returns a time that a majority of the nodes agrees on. No record expires by this node's clock alone.
 	DeleteByMs func() (ms int64, known bool)
 	// Limitations are those of the local broker, nil until they are known.
 	Limitations func() []broker.Limitation
@@ -106,7 +105,7 @@ func (e *Enforcer) Open() {
 	for _, g := range e.node.Groups() {
 		e.wg.Go(func() { (&leader{e: e, g: g, checked: time.Now()}).run(ctx) })
 	}
-	e.wg.Go(func() { e.settleLoop(ctx) })
+	e.wg.Go(func() { e.reconcileLoop(ctx) })
 	e.wg.Go(func() { e.emptiedLoop(ctx) })
 	e.wg.Go(func() {
 		for watch.Pause(ctx, lookEvery) {
@@ -115,7 +114,7 @@ func (e *Enforcer) Open() {
 	})
 }
 
-// Findings returns what status shall say. Any goroutine may call it.
+// Findings returns the warnings for lockstep status. Any goroutine may call it.
 func (e *Enforcer) Findings() (problems, warnings []string) {
 	if defaults, known := e.cfg.Defaults(); known && defaults[kafkaconfig.RetentionMs] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
 		warnings = append(warnings, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever: "+

@@ -16,13 +16,13 @@ func TestWitnessHasNoLogStart(t *testing.T) {
 		topic := r.Create(r.Members[1], "t", 1)
 		group := clustertest.TopicGroup(topic, 0)
 		m, tp := r.LeaderOf(group), fsm.TP{Topic: topic.ID}
-		found := (&Enforcer{node: m.Node}).unsettledOf(m.Node.Group(group), map[fsm.TP]int64{tp: 5})
+		found := (&Enforcer{node: m.Node}).unreconciledOf(m.Node.Group(group), map[fsm.TP]int64{tp: 5})
 		if len(found) != 1 {
 			t.Fatalf("unsettled: %+v", found)
 		}
 		found[0].limits, found[0].brokersJob = limits{-1, -1}, 0
 		logs := peerMemLogs{1: {start: 5}, 2: {start: 5}}
-		s := &settlement{unsettled: found[0], self: m.ID, broker: logs[m.ID], peers: logs}
+		s := &reconciliation{unreconciled: found[0], self: m.ID, broker: logs[m.ID], peers: logs}
 		if err := s.askStarts(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -8,22 +8,22 @@ import (
 )
 
 const (
-	// A node has clients for so many steps after its last answer.
+	// A node counts as having clients for this many steps after its last Produce response.
 	clientSteps = 6
-	// What is usual rests on the newest usualSteps steps without healing. At least leastSteps of them
-	// must have had answers.
+	// The baseline latency is taken from the newest usualSteps steps without healing. At least leastSteps of them must
+	// have had responses.
 	usualSteps, leastSteps = 60, 4
 	recentSteps            = 20
 	// A rise below this is nothing that a client notices.
 	leastRise = 2 * time.Millisecond
-	// The median of fewer answers than this says no more than their p99.
-	leastAnswers = 20
+	// The median of fewer responses than this says no more than their p99.
+	leastResponses = 20
 
 	bucketsPerDoubling = 8
 	buckets            = 26 * bucketsPerDoubling // of microseconds: up to a minute
 )
 
-// latency judges how long a node's producers wait. Any goroutine may call observe, and one judge.
+// latency judges whether a node's Produce latency is above its baseline. Any goroutine may call observe, and one judge.
 type latency struct {
 	counts  [buckets]atomic.Int64
 	written atomic.Int64
@@ -34,40 +34,40 @@ type latency struct {
 
 // waits are those of one step.
 type waits struct {
-	answers  int64
-	p50, p99 time.Duration
+	responses int64
+	p50, p99  time.Duration
 }
 
-func (l *latency) observe(waited time.Duration, answers int, cost int64) {
+func (l *latency) observe(waited time.Duration, responses int, cost int64) {
 	bucket := int(bucketsPerDoubling * math.Log2(float64(max(waited.Microseconds(), 1))))
-	l.counts[min(bucket, buckets-1)].Add(int64(answers))
+	l.counts[min(bucket, buckets-1)].Add(int64(responses))
 	l.written.Add(cost)
 }
 
-// judge ends a step. calm says that no node has healed above the least rate. Learning at that rate is
-// how a load that came during a long copy becomes usual. waiting says that a batch has no answer yet.
+// judge ends a step. calm says that no node has healed faster than leastRate. Steps at that rate count for the
+// baseline, so that it learns a load that began during a long copy. waiting says that a batch has no response yet.
 func (l *latency) judge(calm, waiting bool) Report {
 	w := l.take()
 	r := Report{Written: l.written.Swap(0) * int64(time.Second/step)}
-	if l.clients = max(l.clients-1, 0); w.answers > 0 {
+	if l.clients = max(l.clients-1, 0); w.responses > 0 {
 		l.clients, r.Slow = clientSteps, l.isSlow(w)
-	} else if waiting { // no answer at all is the longest wait
+	} else if waiting { // no response at all is the longest wait
 		l.clients, r.Slow = clientSteps, true
 	}
-	if calm { // also without answers, so that an earlier load is forgotten
+	if calm { // also without responses, so that an earlier load is forgotten
 		l.usual = append(l.usual[max(0, len(l.usual)+1-usualSteps):], w)
 	}
 	r.Clients = l.clients > 0
 	return r
 }
 
-// isSlow compares with quantiles of the usual steps, so that an election before the copy does not count.
-// The p99 varies much by itself, and so has a wide limit. The p50 does not, and is compared with that of
-// the better steps. Neither is slow if it often was as long without healing.
+// isSlow compares with quantiles of the baseline steps, so that an election before the copy does not count. The p99
+// varies much by itself, and so has a wide limit. The p50 does not, and is compared with that of the better steps.
+// Neither is slow if it often was as long without healing.
 func (l *latency) isSlow(w waits) bool {
 	var p50s, p99s []time.Duration
 	for _, u := range l.usual {
-		if u.answers > 0 {
+		if u.responses > 0 {
 			p50s, p99s = append(p50s, u.p50), append(p99s, u.p99)
 		}
 	}
@@ -80,7 +80,7 @@ func (l *latency) isSlow(w waits) bool {
 	slices.Sort(p99s)
 	p50, p99 := p50s[n/4], p99s[n/2]
 	return w.p99 > max(2*p99, p99+leastRise, p99s[(n-1)*9/10]) ||
-		w.answers >= leastAnswers && w.p50 > max(p50*3/2, p50+leastRise, recent[(len(recent)-1)*4/5])
+		w.responses >= leastResponses && w.p50 > max(p50*3/2, p50+leastRise, recent[(len(recent)-1)*4/5])
 }
 
 // take empties the buckets.
@@ -88,7 +88,7 @@ func (l *latency) take() (w waits) {
 	var counts [buckets]int64
 	for i := range counts {
 		counts[i] = l.counts[i].Swap(0)
-		w.answers += counts[i]
+		w.responses += counts[i]
 	}
 	longest := func(butFor int64) time.Duration {
 		i := buckets - 1
@@ -97,6 +97,6 @@ func (l *latency) take() (w waits) {
 		}
 		return time.Duration(math.Exp2(float64(i+1)/bucketsPerDoubling) * float64(time.Microsecond))
 	}
-	w.p50, w.p99 = longest(w.answers/2), longest(w.answers/100)
+	w.p50, w.p99 = longest(w.responses/2), longest(w.responses/100)
 	return w
 }

@@ -1,5 +1,5 @@
-// Package throttle gives copies and restores what the clients leave. Every node measures how long its
-// producers wait, and announces whether that is longer than usual. A node that heals lowers its rate
+// Package throttle limits healing (copies from peers, and restores) to the capacity that clients leave. Every node
+// measures its Produce latency, and announces whether that is higher than usual. A node that heals lowers its rate
 // while any node says so, and raises it otherwise.
 package throttle
 
@@ -25,7 +25,7 @@ const (
 
 // Report is what a node announces.
 type Report struct {
-	Clients bool  `json:"clients,omitempty"` // it has answered producers in the last seconds
+	Clients bool  `json:"clients,omitempty"` // it has responded to producers in the last seconds
 	Slow    bool  `json:"slow,omitempty"`    // they waited longer than usual, or what is usual is not known yet
 	Written int64 `json:"written,omitempty"` // the Cost of their batches in a second
 	Healing bool  `json:"healing,omitempty"` // it heals above the least rate, so no latency is usual now
@@ -45,8 +45,8 @@ type Throttle struct {
 	report Report
 }
 
-// New returns a Throttle at the least rate. bounded says that the operator has set a limit, so
-// that a node which does not report need not hold it there.
+// New returns a Throttle at leastRate. bounded says that the operator has set a limit, so the rate may rise even if a
+// node sends no reports.
 func New(bounded bool) *Throttle {
 	t := &Throttle{bounded: bounded}
 	t.rate.Store(leastRate)
@@ -54,9 +54,9 @@ func New(bounded bool) *Throttle {
 	return t
 }
 
-// Acknowledged notes that producers got their answers for one batch of the log, and how long they waited.
-func (t *Throttle) Acknowledged(waited time.Duration, answers int, cost int64) {
-	t.latency.observe(waited, answers, cost)
+// Acknowledged notes that producers got their responses for one batch of the log, and how long they waited.
+func (t *Throttle) Acknowledged(waited time.Duration, responses int, cost int64) {
+	t.latency.observe(waited, responses, cost)
 }
 
 // Report returns what the node announces.
@@ -67,7 +67,7 @@ func (t *Throttle) Report() Report {
 }
 
 // Run sets the rate until ctx ends. others returns the reports of the other nodes with a broker, and
-// nil for one that sends none. waiting reports whether a producer waits for its answer.
+// nil for one that sends none. waiting reports whether a producer waits for its response.
 func (t *Throttle) Run(ctx context.Context, others func() []*Report, waiting func() bool) {
 	for tick := time.Tick(step); ; {
 		select {

@@ -1,8 +1,8 @@
 // Package timesearch finds the first record at or after a time, in a log whose beginning is deleted.
 //
-// Kafka searches only the first segment that has such a record, deleted or not. If all of those lie
-// below the log start offset, it answers that there is none. A broker frees deleted segments minutes
-// later, and a segment with the log start in it stays. Spans say where to read instead.
+// Kafka searches only the first segment that has such a record, deleted or not. If all of those lie below the log start
+// offset, it reports that there is none. A broker frees deleted segments minutes later, and a segment with the log
+// start in it stays. The timestamps in the state machine's spans say where to read instead.
 package timesearch
 
 import (

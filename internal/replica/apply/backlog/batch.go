@@ -11,21 +11,21 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Item is one item on its way to the broker.
+// Item is a record batch or a transaction marker on its way to the broker.
 type Item struct {
 	partlog.Item
 	Index      uint64 // of the Raft entry
 	MaxMs      int64  // the batch's max timestamp
 	HashBefore uint64 // hash of the partition's log before the batch
 	Stable     StableAfter
-	SeqBefore  int32 // the applier's next sequence before the batch; a transaction's header has another
-	Pinned     int32 // the other bytes of the entry, if Batch is a part of it
+	SeqBefore  int32 // the applier's next sequence number before the batch; a transactional batch has its own
+	Pinned     int32 // the rest of the Raft entry, which Batch keeps in memory if it is a slice of it
 	Copied     bool  // read from a peer's broker or made here, so the Raft log does not have it
 }
 
-// FenceHorizon is the highest age of a batch after which the broker surely remembers its
-// producer while a few appends run. Kafka forgets a producer by the timestamps of its batches
-// (ProducerStateManager.isProducerExpired), by default after a day.
+// FenceHorizon is the highest age of a batch at which the broker is sure to remember its producer for a few more
+// appends. Kafka expires a producer by the timestamps of its batches (ProducerStateManager.isProducerExpired), by
+// default after a day.
 const FenceHorizon = 12 * time.Hour
 
 // Committed returns an item of the Raft log.
@@ -51,14 +51,14 @@ func Known(h partlog.Header) Item {
 	return Item{Item: h.Item()}
 }
 
-// HoldIn notes that the batch keeps its whole entry in memory. If it may not share the entry and is
-// a small part of it, it is copied.
+// HoldIn accounts for the Raft entry that the batch keeps in memory. If the batch is a small part of the entry and may
+// not share it, the batch is copied instead.
 func (it *Item) HoldIn(entryBytes int, share bool) {
 	if !share && 2*len(it.Batch) < entryBytes {
 		it.Batch = bytes.Clone(it.Batch)
 		return
 	}
-	it.Pinned = int32(max(entryBytes-len(it.Batch), 0)) // a batch that was written again may be larger
+	it.Pinned = int32(max(entryBytes-len(it.Batch), 0)) // a rewritten batch may be larger than its entry
 }
 
 // WithoutBytes returns the batch without its bytes, which is enough for Compare.
@@ -68,20 +68,20 @@ func (it *Item) WithoutBytes() *Item {
 	return &t
 }
 
-// IsFenced reports whether the broker will refuse a batch that does not follow this one, for as
-// long as the next append takes. It forgets no producer with an open transaction.
+// IsFenced reports whether the broker will still know this batch's producer at the next append, and so refuse a batch
+// out of sequence. A producer with an open transaction never expires.
 func (it *Item) IsFenced(now time.Time) bool {
 	return it.Kind == partlog.Transactional || now.UnixMilli()-it.MaxMs < FenceHorizon.Milliseconds()
 }
 
-// Fences reports whether the broker takes next only behind this batch. It checks the sequences of
-// each producer and epoch apart, and takes any first batch. A marker has no sequence.
+// Fences reports whether the broker's sequence check accepts next only after this batch. Sequence numbers count per
+// producer id and epoch, and a producer's first batch may have any. A marker has none.
 func (it *Item) Fences(next *Item, now time.Time) bool {
 	return it.Kind != partlog.Marker && next.Kind != partlog.Marker &&
 		it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(now)
 }
 
-// Step is broker.Append.Step: a turn has its batches, and then its markers.
+// Step is broker.Append.Step. It sorts by transaction, and a transaction's batches before its markers.
 func (it *Item) Step() int {
 	if it.Kind == partlog.Marker {
 		return 2*int(it.Writer().Turn) + 1
@@ -92,8 +92,8 @@ func (it *Item) Step() int {
 func (it *Item) Size() int64 { return int64(len(it.Batch)) }
 func (it *Item) Load() Load  { return Load{it.Size(), 1, int64(it.Pinned)} }
 
-// StampedCopy returns the stamped batch in one new slice.
-func (it *Item) StampedCopy(topic uint64) []byte {
+// WireBytes returns the batch as the broker gets it, with its producer fields set, in one new slice.
+func (it *Item) WireBytes(topic uint64) []byte {
 	head, body := it.Wire(topic)
 	return slices.Concat(head[:], body)
 }
@@ -103,8 +103,8 @@ func (it *Item) Compare(topic uint64, got kafkawire.Batch, compacted bool) strin
 	return cmp.Or(partlog.Foreign(topic, got), it.Differs(partlog.Of(got), compacted))
 }
 
-// StableAfter is the state machine's stable offset of the log that ends with an item. The zero
-// value is unknown, as for most items of a copy.
+// StableAfter is the committed last stable offset of the log that ends with an item. The zero value is unknown, as for
+// most items that are copied from a peer.
 type StableAfter struct {
 	Offset int64
 	Known  bool

@@ -8,8 +8,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Load counts committed batches in memory. Pinned are the other bytes of the entries that they
-// are parts of; an entry counts for each of its batches.
+// Load counts committed batches in memory. Pinned is the rest of the Raft entries that they are slices of; an entry
+// counts once for each of its batches.
 type Load struct{ Bytes, Batches, Pinned int64 }
 
 // GroupLoad is the load of all lanes of a group. Any goroutine may use it.
@@ -24,8 +24,8 @@ func (g *GroupLoad) add(n Load) {
 	g.Pinned.Add(n.Pinned)
 }
 
-// Queue has a lane's batches that the pipe has not taken yet. It counts them, and those that
-// the pipe has taken, until they are released. The lane's mu guards it.
+// Queue has a partition's batches that the sender (apply's pipe) has not taken yet. Taken batches still count as load
+// until they are released. The lane's mu guards it.
 type Queue struct {
 	Waiting []Item
 	Load    Load // with the batches in the pipe
@@ -60,7 +60,7 @@ func (q *Queue) Drop(from int64) {
 	q.Waiting = q.Waiting[:n]
 }
 
-// Release uncounts batches that left the lane.
+// Release subtracts batches that left the lane from the load.
 func (q *Queue) Release(n Load) {
 	q.Load.Bytes -= n.Bytes
 	q.Load.Batches -= n.Batches
@@ -78,13 +78,12 @@ func (q *Queue) HasRoom(laneBytes, groupBytes int64) bool {
 	return q.Load.Bytes <= laneBytes/2
 }
 
-// MayShare reports whether the next batch may stay in its entry, which saves a copy. That is for
-// lanes that keep up, and while the group has half of its memory left: a slow partition must not
-// keep every entry in memory.
+// MayShare reports whether the next batch may remain a slice of its Raft entry, which saves a copy. That is for lanes
+// that keep up, and while the group has half of its memory left: a slow partition must not pin every entry.
 func (q *Queue) MayShare(entryBytes int, groupBytes int64) bool {
 	return q.Load.Batches < 2*MaxInFlight && q.Group.Memory()+int64(entryBytes) <= groupBytes/2
 }
 
-// MaxInFlight is how many batches of one partition may be unanswered. The broker recognises a
-// repeat among a producer's last five batches (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
+// MaxInFlight is how many batches of one partition may await a response. The broker recognises a duplicate among a
+// producer's last five batches (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
 const MaxInFlight = 5

@@ -6,7 +6,7 @@ import (
 	"lockstep/fsm"
 )
 
-// Truncation removed all earlier batches from Offset on.
+// Truncation is a committed command that removed a partition's batches from Offset on.
 type Truncation struct {
 	Index  uint64 `json:"index"`
 	Offset int64  `json:"offset"`
@@ -15,12 +15,11 @@ type Truncation struct {
 	Hash  uint64 `json:"hash,omitempty"`  // of the log below Offset
 	Known bool   `json:"known,omitempty"` // Hash is known
 
-	Sequence int32 `json:"sequence,omitempty"` // the applier's next; builds without transactions store none
+	Sequence int32 `json:"sequence,omitempty"` // the applier's next sequence number; older builds store none
 }
 
-// MaxTruncations of a partition are kept, the newest. There cannot be more while a client
-// waits. Older ones than the checkpoint are kept too, because a restart may find an older
-// checkpoint.
+// MaxTruncations is how many of a partition's newest truncations are kept. There cannot be more while a client waits.
+// Those before the checkpoint are kept too, because a restart may find an older checkpoint.
 const MaxTruncations = 1024
 
 func (c Truncation) Place() fsm.LogPosition { return fsm.LogPosition{Index: c.Index, Nth: c.Nth} }

@@ -1,5 +1,5 @@
-// Package brokerdisk finds and flushes the files of a broker on this machine, and says when
-// those that nobody flushes count as written.
+// Package brokerdisk finds and flushes the log directories of a broker on this machine, and says after how long
+// unflushed writes count as durable.
 package brokerdisk
 
 import (

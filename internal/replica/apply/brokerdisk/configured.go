@@ -10,9 +10,9 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Foreign reports whether configured directories are known not to be those of the broker that has
-// reported a topic in dirs. A container may see them under other paths, so their contents decide. What
-// cannot be read, or is not laid out as by Kafka, proves nothing.
+// Foreign reports whether the configured directories are known not to belong to the broker, which has reported a topic
+// in dirs. A container may see them under other paths, so their contents decide. A directory that cannot be read, or
+// lacks Kafka's layout, proves nothing.
 func Foreign(configured []string, dirs []broker.LogDir, topic string, uuid [16]byte) bool {
 	for _, d := range dirs {
 		for _, p := range d.Partitions {

@@ -63,5 +63,5 @@ func (s fileSystems) at(dir string) (*os.File, error) {
 	return f, err
 }
 
-// IsWriteError reports whether a flush failed in a way after which no later one proves anything.
+// IsWriteError reports whether a flush failed so that data may be lost even if later flushes succeed.
 func IsWriteError(err error) bool { return errors.Is(err, errWrite) }

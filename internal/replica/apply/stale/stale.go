@@ -1,4 +1,4 @@
-// Package stale tells an old copy of data_dir by its broker, which has more than the copy knows of.
+// Package stale detects that data_dir was restored from an old copy: the broker has more than it knows of.
 package stale
 
 import (
@@ -91,20 +91,20 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 	return ahead, nil
 }
 
-// writtenLater reports whether a batch has a stamp that the applier gives after a partition's state.
-// A recovery from a lost quorum gives up batches of earlier epochs on purpose.
+// writtenLater reports whether a batch's producer fields show that the applier wrote it after a partition's state. A
+// recovery from a lost quorum discards batches of earlier epochs on purpose.
 func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
 	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).Stamp())
 }
 
-// namesNoTopic reports whether Lockstep wrote a batch under another identity than the applier's.
+// namesNoTopic reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
 func namesNoTopic(topic uint64, b kafkawire.Batch) bool {
 	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).Stamp().Known
 }
 
-// goesOn reports whether a broker's longer log continues a partition's. Its last batch tells neither
-// the topic nor the applier's sequence, so the two batches at the partition's end must: a foreign
-// write or a repeated marker shifts them, and an earlier topic of that name has others.
+// goesOn reports whether a broker's longer log continues a partition's. Its last batch shows neither the topic nor the
+// applier's sequence number, so the two batches around the partition's end decide: a foreign write or a duplicate
+// marker shifts them, and an earlier topic of that name has others.
 func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (bool, error) {
 	next, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset+1)
 	switch {
@@ -159,7 +159,7 @@ func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 	return "", nil
 }
 
-// knownTopics is what the catalog or any group knows: each may lag behind the others.
+// knownTopics is what the catalog or any Raft group knows: each may lag behind the others.
 type knownTopics struct {
 	newest     uint64         // id, deleted topics included
 	partitions map[uint64]int // how many, by id
@@ -168,8 +168,8 @@ type knownTopics struct {
 	catalog    *fsm.Catalog   // nil if no group has it
 }
 
-// lack reports whether Lockstep wrote a batch to a topic or a partition that came later. A
-// transaction's batch does not name its topic, so the topic's name must do.
+// lack reports whether Lockstep wrote a batch to a topic or partition that is newer than all known ones. A
+// transactional batch's producer id does not encode its topic, so the topic's name decides.
 func (k *knownTopics) lack(name string, partition int, b kafkawire.Batch) bool {
 	if id, ours := partlog.TopicOf(b); ours {
 		total, ok := k.partitions[id]

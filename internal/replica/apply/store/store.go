@@ -48,7 +48,7 @@ func Open(path string) (*File, error) {
 // Close closes the file. Later writes fail.
 func (f *File) Close() error { return f.db.Close() }
 
-// Form is how keys or values are written.
+// Form is the encoding of keys or values.
 type Form[T any] struct {
 	encode func(T) ([]byte, error)
 	decode func([]byte, *T) error

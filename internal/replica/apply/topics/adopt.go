@@ -14,11 +14,11 @@ import (
 )
 
 // An adopted topic is on some brokers before it is in the catalog. When its first lane
-// attaches, each broker has one of these:
+// connects, each broker has one of these:
 //
-//	no such topic, or an empty one         create it and copy it from a holder
-//	a holder's topic with the adopted ends bind it unchanged
-//	a holder's topic with other ends       quarantine: a program wrote to the broker directly
+//	no such topic, or an empty one         create it and copy it from a source broker
+//	a source's topic with the adopted ends bind it unchanged
+//	a source's topic with other ends       quarantine: a program wrote to the broker directly
 //	a topic that the operator gave up      delete it, create it and copy it
 //	another topic with records             quarantine, and keep it until an operator forces a rebuild
 //
@@ -82,13 +82,13 @@ func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, in
 	return nil
 }
 
-// keptAside is the reason of a quarantine because of a broker's own copy of an adopted topic.
+// keptAside is the quarantine reason for a broker's own, unrelated topic with the name of an adopted one.
 const keptAside = "the broker keeps a copy of its own of topic %q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node deletes it and copies the adopted one"
 
-// matchesBinding reports whether the broker's topic is the one of the binding. Without topic ids the name
-// decides. But a copy that lost an adoption may come back from a backup, and its records would pass
-// for adopted ones. So a node that was no holder also checks that an applier wrote the last batch.
-// It looks at partition first, or at the next one that has a batch.
+// matchesBinding reports whether the broker's topic is the bound one. Without topic ids the name decides. But a topic
+// that an adoption discarded may come back from a backup, and its records would pass for adopted ones. So a node that
+// was not a source of the adoption also checks that an applier wrote the last batch. It looks at partition first, or at
+// the next one that has a batch.
 func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
 	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)) {
 		return b.UUID == info.UUID, nil

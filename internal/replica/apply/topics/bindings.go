@@ -15,14 +15,14 @@ type Binding struct {
 	Name string   `json:"name"`
 	UUID [16]byte `json:"uuid"` // the broker's topic id, zero if it has none
 	Gone bool     `json:"gone"` // the topic was deleted and must not be created again
-	// Former are the ids that the topic had on this broker before a rebuild or a loss, oldest first. A
-	// backup may bring one back, and so may the way back from an exchange. Zero is a broker without ids.
+	// Former are the ids that the topic had on this broker before a rebuild or a loss, oldest first. A backup may bring
+	// one back, and so may undoing a broker replacement. Zero is a broker without topic ids.
 	Former [][16]byte `json:"former,omitempty"`
 	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
 	// default has no effect on it.
 	HasCleanupPolicy bool `json:"told,omitempty"`
-	// Revision is that of the settings which the broker got last. It never gets older ones: by them it
-	// might compact records that came later.
+	// Revision is that of the settings which the broker got last. It never gets older ones: they might make it compact
+	// records that were written under the newer ones.
 	Revision uint64 `json:"revision,omitempty"`
 	// Freeing says that the broker's topic may have retention.bytes=0. Freed is the sum of its log end
 	// offsets when it had that for long enough. See emptied.go.
@@ -135,10 +135,10 @@ func (k *Keeper) HadName(name string) bool {
 	return k.names[name] != nil
 }
 
-// warnAtGone is from how many bindings of deleted topics on status warns. They then take about 50 MB.
+// warnAtGone is the number of bindings of deleted topics at which status warns. They then take about 50 MB.
 const warnAtGone = 100_000
 
-// Warnings returns what status shall say.
+// Warnings returns the warnings for lockstep status.
 func (k *Keeper) Warnings() []string { return k.warnings(warnAtGone) }
 
 func (k *Keeper) warnings(limit int) []string {

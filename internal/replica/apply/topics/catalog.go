@@ -7,10 +7,10 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// CreateCatalogTopics creates all topics of the catalog on the broker if groups have places,
-// also topics of which this node holds no partition. Consumers commit offsets at any
-// coordinator, whose broker must know the topic, and describe topics anywhere. Partitions that
-// this node does not hold stay empty. The feeder of the catalog's group calls it.
+// CreateCatalogTopics creates all topics of the catalog on the broker if Raft groups have a placement, also topics of
+// which this node holds no partition. Consumers commit offsets at any coordinator, whose broker must know the topic,
+// and describe topics anywhere. Partitions that this node does not hold stay empty. The feeder of the catalog's Raft
+// group calls it.
 func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 	if len(c.Placements) == 0 {
 		return

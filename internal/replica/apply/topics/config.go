@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// configAgain is how long settings that the broker had are not checked again when a lane
-// attaches. The broker may come back from an old backup.
+// configAgain is how long settings that the broker had are not checked again when a lane connects. The broker may come
+// back from an old backup.
 const configAgain = 10 * time.Second
 
 // seenConfig says when the broker was seen to have a topic's settings, and of which revision.
@@ -31,10 +31,10 @@ func (s seenConfig) has(revision, defaults uint64) bool {
 
 // configProgress says which settings the broker has. The keeper's mu guards it.
 type configProgress struct {
-	seen    map[uint64]seenConfig
-	sending map[uint64]bool     // topics whose new settings are being sent
-	lent    map[uint64]*freeing // topics that have their own settings; see handback.go
-	changed watch.Index
+	seen       map[uint64]seenConfig
+	sending    map[uint64]bool     // topics whose new settings are being sent
+	handedBack map[uint64]*freeing // topics that have their own settings; see handback.go
+	changed    watch.Index
 }
 
 func (c *configProgress) noteChange() { c.changed.Set(c.changed.Get() + 1) }
@@ -61,13 +61,13 @@ func MergeOpens(old, o *fsm.Open) *fsm.Open {
 // directly. The name is locked, and the topic is bound.
 func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	k.mu.Lock()
-	s, number, lent := k.configs.seen[want.Topic], k.defaults.number, k.configs.lent[want.Topic]
+	s, number, handedBack := k.configs.seen[want.Topic], k.defaults.number, k.configs.handedBack[want.Topic]
 	k.mu.Unlock()
-	if s.has(want.Revision, number) && (lent != nil || time.Since(s.at) < configAgain) {
+	if s.has(want.Revision, number) && (handedBack != nil || time.Since(s.at) < configAgain) {
 		return nil
 	}
-	if lent != nil { // the cluster is in use
-		watch.Signal(lent.needed)
+	if handedBack != nil { // the cluster is in use
+		watch.Signal(handedBack.needed)
 	}
 	if b, _ := k.bound.Get(want.Topic); want.Revision < b.Revision {
 		k.noteConfigSeen(want, number) // the log is read again after a restart, and newer settings follow

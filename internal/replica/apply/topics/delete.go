@@ -11,14 +11,14 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// Remove deletes the broker's copy of a closed topic in the background. It reports whether
-// there is anything to delete, and then calls done from another goroutine. If the node stops
-// earlier, it reads the close in the log again. Feeders call it.
+// Remove deletes a deleted topic from the broker, in the background. It reports whether there is anything to delete,
+// and then calls done from another goroutine. If the node stops first, it reads the deletion in the Raft log again.
+// Feeders call it.
 func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 	k.mu.Lock()
 	delete(k.want, c.Topic)
 	b, _ := k.bound.Get(c.Topic)
-	if b.Gone { // a log that is read again has opened it again
+	if b.Gone { // a replay of the Raft log has created it again
 		k.forget(c.Topic)
 	}
 	k.mu.Unlock()
@@ -34,12 +34,12 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 	return true
 }
 
-// forget drops what only a topic on the broker needs. The binding and the name stay: a log that
-// is read again must not create the topic, and the survey must not call it foreign. k.mu is held.
+// forget drops what only a topic on the broker needs. The binding and the name stay: a replay of the Raft log must not
+// create the topic, and the initial topic listing must not call it foreign. k.mu is held.
 func (k *Keeper) forget(id uint64) {
 	delete(k.configs.seen, id)
 	delete(k.catalogTopics, id)
-	if !k.holes.stored.Has(fsm.TP{Topic: id}) {
+	if !k.gaps.stored.Has(fsm.TP{Topic: id}) {
 		delete(k.compacted, id)
 	}
 }

@@ -13,17 +13,17 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// After DeleteRecords Kafka keeps the segment that it appends to, up to a GiB for each partition. Only
-// its own retention removes that one. So a topic without any record gets retention.bytes=0 for a
-// while. Nothing is appended until the broker has the old value again, so it has nothing to lose.
+// After DeleteRecords Kafka keeps the active segment, up to a GiB for each partition. Only its own retention removes
+// that one. So a topic without any record gets retention.bytes=0 for a while. Nothing is appended until the broker has
+// the old value again, so no record can be lost.
 
-// settleTime is how long a broker may take to act on a setting that it shows.
-const settleTime = 250 * time.Millisecond
+// settingDelay is how long a broker may take to act on a setting that DescribeConfigs already shows.
+const settingDelay = 250 * time.Millisecond
 
 // showTimeout bounds one change of that setting.
 const showTimeout = time.Minute
 
-// freeing is a topic to which nothing may be appended.
+// freeing holds back all appends to a topic while the broker has settings that could lose them.
 type freeing struct {
 	needed chan struct{} // a lane has a batch; capacity 1
 	over   chan struct{} // closed at the end
@@ -71,7 +71,7 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 			k.endFreeing(id, b.Name, ends)
 		case <-f.needed:
 			k.endFreeing(id, b.Name, b.Freed)
-		case <-k.ctx.Done(): // Open goes on
+		case <-k.ctx.Done(): // the next Open resumes this
 		}
 	})
 	return err
@@ -111,7 +111,7 @@ func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) err
 // endFreeing makes the broker keep the topic's records again, and lets the lanes go on.
 func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	if !k.retry(func() error { return k.keepAgain(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
-		!watch.Pause(k.ctx, settleTime) {
+		!watch.Pause(k.ctx, settingDelay) {
 		return
 	}
 	k.mu.Lock()

@@ -71,11 +71,11 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 		return true, err // another topic has its place
 	}
 	k.mu.Lock()
-	f, own := k.configs.lent[id], k.defaults.ownSettings(h.Open)
+	f, own := k.configs.handedBack[id], k.defaults.ownSettings(h.Open)
 	again := f != nil
 	if !again && k.freeing[id] == nil && idle(id) {
 		f = newFreeing()
-		k.configs.lent[id] = f
+		k.configs.handedBack[id] = f
 	}
 	k.mu.Unlock()
 	if f == nil || again && !binding.HandedBack { // in the second case it is being taken back
@@ -86,7 +86,7 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 			select {
 			case <-f.needed:
 				k.takeBack(id)
-			case <-k.ctx.Done(): // Open goes on
+			case <-k.ctx.Done(): // the next Open resumes this
 			}
 		})
 		binding.HandedBack = true
@@ -119,13 +119,13 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 // takeBack gives the broker Lockstep's settings again, and lets the lanes go on.
 func (k *Keeper) takeBack(id uint64) {
 	if !k.retry(func() error { return k.configureAgain(id) }, "cannot give a topic lockstep's settings again yet", "topic-id", id) ||
-		!watch.Pause(k.ctx, settleTime) {
+		!watch.Pause(k.ctx, settingDelay) {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	close(k.configs.lent[id].over)
-	delete(k.configs.lent, id)
+	close(k.configs.handedBack[id].over)
+	delete(k.configs.handedBack, id)
 }
 
 func (k *Keeper) configureAgain(id uint64) error {
@@ -152,8 +152,8 @@ func (k *Keeper) configureAgain(id uint64) error {
 	return k.bind(id, b)
 }
 
-// showsPermissive sends Lockstep's settings until the broker shows them: it confirms a change
-// before it has it.
+// showsPermissive sends Lockstep's settings until DescribeConfigs shows them: the broker confirms a change before it
+// takes effect.
 func (k *Keeper) showsPermissive(h *Locked) error {
 	if h.Open.Revision < h.binding.Revision {
 		return errors.New("the log is being read again, and newer settings follow")

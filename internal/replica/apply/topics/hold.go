@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// ErrDeleted is returned for a topic that the log closed.
+// ErrDeleted is returned for a topic that the Raft log has deleted.
 var ErrDeleted = errors.New("the topic was deleted")
 
 // ErrNotOurs is returned when a rebuild would delete a topic with records that this node did

@@ -16,8 +16,8 @@ type topicPermits struct {
 	idle     chan struct{} // closed when the last holder has finished
 }
 
-// Permit is the right to append to a topic. When Revoked is closed, the holder waits for
-// its answers, or for the loss of its connection, and calls Release.
+// Permit is the permission to append to a topic. When Revoked is closed, the holder waits for
+// its responses, or for the loss of its connection, and calls Release.
 type Permit struct {
 	Revoked <-chan struct{}
 	Release func() // may be called more than once

@@ -69,7 +69,7 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if f := cmp.Or(k.freeing[id], k.configs.lent[id]); f != nil {
+	if f := cmp.Or(k.freeing[id], k.configs.handedBack[id]); f != nil {
 		watch.Signal(f.needed)
 		return f.over
 	}

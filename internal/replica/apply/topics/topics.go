@@ -1,8 +1,8 @@
-// Package topics keeps the local broker's topics as the log says. It creates and extends them when
-// partitions are opened, gives them their settings, and deletes them when they are closed.
+// Package topics keeps the local broker's topics in line with the Raft logs: it creates, extends, configures and
+// deletes them. A log "opens" a partition when it creates it, and "closes" it when it deletes it.
 //
-// One goroutine at a time works on a name (hold.go), and lanes append only with a permit
-// (permits.go). So a topic that is created again under its old name never meets the old one.
+// One goroutine at a time works on a topic name (hold.go), and lanes append only with a permit (permits.go). So an
+// append for a deleted topic never reaches a new topic of the same name.
 package topics
 
 import (
@@ -65,7 +65,7 @@ type Keeper struct {
 	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
 
 	bound *store.Table[uint64, Binding]
-	holes holeMarks
+	gaps  gapMarks
 
 	mu        sync.Mutex           // guards what follows
 	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
@@ -74,7 +74,7 @@ type Keeper struct {
 	live      map[uint64]Binding // the bindings that are not Gone; the table keeps the others for ever
 	uuids     map[[16]byte]int   // how many bindings have an id of the broker, Gone or not
 	defaults  brokerDefaults
-	compacted map[uint64]*atomic.Bool // topics whose log may have holes; see compaction.go
+	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
 	freeing   map[uint64]*freeing     // see emptied.go
 
 	configs       configProgress
@@ -86,20 +86,20 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
-		live: make(map[uint64]Binding), holes: holeMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
-		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), lent: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
+		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
 	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
-	if k.holes.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
+	if k.gaps.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
 		return nil, err
 	}
 	for id, b := range k.bound.All() {
 		k.index(id, b)
 	}
-	for tp, compacted := range k.holes.stored.All() {
+	for tp, compacted := range k.gaps.stored.All() {
 		if !compacted {
-			k.holes.onlyLost[tp.Topic] = true
+			k.gaps.onlyLost[tp.Topic] = true
 		}
 		k.compacted[tp.Topic] = new(atomic.Bool)
 		k.compacted[tp.Topic].Store(true)
@@ -112,7 +112,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 			k.wg.Go(func() { k.endFreeing(id, b.Name, b.Freed) })
 		}
 		if b.HandedBack {
-			k.configs.lent[id] = newFreeing()
+			k.configs.handedBack[id] = newFreeing()
 			k.wg.Go(func() { k.takeBack(id) })
 		}
 	}
@@ -275,8 +275,8 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	return k.create(ctx, id, want)
 }
 
-// logReplaced names what an empty topic has, so that an operator can set it again. One partition without
-// settings is what a reader leaves behind.
+// logReplaced logs the partition count and settings of a replaced empty topic, so that an operator can set them again.
+// One partition without settings is what a consumer's auto-creation leaves behind.
 func (k *Keeper) logReplaced(ctx context.Context, info broker.TopicInfo) {
 	level, args := hclog.Info, []any{"topic", info.Name, "partitions", info.Partitions}
 	own, err := k.broker.OwnTopicConfig(ctx, info.Name)

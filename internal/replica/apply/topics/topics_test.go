@@ -182,7 +182,7 @@ func TestMergeOpens(t *testing.T) {
 }
 
 // If the mark cannot be stored, the broker must not be told to compact. After a restart the
-// node would not know of the holes.
+// node would not know of the gaps.
 func TestCompactionMarkThatCannotBeStored(t *testing.T) {
 	k, _, cfg := newKeeper(t)
 	if err := cfg.File.Close(); err != nil {
@@ -196,7 +196,7 @@ func TestCompactionMarkThatCannotBeStored(t *testing.T) {
 }
 
 // The mark is stored even while the brokers' defaults are unknown, because a log that is copied
-// meanwhile has holes already.
+// meanwhile has offset gaps already.
 func TestCompactionMarkBeforeTheDefaultsAreKnown(t *testing.T) {
 	k, _, cfg := newKeeper(t)
 	k.awaitDefaults = true

@@ -9,10 +9,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Standing is what a broker makes of a connection.
+// Standing is who a connection is to the broker's authorizer.
 type Standing struct {
 	Principal     string // such as User:alice; "" if the broker does not tell
-	AltersCluster bool   // it may set ACLs, and so give itself every right
+	AltersCluster bool   // it may set ACLs, and so give itself every permission
 }
 
 // Standing asks the broker about this client's own connection, and changes nothing.

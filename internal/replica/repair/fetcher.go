@@ -21,7 +21,7 @@ import (
 type Peers interface {
 	// Complete returns the nodes that hold all of a partition, best first.
 	Complete(tp fsm.TP) []int32
-	// Call sends a request to a node's Serve and returns the answer.
+	// Call sends a request to a node's Serve and returns the response.
 	Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error)
 }
 
@@ -34,21 +34,20 @@ type CopyBroker interface {
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error)
 }
 
-// CopyConfig says how copying reaches the other nodes.
+// CopyConfig configures a Fetcher.
 type CopyConfig struct {
 	Peers          Peers
 	Broker         CopyBroker
 	Method         uint8 // Serve is registered under it on every node
 	BytesPerSecond int64 // for all copies to this node; 0: no limit
-	// Reads and Writes give way to the clients. nil: they do not.
+	// Reads and Writes throttle copies in favour of clients. nil: no throttle.
 	Reads, Writes *throttle.Gate
 	// Memory is for the batches of all copies, until they are pushed. 0: nothing is read ahead.
 	Memory int64
 	// Room returns when the broker's disk may get that many bytes. It tells show why it waits, and "" afterwards.
 	// nil: there is always room. Any goroutine may call it.
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
-	// HolesKnown reports whether every node understands the answer that a log may have holes.
-	// nil: no. Any goroutine may call it.
+	// HolesKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
 	HolesKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
@@ -63,26 +62,26 @@ type CopyConfig struct {
 }
 
 const (
-	// AnswersAtOnce is how many requests of other nodes are answered at the same time.
+	// AnswersAtOnce is how many requests of other nodes are served at the same time.
 	AnswersAtOnce = 4
 
-	// maxBufferedBytes may wait in memory for the hash point that proves them. In a large partition,
-	// hash points are further apart. Then batches are appended before they are proved, and the
-	// partition is quarantined if the copy turns out wrong.
+	// maxBufferedBytes may wait in memory for the next hash point (an offset with the committed hash of the log below
+	// it), which verifies them. In a large partition, hash points are further apart. Then batches are appended
+	// unverified, and the partition is quarantined if the copy turns out wrong.
 	maxBufferedBytes = 4 << 20
 
 	copyCallTimeout = 30 * time.Second
 )
 
-// Copier copies missing parts of the local broker's logs from peers.
-type Copier struct {
+// Fetcher is the replica fetcher: it copies what the local broker lacks, and the Raft log no longer has, from peers.
+type Fetcher struct {
 	ctx       context.Context // ends when the node stops
 	cfg       CopyConfig
 	log       hclog.Logger
 	limiter   *rateLimiter
 	slots     chan struct{} // one token for each lane that copies
 	large     chan struct{} // one token for each of largeLanes
-	answering chan struct{} // one token for each request that is being answered
+	serving   chan struct{} // one token for each request that is being served
 	comparing chan struct{} // a token while keys are compared
 
 	mu        sync.Mutex // guards what follows
@@ -93,37 +92,36 @@ type Copier struct {
 	ended     int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
 	byteRate  meter            // of received bytes
 	costRate  meter            // of pushed batches, by throttle.Cost
-	read      sample           // of all answers since no copy ran
+	read      sample           // of all responses since no copy ran
 }
 
-// NewCopier returns a Copier that answers other nodes until ctx ends.
-func NewCopier(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Copier {
+// NewFetcher returns a Fetcher that serves other nodes until ctx ends.
+func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher {
 	limiter := newRateLimiter(cfg.BytesPerSecond)
 	limiter.gate = cfg.Reads
-	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
+	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
 		slots: make(chan struct{}, cfg.lanes()), large: make(chan struct{}, largeLanes),
-		answering: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
+		serving: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 
 // errRetry means that the copy must begin again.
 var errRetry = errors.New("the copy begins again")
 
-// Fill calls push for every batch of a partition from offset from up to want.NextOffset, in
-// order, as a peer's broker has it, and with its base offset. It proves the batches with the
-// hashes in want. last is the last batch on the local broker, nil if there is none to compare. If
-// a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It returns a
-// QuarantineError if the local broker's log is wrong.
-func (c *Copier) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
+// Fill calls push for every batch of a partition from offset from up to want.NextOffset, in order, as a peer's broker
+// has it, and with its base offset. It verifies the batches against the hashes in want. last is the last batch on the
+// local broker, nil if there is none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx
+// ends. It returns a QuarantineError if the local broker's log is wrong.
+func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
 	err := c.fillFrom(ctx, p, from, last, want, push)
 	if _, wrong := errors.AsType[*QuarantineError](err); wrong && whole && p.Compacted() {
-		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // holes looked like faults
+		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // gaps looked like faults
 	}
 	return err
 }
 
-func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
+func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	flat := last != nil && partlog.Of(last).ByCopier()
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // a batch made here
@@ -258,47 +256,47 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 
 // ask requests batches from a node, from an offset on. It waits as long as the rate limit
 // requires.
-func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (copyAnswer, error) {
-	answer, err := r.c.ask(ctx, node, copyRequest{tp: r.p.TP(), from: from, max: most})
+func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (copyResponse, error) {
+	response, err := r.c.ask(ctx, node, copyRequest{tp: r.p.TP(), from: from, max: most})
 	if err != nil {
-		return copyAnswer{}, err
+		return copyResponse{}, err
 	}
-	return answer, r.received(ctx, &answer)
+	return response, r.received(ctx, &response)
 }
 
-// received counts an answer, and notes what it says of holes.
-func (r *copyRun) received(ctx context.Context, answer *copyAnswer) error {
-	size := copyAnswerLen + len(answer.batches)
+// received counts a response, and notes what it says of gaps.
+func (r *copyRun) received(ctx context.Context, response *copyResponse) error {
+	size := copyResponseLen + len(response.batches)
 	r.showBytes(size)
 	if err := r.c.limiter.take(ctx, int64(size)); err != nil {
 		return err
 	}
-	if answer.status.hasHoles() {
-		return r.p.AllowHoles(answer.status == copyHoles)
+	if response.status.hasGaps() {
+		return r.p.AllowGaps(response.status == copyGaps)
 	}
 	return nil
 }
 
 // ask sends one request to a node. It returns an error if the node does not serve the partition.
-func (c *Copier) ask(ctx context.Context, node int32, req copyRequest) (copyAnswer, error) {
+func (c *Fetcher) ask(ctx context.Context, node int32, req copyRequest) (copyResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyCallTimeout)
 	defer cancel()
 	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req.encode())
 	if err != nil {
-		return copyAnswer{}, fmt.Errorf("ask for the log from offset %d: %w", req.from, err)
+		return copyResponse{}, fmt.Errorf("ask for the log from offset %d: %w", req.from, err)
 	}
-	answer, err := decodeCopyAnswer(raw)
+	response, err := decodeCopyResponse(raw)
 	if err == nil {
-		err = answer.refusal(req)
+		err = response.refusal(req)
 	}
 	if err != nil {
-		return copyAnswer{}, err
+		return copyResponse{}, err
 	}
-	return answer, nil
+	return response, nil
 }
 
 // refusal returns an error unless the node serves the partition.
-func (a *copyAnswer) refusal(req copyRequest) error {
+func (a *copyResponse) refusal(req copyRequest) error {
 	switch {
 	case a.status == copyBelowStart && a.start <= req.from:
 		return fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, a.start)

@@ -8,12 +8,12 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// inlet is the feeder's end of a lane: through it the lane learns what the log says about its
-// partition. Only the feeder's methods use inlets, with the feeder's mu held.
-type inlet struct{ *lane }
+// laneInput is the feeder's side of a lane: it passes on what the Raft log says about the partition. Only the feeder's
+// methods use it, with the feeder's mu held.
+type laneInput struct{ *lane }
 
-// push queues a batch from the feeder. It reports whether the lane now holds more than it may.
-func (l inlet) push(it backlog.Item, entryBytes int) (over bool) {
+// push queues a batch from the feeder. It reports whether the lane is now over its memory limit.
+func (l laneInput) push(it backlog.Item, entryBytes int) (over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if it.Kind == partlog.Transactional {
@@ -30,7 +30,7 @@ func (l inlet) push(it backlog.Item, entryBytes int) (over bool) {
 	return l.queue.Load.Bytes > l.a.cfg.LaneBytes
 }
 
-func (l inlet) queuedBytes() int64 {
+func (l laneInput) queuedBytes() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.queue.Load.Bytes
@@ -38,7 +38,7 @@ func (l inlet) queuedBytes() int64 {
 
 // fallBehind stops the feeder's batches for this lane. A catch-up will read the Raft log from
 // the state that machine has now. The feeder calls it between two entries.
-func (l inlet) fallBehind(machine *fsm.Group) {
+func (l laneInput) fallBehind(machine *fsm.Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.source.following || l.shown.state.inactive() {
@@ -52,15 +52,14 @@ func (l inlet) fallBehind(machine *fsm.Group) {
 	watch.Signal(l.requests.wake)
 }
 
-// truncate applies c, which the feeder read. It returns the waiters whose batch is gone, and
-// the error to answer them with.
-func (l inlet) truncate(c backlog.Truncation) (gone waiters, why *CutError) {
+// truncate applies the truncation c. It returns the waiters whose batch is gone, and the error for them.
+func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *CutError) {
 	offset := c.Offset
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	why = &CutError{Offset: offset}
 	l.history.truncations, _ = l.history.truncations.With(c)
-	l.refusal.pledges.Drop(func(p *backlog.Pledge) bool { return p.Index < c.Index })
+	l.refusal.votes.Drop(func(p *backlog.TruncationVote) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
 	if l.shown.state.inactive() {
 		return nil, why
@@ -80,12 +79,12 @@ func (l inlet) truncate(c backlog.Truncation) (gone waiters, why *CutError) {
 		}
 		l.refusal.current, l.requests.restart = nil, true // the lane dropped what followed the refused batch
 	}
-	l.requests.interrupt(errReattach)
+	l.requests.interrupt(errReconnect)
 	return l.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
 }
 
 // raiseLogStart notes a committed log start.
-func (l inlet) raiseLogStart(offset int64) {
+func (l laneInput) raiseLogStart(offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if offset > l.start.want {
@@ -102,12 +101,12 @@ func (l inlet) raiseLogStart(offset int64) {
 
 // installState notes the partition's state in a leader's snapshot that replaced entries. If the
 // partition was truncated after the refused batch, that batch is gone.
-func (l inlet) installState(now *fsm.Partition) {
+func (l laneInput) installState(now *fsm.Partition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.history.transactions = l.history.transactions || now.HadTransactions()
 	l.progress.truncate(now.NextOffset) // anything above it was truncated
-	l.refusal.pledges.Drop(func(p *backlog.Pledge) bool { return now.TruncatedAfter(p.Index) })
+	l.refusal.votes.Drop(func(p *backlog.TruncationVote) bool { return now.TruncatedAfter(p.Index) })
 	if l.refusal.current != nil && now.TruncatedAfter(l.refusal.current.Index) {
 		l.refusal.current = nil
 	}
@@ -115,7 +114,7 @@ func (l inlet) installState(now *fsm.Partition) {
 
 // skip notes that this node does not read the entries up to index. It returns the waiters whose
 // batch may have been truncated in them: other records may have its offsets.
-func (l inlet) skip(index uint64) waiters {
+func (l laneInput) skip(index uint64) waiters {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.history.skipped = max(l.history.skipped, index)

@@ -8,11 +8,11 @@ import (
 )
 
 func TestPledgesForbidAppends(t *testing.T) {
-	var p Pledges
+	var p TruncationVotes
 	old, next := &Item{Item: partlog.Item{Header: partlog.Header{Base: 4, Count: 1}}}, &Item{Item: partlog.Item{Header: partlog.Header{Base: 5, Count: 1}}}
 	p.Add(2, 5, 30, false)
 	if p.Pause() || p.Forbid(old) || !p.Forbid(next) {
-		t.Error("a pledge for a copy forbids the batch and later ones, and nothing else")
+		t.Error("a vote for a copy forbids the batch and later ones, and nothing else")
 	}
 	p.Add(3, 5, 30, true)
 	if !p.Pause() {
@@ -23,6 +23,6 @@ func TestPledgesForbidAppends(t *testing.T) {
 		p[node] = v
 	}
 	if p.Pause() || p.Forbid(next) || len(p) > 0 {
-		t.Error("expired pledges count")
+		t.Error("expired votes count")
 	}
 }

@@ -11,24 +11,24 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Fate is what a consumer with read_committed makes of a batch.
+// Fate is the transaction status of a batch, as a read_committed consumer sees it.
 type Fate string
 
-// The fates. Batches outside transactions, and markers, are Kept.
+// Batches outside transactions, and markers, count as committed.
 const (
 	Kept      Fate = ""
 	Aborted   Fate = "aborted"
-	Undecided Fate = "undecided" // at or above the stable offset
+	Undecided Fate = "undecided" // at or above the last stable offset
 )
 
-// Fates says what became of the transactions' batches of one read. The zero value knows of none.
+// Fates has the transaction status of the batches of one read. The zero value knows of none.
 type Fates struct {
 	Stable  int64   // the broker's stable offset
 	Decided bool    // the batches lie below it; otherwise nothing is known of them
 	Aborted []int64 // base offsets, ascending
 }
 
-// Of returns the fate of one of the batches.
+// Of returns the status of one of the batches.
 func (f *Fates) Of(b kafkawire.Batch) Fate {
 	if !b.IsTransactional() || b.IsControl() {
 		return Kept
@@ -42,8 +42,8 @@ func (f *Fates) Of(b kafkawire.Batch) Fate {
 	return Kept
 }
 
-// RangeWithFates is Range for a log with transactions. A read that begins below the stable offset
-// ends there. Batches and fates come with one answer, so the broker's cleaner cannot get between them.
+// RangeWithFates is Range for a log with transactions. A read that begins below the last stable offset ends there.
+// Batches and statuses come in one response, so the broker's log cleaner cannot run between them.
 func (r *Reader) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f Fates, err error) {
 	got, err := r.readOrLocate(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: maxBytes, committed: true})
 	if err != nil {
@@ -87,14 +87,14 @@ func abortedBatches(batches []byte, named []kmsg.FetchResponseTopicPartitionAbor
 // BatchesWithFates is Batches for a log with transactions.
 func (r *Reader) BatchesWithFates(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f Fate) error) error {
 	for from < to {
-		raw, _, fates, err := r.RangeWithFates(ctx, topic, partition, from, to, streamFetch)
+		raw, _, statuses, err := r.RangeWithFates(ctx, topic, partition, from, to, streamFetch)
 		if err != nil || len(raw) == 0 { // compaction removed the rest
 			return err
 		}
 		for len(raw) > 0 {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err == nil {
-				err = fn(b, fates.Of(b))
+				err = fn(b, statuses.Of(b))
 			}
 			if err != nil {
 				return fmt.Errorf("read batches of %s/%d from %d to %d: %w", topic, partition, from, to, err)

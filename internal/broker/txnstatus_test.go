@@ -38,7 +38,7 @@ func TestFatesAndOpenTransactions(t *testing.T) {
 	must(clients[0].EndTransaction(ctx, kgo.TryCommit))
 	must(clients[1].EndTransaction(ctx, kgo.TryCommit))
 	begin(clients[1])
-	fatesAre := func(want ...Fate) {
+	statusesAre := func(want ...Fate) {
 		t.Helper()
 		for from := range int64(len(want)) {
 			var got []Fate
@@ -48,7 +48,7 @@ func TestFatesAndOpenTransactions(t *testing.T) {
 			}
 		}
 	}
-	fatesAre(Aborted, Kept, Kept, Kept, Kept, Kept, Undecided)
+	statusesAre(Aborted, Kept, Kept, Kept, Kept, Kept, Undecided)
 	producers, err := a.Producers(ctx, "paid", 1)
 	if err != nil || !slices.ContainsFunc(producers, func(p Producer) bool { return p.OpenFrom == 6 }) {
 		t.Errorf("producers: %+v, %v", producers, err)
@@ -57,5 +57,5 @@ func TestFatesAndOpenTransactions(t *testing.T) {
 		t.Errorf("the coordinator's transactions: %+v, %v", open, err)
 	}
 	must(a.AbortOpen(ctx, "paid", 1))
-	fatesAre(Aborted, Kept, Kept, Kept, Kept, Kept, Aborted, Kept)
+	statusesAre(Aborted, Kept, Kept, Kept, Kept, Kept, Aborted, Kept)
 }

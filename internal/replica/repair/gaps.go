@@ -15,13 +15,13 @@ import (
 
 // Holes says where a partition's log may have offsets without a record.
 type Holes struct {
-	// Some is Partition.Compacted. A copy of such a log with transactions is flat.
+	// Some is Partition.Compacted. A copy of such a log with transactions is flat; see flat.go.
 	Some bool
 	// Anywhere: the topic is or was compacted, or lost offsets that the catalog does not have.
 	Anywhere bool
 	// Growing: the broker compacts it now.
 	Growing bool
-	// Lost are the offsets at which it must have none.
+	// Lost are the offsets whose loss was accepted. The log must have no record there.
 	Lost fsm.LostRanges
 	// AdoptedEnd is the end of the part that was adopted. An earlier cluster may have left fillers there.
 	AdoptedEnd int64
@@ -29,7 +29,7 @@ type Holes struct {
 
 // FirstRecord returns the first offset from from to below to at which the local broker has a record or a
 // marker. Any goroutine may call it.
-func (c *Copier) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
+func (c *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
 	b, topic, partition := c.cfg.Broker, p.Topic(), p.TP().Partition
 	start, end, err := b.LogEnd(ctx, topic, partition)
 	if err != nil {
@@ -60,39 +60,39 @@ func (c *Copier) FirstRecord(ctx context.Context, p Partition, from, to int64) (
 	return 0, false, nil
 }
 
-// A loss that was accepted below fsm.LostRangesLevel left a hole that looks like one of compaction. But a
-// peer whose log may not have holes anywhere proves that the topic was never compacted. That peer has the
+// A loss that was accepted below fsm.LostRangesLevel left a gap that looks like one of compaction. But a
+// peer whose log may not have gaps anywhere proves that the topic was never compacted. That peer has the
 // records, so this replica is filled again from it.
 
-// askedPeers is when, and whom, the scrub last asked about a hole.
+// askedPeers is when, and whom, the scrub last asked about a gap.
 type askedPeers struct {
 	at    time.Time
 	nodes []int32
 }
 
-// RunHoles looks for such peers, once per interval and when one returns, until the context ends.
-func (s *Scrubber) RunHoles(ctx context.Context, c *Copier) {
+// RunGaps looks for such peers, once per interval and when one returns, until the context ends.
+func (s *Scrubber) RunGaps(ctx context.Context, c *Fetcher) {
 	asked := make(map[ScrubTarget]askedPeers)
 	for s.cfg.Interval > 0 && watch.Pause(ctx, s.pace()) {
 		before := asked
 		asked = make(map[ScrubTarget]askedPeers)
 		for _, p := range s.host.Partitions() {
-			if holes := p.Holes(); !holes.Anywhere || holes.Growing {
+			if gaps := p.Holes(); !gaps.Anywhere || gaps.Growing {
 				continue
 			}
 			peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
 			if last := before[p]; time.Since(last.at) < s.cfg.Interval && slices.Equal(last.nodes, peers) {
 				asked[p] = last
-			} else if s.scrubHole(ctx, c, p, peers) {
+			} else if s.scrubGap(ctx, c, p, peers) {
 				asked[p] = askedPeers{time.Now(), peers}
 			}
 		}
 	}
 }
 
-// scrubHole quarantines a partition whose first hole such a peer does not have. It reports false if that
-// could not be found out now.
-func (s *Scrubber) scrubHole(ctx context.Context, c *Copier, p ScrubTarget, peers []int32) bool {
+// scrubGap quarantines a partition if such a peer has records in its first gap. It reports false if that could not be
+// found out now.
+func (s *Scrubber) scrubGap(ctx context.Context, c *Fetcher, p ScrubTarget, peers []int32) bool {
 	sl := s.logOf(p)
 	view, _, serves := p.View()
 	got := s.proofOf(sl)
@@ -100,12 +100,12 @@ func (s *Scrubber) scrubHole(ctx context.Context, c *Copier, p ScrubTarget, peer
 		return false
 	}
 	for _, node := range peers {
-		answer, err := c.ask(ctx, node, copyRequest{tp: p.TP(), from: *got.gap, max: 1})
+		response, err := c.ask(ctx, node, copyRequest{tp: p.TP(), from: *got.gap, max: 1})
 		if err != nil {
 			return false
 		}
-		b, _, err := kafkawire.ParseBatch(answer.batches)
-		if answer.status == copyHoles || err != nil || b.IsFiller() {
+		b, _, err := kafkawire.ParseBatch(response.batches)
+		if response.status == copyGaps || err != nil || b.IsFiller() {
 			continue
 		}
 		if now, _, still := p.View(); !still || now != view || p.Holes().Growing {

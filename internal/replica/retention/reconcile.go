@@ -26,11 +26,11 @@ import (
 // Otherwise the broker has lost records, and is rebuilt. One broker alone never deletes what the
 // settings keep: it may have missed that the retention was raised.
 
-// settleAgain is the pause before a partition that could not be settled is tried again.
-const settleAgain = time.Second
+// reconcileAgain is the pause before a partition that could not be reconciled is tried again.
+const reconcileAgain = time.Second
 
-// unsettled is a partition whose brokers may start at different offsets.
-type unsettled struct {
+// unreconciled is a partition whose brokers may start at different offsets.
+type unreconciled struct {
 	partitionLog
 	group  uint32
 	voters []int32 // with a broker
@@ -40,28 +40,28 @@ type unsettled struct {
 	brokersJob int64
 }
 
-func (e *Enforcer) settleLoop(ctx context.Context) {
+func (e *Enforcer) reconcileLoop(ctx context.Context) {
 	checked := make(map[fsm.TP]time.Time) // of the partitions of groups without spans
-	for watch.Pause(ctx, settleAgain) {
+	for watch.Pause(ctx, reconcileAgain) {
 		defaults, known := e.cfg.Defaults()
 		if !known {
 			continue
 		}
 		ahead, before := e.cfg.Applier.StartsAhead(), checked
 		checked = make(map[fsm.TP]time.Time)
-		var all []*unsettled
+		var all []*unreconciled
 		for _, g := range e.node.Groups() {
 			if !e.cfg.Away(g) {
-				all = append(all, e.unsettledOf(g, ahead)...)
+				all = append(all, e.unreconciledOf(g, ahead)...)
 			}
 		}
-		all = slices.DeleteFunc(all, func(u *unsettled) bool {
+		all = slices.DeleteFunc(all, func(u *unreconciled) bool {
 			checked[u.tp] = before[u.tp]
 			return u.ahead == 0 && time.Since(before[u.tp]) < e.checkInterval(defaults)
 		})
 		done := make(chan fsm.TP, len(all))
-		each(ctx, all, func(u *unsettled) {
-			if settled, err := e.settle(ctx, u, defaults); settled {
+		each(ctx, all, func(u *unreconciled) {
+			if reconciled, err := e.reconcile(ctx, u, defaults); reconciled {
 				done <- u.tp
 			} else if err != nil && ctx.Err() == nil {
 				e.log.Debug("cannot compare the brokers' log starts now", "topic", u.topic, "partition", u.tp.Partition, "error", err)
@@ -73,9 +73,9 @@ func (e *Enforcer) settleLoop(ctx context.Context) {
 	}
 }
 
-// unsettledOf returns a group's partitions that are ahead on the local broker. While the group keeps
+// unreconciledOf returns a group's partitions that are ahead on the local broker. While the group keeps
 // no spans it returns all that have records, because brokers beside older builds delete by themselves.
-func (e *Enforcer) unsettledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unsettled) {
+func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unreconciled) {
 	voters := e.node.WithBroker(g.Voters())
 	g.Read(func(s *fsm.Group) {
 		if s.KeepsSpans && len(ahead) == 0 {
@@ -85,7 +85,7 @@ func (e *Enforcer) unsettledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all [
 			if ahead[tp] <= p.LogStart && (s.KeepsSpans || p.LogStart == p.NextOffset) {
 				continue
 			}
-			u := &unsettled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters}
+			u := &unreconciled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters}
 			if ahead[tp] > p.LogStart {
 				u.ahead = ahead[tp]
 			}
@@ -100,8 +100,8 @@ func (e *Enforcer) unsettledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all [
 	return all
 }
 
-// settle commits what brokers have rightly deleted, and quarantines the local copy if it lacks more.
-func (e *Enforcer) settle(ctx context.Context, u *unsettled, defaults map[string]string) (settled bool, err error) {
+// reconcile commits the deletions that brokers were right to make, and quarantines the local replica if it lacks more.
+func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[string]string) (reconciled bool, err error) {
 	var serves bool
 	if u.end, serves = e.cfg.Applier.Served(u.tp); !serves {
 		return false, nil
@@ -110,7 +110,7 @@ func (e *Enforcer) settle(ctx context.Context, u *unsettled, defaults map[string
 	if broker.DeletesByItself(limitations) {
 		u.brokersJob = math.MaxInt64
 	}
-	s := &settlement{unsettled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Applier}
+	s := &reconciliation{unreconciled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Applier}
 	if err := s.askStarts(ctx); err != nil {
 		return false, err
 	}
@@ -168,16 +168,16 @@ func (p peerRanger) Range(ctx context.Context, _ string, _ int32, from, _ int64,
 	return batches, start, err
 }
 
-// settlement compares the log starts of one partition.
-type settlement struct {
-	*unsettled
+// reconciliation compares the log starts of one partition.
+type reconciliation struct {
+	*unreconciled
 	self   int32
 	broker Broker
 	peers  peerLogs
 	starts map[int32]int64 // of the nodes that serve the partition
 }
 
-func (s *settlement) askStarts(ctx context.Context) error {
+func (s *reconciliation) askStarts(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	own, _, err := s.broker.LogEnd(ctx, s.topic, s.tp.Partition)
@@ -196,10 +196,10 @@ func (s *settlement) askStarts(ctx context.Context) error {
 	return nil
 }
 
-func (s *settlement) highest() int64 { return slices.Max(slices.Collect(maps.Values(s.starts))) }
+func (s *reconciliation) highest() int64 { return slices.Max(slices.Collect(maps.Values(s.starts))) }
 
 // longest returns the node whose broker has most, this one if it can.
-func (s *settlement) longest() int32 {
+func (s *reconciliation) longest() int32 {
 	node := s.self
 	for _, id := range s.voters {
 		if start, known := s.starts[id]; known && start < s.starts[node] {
@@ -210,7 +210,7 @@ func (s *settlement) longest() int32 {
 }
 
 // rightStart returns the highest log start of a broker that may be committed.
-func (s *settlement) rightStart(ctx context.Context, now moment) (int64, error) {
+func (s *reconciliation) rightStart(ctx context.Context, now moment) (int64, error) {
 	var ofVoters []int64 // descending
 	for _, id := range s.voters {
 		ofVoters = append(ofVoters, s.starts[id]) // unknown: it may have everything
@@ -238,7 +238,7 @@ func (s *settlement) rightStart(ctx context.Context, now moment) (int64, error) 
 
 // expiredUpTo returns where the first batch from an offset on begins that has not expired by time. It
 // reads no further than to the highest log start.
-func (s *settlement) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
+func (s *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
 	node := s.longest()
 	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
 	if node != s.self {
@@ -253,7 +253,7 @@ func (s *settlement) expiredUpTo(ctx context.Context, from int64, now moment) (i
 }
 
 // fullFrom reports whether the log has at least retention.bytes from an offset on.
-func (s *settlement) fullFrom(ctx context.Context, start int64) (full bool, err error) {
+func (s *reconciliation) fullFrom(ctx context.Context, start int64) (full bool, err error) {
 	if s.limits.bytes < 0 || s.starts[s.self] > start {
 		return false, nil
 	}

@@ -78,7 +78,7 @@ func TestScrubAwaitsTheLostRanges(t *testing.T) {
 	}
 }
 
-// A copy gets just the catalog's holes, from a peer with more of them or with none.
+// A copy gets just the catalog's gaps, from a peer with more of them or with none.
 func TestCopyAfterALoss(t *testing.T) {
 	w := newHoleWorld(t, lostRange, otherGap)
 	w.peer(3)
@@ -127,7 +127,7 @@ func TestHoleThatAPeerDoesNotHave(t *testing.T) {
 			w.peer(3)
 		}
 	}
-	s.RunHoles(ctx, w.c)
+	s.RunGaps(ctx, w.c)
 	if len(w.p.findings) == 0 || !strings.HasPrefix(w.p.findings[0], "outdated: offset 5: ") || !strings.Contains(w.p.findings[0], "node 3") {
 		t.Errorf("findings %q", w.p.findings)
 	}
@@ -159,7 +159,7 @@ func TestScrubLeavesAdoptedFillersAlone(t *testing.T) {
 	}
 }
 
-// adoptedLog is a partition that was adopted up to an offset, as one without holes.
+// adoptedLog is a partition that was adopted up to an offset, as one without gaps.
 type adoptedLog struct {
 	Partition
 	end int64
