@@ -10,22 +10,20 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// Brokers may hold topics from before Lockstep. Each node can list those of its own broker. An
-// operator orders the adoption of a topic at any node. That node reads the copies, compares
-// them, and enters the topic in the catalog. From then on it is a topic like any other;
-// internal/replica/apply/adopt.go handles the copies.
+// Brokers may hold topics from before Lockstep: foreign topics. Each node can list those of its own broker. An operator
+// requests the adoption of a topic at any node. That node reads the copies, compares them, and enters the topic in the
+// catalog. From then on it is a topic like any other; internal/replica/apply/adopt.go handles the copies.
 //
-// Nothing is stored before the entry in the catalog, except that a topic id is used up. After a
-// crash the order can be given again.
+// Nothing is stored before the entry in the catalog, except that a topic id is used up. After a crash the request can be
+// repeated.
 
 const foreignTimeout = 15 * time.Second
 
 // Errors of Adopt.
 var (
-	// ErrNothingForeign is returned when no broker that answers has such a topic.
+	// ErrNothingForeign is returned when no broker that responds has such a topic.
 	ErrNothingForeign = errors.New("no reachable broker has an unadopted topic of that name")
-	// ErrConflict is returned when brokers hold different records under one name, and the order
-	// does not say which copy is meant.
+	// ErrConflict is returned when brokers hold different records under one name, and the request picks no copy.
 	ErrConflict = errors.New("brokers hold different records under that name")
 	// ErrNotAdoptable is returned when a topic cannot be adopted as it is.
 	ErrNotAdoptable = errors.New("the topic cannot be adopted as it is")
@@ -34,14 +32,14 @@ var (
 // How the copies of a foreign topic compare.
 const (
 	CopySingle   = "single"   // one broker has records
-	CopySame     = "same"     // several logs of the same extent; whether the records are equal is only checked when they are adopted
-	CopyConflict = "conflict" // several logs of different extent
+	CopySame     = "same"     // several logs with the same offsets; their records are compared only at adoption
+	CopyConflict = "conflict" // several logs with different offsets
 	CopyEmpty    = "empty"    // nothing was ever written
-	CopyDeleted  = "deleted"  // it may be a topic that was deleted; only an order with its name adopts it
+	CopyDeleted  = "deleted"  // it may be a deleted topic; only a request that names it adopts it
 	CopyAside    = "aside"    // the catalog has a topic of that name; the broker's own is kept aside
 
 	CopyRestoring  = "restoring"  // a node writes it from the backup
-	CopyUnfinished = "unfinished" // a restore began it, and no node goes on with that
+	CopyUnfinished = "unfinished" // a restore began it, and no node continues that
 )
 
 // ForeignCopy is one broker's copy of a foreign topic.
@@ -61,8 +59,7 @@ type ForeignTopic struct {
 	Copies []ForeignCopy `json:"copies"`
 }
 
-// ForeignReport lists the foreign topics of all brokers. Silent are the nodes that could not be
-// asked, with the reason.
+// ForeignReport lists the foreign topics of all brokers. Silent are the nodes that could not be asked, and why.
 type ForeignReport struct {
 	Topics []ForeignTopic   `json:"topics"`
 	Silent map[int32]string `json:"silent,omitempty"`
@@ -90,8 +87,7 @@ func (c *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent m
 	return out
 }
 
-// CompareForeign groups the foreign topics of all brokers by name, and compares the copies. The
-// key of held is the node.
+// CompareForeign groups the foreign topics of all brokers by name, and compares the copies.
 func CompareForeign(byNode map[int32][]foreigntopics.ForeignTopic) []ForeignTopic {
 	copies := make(map[string][]ForeignCopy)
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {

@@ -17,26 +17,24 @@ import (
 	"lockstep/transport"
 )
 
-// Config are the settings of an Adopter.
 type Config struct {
 	Self   int32
 	Groups uint32
 
-	// AutoAdopt adopts topics that need no decision without an order (topics.adopt: auto).
+	// AutoAdopt adopts, without an admin request, the topics that need no decision (topics.adopt: auto).
 	AutoAdopt bool
 	// TakeOver is nil unless topics.adopt is all.
 	TakeOver *TakeOver
 	// Broker reports on the local broker. Any goroutine.
 	Broker func() monitor.BrokerReport
 	// Offsets is the local broker's consumer group API; nil: it has none.
-	Offsets OffsetBroker
-	Shares  ShareBroker
-	// QueuePositions is that of proxy.ShareGroups.
+	Offsets        OffsetBroker
+	Shares         ShareBroker
 	QueuePositions func(ctx context.Context, group string) ([]proxy.QueuePosition, error)
-	// HandBackRetention gives the local broker the retention of its topics; nil: it has it.
+	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
 	HandBackRetention func(ctx context.Context) error
-	// HandBackSettings gives it all their settings, and names the topics that are being written to.
-	// WithFillers counts its topics that may have fillers. nil: neither is needed.
+	// HandBackSettings gives it all topic configs, and names the topics that are being written to. WithFillers counts
+	// its topics that may have fillers (empty batches in offset gaps). nil: neither is needed.
 	HandBackSettings func(ctx context.Context) (busy []string, err error)
 	WithFillers      func() int
 
@@ -59,7 +57,7 @@ type View interface {
 
 // Requests is what an adoption needs of the path that client requests take.
 type Requests interface {
-	// Submit commits a command in a group.
+	// Submit commits a command in a Raft group.
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
 	// CatalogCurrent returns when this node's catalog has everything that was acknowledged before.
 	CatalogCurrent(ctx context.Context) error
@@ -69,8 +67,7 @@ type Requests interface {
 	AwaitPartitions(ctx context.Context, id uint64, name string, total int) error
 }
 
-// Adopter takes over the topics that brokers held before Lockstep, and prepares the brokers for
-// the time after it.
+// Adopter adopts the brokers' own topics, and prepares the brokers for Lockstep's removal.
 type Adopter struct {
 	cfg          Config
 	log          hclog.Logger
@@ -82,9 +79,9 @@ type Adopter struct {
 
 	takenOver  chan struct{}               // closed when clients may be accepted
 	progress   watch.Value[string]         // of the takeover
-	rulesLeft  watch.Value[string]         // why it did not adopt ACLs or quotas
-	unsurveyed watch.Value[string]         // the nodes that the first survey waits for
-	deleted    watch.Value[[]string]       // the topics in the state CopyDeleted, at the last survey
+	rulesLeft  watch.Value[string]         // why the takeover did not adopt ACLs or quotas
+	unlisted   watch.Value[string]         // the nodes that the initial topic listing waits for
+	deleted    watch.Value[[]string]       // the topics in the state CopyDeleted, at the last topic listing
 	unfinished watch.Value[[]ForeignTopic] // likewise, in the state CopyUnfinished
 
 	rejoinUntil watch.Value[time.Time] // see InitialRebalanceDelay

@@ -16,18 +16,18 @@ const (
 	adoptAgain = time.Minute
 )
 
-// adoptLoop reports the foreign topics of the local broker once. The catalog's leader also surveys the
-// brokers, and with AutoAdopt adopts the topics that need no decision.
+// adoptLoop reports the foreign topics of the local broker once. The catalog's leader also lists all brokers' topics,
+// and with AutoAdopt adopts those that need no decision.
 func (c *Adopter) adoptLoop(ctx context.Context) {
 	every := cmp.Or(c.cfg.AdoptEvery, adoptEvery)
 	warned, done, last := false, false, time.Now()
 	auto := &autoAdopt{c: c, retryAt: make(map[string]time.Time)}
-	survey := &surveyor{c: c}
+	lister := &topicLister{c: c}
 	for pause := time.Duration(0); watch.Pause(ctx, pause); {
-		_, awaited := surveyOf(c.node)
+		_, awaited := topicListing(c.node)
 		round := time.Since(last) >= every
 		if pause = every; awaited {
-			pause = min(every, firstSurveyEvery)
+			pause = min(every, firstListingEvery)
 			c.takeOver(ctx) // if the cluster grew before it was done
 		}
 		if round {
@@ -35,18 +35,18 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 			done = done || c.cfg.Broker().Up && c.reportForeign(ctx, &warned)
 		}
 		if c.node.Catalog().Leading.Get() == nil {
-			auto.lastSeen, survey.at = nil, time.Time{} // this node did not watch while another one led
+			auto.lastSeen, lister.at = nil, time.Time{} // this node did not watch while another one led
 			continue
 		}
 		adopts := c.cfg.AutoAdopt && round
-		if awaited && c.cfg.TakeOver != nil || !adopts && !survey.due() { // the founder makes the first survey
+		if awaited && c.cfg.TakeOver != nil || !adopts && !lister.due() { // a takeover makes the initial listing
 			continue
 		}
 		r, err := c.Foreign(ctx)
 		if err != nil {
 			continue
 		}
-		if err := survey.note(ctx, r); err != nil {
+		if err := lister.note(ctx, r); err != nil {
 			c.log.Debug("cannot note the topics that wait for adoption yet", "error", err)
 		}
 		if adopts {
@@ -55,9 +55,8 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 	}
 }
 
-// reportForeign stores which topics of the local broker an earlier cluster wrote, and logs once
-// that there are foreign topics. It returns false if it must be called again: the broker did
-// not answer, or it has topics of an earlier cluster.
+// reportForeign stores which topics of the local broker an earlier cluster wrote, and logs once that there are foreign
+// topics. It returns false if it must be called again: the broker did not respond, or has such topics.
 func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
@@ -89,16 +88,15 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	return len(former) == 0
 }
 
-// autoAdopt adopts topics without an order. It belongs to adoptLoop's goroutine.
+// autoAdopt adopts topics without an admin request. It belongs to adoptLoop's goroutine.
 type autoAdopt struct {
 	c        *Adopter
 	lastSeen map[string]ForeignTopic // topics by name
 	retryAt  map[string]time.Time    // when to try a topic again that could not be adopted
 }
 
-// adoptNext adopts the topics whose copies do not conflict, if every broker answered and
-// nothing was written to them since the last call. If a client still wrote to the broker
-// directly, the copy would go into quarantine.
+// adoptNext adopts the topics whose copies do not conflict, if every broker responded and nothing was written to them
+// since the last call. If a client still wrote to the broker directly, the copy would be quarantined.
 func (a *autoAdopt) adoptNext(ctx context.Context, r *ForeignReport) {
 	if len(r.Silent) > 0 {
 		a.lastSeen = nil

@@ -14,14 +14,12 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// AdoptOrder is an operator's order to adopt a topic.
+// AdoptOrder is the admin request to adopt a topic.
 type AdoptOrder struct {
 	Topic string
-	// From is the node whose broker has the right copy. 0: all copies are equal, or there is
-	// only one.
+	// From is the node whose broker has the right copy. 0: all copies are equal, or there is only one.
 	From int32
-	// Discard are the nodes whose brokers' other copies are deleted. All other copies that
-	// differ are kept aside.
+	// Discard are the nodes whose differing copies are deleted. All other copies that differ are kept aside.
 	Discard []int32
 	// AbortOpen aborts the transactions that are open in the copies that are adopted.
 	AbortOpen bool
@@ -29,7 +27,7 @@ type AdoptOrder struct {
 	automatic bool // no operator has named the topic
 }
 
-// AdoptResult is the outcome of an AdoptOrder.
+// AdoptResult is the outcome of an AdoptRequest.
 type AdoptResult struct {
 	Topic      string   `json:"topic"`
 	TopicID    uint64   `json:"topic_id"`
@@ -46,9 +44,9 @@ type AdoptResult struct {
 	ShareDoubts []broker.ShareDoubt `json:"share_doubts,omitempty"`
 }
 
-// Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker
-// whose copy may be equal. It returns when the topic's Raft groups have it; copying goes on
-// afterwards. After an error the order can be given again. Any goroutine.
+// Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker whose copy may be equal. It
+// returns when the topic's Raft groups have it; copying goes on afterwards. After an error the request can be repeated.
+// Any goroutine.
 func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error) {
 	if c.brokers == nil {
 		return nil, ErrNothingForeign
@@ -59,7 +57,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	if why := restoreOf(byNode); why != "" {
 		return nil, fmt.Errorf("%w: %s", ErrNotAdoptable, why)
 	}
-	p := &adoptPlan{order: o, copies: worthAdopting(byNode), silent: silent, served: c.served()}
+	p := &adoptPlan{request: o, copies: worthAdopting(byNode), silent: silent, served: c.served()}
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
@@ -89,17 +87,17 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	return c.enter(ctx, p, config)
 }
 
-// enter proposes what was decided.
+// enter commits the plan to the catalog.
 func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
 	r := &p.result
-	order := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
+	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	if c.node.FeatureLevel() >= fsm.WitnessLevel {
-		order.KnownAs, order.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
+		command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
 	}
-	if err := c.addGroupConfigs(ctx, &order, p.scan.GroupConfigs); err != nil {
+	if err := c.addGroupConfigs(ctx, &command, p.scan.GroupConfigs); err != nil {
 		return nil, err
 	}
-	if err := c.submitAdoption(ctx, order); err != nil {
+	if err := c.submitAdoption(ctx, command); err != nil {
 		return nil, err
 	}
 	c.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,
@@ -112,7 +110,7 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	}
 	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
 	// While clients wait, there is time to enter more producers than the catalog should keep.
-	if err == nil && c.brokers.tookOver && order.KnownAs != nil && !p.served {
+	if err == nil && c.brokers.tookOver && command.KnownAs != nil && !p.served {
 		err = c.adoptProducers(ctx, r.Topic, p.scan)
 	}
 	return r, err
@@ -137,10 +135,10 @@ func worthAdopting(byNode map[int32][]foreigntopics.ForeignTopic) map[int32]fore
 
 // adoptPlan is the state of one Adopt call. It belongs to that call's goroutine.
 type adoptPlan struct {
-	order  AdoptOrder
-	copies map[int32]foreigntopics.ForeignTopic // by node; see worthAdopting
-	silent map[int32]string
-	served bool // see Adopter.served
+	request AdoptOrder
+	copies  map[int32]foreigntopics.ForeignTopic // by node; see worthAdopting
+	silent  map[int32]string
+	served  bool // see Adopter.served
 
 	source  int32
 	scan    *foreigntopics.Content           // of the source
@@ -149,13 +147,13 @@ type adoptPlan struct {
 	result  AdoptResult
 }
 
-// choose determines the source.
+// choose picks the source broker.
 func (p *adoptPlan) choose() error {
 	nodes := slices.Sorted(maps.Keys(p.copies))
 	switch {
 	case len(nodes) == 0:
-		return fmt.Errorf("adopt topic %s: %w%s", p.order.Topic, ErrNothingForeign, p.silence())
-	case p.order.From == 0:
+		return fmt.Errorf("adopt topic %s: %w%s", p.request.Topic, ErrNothingForeign, p.silence())
+	case p.request.From == 0:
 		p.source = nodes[0]
 		if first := p.copies[p.source]; !first.Empty() {
 			break
@@ -166,18 +164,18 @@ func (p *adoptPlan) choose() error {
 		}
 		p.source = withMostPartitions(p.copies)
 	default:
-		if _, ok := p.copies[p.order.From]; !ok {
-			return fmt.Errorf("adopt topic %s from node %d: %w there%s", p.order.Topic, p.order.From, ErrNothingForeign, p.silence())
+		if _, ok := p.copies[p.request.From]; !ok {
+			return fmt.Errorf("adopt topic %s from node %d: %w there%s", p.request.Topic, p.request.From, ErrNothingForeign, p.silence())
 		}
-		p.source = p.order.From
+		p.source = p.request.From
 	}
-	if slices.Contains(p.order.Discard, p.source) {
-		return fmt.Errorf("adopt topic %s: node %d cannot be both the source and discarded", p.order.Topic, p.source)
+	if slices.Contains(p.request.Discard, p.source) {
+		return fmt.Errorf("adopt topic %s: node %d cannot be both the source and discarded", p.request.Topic, p.source)
 	}
 	return nil
 }
 
-// withMostPartitions chooses among empty copies. A reader may have made the others, with the defaults.
+// withMostPartitions chooses among empty copies. A consumer may have auto-created the others, with the defaults.
 func withMostPartitions(copies map[int32]foreigntopics.ForeignTopic) int32 {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(copies)), func(a, b int32) int { return len(copies[a].Partitions) - len(copies[b].Partitions) })
 }
@@ -203,13 +201,13 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 		}
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return c.brokers.scan(ctx, id, scanQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
+		return c.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source})
 	})
 	p.scan = contents[p.source]
 	switch err := errs[p.source]; {
 	case err != nil:
-		return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, p.source, err)
+		return fmt.Errorf("read topic %s on the broker of node %d: %w", p.request.Topic, p.source, err)
 	case p.scan.Problem != "":
 		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(p.scan.Problem, "it "))
 	}
@@ -217,7 +215,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 	for _, id := range nodes {
 		switch content, err := contents[id], errs[id]; {
 		case err != nil:
-			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, id, err)
+			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.request.Topic, id, err)
 		case content.Problem == "" && foreigntopics.SameLog(content.Partitions, p.scan.Partitions):
 			p.same[id] = content
 		}
@@ -245,7 +243,7 @@ const sharedCopyID = "00000000000000000000000000000000"
 // hold the topic, because it has to hold what is acknowledged from now on.
 func (p *adoptPlan) decide(nodes []int32) error {
 	r := &p.result
-	r.Topic, r.Partitions = p.order.Topic, len(p.scan.Partitions)
+	r.Topic, r.Partitions = p.request.Topic, len(p.scan.Partitions)
 	for _, part := range p.scan.Partitions {
 		r.Offsets += part.End - part.Start
 	}
@@ -261,7 +259,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		switch {
 		case p.same[id] != nil:
 			r.Holders = append(r.Holders, id)
-		case has && slices.Contains(p.order.Discard, id):
+		case has && slices.Contains(p.request.Discard, id):
 			if t.CopyID == sharedCopyID {
 				return fmt.Errorf("%w: node %d runs a build that cannot tell its broker's copy from others; upgrade it first", ErrNotAdoptable, id)
 			}
@@ -275,13 +273,13 @@ func (p *adoptPlan) decide(nodes []int32) error {
 			r.Copying = append(r.Copying, id)
 		}
 	}
-	if len(differ) > 0 && p.order.From == 0 {
+	if len(differ) > 0 && p.request.From == 0 {
 		return fmt.Errorf("adopt topic %s: %w: that of node %d, and others on %s; say which with --from NODE, the others' are kept aside",
-			p.order.Topic, ErrConflict, p.source, strings.Join(differ, ", "))
+			p.request.Topic, ErrConflict, p.source, strings.Join(differ, ", "))
 	}
 	if able := len(r.Holders) + len(r.Copying); 2*able <= len(nodes) {
 		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: save what only another copy has, and then discard it with --discard NODE (node %s)%s",
-			p.order.Topic, ErrConflict, able, len(nodes), strings.Join(differ, " or "), p.silence())
+			p.request.Topic, ErrConflict, able, len(nodes), strings.Join(differ, " or "), p.silence())
 	}
 	return nil
 }

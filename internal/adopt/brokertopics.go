@@ -40,7 +40,7 @@ type BrokerTopics struct {
 	node    *raftnode.Node
 	view    View
 
-	awaitAll bool                                                    // see unsurveyed
+	awaitAll bool                                                    // see unlisted
 	tookOver bool                                                    // the cluster's clients were those of the local broker
 	adopt    func(context.Context, AdoptOrder) (*AdoptResult, error) // Adopter.Adopt
 
@@ -53,23 +53,23 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
 	n.Handle(transport.MethodForeignTopics, peercall.Handler("a request about the broker's topics", c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, peercall.Handler("a request about the broker's topics", c.localObstacle))
-	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.answerScan))
+	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.respondToScan))
 	return c
 }
 
 type scanQuery struct {
 	Name  string `json:"name,omitempty"`
 	Topic uint64 `json:"topic,omitempty"`
-	// CopyIDs says that the asking node's build tells copies without topic ids apart.
+	// Most flags say what the asking node's build supports. CopyIDs: it tells copies without topic ids apart.
 	CopyIDs bool `json:"copy_ids,omitempty"`
-	// Transactions says that it knows logs with transactions.
+	// Transactions: it knows logs with transactions.
 	Transactions bool `json:"transactions,omitempty"`
 	AbortOpen    bool `json:"abort_open,omitempty"` // before the topic is read
-	// Shares says that it does not take a share group's offsets for a consumer group's.
+	// Shares: it does not mistake a share group's offsets for a consumer group's.
 	Shares bool `json:"shares,omitempty"`
-	// Senders says that clients are served, so the partitions must know their producers when they open.
+	// Senders: clients are served, so the partitions need their producer state when they open.
 	Senders bool `json:"senders,omitempty"`
-	// ByGroup says that it reads a scanAnswer, and NoOffsets that it takes those of another broker.
+	// ByGroup: it reads a scanResponse. NoOffsets: it takes the committed offsets from another broker.
 	ByGroup   bool `json:"by_group,omitempty"`
 	NoOffsets bool `json:"no_offsets,omitempty"`
 }
@@ -97,8 +97,7 @@ func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 	return content, err
 }
 
-// localForeignTopics lists the foreign topics of the local broker, or the one with the given
-// name.
+// localForeignTopics lists the foreign topics of the local broker, or the one with the given name.
 func (c *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]foreigntopics.ForeignTopic, error) {
 	if q.Name == "" {
 		all, err := c.foreign.Foreign(ctx)
@@ -123,10 +122,10 @@ func (c *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int3
 	return askBrokers(ctx, c, transport.MethodForeignTopics, scanQuery{Name: name}, c.localForeignTopics)
 }
 
-// askBrokers asks every node whose broker is up; here answers for this node.
-func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q Q, here func(context.Context, Q) (A, error)) (answers map[int32]A, silent map[int32]string) {
+// askBrokers asks every node whose broker is up; for this node it calls here.
+func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q Q, here func(context.Context, Q) (A, error)) (responses map[int32]A, silent map[int32]string) {
 	announced := c.view.Announcements()
-	answers, errs := askEach(c.node.WithBroker(c.node.Peers()), func(id int32) (none A, err error) {
+	responses, errs := askEach(c.node.WithBroker(c.node.Peers()), func(id int32) (none A, err error) {
 		switch a := announced[id]; {
 		case a == nil:
 			return none, errors.New("the node is unreachable")
@@ -141,7 +140,7 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 	for id, err := range errs {
 		silent[id] = err.Error()
 	}
-	return answers, silent
+	return responses, silent
 }
 
 // scan reads a topic completely on a node's broker.
@@ -149,8 +148,8 @@ func (c *BrokerTopics) scan(ctx context.Context, id int32, q scanQuery) (*foreig
 	if id == c.self {
 		return c.handleScan(ctx, q)
 	}
-	answer, err := peercall.Ask[scanAnswer](ctx, c.node, id, transport.MethodScanTopic, q)
-	return answer.content(), err
+	response, err := peercall.Ask[scanResponse](ctx, c.node, id, transport.MethodScanTopic, q)
+	return response.content(), err
 }
 
 // newTopic is the request of transport.MethodCheckTopic.

@@ -12,7 +12,7 @@ import (
 // A broker keeps a deleted topic if its node lost data_dir before it learned of the deletion. That node
 // then calls the topic foreign. Only the catalog knows better.
 
-// warnAtDeletedNames is from how many names of deleted topics on status warns of their limit.
+// warnAtDeletedNames is the number of remembered names of deleted topics at which status warns of their limit.
 const warnAtDeletedNames = fsm.MaxDeletedNames * 4 / 5
 
 var errMayBeDeleted = errors.New("a topic of that name may have been deleted, so only `lockstep adopt NAME` adopts it")
@@ -22,8 +22,8 @@ func mayBeDeleted(n *raftnode.Node, name string) (may bool) {
 	return may
 }
 
-// refuseDeleted ends an adoption that no operator has ordered, if it could bring a deleted topic back.
-// It is called after the reservation: a topic that is created later makes that void.
+// refuseDeleted ends an automatic adoption that could bring a deleted topic back. It is called after the topic id is
+// reserved: creating the topic later invalidates the reservation.
 func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptOrder) error {
 	if !o.automatic {
 		return nil

@@ -14,11 +14,11 @@ import (
 	"lockstep/proxy"
 )
 
-// In an upgraded cluster a broker's empty topic leaves its name free, because clients count on that. A
-// client that only names it gets that topic, with its partitions and settings. One that creates it gets what
-// it asks for, and the node of that broker logs what it replaces.
+// In an upgraded cluster a broker's empty topic leaves its name free, because clients count on that. A client that only
+// uses the name gets that topic, with its partitions and configs. One that creates it gets what it asks for, and the
+// node of that broker logs what it replaces.
 
-// emptyTimeout bounds the question for an empty topic, for which a client waits.
+// emptyTimeout bounds the lookup of an empty topic, for which a client waits.
 const emptyTimeout = 2 * time.Second
 
 func upgraded(n *raftnode.Node) (is bool) {
@@ -35,7 +35,7 @@ func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error
 	byNode, _ := c.byNode(ask, name)
 	cancel()
 	copies := worthAdopting(byNode)
-	// Without an id, the question itself may have created it.
+	// On a broker without topic ids, the lookup itself may have auto-created it.
 	maps.DeleteFunc(copies, func(_ int32, t foreigntopics.ForeignTopic) bool { return !t.Empty() || t.CopyID == "" })
 	if len(copies) == 0 {
 		return false, nil
@@ -44,7 +44,7 @@ func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error
 	switch {
 	case err == nil:
 		return true, nil
-	case lasts(err) && !errors.Is(err, ErrConflict): // that ends when enough brokers are up
+	case isPermanent(err) && !errors.Is(err, ErrConflict): // a conflict ends when enough brokers are up
 		return false, nil
 	}
 	return false, proxy.Errorf(kerr.NotController, "a broker has an empty topic %q, which is not adopted yet: %v", name, err)

@@ -43,14 +43,14 @@ func TestEmptyTopicsLeaveTheirNamesFreeAfterAnUpgrade(t *testing.T) {
 			}
 		}
 		r.LevelIs(m, fsm.ConsumerProtocolLevel)
-		allBrokersAnswer(r, m)
+		allBrokersRespond(r, m)
 		create("created-during", false, 2, "")
 		create("named-during", true, 1, "9")
 		r.Stop(3)
 		older = 0
 		r.Start(3)
 		r.Sees(m, "that only records wait", func(s *monitor.Published) bool { return slices.Equal(s.View.Adoption.Waiting, []string{"orders"}) })
-		allBrokersAnswer(r, m)
+		allBrokersRespond(r, m)
 		create("created-after", false, 2, "")
 		create("named-after", true, 1, "9")
 		create("no-id", true, 2, "")
@@ -60,7 +60,7 @@ func TestEmptyTopicsLeaveTheirNamesFreeAfterAnUpgrade(t *testing.T) {
 	})
 }
 
-func allBrokersAnswer(r *clustertest.Rig, m *clustertest.Member) {
+func allBrokersRespond(r *clustertest.Rig, m *clustertest.Member) {
 	r.Until("all brokers answer", func() bool {
 		f, err := m.Cluster.Foreign(r.Ctx())
 		return err == nil && len(f.Silent) == 0
@@ -82,7 +82,7 @@ func TestEmptyCopyIsNotAdoptedBesideASilentBroker(t *testing.T) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		slow.started.Store(true)
-		allBrokersAnswer(r, m)
+		allBrokersRespond(r, m)
 		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "orders"}); err != nil || got.Offsets != 5 {
 			t.Errorf("%+v, %v", got, err)
 		}

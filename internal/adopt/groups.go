@@ -14,7 +14,7 @@ import (
 const (
 	// partBytes is about the size of an entry with offsets.
 	partBytes = 512 << 10
-	// oneEntryBytes is what a message to the catalog's leader can have of them, beside the topic's partitions.
+	// oneEntryBytes is how many bytes of offsets fit in a message to the catalog's leader, beside the partitions.
 	oneEntryBytes = transport.MaxMessage - 2<<20
 )
 
@@ -29,20 +29,20 @@ func (c *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) err
 	return nil
 }
 
-// submitAdoption enters a topic in the catalog. If its offsets are many, they go ahead in parts. After an error
-// the next reservation drops those.
-func (c *Adopter) submitAdoption(ctx context.Context, order fsm.AdoptTopic) error {
-	if err := c.MayEnter(ctx, order.Offsets); err != nil {
+// submitAdoption enters a topic in the catalog. Many committed offsets are sent ahead, in parts. After an error the next
+// reservation of a topic id drops those.
+func (c *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
+	if err := c.MayEnter(ctx, command.Offsets); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAdoptable, err)
 	}
 	if c.node.FeatureLevel() >= fsm.RestoreLevel {
-		for _, part := range order.InParts(partBytes) {
+		for _, part := range command.InParts(partBytes) {
 			if _, err := c.submit(ctx, fsm.KindAdoptGroups, part); err != nil {
 				return err
 			}
 		}
 	}
-	_, err := c.submit(ctx, fsm.KindAdoptTopic, order)
+	_, err := c.submit(ctx, fsm.KindAdoptTopic, command)
 	return err
 }
 
@@ -52,19 +52,19 @@ func (c *Adopter) submit(ctx context.Context, kind fsm.Kind, body any) (fsm.Resu
 	return c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 }
 
-// scanAnswer is a Content on its way to another node. ByGroup takes the place of its offsets if the query asks
-// for that: it needs a quarter of the bytes.
-type scanAnswer struct {
+// scanResponse is a Content for another node. If the query asks for it, ByGroup replaces the offsets: it needs a quarter
+// of the bytes.
+type scanResponse struct {
 	foreigntopics.Content
 	ByGroup []fsm.GroupOffsets `json:"offsets_by_group,omitempty"`
 }
 
-func (c *BrokerTopics) answerScan(ctx context.Context, q scanQuery) (*scanAnswer, error) {
+func (c *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanResponse, error) {
 	content, err := c.handleScan(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	a := &scanAnswer{Content: *content}
+	a := &scanResponse{Content: *content}
 	if q.ByGroup && !q.NoOffsets {
 		slices.SortStableFunc(a.Offsets, func(x, y fsm.AdoptedOffset) int { return slices.Compare(x.Group, y.Group) })
 		for i, o := range a.Offsets {
@@ -78,13 +78,13 @@ func (c *BrokerTopics) answerScan(ctx context.Context, q scanQuery) (*scanAnswer
 	if q.ByGroup || q.NoOffsets {
 		a.Offsets = nil
 	}
-	if text, _ := json.Marshal(a); len(text) > transport.MaxMessage { // it is only data
+	if text, _ := json.Marshal(a); len(text) > transport.MaxMessage { // plain data always marshals
 		return nil, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", c.self)
 	}
 	return a, nil
 }
 
-func (a *scanAnswer) content() *foreigntopics.Content {
+func (a *scanResponse) content() *foreigntopics.Content {
 	for _, g := range a.ByGroup {
 		for _, o := range g.Offsets {
 			a.Offsets = append(a.Offsets, fsm.AdoptedOffset{Group: g.Group, Share: g.Share, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})

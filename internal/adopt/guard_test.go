@@ -39,10 +39,10 @@ func TestCreateTopicTakesOutWhatBrokersRefuse(t *testing.T) {
 		r, held := clustertest.ForeignRig(t)
 		lead := r.LeaderOf(1)
 		r.RefusePartitions(0, 1, 2)
-		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
+		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: kerr.PolicyViolation.Code, Message: "no topics on Fridays"})
 		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 		var ke *proxy.KafkaError
-		if !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
+		if !errors.As(err, &ke) || ke.Code != kerr.PolicyViolation.Code || !strings.Contains(ke.Message, "no topics on Fridays") {
 			t.Errorf("the client is told %v", err)
 		}
 		r.Holds(lead, fsm.CatalogGroup, "no topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") == nil })
@@ -56,7 +56,7 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 		r, held := clustertest.ForeignRig(t)
 		lead := r.LeaderOf(1)
 		r.RefusePartitions(1)
-		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
+		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: kerr.PolicyViolation.Code, Message: "no topics on Fridays"})
 		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 		if err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
 			t.Errorf("the client is told %v", err)

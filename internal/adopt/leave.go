@@ -44,8 +44,7 @@ type LeaveReport struct {
 	Again int64 `json:"delivered_again,omitempty"`
 	// Unsupported are share groups, and groups with configs, that the broker is too old for.
 	Unsupported []string `json:"unsupported_groups,omitempty"`
-	// Transactions are the transactional ids with an open transaction. Only the node that took the
-	// order names them.
+	// Transactions are the transactional ids with an open transaction. Only the node that took the request names them.
 	Transactions []string `json:"open_transactions,omitempty"`
 	// Busy are topics that keep Lockstep's settings on the broker, because they are being written to.
 	Busy []string `json:"busy_topics,omitempty"`
@@ -86,7 +85,7 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveOrder) map[int32]LeaveReport
 	return reports
 }
 
-// handleLeave answers transport.MethodLeave. Builds without transactions send no order.
+// handleLeave serves transport.MethodLeave. Builds without transactions send no request body.
 func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 	if len(payload) == 0 {
 		payload = []byte("{}")

@@ -8,19 +8,18 @@ import (
 	"lockstep/proxy"
 )
 
-// No broker's own coordinator knows Lockstep's transactions. One that is open when the nodes stop
-// would hold the stable offset for ever. But Leave also serves backups of a running cluster, so it
-// ends them only if it is told to.
+// No broker's own coordinator knows Lockstep's transactions. One that is open when the nodes stop would block the last
+// stable offset for ever. But Leave also serves backups of a running cluster, so it ends them only on request.
 
 // Transactions are the cluster's transactions (transactions.Transactions). Any goroutine.
 type Transactions interface {
-	// OpenTransactions returns those that are open or ending.
+	// OpenTransactions returns those that are open or prepared (PrepareCommit, PrepareAbort).
 	OpenTransactions(ctx context.Context) ([]proxy.TransactionState, error)
-	// AbortAll returns when those have ended.
+	// AbortAll returns when those have completed.
 	AbortAll(ctx context.Context) error
 }
 
-// LeaveOrder is an operator's order to leave. It is a peer message.
+// LeaveOrder is the admin request to leave. It is also a peer message.
 type LeaveOrder struct {
 	// EndTransactions aborts the open transactions, waits until every broker has all markers, and lets
 	// the brokers verify transactions again.
@@ -30,10 +29,10 @@ type LeaveOrder struct {
 	Backup bool `json:"backup,omitempty"`
 }
 
-// markersTimeout bounds each wait for markers, so that the rest has its time.
+// markersTimeout bounds each wait for markers, so that time is left for the other steps.
 const markersTimeout = time.Minute
 
-// abortAll precedes the offsets, because a transaction that is ending may have committed some.
+// abortAll runs before the offsets are read, because a prepared transaction may commit some.
 func (c *Adopter) abortAll(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, markersTimeout)
 	defer cancel()
@@ -48,7 +47,7 @@ func (c *Adopter) openTransactions(ctx context.Context) (ids []string, err error
 	return ids, err
 }
 
-// handBackTransactions lets the local broker hold transactions by itself, once it has all markers.
+// handBackTransactions lets the local broker manage transactions by itself, once it has all markers.
 func (c *Adopter) handBackTransactions(ctx context.Context) error {
 	if c.cfg.AwaitMarkers == nil {
 		return nil

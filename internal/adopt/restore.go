@@ -14,11 +14,11 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// A restore writes topics onto one broker, and has them adopted. Until then its node lists their names as
-// foreign, so they wait for adoption as any others do: clients are told "not yet", and create none of them.
-// If the node loses data_dir, the marks on its broker still say that they are unfinished (package foreigntopics).
+// A restore writes topics onto one broker, and has them adopted. Until then its node lists their names as foreign, so
+// they wait for adoption as any others do: clients get a retriable error, and cannot create them. If the node loses
+// data_dir, the marks on its broker still say that they are unfinished (package foreigntopics).
 
-// restoreOf says which restore has the one topic that the nodes were asked for, "" if none has.
+// restoreOf describes the restore that owns the topic in byNode, "" if there is none.
 func restoreOf(byNode map[int32][]foreigntopics.ForeignTopic) (why string) {
 	for id, topics := range byNode {
 		switch {
@@ -47,7 +47,7 @@ type Restored struct {
 	Ends         []int64 // by partition
 	Config       map[string]string
 	Offsets      []fsm.AdoptedOffset
-	GroupConfigs []consumers.GroupConfig // that return with it
+	GroupConfigs []consumers.GroupConfig // restored together with it
 	Epochs       []int32                 // as in fsm.KnownAs
 	LastProducer int64
 }
@@ -93,7 +93,7 @@ func (c *Adopter) Adopted(name string) bool {
 	return t != nil && t.Adopted != nil
 }
 
-// MayRestore returns why topics cannot be restored under these names. With onlyOnes there may be no others.
+// MayRestore returns why topics cannot be restored under these names. With onlyOnes no other topic may exist.
 func (c *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
@@ -146,12 +146,12 @@ func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
 	return nil
 }
 
-// AwaitRestored makes the names wait at once, and not only from the next survey on. The catalog is current afterwards.
+// AwaitRestored notes the names as awaiting adoption before the next topic listing does. The catalog is then current.
 func (c *Adopter) AwaitRestored(ctx context.Context) error {
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return err
 	}
-	known, _ := surveyOf(c.node)
+	known, _ := topicListing(c.node)
 	waiting := boundedNames(slices.Concat(known.Waiting, slices.DeleteFunc(slices.Clone(c.brokers.restoring.Get()), c.NameTaken)))
 	if slices.Equal(waiting, known.Waiting) {
 		return nil
@@ -173,13 +173,13 @@ func (c *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
 	if err := c.voidAdoption(ctx, name); err != nil {
 		return false, err
 	}
-	// The applier binds an adopted topic only a moment later, and may have made an empty one for another.
+	// The applier links an adopted topic to the broker's a moment later, and may have created an empty one.
 	in := c.node.TopicNamed(name)
 	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsHolder(in.Adopted, t.CopyID)), nil
 }
 
-// voidAdoption renews a name's reservation, if it has one: an adoption whose answer was lost could still be
-// committed. The catalog is current afterwards.
+// voidAdoption replaces a name's reservation, if it has one: an adoption whose response was lost could otherwise still
+// be committed. The catalog is current afterwards.
 func (c *Adopter) voidAdoption(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
@@ -208,13 +208,13 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	case !slices.EqualFunc(scan.Partitions, t.Ends, func(p fsm.AdoptedPartition, end int64) bool { return p.End == end }):
 		return errors.New("the broker has lost some of what it was given") // the next attempt writes that again
 	}
-	order := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
+	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Holders: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
-	order.Adopted.Discard = c.unfinishedCopies(ctx, t.Name)
+	command.Adopted.Discard = c.unfinishedCopies(ctx, t.Name)
 	if t.Epochs != nil {
-		order.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
+		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
 	}
-	if err := c.submitAdoption(ctx, order); err != nil {
+	if err := c.submitAdoption(ctx, command); err != nil {
 		return err
 	}
 	c.log.Info("restored a topic", "topic", t.Name, "topic-id", reserved.Topic)
@@ -227,7 +227,7 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 func (c *Adopter) unfinishedCopies(ctx context.Context, name string) (ids []string) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	byNode, _ := c.brokers.byNode(ctx, name) // a silent broker keeps its part aside
+	byNode, _ := c.brokers.byNode(ctx, name) // an unreachable broker keeps its part aside
 	for _, topics := range byNode {
 		if len(topics) > 0 && topics[0].Unfinished && topics[0].CopyID != "" {
 			ids = append(ids, topics[0].CopyID)

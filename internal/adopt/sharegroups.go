@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Between a broker and the cluster, a share group keeps its configs and its start offsets. No request tells or sets
-// what is done above a start offset, so those records come again.
+// A share group moves between a broker and the cluster with its configs and start offsets. No Kafka request reads or
+// sets which records above a start offset are acknowledged, so those are delivered again.
 
 // ShareBroker is the part of the local broker's API that takes them, as broker.Admin does.
 type ShareBroker interface {
@@ -59,14 +59,14 @@ func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 		if occupied[name] {
 			note(name, broker.ErrGroupOccupied)
 		} else {
-			note(name, c.handBackQueues(ctx, name, r))
+			note(name, c.handBackShareOffsets(ctx, name, r))
 		}
 	}
 	r.Unsupported = slices.Compact(slices.Sorted(slices.Values(r.Unsupported)))
 	return err
 }
 
-func (c *Adopter) handBackQueues(ctx context.Context, name string, r *LeaveReport) error {
+func (c *Adopter) handBackShareOffsets(ctx context.Context, name string, r *LeaveReport) error {
 	positions, err := c.cfg.QueuePositions(ctx, name)
 	if err != nil {
 		return fmt.Errorf("read the offsets of share group %q: %w", name, err)
@@ -85,9 +85,9 @@ func (c *Adopter) handBackQueues(ctx context.Context, name string, r *LeaveRepor
 
 // addGroupConfigs gives an adoption the configs of the topic's groups. A cluster's first topic brings all, also those
 // without a group. Later ones must not bring back what was deleted since.
-func (c *Adopter) addGroupConfigs(ctx context.Context, order *fsm.AdoptTopic, all []consumers.GroupConfig) error {
+func (c *Adopter) addGroupConfigs(ctx context.Context, command *fsm.AdoptTopic, all []consumers.GroupConfig) error {
 	first, shares, reads := false, false, make(map[string]bool)
-	for _, o := range order.Offsets {
+	for _, o := range command.Offsets {
 		reads[string(o.Group)], shares = true, shares || o.Share
 	}
 	if (shares || len(all) > 0) && !c.view.AwaitFeatureLevel(ctx, fsm.ShareLevel) {
@@ -97,6 +97,6 @@ func (c *Adopter) addGroupConfigs(ctx context.Context, order *fsm.AdoptTopic, al
 		return nil
 	}
 	c.node.Catalog().Read(func(g *fsm.Group) { first = len(g.Catalog.Topics) == 0 })
-	order.GroupConfigs = slices.DeleteFunc(slices.Clone(all), func(config consumers.GroupConfig) bool { return !first && !reads[string(config.Group)] })
+	command.GroupConfigs = slices.DeleteFunc(slices.Clone(all), func(config consumers.GroupConfig) bool { return !first && !reads[string(config.Group)] })
 	return nil
 }

@@ -20,13 +20,13 @@ import (
 	"lockstep/proxy"
 )
 
-// A node that founds a cluster alone can take the place of a broker whose clients keep running. It
-// accepts no client until it has adopted all that they count on, so to them the broker's start takes a
-// little longer. Every step may be repeated. The first survey in the catalog ends it.
+// A node that founds a cluster alone can take the place of a broker whose clients keep running. It accepts no client
+// until it has adopted all that they count on, so to them the broker's start takes a little longer. Every step may be
+// repeated. The takeover ends when the catalog has its initial topic listing.
 
 // TakeOver are the settings of topics.adopt: all.
 type TakeOver struct {
-	Founder bool // this node does it
+	Founder bool // this node founded the cluster, and so takes over
 	Broker  FormerBroker
 	// Access enters the broker's ACLs and quotas in the catalog.
 	Access func(ctx context.Context) error
@@ -62,11 +62,11 @@ func (c *Adopter) AwaitTakeOver(ctx context.Context) {
 	}
 }
 
-// mustTakeOver also holds before the catalog is read from the log, unless the cluster has grown.
+// mustTakeOver is also true before the catalog is read from the log, unless the cluster has grown.
 func (c *Adopter) mustTakeOver() bool {
-	unsurveyed := false
-	c.node.Catalog().Read(func(g *fsm.Group) { unsurveyed = g.Catalog.BrokersUnasked() })
-	return unsurveyed && (len(c.node.Catalog().Servers()) <= 1 || c.node.FeatureLevel() > 0)
+	unlisted := false
+	c.node.Catalog().Read(func(g *fsm.Group) { unlisted = g.Catalog.BrokersUnasked() })
+	return unlisted && (len(c.node.Catalog().Servers()) <= 1 || c.node.FeatureLevel() > 0)
 }
 
 // served reports whether clients may be there, so that a topic gets batches as soon as it is adopted.
@@ -77,26 +77,26 @@ func (c *Adopter) served() (yes bool) {
 	return yes
 }
 
-// takeOver returns when the catalog has its first survey.
+// takeOver returns when the catalog has its initial topic listing.
 func (c *Adopter) takeOver(ctx context.Context) {
 	if t := c.cfg.TakeOver; t == nil || !t.Founder {
 		return
 	}
 	var began time.Time
-	for said := ""; c.mustTakeOver(); {
+	for logged := ""; c.mustTakeOver(); {
 		err := c.mayTakeOver(ctx)
 		if err == nil && c.mustTakeOver() {
 			if began.IsZero() {
 				began = time.Now()
 			}
-			if err = c.takeEverything(ctx); err != nil && ctx.Err() == nil && err.Error() != said {
-				said = err.Error()
+			if err = c.takeEverything(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
+				logged = err.Error()
 				c.log.Warn("cannot take over from the broker yet; clients wait", "error", err)
 			}
 		}
 		if err != nil {
 			c.progress.Set(err.Error())
-			if !watch.Pause(ctx, firstSurveyEvery) {
+			if !watch.Pause(ctx, firstListingEvery) {
 				return
 			}
 		}
@@ -123,14 +123,14 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	// First, because a quota for all clients would slow the reading down until the node has its own.
 	access, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	if err := c.cfg.TakeOver.Access(access); lasts(err) {
+	if err := c.cfg.TakeOver.Access(access); isPermanent(err) {
 		c.log.Error("the broker's ACLs or quotas were not adopted", "error", err)
 		c.rulesLeft.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
 	} else if err != nil {
 		return fmt.Errorf("adopt ACLs and quotas: %w", err)
 	}
 	// Before the abort, which raises the epochs.
-	if err := c.takeTransactionalIDs(ctx); lasts(err) {
+	if err := c.takeTransactionalIDs(ctx); isPermanent(err) {
 		c.log.Error("the broker's transactional ids were not adopted", "error", err, "next", "start the transactional producers again")
 	} else if err != nil {
 		return fmt.Errorf("adopt transactional ids: %w", err)
@@ -138,7 +138,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	done, err := c.cfg.TakeOver.Broker.Settle(ctx)
 	if err == nil {
 		defer done()
-	} else if !lasts(err) { // else each topic says what it lacks
+	} else if !isPermanent(err) { // else each topic says what it lacks
 		return err
 	}
 	var whole sync.Map // the names of the topics that are adopted with their producers
@@ -148,18 +148,18 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	if err := c.resumeProducers(ctx, &whole); err != nil {
 		return err
 	}
-	left, err := c.brokers.foreign.Foreign(ctx) // the brokers of nodes that join are surveyed later
+	left, err := c.brokers.foreign.Foreign(ctx) // the brokers of nodes that join are listed later
 	if err != nil {
 		return fmt.Errorf("list the broker's topics: %w", err)
 	}
-	if err := (&surveyor{c: c}).note(ctx, c.report(map[int32][]foreigntopics.ForeignTopic{c.cfg.Self: left}, nil)); err != nil {
+	if err := (&topicLister{c: c}).note(ctx, c.report(map[int32][]foreigntopics.ForeignTopic{c.cfg.Self: left}, nil)); err != nil {
 		return err
 	}
 	return c.requests.CatalogCurrent(ctx)
 }
 
-// lasts reports whether another attempt would fail in the same way.
-func lasts(err error) bool {
+// isPermanent reports whether another attempt would fail in the same way.
+func isPermanent(err error) bool {
 	refusal, refused := errors.AsType[*proxy.KafkaError](err)
 	refused = refused && refusal.Code != fsm.CodeNotReserved // another adoption of the name came between
 	return broker.IsPermanent(err) || errors.Is(err, ErrNotAdoptable) || errors.Is(err, ErrConflict) || refused && !kerr.IsRetriable(kerr.ErrorForCode(refusal.Code))
@@ -171,8 +171,8 @@ func (c *Adopter) takeTransactionalIDs(ctx context.Context) error {
 		return err
 	}
 	for some := range slices.Chunk(ids, idsAtOnce) {
-		order := txnids.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(c.cfg.TakeOver.MaxIDs)}
-		if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, order); err != nil {
+		command := txnids.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(c.cfg.TakeOver.MaxIDs)}
+		if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, command); err != nil {
 			return err
 		}
 	}
@@ -208,11 +208,11 @@ func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) e
 			return nil
 		case ctx.Err() != nil || !c.cfg.Broker().Up || c.node.TopicNamed(name) != nil:
 			return err // the next round goes on with its producers
-		case lasts(err) || attempt == topicAttempts:
+		case isPermanent(err) || attempt == topicAttempts:
 			c.log.Error("a topic was not adopted, and its clients wait", "topic", name, "error", err, "next", "lockstep doctor names the remedy")
 			return nil
 		}
-		watch.Pause(ctx, time.Duration(attempt)*firstSurveyEvery)
+		watch.Pause(ctx, time.Duration(attempt)*firstListingEvery)
 	}
 	return nil
 }
@@ -239,25 +239,25 @@ func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
 		if err == nil {
 			err = c.adoptProducers(ctx, t.Name, content)
 		}
-		if err != nil && !lasts(err) && !errors.Is(err, broker.ErrNoTopic) {
+		if err != nil && !isPermanent(err) && !errors.Is(err, broker.ErrNoTopic) {
 			return fmt.Errorf("adopt the producers of topic %s: %w", t.Name, err)
 		}
 	}
 	return nil
 }
 
-// adoptProducers tells the partitions of an adopted topic which batches may come again.
+// adoptProducers gives the partitions of an adopted topic their producer state, so that retries are recognised.
 func (c *Adopter) adoptProducers(ctx context.Context, name string, content *foreigntopics.Content) error {
 	t := c.node.TopicNamed(name)
 	var all errgroup.Group
-	all.SetLimit(64) // they share entries
+	all.SetLimit(64) // they share Raft entries
 	for n, batches := range content.Senders {
 		if t == nil || n >= len(t.Groups) || len(batches) == 0 {
 			continue
 		}
 		all.Go(func() error {
-			order := fsm.AdoptProducers{TP: fsm.TP{Topic: t.ID, Partition: int32(n)}, End: content.Partitions[n].End, Batches: batches}
-			_, err := c.requests.Submit(ctx, t.Groups[n], fsm.KindAdoptProducers, order)
+			command := fsm.AdoptProducers{TP: fsm.TP{Topic: t.ID, Partition: int32(n)}, End: content.Partitions[n].End, Batches: batches}
+			_, err := c.requests.Submit(ctx, t.Groups[n], fsm.KindAdoptProducers, command)
 			return err
 		})
 	}

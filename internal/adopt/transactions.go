@@ -16,7 +16,7 @@ const maxReservations = 8
 // readCopies reserves a topic id, and reads the copies under it until they can be adopted as they are.
 func (c *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
 	for range maxReservations {
-		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: p.order.Topic})
+		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: p.request.Topic})
 		if err != nil {
 			return 0, err
 		}
@@ -30,7 +30,7 @@ func (c *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, e
 	return 0, fmt.Errorf("%w: earlier clusters wrote it under each of %d topic ids that were tried; run the command again", ErrNotAdoptable, maxReservations)
 }
 
-// withOpen returns the holders whose copy has an open transaction.
+// withOpen returns the source nodes whose copy has an open transaction.
 func (p *adoptPlan) withOpen() (nodes []int32) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.same)), func(id int32) bool { return p.same[id].Open == "" })
 }
@@ -42,14 +42,14 @@ func (p *adoptPlan) refuseOpen() error {
 		return nil
 	}
 	return fmt.Errorf("%w: on the broker of node %d %s; let its producer end it, or abort it with `lockstep adopt %s --abort-open`",
-		ErrNotAdoptable, nodes[0], p.same[nodes[0]].Open, p.order.Topic)
+		ErrNotAdoptable, nodes[0], p.same[nodes[0]].Open, p.request.Topic)
 }
 
-// abortOpen aborts the holders' open transactions, and reads the copies again. It is called when
-// nothing else stands in the way of the adoption.
+// abortOpen aborts the open transactions on the source brokers, and reads the copies again. It is called when nothing
+// else stands in the way of the adoption.
 func (c *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) error {
 	nodes := p.withOpen()
-	c.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.order.Topic, "nodes", nodes)
+	c.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.request.Topic, "nodes", nodes)
 	if err := c.compareCopies(ctx, p, topic, nodes...); err != nil {
 		return err
 	}

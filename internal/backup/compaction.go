@@ -15,26 +15,25 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A broker's cleaner may remove a value because of one beyond the point's end, and later the tombstone of a
-// value that is stored. So a compacted partition is whole only if its newest range leads to the committed
+// A broker's log cleaner may remove a value because of one beyond the point's end, and later the tombstone of a value
+// that is stored. So a compacted partition is whole only if the offsets added since the last point lead to the committed
 // hash. If the cleaner got there first, the partition is read from its start again, from one broker:
 //
-//   - Whatever made the cleaner remove a value lies below the end of the next capture. The range up to that
+//   - Whatever made the cleaner remove a value lies below the end of the next point. The range up to that
 //     must be untouched.
 //   - No tombstone is missed if the reading took less than delete.retention.ms, because the cleaner keeps it
 //     that long after it removed the value. Otherwise the log is read twice, and must not have shrunk.
 
-// reread is such a reading.
+// reread is such a pass from the log start.
 type reread struct {
 	node    int32
 	began   time.Time
 	from    int64
 	records int64
-	touched int // ranges
+	touched int // how many ranges the cleaner reached first
 }
 
-// eagerRanges is how often the next capture is taken at once, while the newest records are in the
-// segment that the cleaner leaves alone.
+// eagerRanges is how often the next point is taken at once, while the newest records are in the active segment.
 const eagerRanges = 8
 
 // awaitsRange reports whether a partition is read, and lacks only an untouched range.
@@ -67,13 +66,13 @@ func (p *point) countRecords(at format.Place, b kafkawire.Batch) {
 	}
 }
 
-// settleCleaned goes on with a partition that is read to its end, and whose last range was not untouched.
-func (p *point) settleCleaned(ctx context.Context, at format.Place, part *format.Partition) (err error) {
-	r, sound := p.rereads[at]
-	if sound && time.Since(r.began) >= p.tombstonesLast(at.Topic)/2 {
-		sound, err = p.unshrunk(ctx, at, r, part.End)
+// checkCompacted continues a partition that is read to its end, but whose last range the cleaner has touched.
+func (p *point) checkCompacted(ctx context.Context, at format.Place, part *format.Partition) (err error) {
+	r, intact := p.rereads[at]
+	if intact && time.Since(r.began) >= p.tombstonesLast(at.Topic)/2 {
+		intact, err = p.unshrunk(ctx, at, r, part.End)
 	}
-	if !sound {
+	if !intact {
 		*part = p.restart(at, *part)
 		return err
 	}
@@ -82,7 +81,7 @@ func (p *point) settleCleaned(ctx context.Context, at format.Place, part *format
 	return nil
 }
 
-// tombstonesLast returns delete.retention.ms, the shorter one if it has just changed. Unknown counts as none.
+// tombstonesLast returns delete.retention.ms, the shorter one if it has just changed. Unknown counts as 0.
 func (p *point) tombstonesLast(topic uint64) time.Duration {
 	const name = kafkaconfig.DeleteRetentionMs
 	shortest := int64(24 * time.Hour / time.Millisecond)

@@ -24,7 +24,7 @@ func someBackup(t *testing.T, a *archive.Archive) *world {
 	u := newUploader(a, w)
 	for range 4 {
 		w.steps(60)
-		w.settle(u)
+		w.catchUp(u)
 	}
 	return w
 }
@@ -34,15 +34,15 @@ func TestEachObjectDamaged(t *testing.T) {
 		m, a := newMemory()
 		a.Keys = keys
 		w := someBackup(t, a)
-		sound := maps.Clone(m.objects)
-		names := slices.Sorted(maps.Keys(sound))
+		intact := maps.Clone(m.objects)
+		names := slices.Sorted(maps.Keys(intact))
 		for i, name := range names {
-			data := sound[name]
+			data := intact[name]
 			flipped := func(at int) []byte { b := slices.Clone(data); b[at] ^= 0x10; return b }
 			for how, damaged := range map[string][]byte{"missing": nil, "empty": {}, "cut": data[:len(data)-1], "halved": data[:len(data)/2],
-				"longer": append(slices.Clone(data), 0), "swapped": sound[names[(i+1)%len(names)]], "version": flipped(5), "key": flipped(8),
+				"longer": append(slices.Clone(data), 0), "swapped": intact[names[(i+1)%len(names)]], "version": flipped(5), "key": flipped(8),
 				"salt": flipped(20), "length": flipped(33), "header": flipped(50), "last byte": flipped(len(data) - 1)} {
-				if m.objects = maps.Clone(sound); how == "missing" && i == len(names)-1 {
+				if m.objects = maps.Clone(intact); how == "missing" && i == len(names)-1 {
 					continue // nothing tells that it was there
 				}
 				if m.objects[name] = damaged; damaged == nil {
@@ -104,7 +104,7 @@ func TestKeys(t *testing.T) {
 	// A new first key goes on with the same generation.
 	a.Keys = slices.Concat(other, testKeys)
 	w.steps(20)
-	if o := w.settle(newUploader(a, w)); w.checkAll(a) < 5 || o.point.Generation.Number != 1 {
+	if o := w.catchUp(newUploader(a, w)); w.checkAll(a) < 5 || o.point.Generation.Number != 1 {
 		t.Errorf("%+v", o)
 	}
 	// Whoever may write to the store could plant a plain backup.
@@ -119,11 +119,11 @@ func TestChoiceOfThePoint(t *testing.T) {
 	m, a := newMemory()
 	w := someBackup(t, a)
 	u := newUploader(a, w)
-	good := w.settle(u).point
+	good := w.catchUp(u).point
 	w.topics[1] = format.Topic{Name: "plain", Partitions: 2, Config: map[string]string{"retention.ms": "1000"}}
-	configured := w.settle(u).point
+	configured := w.catchUp(u).point
 	delete(w.topics, 1)
-	w.settle(u)
+	w.catchUp(u)
 	here := restore.Setting{Folder: testFolder, Now: time.UnixMilli(w.nowMs).Add(time.Hour), Defaults: map[string]string{"cleanup.policy": "delete"}}
 	plan := func(o restore.Order) string {
 		p, _, err := restore.MakePlan(t.Context(), a, o, here)
@@ -146,7 +146,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 	expect(plan(restore.Order{At: time.UnixMilli(1)}), "no complete point up to 1970", "the backup goes back to 2027")
 	expect(plan(restore.Order{Topic: "other"}), `no point has a topic "other"`)
 	w.create("plain", 1, nil)
-	w.settle(u)
+	w.catchUp(u)
 	expect(plan(restore.Order{Topic: "plain"}), "2 topics have had the name", "--at "+archive.Stamp(configured.Time()))
 	expect(plan(restore.Order{Topic: "plain", At: good.Time()}), good.String())
 	events := must(a.Describe(t.Context(), "plain", "", "")).Topic.Events

@@ -21,8 +21,7 @@ type upload struct {
 	cancel context.CancelFunc
 }
 
-// send begins to store an object. A complete point waits for all before it, so its name never says more than
-// the store has.
+// send begins to store an object. A complete point waits for all before it, so it never appears without them.
 func (f *flight) send(ctx context.Context, name format.Name, object []byte) error {
 	beside := format.InFlight - 1
 	if name.Complete {
@@ -41,7 +40,7 @@ func (f *flight) send(ctx context.Context, name format.Name, object []byte) erro
 	return nil
 }
 
-// await returns when at most so many objects are not stored yet. It also takes those that are done anyway.
+// await returns when at most left objects are pending. It also collects those that are done anyway.
 func (f *flight) await(left int) error {
 	for len(f.pending) > left || len(f.pending) > 0 && watch.Closed(f.pending[0].done) {
 		up := f.pending[0]

@@ -10,38 +10,38 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// A folder has one history. A cluster that is recovered or copied has the origin's settings, and would go on
-// in its folder with other records. So it forks: it takes a new folder, and never touches the old one again.
-// It cannot know whether it is the drill or the real thing, and a fork loses nothing in either case.
+// A folder has one history. A cluster that is recovered or copied has the origin's settings, and would go on in its
+// folder with other records. So it forks: it takes a new folder, and never touches the old one again. It cannot know
+// whether it is a rehearsal or the real thing, and a fork loses nothing in either case.
 
 // placesWithin is how long a node waits for a member that may still have its old data_dir.
 const placesWithin = 10 * time.Second
 
 var errPlaces = errors.New("this node's data_dir is another directory than before, and it waits to hear whether that is so on all nodes")
 
-// parting says why the folder is not this cluster's.
-type parting struct{ kind, why string }
+// forkError says why the folder is not this cluster's.
+type forkError struct{ kind, why string }
 
-func (p *parting) Error() string { return p.why }
+func (p *forkError) Error() string { return p.why }
 
-func copied(why string) *parting { return &parting{"copy", why} }
+func copied(why string) *forkError { return &forkError{"copy", why} }
 
-// checkOrigin returns a parting if the catalog itself shows that the folder is another cluster's.
+// checkOrigin returns a forkError if the catalog itself shows that the folder is another cluster's.
 func (u *Uploader) checkOrigin(c *Catalog) error {
 	n, folder := u.book.read()
 	if c.Notes.Number > 0 && c.State.Cluster.Recovery != n.Recovery {
-		return &parting{"recovered", "the cluster was recovered"}
+		return &forkError{"recovered", "the cluster was recovered"}
 	}
-	same, other, unheard := 0, 0, 0
+	same, other, unannounced := 0, 0, 0
 	for id, place := range c.Places {
-		moved, heard := c.Moved[id]
+		moved, announced := c.Moved[id]
 		if len(n.Places) > 0 { // else the nodes' own memory of their last start must do
-			moved, heard = place != n.Places[id], place != ""
+			moved, announced = place != n.Places[id], place != ""
 		}
 		switch {
 		case len(n.Places) > 0 && n.Places[id] == "":
-		case !heard:
-			unheard++
+		case !announced:
+			unannounced++
 		case moved:
 			other++
 		default:
@@ -56,14 +56,14 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 	if u.doubted.IsZero() {
 		u.doubted = time.Now()
 	}
-	if unheard > 0 && time.Since(u.doubted) < placesWithin {
+	if unannounced > 0 && time.Since(u.doubted) < placesWithin {
 		return errPlaces
 	}
 	return copied("the nodes run on copies of their data_dirs")
 }
 
 // fork takes a new folder. The catalog has it before anything is written there.
-func (u *Uploader) fork(ctx context.Context, c *capture, p *parting) error {
+func (u *Uploader) fork(ctx context.Context, c *clusterState, p *forkError) error {
 	_, from := u.book.read()
 	if !c.KeepsNotes {
 		return fmt.Errorf("the folder %s is another cluster's, because %s: the backup takes one of its own when all nodes are upgraded", from, p.why)
@@ -71,7 +71,7 @@ func (u *Uploader) fork(ctx context.Context, c *capture, p *parting) error {
 	if l, err := u.archive.List(ctx, from); err == nil && len(l.Generations) == 0 {
 		from = "" // nothing to warn of
 	}
-	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	n := &notes{Fork: fork{format.ForkSuffix(p.kind), from, p.why, c.at.UnixMilli()}, Recovery: c.State.Cluster.Recovery, Places: knownPlaces(nil, c.Places)}
 	if err := u.book.commit(ctx, u.cluster, n); err != nil {
@@ -81,8 +81,8 @@ func (u *Uploader) fork(ctx context.Context, c *capture, p *parting) error {
 	return nil
 }
 
-// behind says why a point cannot be one of this cluster's past, "" if it can. The capture must be younger.
-func (c *capture) behind(s *format.State) string {
+// behind says why a point cannot be one of this cluster's past, "" if it can. c must be read after the point.
+func (c *clusterState) behind(s *format.State) string {
 	if c.State.Cluster.Version < s.Cluster.Version {
 		return "its last point has a newer catalog than the cluster"
 	}

@@ -29,7 +29,7 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 		"of the disks, while the origin has gone on": func(w *world, _ *replica, origin *Uploader) {
 			for range 2 {
 				w.commits++
-				w.settle(origin)
+				w.catchUp(origin)
 			}
 		},
 	} {
@@ -40,7 +40,7 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 			w.simulate(func(t *testing.T) {
 				origin := threePoints(w, a)
 				origin.fullDue.Store(true)
-				w.settle(origin)
+				w.catchUp(origin)
 				r := &replica{w, w.site}
 				part(w, r, origin)
 				before, u := m.in(testFolder), newUploader(a, r)
@@ -49,17 +49,17 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 					w.tend(u)
 					w.pass(testKeep)
 				}
-				folder := w.settle(u).point.Generation.Cluster
+				folder := w.catchUp(u).point.Generation.Cluster
 				if !slices.Equal(m.in(testFolder), before) || folder == testFolder {
 					t.Fatalf("the copy writes %s, and has left of %d objects\n%v", folder, len(before), m.in(testFolder))
 				}
-				if again := w.settle(newUploader(a, r)).point.Generation.Cluster; again != folder {
+				if again := w.catchUp(newUploader(a, r)).point.Generation.Cluster; again != folder {
 					t.Errorf("its next uploader writes %s, and not %s", again, folder)
 				}
 				if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs), testKeep); err == nil {
 					t.Error("the copy's points make up for the origin's, which have stopped")
 				}
-				if last = w.settle(origin).point; last.Generation.Cluster != testFolder {
+				if last = w.catchUp(origin).point; last.Generation.Cluster != testFolder {
 					t.Errorf("the origin writes %s", last)
 				}
 			})
@@ -81,7 +81,7 @@ func TestNodesThatMoveOneByOneKeepTheirFolder(t *testing.T) {
 	threePoints(w, a)
 	for _, places := range []map[int32]string{{1: "x", 2: "b"}, {1: "x", 2: ""}, {1: "x", 2: "y"}, {2: "y", 3: "z"}, {3: "z"}} {
 		w.places = places
-		if p := w.settle(newUploader(a, w)).point; p.Generation.Cluster != testFolder || p.Generation.Number != 1 {
+		if p := w.catchUp(newUploader(a, w)).point; p.Generation.Cluster != testFolder || p.Generation.Number != 1 {
 			t.Fatalf("with %v: %s", places, p)
 		}
 	}
@@ -92,7 +92,7 @@ func TestClusterThatFindsAnothersObjectsLeavesTheFolder(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()
 	u := threePoints(w, a)
-	w.settle(newUploader(a, &replica{w, w.site}))
+	w.catchUp(newUploader(a, &replica{w, w.site}))
 	before := m.in(testFolder)
 	w.write(plain, nil)
 	p := w.tend(u).point
@@ -101,7 +101,7 @@ func TestClusterThatFindsAnothersObjectsLeavesTheFolder(t *testing.T) {
 	}
 }
 
-// Its notes are as old as its logs, and the store's objects have no stamps.
+// Its notes are as old as its logs, and the store's objects have no writer tags.
 func TestClusterThatWentBackLeavesTheFolder(t *testing.T) {
 	w := newWorld(t, 1)
 	_, a := newMemory()
@@ -114,7 +114,7 @@ func TestClusterThatWentBackLeavesTheFolder(t *testing.T) {
 		t.Errorf("%+v", u.Report())
 	}
 	w.older = false
-	if p := w.settle(u).point; p.Generation.Cluster == testFolder {
+	if p := w.catchUp(u).point; p.Generation.Cluster == testFolder {
 		t.Error(p)
 	}
 }
@@ -134,8 +134,8 @@ func TestHistoriesThatDivergeNeedAChoice(t *testing.T) {
 	for range 5 {
 		w.nowMs += sideBySideMs
 		w.write(plain, nil)
-		last = w.settle(origin).point
-		w.settle(other)
+		last = w.catchUp(origin).point
+		w.catchUp(other)
 	}
 	maps.Copy(m.objects, own.objects)
 	for _, topic := range []string{"", "plain"} {
@@ -184,14 +184,14 @@ func TestRecoveredClusterKeepsTheFolderThatItHasWritten(t *testing.T) {
 		w := newWorld(t, 1)
 		m, a := newMemory()
 		w.older = true
-		first := w.settle(newUploader(a, w)).point
+		first := w.catchUp(newUploader(a, w)).point
 		if w.recovery++; written { // by a build without forks
 			first = format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
 			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
 		}
 		w.older = false
-		w.settle(newUploader(a, w))
-		if p := w.settle(newUploader(a, w)).point; (*p.Generation == *first.Generation) != written || (p.Generation.Cluster == testFolder) != written {
+		w.catchUp(newUploader(a, w))
+		if p := w.catchUp(newUploader(a, w)).point; (*p.Generation == *first.Generation) != written || (p.Generation.Cluster == testFolder) != written {
 			t.Errorf("%s follows %s", p, first)
 		}
 	}

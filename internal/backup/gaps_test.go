@@ -48,7 +48,7 @@ func pointsOfOneTopicEach(w *world, a *archive.Archive) (names []string) {
 	u := newUploader(a, w)
 	for _, tp := range []fsm.TP{other, plain, other, plain, plain} {
 		w.write(tp, nil)
-		names = append(names, w.settle(u).point.String())
+		names = append(names, w.catchUp(u).point.String())
 	}
 	return names
 }
@@ -103,25 +103,25 @@ func TestGapOfWhichNothingIsKnown(t *testing.T) {
 func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()
-	first := w.settle(newUploader(a, w)).point
+	first := w.catchUp(newUploader(a, w)).point
 	for range 100 {
 		w.write(plain, nil)
 	}
 	notes := w.notes
-	w.settle(newUploader(a, w))
+	w.catchUp(newUploader(a, w))
 	for _, p := range must(a.List(t.Context(), "")).Generations[0].Points {
 		if p.Number > first.Number && p.Number != first.Number+2 {
 			delete(m.objects, p.String())
 		}
 	}
 	w.notes = notes
-	for name, data := range m.objects { // its stamp is of a later note
+	for name, data := range m.objects { // its writer tag is of a later note
 		if n, _ := format.ParseName(name); n.Number > first.Number {
 			clear(data)
 		}
 	}
 	u := newUploader(a, w)
-	if p := w.settle(u).point; *p.Generation != *first.Generation || u.Report().Damage != nil {
+	if p := w.catchUp(u).point; *p.Generation != *first.Generation || u.Report().Damage != nil {
 		t.Errorf("%s, %+v", p, u.Report())
 	}
 	if r := must(a.Verify(t.Context(), "", func(int64, int64, string) {})); r.Generations[0].Problems != nil {
@@ -137,7 +137,7 @@ func TestPlanNamesNewerPoints(t *testing.T) {
 	w := newWorld(t, 1)
 	_, a := newMemory()
 	u := newUploader(a, w)
-	first := w.settle(u).point
+	first := w.catchUp(u).point
 	w.write(plain, nil)
 	w.down[1], w.down[2], u.cfg.passEvery = true, true, 1
 	u.round(t.Context())

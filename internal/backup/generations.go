@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// probeTimeout bounds the question whether the store has an object.
+// probeTimeout bounds the check whether the store has an object.
 const probeTimeout = 30 * time.Second
 
 // generation is one that this node writes.
@@ -20,13 +20,13 @@ type generation struct {
 	first    format.Name // its Number is 0 before the first object
 	end      format.Name // the last complete point
 	complete int64       // the number of its first complete point, 0 if there is none
-	// recent are the positions before, while the store may lack the objects that follow them.
+	// recent are the earlier positions, kept while the store may lack the objects that follow them.
 	recent []position
 
 	backlog map[format.Place]int64 // the log ends when this node began its full copy
 	wrong   map[format.Place]wrongLog
-	// troubled are the topics of which the last point could not read a partition at once.
-	troubled map[uint64]bool
+	// unreadTopics are those of which the last point could not read a partition at the first try.
+	unreadTopics map[uint64]bool
 }
 
 // position is a generation's last object.
@@ -37,8 +37,8 @@ type position struct {
 	quiet    int64        // see format.Header
 }
 
-// choose decides which generations get a capture.
-func (u *Uploader) choose(s *session, c *capture, full bool) {
+// choose decides which generations get the next point, and begins a new one if that is due.
+func (u *Uploader) choose(s *session, c *clusterState, full bool) {
 	notes, _ := u.book.read()
 	s.writing = slices.DeleteFunc(s.writing, func(g *generation) bool { return g.complete == 0 && (full || notes.damaged(g.last.Generation.ID)) })
 	if n := len(s.writing); n > 0 {
@@ -85,8 +85,8 @@ func (u *Uploader) has(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// lacks asks for the first object of each sound generation, which a lifecycle rule takes first, and with
-// last for the last one too. It reports whether one is gone.
+// lacks asks for the first object of each undamaged generation, which a lifecycle rule deletes first, and with last for
+// the last one too. It reports whether one is gone.
 func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, error) {
 	notes, _ := u.book.read()
 	for _, g := range s.writing {
@@ -106,7 +106,7 @@ func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, erro
 	return false, nil
 }
 
-// longestKeep is of all nodes, so that a wrong setting on one deletes nothing.
+// longestKeep is the longest backup.keep of all nodes, so that a wrong setting on one deletes nothing.
 func (u *Uploader) longestKeep() time.Duration {
 	keep := u.cfg.Keep
 	for _, r := range u.cfg.Reports() {

@@ -33,13 +33,13 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 		if step == 30 { // one that no majority vouches for
 			w.nowMs += year
 			u = newUploader(a, unvouched{w})
-			w.settle(u)
+			w.catchUp(u)
 			w.tend(u)
 			w.nowMs -= year
 			u = newUploader(a, w)
 			continue
 		}
-		w.settle(u)
+		w.catchUp(u)
 		calls := 0
 		m.fail = func() error {
 			if calls++; calls > 5 && step%2 == 0 {
@@ -74,7 +74,7 @@ func TestOneNodesShortKeepDeletesNothing(t *testing.T) {
 	for range 20 {
 		w.nowMs += testKeep.Milliseconds() / 2
 		w.write(plain, nil)
-		w.settle(u)
+		w.catchUp(u)
 		w.tend(u)
 	}
 	if all := must(a.List(t.Context(), testFolder)).Generations; len(all) < 5 || all[0].Number != 1 {
@@ -97,17 +97,17 @@ func TestUploaderThatWasCutOffContinuesFromTheStore(t *testing.T) {
 			_, a := newMemory()
 			link := &flaky{world: w}
 			away, other := newUploader(a, link), newUploader(a, w)
-			w.settle(away)
-			w.settle(away)
+			w.catchUp(away)
+			w.catchUp(away)
 			if link.cut = true; older {
 				away.round(t.Context())
 			}
 			w.write(plain, nil)
 			other.fullDue.Store(full)
-			between := w.settle(other).point
+			between := w.catchUp(other).point
 			link.cut = false
 			w.write(plain, nil)
-			if last := w.settle(away).point; last.Parent != between.ID {
+			if last := w.catchUp(away).point; last.Parent != between.ID {
 				t.Errorf("%s does not follow %s", last, between)
 			}
 		}
@@ -122,7 +122,7 @@ func TestOldGenerationGoesOnDuringAFullCopy(t *testing.T) {
 		for range 100 {
 			w.write(plain, nil)
 		}
-		first := w.settle(u)
+		first := w.catchUp(u)
 		u.cfg.BytesPerSecond = 100
 		u.fullDue.Store(true)
 		rounds := 0

@@ -99,8 +99,8 @@ func newUploader(a *archive.Archive, c Cluster) *Uploader {
 	return u
 }
 
-// settle lets the world stand still. A compacted partition may need a second capture.
-func (w *world) settle(u *Uploader) outcome {
+// catchUp lets the world stand still. A compacted partition may need a second round.
+func (w *world) catchUp(u *Uploader) outcome {
 	w.t.Helper()
 	busy := w.busy
 	defer func() { w.busy = busy }()
@@ -117,7 +117,7 @@ func (w *world) settle(u *Uploader) outcome {
 
 // tend looks at the store, and lets the keeper do all that is due.
 func (w *world) tend(u *Uploader) outcome {
-	u.lookDue.Store(true)
+	u.listingDue.Store(true)
 	o := u.round(w.t.Context())
 	for c := u.keeper.given.Get(); c != nil && u.keeper.step(w.t.Context(), c); {
 	}

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// readBackEvery is a day, less the time from one look at the store to the next.
+	// readBackEvery is a day, less the time between two listings of the store.
 	readBackEvery = 23 * time.Hour
-	// readBackRate holds if backup.bytes_per_second sets no limit. An object counts for at least leastBytes,
-	// which bounds the requests too.
+	// readBackRate applies if backup.bytes_per_second sets no limit. An object counts for at least leastBytes, which
+	// bounds the requests too.
 	readBackRate = 32 << 20
 	leastBytes   = 128 << 10
 	// stepBytes are read back at once.
@@ -30,12 +30,12 @@ const (
 	deletesAtOnce = 8
 )
 
-// keeper reads the backup back, and deletes what has expired. It works apart from the points, because both
-// take long, and also while no point can be stored: a full store needs it most.
+// keeper verifies the backup by reading it back, and deletes what has expired. It has its own goroutine, because both
+// take long, and also works while no point can be stored: a full store needs it most.
 type keeper struct {
 	u     *Uploader
-	given watch.Value[*chore] // nil while this node is not the uploader
-	// freeing says that something has expired, and goes when its successor is read.
+	given watch.Value[*ownListing] // nil while this node is not the uploader
+	// freeing says that a generation has expired, and is deleted once its successor is verified.
 	freeing atomic.Bool
 
 	// These belong to one goroutine.
@@ -43,17 +43,17 @@ type keeper struct {
 	inspected        time.Time
 }
 
-// chore is the cluster's own part of a listing.
-type chore struct {
+// ownListing is the cluster's own part of a listing of the store.
+type ownListing struct {
 	folder      string
 	at          time.Time
 	generations []*archive.Generation
 	unfinished  []archive.Point
-	rechecked   bool // the damage
+	rechecked   bool // recheckDamage has run
 }
 
-// reading is a pass over a generation's objects. The next complete point will need its partial ones too. What
-// the listing lacks was noted before the keeper got it.
+// reading is a pass over all objects of a generation, since the next complete point needs the incomplete ones too. What
+// the listing lacks was noted as damage before the keeper got it.
 type reading struct {
 	of    *archive.Generation
 	at    time.Time // of its listing
@@ -63,7 +63,7 @@ type reading struct {
 
 var errSlow = errors.New("the next one must be read back first, and that takes more than half of backup.keep: raise backup.bytes_per_second")
 
-func (k *keeper) give(c *chore) { k.given.Set(c) }
+func (k *keeper) give(c *ownListing) { k.given.Set(c) }
 
 func (k *keeper) run(ctx context.Context) {
 	for {
@@ -85,13 +85,13 @@ func (k *keeper) run(ctx context.Context) {
 }
 
 // step does the next piece of work, and reports whether more can be done.
-func (k *keeper) step(ctx context.Context, c *chore) bool {
+func (k *keeper) step(ctx context.Context, c *ownListing) bool {
 	more, undeleted := k.expire(ctx, c)
 	var unread error
 	if k.freeing.Store(more); !more {
 		k.inspect(ctx)
-		k.withdraw(ctx, c)
-		more, unread = k.prove(ctx, c)
+		k.recheckDamage(ctx, c)
+		more, unread = k.verifyNewest(ctx, c)
 	}
 	if ctx.Err() == nil {
 		k.u.update(func(r *Report) { r.Undeleted, r.Unproven = text(undeleted), text(unread) })
@@ -119,8 +119,8 @@ func (k *keeper) inspect(ctx context.Context) {
 	k.u.update(func(r *Report) { r.OfStore = warnings })
 }
 
-// withdraw drops the damage whose object can be read again, as after a node's wrong key or a delete marker.
-func (k *keeper) withdraw(ctx context.Context, c *chore) {
+// recheckDamage forgets damage whose object can be read again, as after a node's wrong key or a delete marker.
+func (k *keeper) recheckDamage(ctx context.Context, c *ownListing) {
 	if c.rechecked {
 		return
 	}
@@ -135,7 +135,7 @@ func (k *keeper) withdraw(ctx context.Context, c *chore) {
 		}
 		points := c.generations[i].Points
 		at := slices.IndexFunc(points, func(p archive.Point) bool {
-			named, _ := path.Match(d.Object, p.String()) // a name has no other sign of a pattern than the star
+			named, _ := path.Match(d.Object, p.String()) // the star is the only wildcard that a name can have
 			return named
 		})
 		if at < 0 {
@@ -147,14 +147,14 @@ func (k *keeper) withdraw(ctx context.Context, c *chore) {
 					n.Damage = without(n.Damage, func(other damage) bool { return other.Generation == d.Generation })
 				})
 				k.u.log.Info("an object of the backup can be read again", "object", checked.Point.String())
-				k.u.lookDue.Store(true)
+				k.u.listingDue.Store(true)
 			}
 		}
 	}
 }
 
-// prove reads the newest complete point back, once a day.
-func (k *keeper) prove(ctx context.Context, c *chore) (more bool, err error) {
+// verifyNewest reads the newest complete point back, once a day.
+func (k *keeper) verifyNewest(ctx context.Context, c *ownListing) (more bool, err error) {
 	n, folder := k.u.book.read()
 	var newest *archive.Generation
 	for _, g := range c.generations {
@@ -163,7 +163,7 @@ func (k *keeper) prove(ctx context.Context, c *chore) (more bool, err error) {
 		}
 	}
 	if folder != c.folder || newest == nil || n.damaged(newest.ID) ||
-		n.Proof.Generation == newest.ID && c.at.Sub(time.UnixMilli(n.Proof.AtMs)).Abs() < readBackEvery {
+		n.Verified.Generation == newest.ID && c.at.Sub(time.UnixMilli(n.Verified.AtMs)).Abs() < readBackEvery {
 		k.daily = nil
 		return false, nil
 	}
@@ -174,7 +174,7 @@ func (k *keeper) prove(ctx context.Context, c *chore) (more bool, err error) {
 	return err == nil, err
 }
 
-// read goes one step further, at the rate. It returns an error if the store does not respond.
+// read verifies the next stepBytes, within the rate limit. It returns an error if the store does not respond.
 func (k *keeper) read(ctx context.Context, r *reading) error {
 	n, bytes := 0, int64(0)
 	for ; n < len(r.left) && bytes < stepBytes; n++ {
@@ -189,7 +189,7 @@ func (k *keeper) read(ctx context.Context, r *reading) error {
 		}
 		if k.u.readBack.Add(c.Point.Size); c.Damage != nil && !mutant.On(mutant.SkipReadBack) {
 			k.u.noteDamage(r.of.Generation, r.at, c.Damage)
-			k.u.lookDue.Store(true)
+			k.u.listingDue.Store(true)
 			watch.Signal(k.u.wake)
 			r.left = nil
 			return nil
@@ -200,27 +200,27 @@ func (k *keeper) read(ctx context.Context, r *reading) error {
 		return nil
 	}
 	k.u.book.edit(r.of.Cluster, func(n *notes) {
-		if !n.damaged(r.of.ID) && (r == k.daily || n.Proof.Generation == r.of.ID) {
-			n.Proof = proof{k.u.cfg.Store, r.of.ID, r.at.UnixMilli()}
+		if !n.damaged(r.of.ID) && (r == k.daily || n.Verified.Generation == r.of.ID) {
+			n.Verified = verification{k.u.cfg.Store, r.of.ID, r.at.UnixMilli()}
 		}
 	})
 	return nil
 }
 
 // expire deletes the generations that no point within backup.keep needs, right after their successor was read back.
-func (k *keeper) expire(ctx context.Context, c *chore) (more bool, err error) {
+func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err error) {
 	now, vouched := k.u.cluster.Now()
 	if _, folder := k.u.book.read(); !vouched || folder != c.folder {
 		return false, nil
 	}
-	spent, successor := k.spent(c.generations, now)
+	expired, successor := k.expired(c.generations, now)
 	if r := k.successor; r != nil { // it is finished first, or a slow reading would be overtaken for ever
 		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.of.ID })
-		if before, begun := k.spent(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.of.ID {
-			spent, successor = before, begun
+		if before, begun := k.expired(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.of.ID {
+			expired, successor = before, begun
 		}
 	}
-	if len(spent) == 0 {
+	if len(expired) == 0 {
 		k.successor = nil
 		return false, k.deleteUnfinished(ctx, c, now)
 	}
@@ -239,18 +239,18 @@ func (k *keeper) expire(ctx context.Context, c *chore) (more bool, err error) {
 		}
 		return true, nil
 	}
-	g := spent[0]
+	g := expired[0]
 	if err := k.delete(ctx, g.Points); err != nil {
 		return false, err
 	}
 	k.u.log.Info("deleted a generation of the backup", "generation", g.String(), "objects", len(g.Points))
 	c.generations = c.generations[1:]
-	k.u.lookDue.Store(true)
+	k.u.listingDue.Store(true)
 	return true, nil
 }
 
-// spent returns the oldest generations, as far as a newer one covers all of backup.keep, and that one.
-func (k *keeper) spent(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
+// expired returns the oldest generations, as far as a newer one covers all of backup.keep, and that one.
+func (k *keeper) expired(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
 	n, _ := k.u.book.read()
 	keep := k.u.longestKeep()
 	limit := now.Add(-keep).UnixMilli()
@@ -270,7 +270,7 @@ func (k *keeper) spent(generations []*archive.Generation, now time.Time) ([]*arc
 }
 
 // deleteUnfinished waits for backup.keep too: until then, an object may be the rest of a damaged branch.
-func (k *keeper) deleteUnfinished(ctx context.Context, c *chore, now time.Time) error {
+func (k *keeper) deleteUnfinished(ctx context.Context, c *ownListing, now time.Time) error {
 	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.unfinished
 	c.unfinished = nil
 	return k.delete(ctx, without(all, func(p archive.Point) bool { return p.TimeMs >= limit }))

@@ -23,7 +23,7 @@ func threePoints(w *world, a *archive.Archive) *Uploader {
 	u := newUploader(a, w)
 	for range 3 {
 		w.write(plain, nil)
-		w.settle(u)
+		w.catchUp(u)
 	}
 	w.tend(u)
 	return u
@@ -51,7 +51,7 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 				return u
 			}},
 		"the first object is cut off, within the hour": {func(m *memory) { m.objects[m.names()[0]] = []byte{} },
-			func(w *world, u *Uploader) *Uploader { u.lookDue.Store(true); return u }},
+			func(w *world, u *Uploader) *Uploader { u.listingDue.Store(true); return u }},
 		"an object is on a bad sector": {func(m *memory) { m.unreadable = m.names()[0] }, nextRound},
 		"the last header is damaged": {func(m *memory) { m.objects[m.names()[2]][40] ^= 1 },
 			func(w *world, u *Uploader) *Uploader { return newUploader(u.archive, w) }},
@@ -62,16 +62,16 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 			w.simulate(func(t *testing.T) {
 				u := threePoints(w, a)
 				u.cfg.Keep = 100 * time.Hour
-				w.settle(u)
+				w.catchUp(u)
 				if c.harm(m); u.Report().ProvenMs == 0 {
 					t.Errorf("before: %+v", u.Report())
 				}
 				u = c.then(w, u)
-				next, r := w.settle(u).point, u.Report()
+				next, r := w.catchUp(u).point, u.Report()
 				if next.Generation.Number != 2 || len(r.Damage) != 1 || !strings.HasPrefix(r.Damage[0], "generation 1: object") || r.Unsound {
 					t.Errorf("%s, %+v", next, r)
 				}
-				if u = newUploader(a, w); w.settle(u).point.Generation.Number != 2 || len(u.Report().Damage) != 1 {
+				if u = newUploader(a, w); w.catchUp(u).point.Generation.Number != 2 || len(u.Report().Damage) != 1 {
 					t.Errorf("the next uploader: %+v", u.Report())
 				}
 			})
@@ -94,7 +94,7 @@ func TestEmptiedDirectoryIsAnError(t *testing.T) {
 			w := newWorld(t, 1)
 			m, a := newMemory()
 			u := threePoints(w, a)
-			w.settle(u)
+			w.catchUp(u)
 			empty(w, m)
 			w.write(plain, nil)
 			for i := range 3 {
@@ -109,7 +109,7 @@ func TestEmptiedDirectoryIsAnError(t *testing.T) {
 				t.Errorf("%+v, and %d objects", r, len(m.objects))
 			}
 			u.fullDue.Store(true)
-			if w.settle(u); w.check(a, w.lastPoint(a)) != nil || u.Report().Unsound {
+			if w.catchUp(u); w.check(a, w.lastPoint(a)) != nil || u.Report().Unsound {
 				t.Errorf("after backup now --full: %+v", u.Report())
 			}
 		})
@@ -158,8 +158,8 @@ func TestNothingIsDeletedBeforeItsSuccessorIsReadBack(t *testing.T) {
 	}
 	u := threePoints(w, a)
 	u.fullDue.Store(true)
-	second := w.settle(u).point
-	w.tend(u) // so it is proven, and that is not enough
+	second := w.catchUp(u).point
+	w.tend(u) // so it is verified, and that is not enough
 	m.flip(second.String())
 	for _, want := range [][]int{{1, 2}, {1, 2, 3}, {3}} {
 		w.nowMs += 2 * testKeep.Milliseconds()
@@ -189,14 +189,14 @@ func TestFullStoreFreesWhatHasExpired(t *testing.T) {
 	a.Store = full{m, &most}
 	u := threePoints(w, a)
 	u.fullDue.Store(true)
-	w.settle(u)
+	w.catchUp(u)
 	most = len(m.objects)
 	w.write(plain, nil)
 	w.nowMs += 2 * testKeep.Milliseconds()
 	if o := w.tend(u); o.failed == nil {
 		t.Fatalf("%+v", o)
 	}
-	w.settle(u)
+	w.catchUp(u)
 	w.checkAll(a)
 }
 
@@ -226,7 +226,7 @@ func TestReadBackTakesOneRequestForEachObjectAndKeepsItsRate(t *testing.T) {
 		u.cfg.Keep, u.cfg.BytesPerSecond = 100*time.Hour, 1<<20
 		for range points {
 			w.write(plain, nil)
-			w.settle(u)
+			w.catchUp(u)
 		}
 		for _, data := range m.objects {
 			size += int64(len(data))
@@ -236,7 +236,7 @@ func TestReadBackTakesOneRequestForEachObjectAndKeepsItsRate(t *testing.T) {
 			reads int64
 		}{{0, 1}, {12 * time.Hour, 0}, {12 * time.Hour, 1}} {
 			w.nowMs += want.after.Milliseconds()
-			u.lookDue.Store(true)
+			u.listingDue.Store(true)
 			u.prepare(t.Context(), false, new(outcome))
 			requests, bytes = 0, 0
 			began := time.Now()

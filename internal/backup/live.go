@@ -41,7 +41,7 @@ type Live struct {
 	Stretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
 }
 
-// Serve registers the call by which the uploader asks a leader. Every node answers it, with or without backup.to.
+// Serve registers the peer call for log ends. Every node serves it, with or without backup.to.
 func (l *Live) Serve() {
 	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a question about log ends", l.groupLogs))
 }
@@ -78,7 +78,7 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
 		c.State, c.Notes, c.KeepsNotes = copyCatalog(g), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
 		for id := range g.Catalog.Nodes {
-			// A node that is starting has a place soon. An older build never has, and counts as not moved.
+			// A starting node announces its data_dir soon. An older build never does, and counts as not moved.
 			if c.Places[id] = ""; announced[id] != nil && (announced[id].Place != "" || announced[id].FeatureLevel < fsm.BackupLevel) {
 				c.Places[id], c.Moved[id] = announced[id].Place, announced[id].Moved
 			}
@@ -140,7 +140,7 @@ func copyRules[K comparable, V any](to map[K]V, rules map[K]fsm.Rule, value func
 
 // Logs implements Cluster.
 func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
-	type answer struct {
+	type response struct {
 		logs []Log
 		err  error
 	}
@@ -149,7 +149,7 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 	for _, g := range l.Node.Groups() {
 		groups = append(groups, int32(g.ID))
 	}
-	answers := watch.Gather(groups, func(group int32) (a answer) {
+	responses := watch.Gather(groups, func(group int32) (a response) {
 		switch leader := published.Leaders[group]; {
 		case leader <= 0:
 			a.err = errors.New("it has no leader")
@@ -161,12 +161,12 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 		return a
 	})
 	all = make(map[fsm.TP]Log)
-	for _, group := range slices.Sorted(maps.Keys(answers)) {
-		if err := answers[group].err; err != nil {
+	for _, group := range slices.Sorted(maps.Keys(responses)) {
+		if err := responses[group].err; err != nil {
 			missing = fmt.Errorf("ask Raft group %d for its log ends: %w", group, err)
 			continue
 		}
-		for _, log := range answers[group].logs {
+		for _, log := range responses[group].logs {
 			all[log.TP] = log
 		}
 	}
@@ -186,7 +186,7 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 	l.Node.Group(group).Read(func(g *fsm.Group) {
 		logs = make([]Log, 0, len(g.Partitions))
 		for tp, p := range g.Partitions {
-			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash, Queues: starts[tp]}
+			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash, ShareOffsets: starts[tp]}
 			if o := g.Topics[tp.Topic]; o != nil {
 				log.Unhashed = o.Adopted.Unhashed(tp.Partition)
 			}

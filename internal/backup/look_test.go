@@ -41,9 +41,9 @@ func TestPointThatIsStoredDuringAListingIsNotLost(t *testing.T) {
 	var last format.Name
 	u := newUploader(&archive.Archive{Keys: testKeys, Store: &lingering{memory: m, then: func() {
 		w.write(plain, nil)
-		last = w.settle(leaving).point
+		last = w.catchUp(leaving).point
 	}}}, w)
-	if p := w.settle(u).point; *p.Generation != *last.Generation || u.Report().Damage != nil {
+	if p := w.catchUp(u).point; *p.Generation != *last.Generation || u.Report().Damage != nil {
 		t.Errorf("%s, %+v", p, u.Report())
 	}
 }
@@ -55,10 +55,10 @@ func TestLongListingStopsNoBackup(t *testing.T) {
 		threePoints(w, a)
 		s := &lingering{memory: m, each: 2 * time.Minute}
 		u := newUploader(&archive.Archive{Store: s, Keys: testKeys}, w)
-		w.settle(u)
+		w.catchUp(u)
 		s.then = func() { t.Error("it is listed again within the hour") }
 		w.pass(time.Hour)
-		w.settle(u)
+		w.catchUp(u)
 		if s.each, s.then = time.Hour, nil; w.tend(u).failed == nil {
 			t.Error("it waits for a store that is silent")
 		}
@@ -115,7 +115,7 @@ func TestWarningLastsAsLongAsTheLostPoints(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()
 	u := threePoints(w, a)
-	last := w.settle(u).point
+	last := w.catchUp(u).point
 	u.noteDamage(last.Generation, last.Time().Add(-2*testKeep), errAway)
 	clear(m.objects)
 	for _, want := range []int{1, 0} {
@@ -129,12 +129,12 @@ func TestWarningLastsAsLongAsTheLostPoints(t *testing.T) {
 func TestProofIsOfOneStore(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()
-	w.settle(threePoints(w, a))
+	w.catchUp(threePoints(w, a))
 	moved, b := newMemory()
 	moved.objects = maps.Clone(m.objects)
 	u := newUploader(b, w)
 	u.cfg.Store = "another"
-	if w.settle(u); u.Report().ProvenMs != 0 {
+	if w.catchUp(u); u.Report().ProvenMs != 0 {
 		t.Errorf("%+v", u.Report())
 	}
 }
@@ -152,7 +152,7 @@ func TestSlowReadingStillLetsGenerationsExpire(t *testing.T) {
 		for range 8 {
 			w.write(plain, nil)
 			w.nowMs += testKeep.Milliseconds() + 1
-			w.settle(u)
+			w.catchUp(u)
 			u.prepare(t.Context(), false, new(outcome))
 			u.keeper.step(t.Context(), u.keeper.given.Get())
 			warned = warned || strings.Contains(u.Report().Undeleted, "raise backup.bytes_per_second")
@@ -193,7 +193,7 @@ func TestIncompleteTakesNoFullCopyOfAQuietCluster(t *testing.T) {
 	u := threePoints(w, a)
 	first := len(m.objects)
 	u.fullDue.Store(true)
-	w.settle(u)
+	w.catchUp(u)
 	for _, name := range m.names()[first+2:] {
 		delete(m.objects, name)
 	}

@@ -10,7 +10,7 @@ var (
 	ageDesc      = prometheus.NewDesc("lockstep_backup_age_seconds", "Age of the last complete point; without one, the time since this node started.", nil, nil)
 	uploadedDesc = prometheus.NewDesc("lockstep_backup_uploaded_bytes_total", "Bytes that this node has written to the store.", nil, nil)
 	unstoredDesc = prometheus.NewDesc("lockstep_backup_unstored_offsets_total", "Offsets that were deleted before this node could store them.", nil, nil)
-	provenDesc   = prometheus.NewDesc("lockstep_backup_proven_age_seconds", "Time since all that the newest point needed was read back; without that, the time since this node started.", nil, nil)
+	verifiedDesc = prometheus.NewDesc("lockstep_backup_proven_age_seconds", "Time since all that the newest point needed was read back; without that, the time since this node started.", nil, nil)
 	damagedDesc  = prometheus.NewDesc("lockstep_backup_damaged_generations", "Generations of which an object is lost or cannot be read.", nil, nil)
 	readBackDesc = prometheus.NewDesc("lockstep_backup_read_back_bytes_total", "Bytes that this node has read back from the store.", nil, nil)
 
@@ -22,7 +22,7 @@ func (u *Uploader) Describe(out chan<- *prometheus.Desc) {
 	out <- ageDesc
 	out <- uploadedDesc
 	out <- unstoredDesc
-	out <- provenDesc
+	out <- verifiedDesc
 	out <- damagedDesc
 	out <- readBackDesc
 }
@@ -40,11 +40,11 @@ func (u *Uploader) Collect(out chan<- prometheus.Metric) {
 		}
 		return max(0, now.Sub(time.UnixMilli(ms))).Seconds()
 	}
-	if r.Point == "" && r.CompleteMs != 0 && r.OldestMs == 0 { // without topics there is nothing to prove
+	if r.Point == "" && r.CompleteMs != 0 && r.OldestMs == 0 { // without topics there is nothing to verify
 		r.ProvenMs = r.CompleteMs
 	}
 	out <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, age(r.CompleteMs))
-	out <- prometheus.MustNewConstMetric(provenDesc, prometheus.GaugeValue, age(r.ProvenMs))
+	out <- prometheus.MustNewConstMetric(verifiedDesc, prometheus.GaugeValue, age(r.ProvenMs))
 	out <- prometheus.MustNewConstMetric(damagedDesc, prometheus.GaugeValue, float64(len(r.Damage)))
 	out <- prometheus.MustNewConstMetric(readBackDesc, prometheus.CounterValue, float64(u.readBack.Load()))
 	out <- prometheus.MustNewConstMetric(uploadedDesc, prometheus.CounterValue, float64(u.uploaded.Load()))

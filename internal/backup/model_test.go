@@ -190,14 +190,14 @@ func (m *model) audit() {
 	w.busy, w.down, m.store.fails, m.store.full, m.links[0].cut = 0, nil, false, false, false
 	w.pass(24 * time.Hour)
 	var o outcome
-	proven := func() bool {
+	verified := func() bool {
 		n, _ := u.book.read()
-		return o.complete && !o.copying && n.Proof.Generation == o.point.Generation.ID && u.Report().ProvenMs > w.nowMs-quietEvery.Milliseconds()
+		return o.complete && !o.copying && n.Verified.Generation == o.point.Generation.ID && u.Report().ProvenMs > w.nowMs-quietEvery.Milliseconds()
 	}
-	for i := 0; i < 12 && !proven(); i++ { // to finish a copy, read it back, and make another
+	for i := 0; i < 12 && !verified(); i++ { // to finish a copy, read it back, and make another
 		o = w.tend(u)
 	}
-	if !proven() {
+	if !verified() {
 		w.t.Fatalf("a broken promise: no complete and proven point in a cluster that stands still: %+v, %+v", o, u.Report())
 	}
 	m.called[o.point.String()] = !w.older
@@ -267,7 +267,7 @@ type modelStore struct {
 	forbidden   string // a folder
 	written     map[uint64]format.Name
 	harmed      map[string]bool
-	read        map[string]bool // whole, while it was sound
+	read        map[string]bool // whole, while it was intact
 }
 
 // dice depend on no goroutine's timing.

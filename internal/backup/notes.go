@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// The most that notes keep of each. The oldest go first.
+// The limits of the lists in notes. The oldest go first.
 const (
 	maxWriters = 16
 	maxEnds    = 16
@@ -26,15 +26,15 @@ const (
 type notes struct {
 	Fork     fork  `json:"fork,omitzero"`
 	Recovery int16 `json:"recovery,omitempty"`
-	// Places are the members' data_dirs. If none is still the same, this cluster runs on copies.
+	// Places identify the members' data_dirs. If none is still the same, this cluster runs on copies.
 	Places map[int32]string `json:"places,omitempty"`
-	// Writers have the last stamp of each uploader. Forgotten is the number of the last one that was dropped.
-	Writers   []format.Stamp `json:"writers,omitempty"`
-	Forgotten uint64         `json:"forgotten,omitempty"`
-	// Ends are the last complete points of the branches, and the first of a full copy. Without them nothing would tell of one that is gone.
-	Ends   []end    `json:"ends,omitempty"`
-	Proof  proof    `json:"proof,omitzero"`
-	Damage []damage `json:"damage,omitempty"`
+	// Writers has the last tag of each uploader. Forgotten is the number of the last one that was dropped.
+	Writers   []format.WriterTag `json:"writers,omitempty"`
+	Forgotten uint64             `json:"forgotten,omitempty"`
+	// Ends are each branch's last complete point, and the first of a full copy. Nothing else would show their loss.
+	Ends     []end        `json:"ends,omitempty"`
+	Verified verification `json:"proof,omitzero"`
+	Damage   []damage     `json:"damage,omitempty"`
 }
 
 // fork says why a cluster has left the folder of its origin.
@@ -50,8 +50,8 @@ type end struct {
 	Point string `json:"point"`
 }
 
-// proof is the last time at which a generation's newest complete point was read back.
-type proof struct {
+// verification is the last time at which a generation's newest complete point was read back.
+type verification struct {
 	Store      string `json:"store"`
 	Generation uint64 `json:"generation"`
 	AtMs       int64  `json:"at_ms"`
@@ -71,13 +71,13 @@ func (n *notes) damaged(generation uint64) bool {
 	return slices.ContainsFunc(n.Damage, func(d damage) bool { return d.Generation == generation })
 }
 
-// addDamage reports whether it is news.
+// addDamage reports whether the damage is new.
 func (n *notes) addDamage(d damage) bool {
 	if n.damaged(d.Generation) {
 		return false
 	}
-	if n.Damage = with(n.Damage, d, maxDamage); n.Proof.Generation == d.Generation {
-		n.Proof = proof{}
+	if n.Damage = with(n.Damage, d, maxDamage); n.Verified.Generation == d.Generation {
+		n.Verified = verification{}
 	}
 	return true
 }
@@ -88,15 +88,15 @@ func (n *notes) addEnd(e end) {
 	}
 }
 
-// foreign reports whether another cluster has written an object: its stamp was never in this catalog.
-func (n *notes) foreign(s format.Stamp) bool {
-	if i := slices.IndexFunc(n.Writers, func(w format.Stamp) bool { return w.Writer == s.Writer }); i >= 0 {
+// foreign reports whether another cluster has written an object: its tag was never in this catalog.
+func (n *notes) foreign(s format.WriterTag) bool {
+	if i := slices.IndexFunc(n.Writers, func(w format.WriterTag) bool { return w.Writer == s.Writer }); i >= 0 {
 		return s.Number > n.Writers[i].Number
 	}
 	return s.Number > n.Forgotten
 }
 
-// with returns a new list that has one more, and at most so many.
+// with returns a new list with one appended, cut to the newest most elements.
 func with[T any](list []T, one T, most int) []T {
 	return append(slices.Clone(list[max(0, len(list)+1-most):]), one)
 }
@@ -113,7 +113,7 @@ type notebook struct {
 	number    uint64 // of the committed notes
 	committed notes
 	current   notes
-	stamp     format.Stamp // its Number is 0 until the catalog knows the writer
+	tag       format.WriterTag // its Number is 0 until the catalog knows the writer
 }
 
 func readNotes(stored fsm.BackupNotes) (n notes, err error) {
@@ -125,7 +125,7 @@ func readNotes(stored fsm.BackupNotes) (n notes, err error) {
 	return n, err
 }
 
-// follow takes the catalog's notes, and reports whether they are other than this node has left them.
+// follow takes the catalog's notes, and reports whether another node has changed them.
 func (b *notebook) follow(c *Catalog) (moved bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -160,33 +160,33 @@ func (b *notebook) edit(folder string, change func(*notes)) {
 	}
 }
 
-// ownStamp returns that of the next object.
-func (b *notebook) ownStamp() format.Stamp {
+// ownTag returns the tag for the next object.
+func (b *notebook) ownTag() format.WriterTag {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.stamp.Number == 0 {
-		return format.Stamp{}
+	if b.tag.Number == 0 {
+		return format.WriterTag{}
 	}
-	return b.stamp
+	return b.tag
 }
 
 // commit enters what has changed in the catalog, with this node as the last writer. With fresh, those notes
 // replace all others. One goroutine calls it, and follow.
 func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) error {
 	b.mu.Lock()
-	n, stamp := *cmp.Or(fresh, &b.current), format.Stamp{Writer: b.stamp.Writer, Number: b.number + 1}
-	same := b.stamp.Number == b.number && b.number > 0 && reflect.DeepEqual(n, b.committed)
+	n, tag := *cmp.Or(fresh, &b.current), format.WriterTag{Writer: b.tag.Writer, Number: b.number + 1}
+	same := b.tag.Number == b.number && b.number > 0 && reflect.DeepEqual(n, b.committed)
 	b.mu.Unlock()
 	if same {
 		return nil
 	}
-	if n.Writers = without(n.Writers, func(w format.Stamp) bool { return w.Writer == stamp.Writer }); len(n.Writers) >= maxWriters {
+	if n.Writers = without(n.Writers, func(w format.WriterTag) bool { return w.Writer == tag.Writer }); len(n.Writers) >= maxWriters {
 		n.Forgotten = n.Writers[len(n.Writers)-maxWriters].Number
 	}
-	n.Writers = with(n.Writers, stamp, maxWriters)
+	n.Writers = with(n.Writers, tag, maxWriters)
 	text, err := json.Marshal(n)
 	if err == nil {
-		err = cluster.Note(ctx, fsm.BackupNotes{Number: stamp.Number, Text: string(text)})
+		err = cluster.Note(ctx, fsm.BackupNotes{Number: tag.Number, Text: string(text)})
 	}
 	if err != nil {
 		return fmt.Errorf("enter the backup's notes in the catalog: %w", err)
@@ -196,12 +196,12 @@ func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) er
 	if fresh != nil {
 		b.current = n
 	}
-	b.number, b.stamp, b.committed = stamp.Number, stamp, n
+	b.number, b.tag, b.committed = tag.Number, tag, n
 	b.current.Writers, b.current.Forgotten = n.Writers, n.Forgotten
 	return nil
 }
 
-// knownPlaces returns the places of the members: the announced ones, and else those of the notes.
+// knownPlaces identifies the members' data_dirs: as announced, or else as noted.
 func knownPlaces(noted, announced map[int32]string) map[int32]string {
 	places := make(map[int32]string)
 	for id, place := range announced {

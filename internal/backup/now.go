@@ -13,7 +13,7 @@ import (
 // unreadFor is how long Now waits for a partition that cannot be read. An election takes far less.
 const unreadFor = 30 * time.Second
 
-// Taken is the answer to lockstep backup now.
+// Taken is the result of lockstep backup now.
 type Taken struct {
 	Node int32 `json:"node"`
 	// Point is empty if the cluster has no topics. If nothing has changed, it is an earlier one.
@@ -27,7 +27,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	if full {
 		u.fullDue.Store(true)
 	}
-	u.lookDue.Store(true)
+	u.listingDue.Store(true)
 	seen, read := u.begun.Load(), time.Now()
 	watch.Signal(u.wake)
 	for lost := false; ; {
@@ -46,7 +46,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 					return taken, err
 				}
 				lost = true // the next rounds say why, or make a new copy
-				u.lookDue.Store(true)
+				u.listingDue.Store(true)
 				watch.Signal(u.wake)
 			case time.Since(read) > unreadFor:
 				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.unread)

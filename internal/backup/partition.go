@@ -31,7 +31,7 @@ var (
 type wrongLog struct {
 	node  int32 // that gave the last of them
 	times int
-	until time.Time // it is left alone, so that it is not uploaded again and again
+	until time.Time // it is skipped until then, so that it is not uploaded again and again
 }
 
 // beginPartition returns how many offsets must be read.
@@ -54,7 +54,7 @@ func (p *point) beginPartition(at format.Place) int64 {
 	return part.End - part.Stored
 }
 
-// restart begins a new run.
+// restart begins a new run: a reading from the log start, which supersedes the batches stored so far.
 func (p *point) restart(at format.Place, old format.Partition) format.Partition {
 	if old.Run > 0 {
 		maps.DeleteFunc(p.state.Skipped, func(t format.Transaction, _ format.Skipped) bool { return t.Place == at })
@@ -63,7 +63,7 @@ func (p *point) restart(at format.Place, old format.Partition) format.Partition 
 	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, Stored: old.Start, Hashed: old.Start == 0}
 }
 
-// moveStart follows the log start of a capture. Retention waits for no backup.
+// moveStart follows the partition's log start. Retention waits for no backup.
 func (p *point) moveStart(part *format.Partition, start int64) {
 	if part.Start = min(max(part.Start, start), part.End); part.Stored >= part.Start {
 		return
@@ -119,7 +119,7 @@ func (p *point) readAny(ctx context.Context, at format.Place, part format.Partit
 	}
 	if r, pinned := p.rereads[at]; pinned && lastTry {
 		nodes = append([]int32{r.node}, nodes...)
-	} else if pinned { // another node would begin it again
+	} else if pinned { // another node would restart the run
 		nodes = []int32{r.node}
 	}
 	err = errNoSource
@@ -153,7 +153,7 @@ func (p *point) read(ctx context.Context, node int32, at format.Place, from int6
 	return s, err
 }
 
-// takeStretch adds a stretch to the object, and judges the partition if that is its last.
+// takeStretch adds consecutive batches to the object. After a partition's last ones it checks the hash.
 func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s *repair.Stretch) (err error) {
 	part, log := p.state.Partitions[at], p.c.logs[fsm.TP(at)]
 	defer func() { p.state.Partitions[at] = part }()
@@ -164,12 +164,12 @@ func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s 
 		p.g.wrong[at] = wrongLog{node: node, times: p.g.wrong[at].times}
 		return fmt.Errorf("node %d: %w", node, err)
 	}
-	switch proved := part.Hashed && part.Hash == log.Hash; {
+	switch hashMatches := part.Hashed && part.Hash == log.Hash; {
 	case part.Stored < part.End:
-	case proved, !part.Hashed && !s.Holes:
+	case hashMatches, !part.Hashed && !s.Holes:
 		p.markWhole(at, &part)
 	case s.Holes:
-		return p.settleCleaned(ctx, at, &part)
+		return p.checkCompacted(ctx, at, &part)
 	default:
 		times := p.g.wrong[at].times + 1
 		p.g.wrong[at] = wrongLog{node, times, time.Now().Add(min(time.Hour, time.Second<<min(times, 12)-2*time.Second))}
@@ -186,14 +186,14 @@ func wrongHash(node int32) error {
 // takeBatches keeps what may be restored: no marker, no filler, and nothing that is known to be aborted.
 func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.Stretch) (err error) {
 	log := p.c.logs[fsm.TP(at)]
-	kept, newestMs := s.Batches[:0], int64(0) // never overtakes what is read
+	kept, newestMs := s.Batches[:0], int64(0) // filters in place
 	defer func() {
 		if len(kept) > 0 {
 			p.u.writer.Add(at, part.Run, kept, newestMs)
 		}
 	}()
 	if len(s.Batches) == 0 {
-		return passHole(part, part.End, s.Holes || part.End <= log.Unhashed)
+		return skipOffsetGap(part, part.End, s.Holes || part.End <= log.Unhashed)
 	}
 	for raw := s.Batches; len(raw) > 0 && part.Stored < part.End; {
 		var b kafkawire.Batch
@@ -204,17 +204,17 @@ func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.S
 		if err != nil {
 			return err
 		}
-		fate := s.Fates.Of(b)
-		if fate == broker.Undecided && it.Base < log.Unhashed {
+		status := s.Fates.Of(b)
+		if status == broker.Undecided && it.Base < log.Unhashed {
 			return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
 		}
 		if err := advance(part, it, log, s.Holes); err != nil || it.Base >= part.End {
 			return err
 		}
 		p.countRecords(at, b)
-		records := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && fate != broker.Aborted
+		records := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && status != broker.Aborted
 		if partlog.OfTransaction(b) && it.Base >= log.Unhashed {
-			p.noteTransaction(at, it, records, fate)
+			p.noteTransaction(at, it, records, status)
 		}
 		if records {
 			newestMs = max(newestMs, b.MaxTimestamp())
@@ -224,19 +224,19 @@ func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.S
 	return nil
 }
 
-// advance moves the position and the hash behind an item.
-func advance(part *format.Partition, it partlog.Item, log Log, holes bool) error {
+// advance moves the position and the hash past a batch or marker.
+func advance(part *format.Partition, it partlog.Item, log Log, offsetGaps bool) error {
 	switch {
 	case it.End() <= part.Stored:
 		return fmt.Errorf("the batch at offset %d comes when offset %d was asked for", it.Base, part.Stored)
 	case it.Base < part.End && it.End() > part.End && it.Kind != partlog.Filler:
 		return fmt.Errorf("the batch at offset %d passes the log end %d", it.Base, part.End) // as after a truncation
 	case it.Base > part.Stored:
-		if err := passHole(part, min(it.Base, part.End), holes || it.Base <= log.Unhashed); err != nil || part.Stored == part.End {
+		if err := skipOffsetGap(part, min(it.Base, part.End), offsetGaps || it.Base <= log.Unhashed); err != nil || part.Stored == part.End {
 			return err
 		}
 	}
-	if !part.Hashed && !holes && it.Base == log.From && it.Base > 0 {
+	if !part.Hashed && !offsetGaps && it.Base == log.From && it.Base > 0 {
 		part.Hash, part.Hashed = log.FromHash, true
 	}
 	part.Hash = partlog.Position{Offset: it.Base, Hash: part.Hash}.Advance(it).Hash
@@ -247,7 +247,7 @@ func advance(part *format.Partition, it partlog.Item, log Log, holes bool) error
 	return nil
 }
 
-func passHole(part *format.Partition, to int64, allowed bool) error {
+func skipOffsetGap(part *format.Partition, to int64, allowed bool) error {
 	if !allowed {
 		return fmt.Errorf("there is nothing at offset %d", part.Stored)
 	}

@@ -45,11 +45,11 @@ func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	return maps.Clone(m)
 }
 
-// point brings one generation to one capture, with as many objects as that takes.
+// point brings one generation up to one clusterState, with as many objects as that takes.
 type point struct {
 	u *Uploader
 	g *generation
-	c *capture
+	c *clusterState
 	progress
 	flight flight
 
@@ -71,7 +71,7 @@ func (p *point) take(ctx context.Context) error {
 	defer p.flight.abandon()
 	var overtaken error
 	todo := p.begin()
-	p.g.troubled = make(map[uint64]bool)
+	p.g.unreadTopics = make(map[uint64]bool)
 	for pass := 1; len(todo) > 0 && pass <= passes && !p.unfinished; pass++ {
 		if pass > 1 && !watch.Pause(ctx, p.u.cfg.passEvery) {
 			return context.Cause(ctx)
@@ -89,7 +89,7 @@ func (p *point) take(ctx context.Context) error {
 				overtaken = unread
 				continue
 			}
-			p.g.troubled[at.Topic] = p.g.troubled[at.Topic] || !errors.Is(unread, errNoSource)
+			p.g.unreadTopics[at.Topic] = p.g.unreadTopics[at.Topic] || !errors.Is(unread, errNoSource)
 			again, p.unread = append(again, at), unread
 		}
 		if todo = again; len(again) == 0 && !p.unfinished {
@@ -108,12 +108,12 @@ func (p *point) take(ctx context.Context) error {
 	return nil
 }
 
-// begin gives the state the capture's catalog and log ends. It returns the partitions that must be read,
-// by topic. Those that lack least come first, so that no large copy holds them up, nor one that hangs.
+// begin gives the state the catalog and log ends that were read. It returns the partitions to read, by topic. Topics
+// that lack least come first, so that no large copy holds them up, nor one that hangs.
 func (p *point) begin() (todo []format.Place) {
 	p.progress = p.g.progress.clone()
 	s := p.c.State
-	s.Partitions, s.Skipped, s.Queues = p.state.Partitions, p.state.Skipped, p.c.queues(p.state.Queues)
+	s.Partitions, s.Skipped, s.ShareOffsets = p.state.Partitions, p.state.Skipped, p.c.shareOffsets(p.state.ShareOffsets)
 	p.state = &s
 	maps.DeleteFunc(s.Partitions, func(at format.Place, _ format.Partition) bool { return s.Topics[at.Topic].Partitions == 0 })
 	maps.DeleteFunc(p.rereads, func(at format.Place, _ reread) bool { return s.Topics[at.Topic].Partitions == 0 })
@@ -126,8 +126,8 @@ func (p *point) begin() (todo []format.Place) {
 			}
 		}
 	}
-	for id, troubled := range p.g.troubled {
-		if troubled {
+	for id, unread := range p.g.unreadTopics {
+		if unread {
 			lacks[id] = math.MaxInt64
 		}
 	}
@@ -145,10 +145,10 @@ func (p *point) begin() (todo []format.Place) {
 
 // store sends what was read as the next object, unless nothing has changed.
 func (p *point) store(ctx context.Context) error {
-	p.settleTransactions()
+	p.resolveSkipped()
 	g, w := p.g, p.u.writer
 	name := g.last.Next(p.c.at, p.state.Complete())
-	h := &format.Header{Changes: p.state.Since(g.progress.state), Stamp: p.u.book.ownStamp()}
+	h := &format.Header{Changes: p.state.Since(g.progress.state), WriterTag: p.u.book.ownTag()}
 	if h.None() {
 		if h.Quiet = g.quiet + 1; !name.Complete || p.c.at.Sub(g.last.Time()).Abs() < quietEvery {
 			g.progress.rereads = cloneMap(p.rereads)
@@ -178,13 +178,13 @@ func (p *point) store(ctx context.Context) error {
 	return w.Reset()
 }
 
-// noteTransaction notes a transaction's item. stored says that the object has it.
-func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, fate broker.Fate) {
+// noteTransaction notes a transaction's batch or marker. stored says that the object has it.
+func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, status broker.Fate) {
 	w := it.Writer()
 	key := format.Transaction{Place: at, Producer: w.Producer, Turn: w.Turn}
 	s, skipped := p.state.Skipped[key]
 	switch {
-	case stored && fate == broker.Kept:
+	case stored && status == broker.Kept:
 		s = format.Skipped{End: it.End(), Outcome: byte(partlog.Commit)}
 	case stored:
 		s.End = it.End()
@@ -202,8 +202,8 @@ func (p *point) counts(w partlog.Writer, s format.Skipped) bool {
 	return p.c.committed(w, partlog.Outcome(s.Outcome))
 }
 
-// settleTransactions stops skipping those whose commit the capture has.
-func (p *point) settleTransactions() {
+// resolveSkipped stops skipping the transactions whose commit the copy of the catalog has.
+func (p *point) resolveSkipped() {
 	for key, s := range p.state.Skipped {
 		part, known := p.state.Partitions[key.Place]
 		w := partlog.Writer{Producer: key.Producer, Turn: key.Turn}

@@ -19,10 +19,10 @@ func TestNothingIsWrittenOrReadWhileNothingChanges(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()
 	w.steps(100)
-	first := w.settle(newUploader(a, w))
+	first := w.catchUp(newUploader(a, w))
 	objects, reads := len(m.objects), w.reads
 	w.nowMs += quietEvery.Milliseconds() / 2
-	if next := w.settle(newUploader(a, w)); next.point.String() != first.point.String() || len(m.objects) != objects || w.reads != reads {
+	if next := w.catchUp(newUploader(a, w)); next.point.String() != first.point.String() || len(m.objects) != objects || w.reads != reads {
 		t.Errorf("the next uploader names %s after %s, with %d more objects and %d reads", next.point, first.point, len(m.objects)-objects, w.reads-reads)
 	}
 }
@@ -32,10 +32,10 @@ func TestIdleClusterStoresAPointEveryHour(t *testing.T) {
 	w := newWorld(t, 1)
 	_, a := newMemory()
 	w.steps(100)
-	first := w.settle(newUploader(a, w)).point
+	first := w.catchUp(newUploader(a, w)).point
 	for hour := range int64(5) {
 		w.nowMs += quietEvery.Milliseconds()
-		if p := w.settle(newUploader(a, w)).point; *p.Generation != *first.Generation || p.Number != first.Number+hour+1 {
+		if p := w.catchUp(newUploader(a, w)).point; *p.Generation != *first.Generation || p.Number != first.Number+hour+1 {
 			t.Fatalf("%s follows %s", p, first)
 		}
 	}
@@ -56,7 +56,7 @@ func TestDeletionDuringAPoint(t *testing.T) {
 			w := newWorld(t, 1)
 			_, a := newMemory()
 			w.write(plain, nil)
-			w.settle(newUploader(a, w))
+			w.catchUp(newUploader(a, w))
 			w.write(plain, nil)
 			u := newUploader(a, cluster(w, func() { w.logs[plain].start = w.logs[plain].end.Offset }))
 			first := u.round(t.Context())
@@ -65,13 +65,13 @@ func TestDeletionDuringAPoint(t *testing.T) {
 			}
 			w.write(plain, nil)
 			u.round(t.Context())
-			w.settle(u)
+			w.catchUp(u)
 			w.checkAll(a)
 		})
 	}
 }
 
-// purging is a world in which records are deleted between the two halves of a capture.
+// purging is a world in which records are deleted between the reads of catalog and log ends.
 type purging struct {
 	*world
 	purge func()
@@ -109,7 +109,7 @@ func TestSeveralObjectsAreInFlight(t *testing.T) {
 		for range 400 {
 			w.write(plain, nil)
 		}
-		w.settle(newUploader(a, w))
+		w.catchUp(newUploader(a, w))
 	})
 	if w.checkAll(a); s.most.Load() != format.InFlight || s.early.Load() {
 		t.Errorf("%d objects at once; a complete point beside others: %v", s.most.Load(), s.early.Load())
@@ -120,7 +120,7 @@ func TestClusterWithoutTopicsWritesNothing(t *testing.T) {
 	w := newWorld(t, 1)
 	clear(w.topics)
 	m, a := newMemory()
-	if o := w.settle(newUploader(a, w)); o.point.Number != 0 || len(m.objects) != 0 {
+	if o := w.catchUp(newUploader(a, w)); o.point.Number != 0 || len(m.objects) != 0 {
 		t.Errorf("%+v, %d objects", o, len(m.objects))
 	}
 }
@@ -132,13 +132,13 @@ func TestRetentionThatPassesTheUploaderIsCounted(t *testing.T) {
 	_, a := newMemory()
 	u := newUploader(a, w)
 	w.write(plain, nil)
-	w.settle(u)
+	w.catchUp(u)
 	stored := w.logs[plain].end.Offset
 	for range 5 {
 		w.write(plain, nil)
 	}
 	w.logs[plain].start = stored + 4
-	w.settle(u)
+	w.catchUp(u)
 	if w.checkAll(a); u.Report().Unstored != 4 {
 		t.Errorf("%+v", u.Report())
 	}
@@ -151,7 +151,7 @@ func TestWrongBrokerIsNotBelieved(t *testing.T) {
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, w)
 		w.write(plain, nil)
-		w.settle(u)
+		w.catchUp(u)
 		w.lie = func(node int32, s *repair.Stretch) {
 			if b, _, err := kafkawire.ParseBatch(s.Batches); err == nil && node == 1 {
 				b[len(b)-2] ^= 1
@@ -165,7 +165,7 @@ func TestWrongBrokerIsNotBelieved(t *testing.T) {
 		}
 		w.down[2] = false
 		watch.Pause(t.Context(), time.Minute)
-		w.settle(u)
+		w.catchUp(u)
 	})
 	w.checkAll(a)
 }
@@ -177,11 +177,11 @@ func TestLogThatWentBackIsReadAgain(t *testing.T) {
 	u, brief := newUploader(a, w), fsm.TP{Topic: 2}
 	before := *w.logs[brief]
 	w.write(brief, nil)
-	w.settle(u)
-	w.settle(u) // it does not look at the store again now, which would make it leave the folder
+	w.catchUp(u)
+	w.catchUp(u) // it does not look at the store again now, which would make it leave the folder
 	*w.logs[brief] = before
 	w.write(brief, nil)
-	w.settle(u)
+	w.catchUp(u)
 	if err := w.check(a, w.lastPoint(a)); err != nil {
 		t.Error(err)
 	}
@@ -229,7 +229,7 @@ func TestStateIsReadFromTheLastFullPoint(t *testing.T) {
 	u := newUploader(a, w)
 	for range format.FullEvery + 2 {
 		w.write(plain, nil)
-		w.settle(u)
+		w.catchUp(u)
 	}
 	chain := w.lastPoint(a)
 	if err := w.check(a, chain); err != nil {

@@ -30,7 +30,7 @@ func BenchmarkTopicOutOfAWeek(b *testing.B) {
 	for range points {
 		w.logs[tp].items = nil
 		w.write(tp, nil)
-		w.settle(u)
+		w.catchUp(u)
 	}
 	a.Store = distant{m}
 	for b.Loop() {

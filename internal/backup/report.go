@@ -65,7 +65,7 @@ func (u *Uploader) announceNotes(at time.Time) {
 			return
 		}
 		n, folder := u.book.read()
-		r.ProvenMs, r.Damage = n.Proof.AtMs, nil
+		r.ProvenMs, r.Damage = n.Verified.AtMs, nil
 		for _, d := range n.Damage {
 			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.Number, d.Why))
 			r.Unsound = r.Unsound || inGeneration(r.Point, d.Generation)
@@ -86,7 +86,7 @@ func inGeneration(point string, generation uint64) bool {
 	return ok && name.Generation.ID == generation
 }
 
-// noteOthers keeps what the uploader has said, so that the age of the last point is known without it.
+// noteOthers keeps the uploader's last report, so that the age of the last point is known without it.
 func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 	u.update(func(r *Report) {
 		if r.Uploading = uploader == u.cfg.Self; r.Uploading {

@@ -26,7 +26,7 @@ type outcome struct {
 	result
 }
 
-// round takes one capture, and brings the generations to it.
+// round reads the cluster's state once, and brings the generations up to it.
 func (u *Uploader) round(ctx context.Context) outcome {
 	o := outcome{round: u.begun.Add(1)}
 	full := u.fullDue.Swap(false)
@@ -52,20 +52,20 @@ func (u *Uploader) round(ctx context.Context) outcome {
 }
 
 // commitNotes may fail, as while the Raft log is full. That is no reason to store nothing, and the next round tries again.
-func (u *Uploader) commitNotes(ctx context.Context, c *capture) {
+func (u *Uploader) commitNotes(ctx context.Context, c *clusterState) {
 	if !c.KeepsNotes {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	if err := u.book.commit(ctx, u.cluster, nil); err != nil {
 		u.log.Debug("the catalog lacks the backup's newest notes", "error", err)
 	}
 }
 
-// prepare returns a capture when the session fits the store. Otherwise the outcome says why not.
-func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *capture {
-	c, err := u.capture(ctx)
+// prepare returns the cluster's state when the session matches the store. Otherwise the outcome says why not.
+func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterState {
+	c, err := u.clusterState(ctx)
 	if o.unread = err; err != nil {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *capture 
 	if err == nil {
 		c, err = u.refresh(ctx, c, full, o)
 	}
-	if p, ok := errors.AsType[*parting](err); ok {
+	if p, ok := errors.AsType[*forkError](err); ok {
 		if o.unread = u.fork(ctx, c, p); o.unread != nil {
 			return nil
 		}
@@ -90,29 +90,28 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *capture 
 	return c
 }
 
-// refresh looks at the store again, unless this node knows that nothing has happened there. The capture is then a
-// new one.
-func (u *Uploader) refresh(ctx context.Context, c *capture, full bool, o *outcome) (*capture, error) {
+// refresh lists the store again, unless this node knows that it has not changed. It then reads a new state too.
+func (u *Uploader) refresh(ctx context.Context, c *clusterState, full bool, o *outcome) (*clusterState, error) {
 	noted, folder := u.book.read()
-	s, asked := u.session, u.lookDue.Swap(false)
+	s, asked := u.session, u.listingDue.Swap(false)
 	if s != nil && s.folder == folder {
 		if mutant.On(mutant.ResumeFromMemory) {
 			s.stale = false
 		}
-		if s.stale = s.stale || asked || time.Since(s.looked) > max(min(time.Hour, u.cfg.Keep/4), listingShare*s.took); !s.stale {
+		if s.stale = s.stale || asked || time.Since(s.listedAt) > max(min(time.Hour, u.cfg.Keep/4), listingShare*s.took); !s.stale {
 			var err error
 			if s.stale, err = u.lacks(ctx, s, true); !s.stale {
 				return c, err
 			}
 		}
 	}
-	l := &look{u: u, old: s, noted: noted, unreadable: make(map[uint64]error), session: session{folder: folder, looked: time.Now()}}
+	l := &storeScan{u: u, old: s, noted: noted, unreadable: make(map[uint64]error), session: session{folder: folder, listedAt: time.Now()}}
 	var err error
 	if l.listing, err = u.archive.List(ctx, folder); err != nil {
 		return c, err
 	}
-	l.took = time.Since(l.looked)
-	if l.c, o.unread = u.capture(ctx); o.unread != nil {
+	l.took = time.Since(l.listedAt)
+	if l.c, o.unread = u.clusterState(ctx); o.unread != nil {
 		return c, nil
 	}
 	if _, now := u.book.read(); now != folder {
@@ -126,13 +125,13 @@ func (u *Uploader) refresh(ctx context.Context, c *capture, full bool, o *outcom
 	// Another node may have stored a point that the listing lacks.
 	u.session.stale = l.c.Notes.Number != c.Notes.Number
 	u.update(func(r *Report) { r.OldestMs = l.oldest() })
-	u.keeper.give(&chore{folder: folder, at: l.c.at, generations: l.own, unfinished: l.listing.Unfinished})
+	u.keeper.give(&ownListing{folder: folder, at: l.c.at, generations: l.own, unfinished: l.listing.Unfinished})
 	return l.c, nil
 }
 
-func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *outcome) (err error) {
+func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o *outcome) (err error) {
 	s := u.session
-	if len(s.writing) == 0 && len(c.State.Topics) == 0 { // a new cluster, which may be there to restore another
+	if len(s.writing) == 0 && len(c.State.Topics) == 0 { // a new cluster, perhaps made to restore another
 		o.complete = true
 		return nil
 	}
@@ -161,7 +160,7 @@ func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *out
 			o.point, o.complete, o.unread, s.writing = g.last, true, nil, s.writing[i:]
 		}
 	}
-	if u.uploaded.Load() != before { // a share may have gone meanwhile
+	if u.uploaded.Load() != before { // a network share may have been unmounted meanwhile
 		var gone bool
 		if gone, err = u.lacks(ctx, s, false); gone {
 			s.stale, o.point, o.complete, o.unfinished = true, format.Name{}, false, true
@@ -170,8 +169,8 @@ func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *out
 	return err
 }
 
-// noteEnd reports whether a generation's last point is complete, and has all that it needs as far as anybody knows.
-func (u *Uploader) noteEnd(g *generation) (sound bool) {
+// noteEnd reports whether a generation's last point is complete, and not known to be damaged.
+func (u *Uploader) noteEnd(g *generation) (intact bool) {
 	if !g.last.Complete {
 		if g.end.Number == 0 && g.first.Number > 0 {
 			u.book.edit(g.last.Generation.Cluster, func(n *notes) { n.addEnd(end{u.cfg.Store, g.first.String()}) })
@@ -179,10 +178,10 @@ func (u *Uploader) noteEnd(g *generation) (sound bool) {
 		return false
 	}
 	if g.end.Number == 0 { // it can be read back now
-		u.lookDue.Store(true)
+		u.listingDue.Store(true)
 	}
 	u.book.edit(g.last.Generation.Cluster, func(n *notes) {
-		if sound = !n.damaged(g.last.Generation.ID); g.end.ID == g.last.ID {
+		if intact = !n.damaged(g.last.Generation.ID); g.end.ID == g.last.ID {
 			return
 		}
 		if g.end.Number > 0 {
@@ -191,5 +190,5 @@ func (u *Uploader) noteEnd(g *generation) (sound bool) {
 		n.addEnd(end{u.cfg.Store, g.last.String()})
 	})
 	g.end = g.last
-	return sound
+	return intact
 }

@@ -13,34 +13,34 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// session is what a node has seen of the store. It lasts until anything fails, another node has written, or
-// it is time to look again.
+// session is what a node has seen of the store. It lasts until anything fails, another node has written, or a new
+// listing is due.
 type session struct {
-	folder string
-	looked time.Time
-	took   time.Duration // its listing
-	stale  bool
-	newest int // the highest number of a generation
+	folder   string
+	listedAt time.Time
+	took     time.Duration // its listing
+	stale    bool
+	newest   int // the highest number of a generation
 	// writing has the newest generation last. While that has no complete point, the one before goes on.
 	writing []*generation
 	others  []string // generations with another recovery number, which builds without forks wrote
 }
 
-// emptiedError is returned for a directory that has lost the whole backup. That is how a share looks when it
-// is not mounted, so a new copy would fill the machine's own disk, and be lost with it.
+// emptiedError is returned for a directory that has lost the whole backup. That is how a network share looks when it is
+// not mounted, so a new copy would fill the machine's own disk, and be lost with it.
 type emptiedError struct{ folder string }
 
 func (e *emptiedError) Error() string {
 	return fmt.Sprintf("the directory backup.to no longer has the points of %s: mount it again, or run lockstep backup now --full if it was emptied", e.folder)
 }
 
-// look is one listing of the folder, and what follows from it.
-type look struct {
+// storeScan is one listing of the folder, and what follows from it.
+type storeScan struct {
 	u       *Uploader
 	old     *session
 	listing *archive.Listing
-	c       *capture // taken after the listing, so the cluster has all that its own objects have
-	// noted is from before the listing. What another uploader has noted since, it need not have.
+	c       *clusterState // read after the listing, so it covers all of the cluster's own objects
+	// noted is from before the listing, which may lack what another uploader has noted since.
 	noted notes
 	own   []*archive.Generation
 	// unreadable has an error of each generation of which a first or last object cannot be read.
@@ -48,8 +48,8 @@ type look struct {
 	session
 }
 
-// resume finds in the store where the backup stands. It returns a parting if the folder is another cluster's.
-func (l *look) resume(ctx context.Context, full bool) error {
+// resume finds in the store where the backup stands. It returns a forkError if the folder is another cluster's.
+func (l *storeScan) resume(ctx context.Context, full bool) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	for _, g := range l.listing.Generations {
@@ -60,7 +60,7 @@ func (l *look) resume(ctx context.Context, full bool) error {
 	}
 	// Without notes, only the store tells whether the recovered cluster has had this folder before.
 	if l.c.Notes.Number == 0 && l.c.State.Cluster.Recovery > 0 && l.noted.Fork.Suffix == "" && len(l.own) == len(l.unreadable) {
-		return &parting{"recovered", "the cluster was recovered"}
+		return &forkError{"recovered", "the cluster was recovered"}
 	}
 	if l.u.cfg.Directory && !full && (l.emptied() || l.goneSinceListed(ctx)) {
 		return &emptiedError{l.folder}
@@ -74,7 +74,7 @@ func (l *look) resume(ctx context.Context, full bool) error {
 }
 
 // sort tells the cluster's own generations from others. One that cannot be read counts as its own.
-func (l *look) sort(ctx context.Context, g *archive.Generation) error {
+func (l *storeScan) sort(ctx context.Context, g *archive.Generation) error {
 	n, _ := l.u.book.read()
 	var damage error
 	for o, err := range l.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
@@ -83,7 +83,7 @@ func (l *look) sort(ctx context.Context, g *archive.Generation) error {
 			damage = err
 		case err != nil:
 			return err
-		case n.foreign(o.Stamp):
+		case n.foreign(o.WriterTag):
 			return copied("another cluster has written " + o.Name.String())
 		case o.Cluster != nil && o.Cluster.Recovery != l.c.State.Cluster.Recovery:
 			l.others = append(l.others, g.String())
@@ -99,7 +99,7 @@ func (l *look) sort(ctx context.Context, g *archive.Generation) error {
 }
 
 // ends returns the points that the notes expect in this store.
-func (l *look) ends() (names []format.Name) {
+func (l *storeScan) ends() (names []format.Name) {
 	for _, e := range l.noted.Ends {
 		if name, ok := format.ParseName(e.Point); ok && e.Store == l.u.cfg.Store {
 			names = append(names, name)
@@ -109,7 +109,7 @@ func (l *look) ends() (names []format.Name) {
 }
 
 // emptied reports whether all is gone, but for what one round wrote before it noticed.
-func (l *look) emptied() bool {
+func (l *storeScan) emptied() bool {
 	for _, g := range l.own {
 		last := g.Points[len(g.Points)-1]
 		if slices.ContainsFunc(g.Points, func(p archive.Point) bool { return !p.Missing && (p.Number == 1 || p.TimeMs != last.TimeMs) }) {
@@ -119,8 +119,8 @@ func (l *look) emptied() bool {
 	return len(l.ends()) > 0
 }
 
-// goneSinceListed reports whether the share has gone while its objects were opened.
-func (l *look) goneSinceListed(ctx context.Context) bool {
+// goneSinceListed reports whether a network share was unmounted while its objects were opened.
+func (l *storeScan) goneSinceListed(ctx context.Context) bool {
 	if len(l.unreadable) == 0 {
 		return false
 	}
@@ -129,7 +129,7 @@ func (l *look) goneSinceListed(ctx context.Context) bool {
 }
 
 // findGaps notes what the listing lacks, unless it has expired.
-func (l *look) findGaps() {
+func (l *storeScan) findGaps() {
 	limit, newest := l.c.at.Add(-l.u.longestKeep()).UnixMilli(), int64(0)
 	for _, g := range l.own {
 		if p, found := g.Newest(time.Time{}, true); found {
@@ -151,7 +151,7 @@ func (l *look) findGaps() {
 
 // continueNewest takes up the newest generation, and the newest with a complete point. A damaged one goes on
 // until it has a successor, because most topics can still be restored from it.
-func (l *look) continueNewest(ctx context.Context) error {
+func (l *storeScan) continueNewest(ctx context.Context) error {
 	for i, g := range slices.Backward(l.own) {
 		first := slices.IndexFunc(g.Points, func(p archive.Point) bool { return p.Complete })
 		if n, _ := l.u.book.read(); first < 0 && (i < len(l.own)-1 || n.damaged(g.ID)) {
@@ -178,7 +178,7 @@ func (l *look) continueNewest(ctx context.Context) error {
 }
 
 // continueOne goes on from the store's last point. Memory only saves reading the state of that very point.
-func (l *look) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
+func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
 	last, found := g.Newest(time.Time{}, false)
 	if !found { // all its points have the time of a wrong clock
 		last = g.Points[len(g.Points)-1]
@@ -201,7 +201,7 @@ func (l *look) continueOne(ctx context.Context, g *archive.Generation) (*generat
 		}
 	}
 	if was, at := l.old.knows(last.Name); was != nil {
-		resumed.progress, resumed.backlog, resumed.wrong, resumed.troubled = at.progress, was.backlog, was.wrong, was.troubled
+		resumed.progress, resumed.backlog, resumed.wrong, resumed.unreadTopics = at.progress, was.backlog, was.wrong, was.unreadTopics
 		return resumed, nil
 	}
 	resumed.progress.state, err = l.u.archive.State(ctx, chain)
@@ -221,7 +221,7 @@ func (s *session) knows(name format.Name) (*generation, position) {
 }
 
 // noteEnds makes the notes fit the listing, now that all differences are reported.
-func (l *look) noteEnds() {
+func (l *storeScan) noteEnds() {
 	var ends []format.Name
 	listed := make(map[uint64]bool)
 	for _, g := range l.own {
@@ -249,14 +249,14 @@ func (l *look) noteEnds() {
 			}
 		}
 		n.Damage = without(n.Damage, func(d damage) bool { return !listed[d.Generation] && max(d.AtMs, d.LastMs) < limit })
-		if !listed[n.Proof.Generation] || n.Proof.Store != l.u.cfg.Store {
-			n.Proof = proof{}
+		if !listed[n.Verified.Generation] || n.Verified.Store != l.u.cfg.Store {
+			n.Verified = verification{}
 		}
 	})
 }
 
 // oldest returns the time of the first complete point that is not known to be damaged, 0 if there is none.
-func (l *look) oldest() int64 {
+func (l *storeScan) oldest() int64 {
 	n, _ := l.u.book.read()
 	for _, g := range l.own {
 		if first, ok := g.FirstComplete(); ok && !n.damaged(g.ID) {

@@ -1,10 +1,10 @@
-// Package backup writes the continuous backup. One node, the uploader, takes a point every few seconds: a
-// copy of the catalog, and the batches that the brokers have got since the last one.
+// Package backup writes the continuous backup. One node, the uploader, stores a point every few seconds: a copy of the
+// catalog, and the batches since the last point. A generation is a full copy and the points that follow it.
 //
-// Nothing in the cluster waits for it. The brokers are the queue, so a store that hangs costs no memory and
-// holds up no producer. Two uploaders at once do no harm.
+// Nothing in the cluster waits for it. The records wait on the brokers, so a store that hangs costs no memory and holds
+// up no producer. Two uploaders at once do no harm.
 //
-// An uploader believes the store, and the catalog's notes of what should be there; not its own memory.
+// An uploader trusts the store, and the catalog's notes of what should be there; not its own memory.
 package backup
 
 import (
@@ -40,12 +40,12 @@ type Config struct {
 }
 
 const (
-	// storeTimeout bounds one step that needs the store, and captureTimeout one that needs the leaders.
+	// storeTimeout bounds one step that needs the store, and clusterTimeout one that needs the leaders.
 	storeTimeout   = 5 * time.Minute
-	captureTimeout = 5 * time.Second
-	// longestRound bounds the reading for one capture, and the pause after one that was not complete.
+	clusterTimeout = 5 * time.Second
+	// longestRound bounds the reading for one point, and the pause after an incomplete one.
 	longestRound = 10 * time.Second
-	// lookEvery is how often a node looks whether it has become the uploader.
+	// lookEvery is how often a node checks whether it has become the uploader.
 	lookEvery = time.Second
 	// catchUpEvery is the pause while there is more to read.
 	catchUpEvery = 50 * time.Millisecond
@@ -63,14 +63,14 @@ type Uploader struct {
 	// These belong to the goroutine of run.
 	session *session
 	writer  *format.Writer
-	starts  map[fsm.TP]int64 // of the logs, at the last capture; without zeros
+	starts  map[fsm.TP]int64 // the log starts that were last read; without zeros
 	doubted time.Time        // since when no member is known to have its old data_dir
 
-	wake               chan struct{} // capacity 1
-	begun              atomic.Int64  // counts the rounds
-	fullDue, lookDue   atomic.Bool
-	outcome            watch.Value[outcome]
-	uploaded, readBack atomic.Int64 // bytes
+	wake                chan struct{} // capacity 1
+	begun               atomic.Int64  // counts the rounds
+	fullDue, listingDue atomic.Bool
+	outcome             watch.Value[outcome]
+	uploaded, readBack  atomic.Int64 // bytes
 
 	reporting sync.Mutex // held while report is changed
 	report    watch.Value[Report]
@@ -82,7 +82,7 @@ type Uploader struct {
 func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
 	cfg.objectBytes, cfg.passEvery = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.passEvery, passEvery)
 	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1), stop: func() {}}
-	u.keeper.u, u.book.stamp.Writer = u, format.NewID()
+	u.keeper.u, u.book.tag.Writer = u, format.NewID()
 	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.Keys.ID()})
 	return u
 }
@@ -144,7 +144,7 @@ func (u *Uploader) stepDown() {
 	}
 }
 
-// stillFailing returns since when the store fails. A node keeps its turn while it frees space, which may be the cure.
+// stillFailing returns since when the store fails. A node stays the uploader while it frees space, which may help.
 func (u *Uploader) stillFailing(since, began time.Time, o outcome) time.Time {
 	switch {
 	case o.failed == nil:
@@ -161,7 +161,7 @@ func (u *Uploader) stillFailing(since, began time.Time, o outcome) time.Time {
 
 func (u *Uploader) pauseAfter(before, o outcome) time.Duration {
 	switch {
-	case o.failed == nil && (o.unfinished || o.overtaken && !before.overtaken || u.lookDue.Load()):
+	case o.failed == nil && (o.unfinished || o.overtaken && !before.overtaken || u.listingDue.Load()):
 		return 0
 	case o.complete:
 		return u.cfg.Interval

@@ -33,7 +33,7 @@ type world struct {
 	ids     []*worldID
 	number  uint64 // of the last transaction
 	commits int64
-	// truths are by the time of a capture.
+	// truths are by the time of a point.
 	truths map[int64]*truth
 	down   map[int32]bool
 	reads  int
@@ -324,7 +324,7 @@ func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repa
 	return s, nil
 }
 
-// want returns what a restore must give from an offset on, for the capture at a time.
+// want returns what a restore must give from an offset on, for the point at a time.
 func (w *world) want(tp fsm.TP, from, timeMs int64) (all []record) {
 	was := w.truths[timeMs]
 	for _, it := range w.logs[tp].items {

@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// deleting are the settings of topics by which records are deleted.
+// deleting are the topic configs that govern the deletion of records.
 var deleting = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
 // shortened names the defaults that would delete more if only the other brokers counted. The new broker's
@@ -28,7 +28,7 @@ func shortened(s *topicdefaults.State, others []int32) (string, error) {
 	for _, name := range deleting {
 		var values []string
 		for _, id := range others {
-			if value, told := s.Nodes[id][name]; told {
+			if value, known := s.Nodes[id][name]; known {
 				values = append(values, value)
 			}
 		}
@@ -43,7 +43,7 @@ func shortened(s *topicdefaults.State, others []int32) (string, error) {
 	return strings.Join(changes, ", "), nil
 }
 
-// keepsMost returns the value that counts if brokers have these.
+// keepsMost returns, of these brokers' values, the one that retains most.
 func keepsMost(name string, values ...string) string {
 	brokers := make(map[int32]map[string]string)
 	for i, value := range values {

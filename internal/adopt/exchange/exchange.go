@@ -21,7 +21,7 @@ import (
 	"lockstep/internal/security/aclsync"
 )
 
-// askTimeout bounds the questions to the local broker.
+// askTimeout bounds the requests to the local broker.
 const askTimeout = 20 * time.Second
 
 // What an operator may leave behind on the old broker.
@@ -30,7 +30,7 @@ const (
 	Users  = "users"
 	ACLs   = "acls"
 	Quotas = "quotas"
-	// Defaults are the settings by which only the old broker makes topics keep records.
+	// Defaults are topic defaults under which the old broker retains more than the others.
 	Defaults = "defaults"
 )
 
@@ -76,7 +76,7 @@ type Config struct {
 	Drained func() (drained bool, changed <-chan struct{})
 }
 
-// Exchange is one node's. Any goroutine may call its methods.
+// Exchange belongs to one node. Any goroutine may call its methods.
 type Exchange struct {
 	cfg Config
 	mu  sync.Mutex // held while the note and the drain change
@@ -85,7 +85,7 @@ type Exchange struct {
 // New returns an Exchange. It runs nothing by itself.
 func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
 
-// Answer is what one look has found. The step was taken if it has neither Refusals nor Waiting.
+// Answer is the outcome of Begin or Finish. The step was taken if it has neither Refusals nor Waiting.
 type Answer struct {
 	Refusals []string `json:"refusals,omitempty"` // they last until an operator acts
 	Waiting  string   `json:"waiting,omitempty"`  // it may pass by itself
@@ -96,19 +96,19 @@ func (a *Answer) refuse(format string, args ...any) {
 	a.Refusals = append(a.Refusals, fmt.Sprintf(format, args...))
 }
 
-// unless reports whether nothing stands in the way. err is worth waiting for.
-func (a *Answer) unless(err error) bool {
+// proceed reports whether nothing stands in the way. It records err as a reason to wait.
+func (a *Answer) proceed(err error) bool {
 	if err != nil {
 		a.Waiting = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	return err == nil && len(a.Refusals) == 0
 }
 
-// Begin drains the node if its broker has nothing that the others lack, but for the Kinds in leave.
-// It may be repeated until Finish, and looks afresh each time: a broker that is down may have anything.
+// Begin drains the node if its broker has nothing that the others lack, except for the Kinds in leave. It may be
+// repeated until Finish, and checks again each time: a broker that is down may have anything.
 func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error) {
 	s, err := e.cfg.Cluster.Standing(ctx)
-	if !a.unless(err) || !a.unless(a.judge(s)) {
+	if !a.proceed(err) || !a.proceed(a.checkMembers(s)) {
 		return a, nil
 	}
 	old, err := readNote(e.cfg.DataDir)
@@ -126,22 +126,22 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error
 		a.Waiting = fmt.Sprintf("its broker is down (%s), so nobody can tell what only that one has: start it. %s", h.Err, next)
 		return a, nil
 	}
-	if !a.unless(e.lookAtBroker(ctx, &a, s, leave)) {
+	if !a.proceed(e.checkBroker(ctx, &a, s, leave)) {
 		return a, nil
 	}
 	if old == nil {
-		if old, err = e.describe(ctx); !a.unless(err) {
+		if old, err = e.describe(ctx); !a.proceed(err) {
 			return a, nil
 		}
 	}
-	if !a.unless(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
+	if !a.proceed(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
 		return Answer{Waiting: a.Waiting}, nil // nothing is left behind yet
 	}
 	return a, e.drain(ctx, &a, old)
 }
 
-// judge looks at the members.
-func (a *Answer) judge(s controller.Standing) error {
+// checkMembers refuses or delays an exchange that the other members cannot cover.
+func (a *Answer) checkMembers(s controller.Standing) error {
 	switch {
 	case s.Unsettled != "":
 		return fmt.Errorf("the members change: %s", s.Unsettled)
@@ -153,8 +153,8 @@ func (a *Answer) judge(s controller.Standing) error {
 	return nil
 }
 
-// lookAtBroker finds what no other broker would get.
-func (e *Exchange) lookAtBroker(ctx context.Context, a *Answer, s controller.Standing, leave []string) error {
+// checkBroker finds what only the local broker has.
+func (e *Exchange) checkBroker(ctx context.Context, a *Answer, s controller.Standing, leave []string) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	found := func(kind, what, next string) {
@@ -222,7 +222,7 @@ func (e *Exchange) foreignTopics(ctx context.Context) (string, error) {
 	return strings.Join(names, ", "), nil
 }
 
-// drain looks at the members again afterwards. Of two nodes that begin at once, one at least sees the other.
+// drain checks the members again afterwards. Of two nodes that begin at once, at least one sees the other.
 func (e *Exchange) drain(ctx context.Context, a *Answer, old *note) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -233,7 +233,7 @@ func (e *Exchange) drain(ctx context.Context, a *Answer, old *note) error {
 		return err
 	}
 	s, err := e.cfg.Cluster.Standing(ctx)
-	if !a.unless(err) || !a.unless(a.judge(s)) {
+	if !a.proceed(err) || !a.proceed(a.checkMembers(s)) {
 		a.Warnings = append(a.Warnings, fmt.Sprintf("node %d is drained: lockstep undrain %[1]d ends that", e.cfg.Self))
 		return nil
 	}
@@ -259,10 +259,10 @@ func (e *Exchange) Finish(ctx context.Context) (a Answer, _ error) {
 		a.Waiting = fmt.Sprintf("no broker responds at the node's broker.bootstrap_server (%s)", h.Err)
 		return a, nil
 	}
-	if !a.unless(e.compare(ctx, &a, old)) {
+	if !a.proceed(e.compare(ctx, &a, old)) {
 		return a, nil
 	}
-	if _, err := e.cfg.Cluster.Standing(ctx); !a.unless(err) || !a.unless(e.cfg.Cluster.HasAll(ctx, e.cfg.Broker.LogEnd)) || !a.unless(e.cfg.Access.Complete()) {
+	if _, err := e.cfg.Cluster.Standing(ctx); !a.proceed(err) || !a.proceed(e.cfg.Cluster.HasAll(ctx, e.cfg.Broker.LogEnd)) || !a.proceed(e.cfg.Access.Complete()) {
 		return a, nil
 	}
 	if now := e.cfg.Health(); !now.Up || !now.Since.Equal(h.Since) {
@@ -271,10 +271,10 @@ func (e *Exchange) Finish(ctx context.Context) (a Answer, _ error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, false); !a.unless(err) {
+	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, false); !a.proceed(err) {
 		return a, nil
 	}
-	if _, err := e.cfg.Cluster.Standing(ctx); !a.unless(err) { // so that this node's status shows it
+	if _, err := e.cfg.Cluster.Standing(ctx); !a.proceed(err) { // so that this node's status shows it
 		return a, nil
 	}
 	a.Warnings = append(a.Warnings, e.checkLogDirs(ctx)...)

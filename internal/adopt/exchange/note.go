@@ -19,9 +19,9 @@ import (
 const (
 	// noteFile is in data_dir, because the machine may restart between the two steps.
 	noteFile = "exchange.json"
-	// notedTopics is how many topics a note has. One that is left is enough.
+	// notedTopics is how many topic ids a note keeps. One that still exists identifies the old broker.
 	notedTopics = 8
-	// callOffAgain is the pause after a failure to remove it.
+	// callOffAgain is the pause after a failure to remove the note.
 	callOffAgain = time.Second
 )
 
@@ -39,7 +39,7 @@ func (e *Exchange) describe(ctx context.Context) (*note, error) {
 	return &note{ClusterID: id, Kind: e.cfg.Health().Kind, Topics: e.cfg.Bound(notedTopics)}, err
 }
 
-// compare refuses unless the broker is known to be another than the old one.
+// compare refuses unless the broker is known to differ from the old one.
 func (e *Exchange) compare(ctx context.Context, a *Answer, old *note) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

@@ -27,7 +27,7 @@ type Archive struct {
 	Keys  format.Keys
 }
 
-// New returns the archive of a node's settings.
+// New returns the archive that a node's settings name.
 func New(cfg configs.Backup) (*Archive, error) {
 	a := &Archive{Store: store.New(cfg)}
 	if cfg.KeyFile == configs.NoKey {
@@ -40,7 +40,7 @@ func New(cfg configs.Backup) (*Archive, error) {
 	return a, nil
 }
 
-// Lasts reports whether an error is about what the store holds. Others may pass, so they are worth a retry.
+// Lasts reports whether an error is about what the store holds. Others may be transient, and are worth a retry.
 func Lasts(err error) bool {
 	return format.Lasts(err) || errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrUnreadable)
 }
@@ -49,7 +49,7 @@ func Lasts(err error) bool {
 type Point struct {
 	format.Name
 	Size int64
-	// Missing says that the store does not have it, and only its child's copy tells of it.
+	// Missing says that the store has lost it. It is known only because its child repeats its header.
 	Missing bool
 
 	child   *Point   // any of them
@@ -60,7 +60,7 @@ type Point struct {
 type Listing struct {
 	Generations []*Generation // by cluster, the oldest first
 	Foreign     []string      // some of the objects that are no points
-	// Unfinished are objects that overtook their parent, which has not arrived. Nothing needs them.
+	// Unfinished are objects that were stored before their parent, which never arrived. Nothing needs them.
 	Unfinished []Point
 }
 
@@ -113,7 +113,7 @@ func (l *Listing) markWrongClocks() {
 	}
 }
 
-// listAgain gives a generation the objects that it has now, up to its last number so far.
+// listAgain lists a generation's objects again, up to its last number so far.
 func (a *Archive) listAgain(ctx context.Context, g *Generation) error {
 	l, err := a.list(ctx, g.String())
 	if err != nil {
@@ -199,7 +199,7 @@ func (l *Listing) Find(name string) (*Generation, Point, error) {
 	return nil, Point{}, &ObjectError{name, store.ErrNotFound}
 }
 
-// addMissing adds the objects that the store has lost, and that their children repeat.
+// addMissing adds the objects that the store has lost, and whose headers their children repeat.
 func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
 	ctx, cancel := context.WithTimeout(ctx, silentFor)
 	defer cancel()

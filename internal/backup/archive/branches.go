@@ -11,13 +11,13 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Branches and generations of one cluster tell one history, and the latest point has the most of it. But
-// a copy of the cluster may have written into the same folder, before it could know that it is one.
+// A branch is a line of points, each the child of the one before. Those of one cluster share one history, and the latest
+// point has most of it. But a copy of the cluster may have written to the folder before it knew that it is one.
 
 const (
-	// sameMoment is how long a capture may take. Of two within it, each may have some longer logs.
+	// sameMoment is how long reading a point's state may take. Of two points so close, each may have longer logs.
 	sameMoment = 10 * time.Second
-	// sideBySide is longer than two nodes of one cluster both take complete points.
+	// sideBySide is longer than two nodes of one cluster ever take complete points in parallel.
 	sideBySide = 10 * time.Minute
 )
 
@@ -38,7 +38,7 @@ func onBranch(generations []*Generation, branch string) ([]*Generation, error) {
 		if err != nil || i < 0 {
 			continue
 		}
-		chain, _ := g.chain(g.Points[i], func(string) bool { return true }) // no gap is refused
+		chain, _ := g.chain(g.Points[i], func(string) bool { return true }) // every gap is accepted
 		line, other, only := make(map[int64]uint64), make(map[uint64]bool), &Generation{Generation: g.Generation}
 		for _, p := range chain {
 			line[p.Number] = p.ID
@@ -86,8 +86,8 @@ func (e *DivergedError) Error() string {
 		Branch(e.Last), Stamp(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), Stamp(e.Other.Time()), e.Other.Generation.Number)
 }
 
-// oneHistory returns a DivergedError unless the latest point continues every other branch. A recovery that
-// may have been a drill gives a note.
+// oneHistory returns a DivergedError unless the latest point continues every other branch. It returns a note for a
+// recovery that may have been a rehearsal.
 func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at time.Time) (note string, err error) {
 	type known struct {
 		tip
@@ -121,7 +121,7 @@ func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at 
 }
 
 func (a *Archive) stateAt(ctx context.Context, t tip) (*format.State, error) {
-	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // no gap is refused
+	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // every gap is accepted
 	if chain = chain[lastFull(chain):]; !chain[0].Full() || t.Number-chain[0].Number != int64(len(chain)-1) {
 		_, err := t.of.Chain(t.Point)
 		return nil, err
@@ -164,7 +164,7 @@ func diverges(later, earlier tip, now, was *format.State) string {
 func interleaved(a, b tip) bool {
 	var chains [2][]Point
 	for i, t := range []tip{a, b} {
-		chains[i], _ = t.of.chain(t.Point, func(string) bool { return true }) // no gap is refused
+		chains[i], _ = t.of.chain(t.Point, func(string) bool { return true }) // every gap is accepted
 	}
 	for len(chains[0]) > 0 && len(chains[1]) > 0 && chains[0][0].ID == chains[1][0].ID {
 		chains[0], chains[1] = chains[0][1:], chains[1][1:]
@@ -182,7 +182,7 @@ func interleaved(a, b tip) bool {
 		}
 	}
 	slices.SortStableFunc(marks, func(x, y mark) int { return cmp.Compare(x.ms, y.ms) })
-	// The first and the last turn are those of a node that was away and came back.
+	// The first and the last stretch are those of a node that was away and came back.
 	turns := slices.CompactFunc(marks, func(x, y mark) bool { return x.side == y.side })
 	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > sideBySide.Milliseconds()
 }

@@ -37,7 +37,7 @@ type Choice struct {
 // otherWays ends the errors about damage.
 const otherWays = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are sound, and --at or --branch takes one"
 
-// Choose finds the point. It refuses rather than give less than the store has without a word.
+// Choose finds the point. It never silently gives less than the store has.
 func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
 	l, err := a.List(ctx, "")
 	if err != nil {
@@ -104,7 +104,7 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack some of topic %s", Stamp(newest.existsTo), w.Topic))
 	}
 	c.Topic = l.Topic
-	return a.settle(ctx, c, l.last, w, h.lost)
+	return a.setPoint(ctx, c, l.last, w, h.lost)
 }
 
 // forAll takes the last complete point, or the last of all if that is wanted and has anything newer.
@@ -124,7 +124,7 @@ func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generati
 	if !found {
 		return fmt.Errorf("there is no complete point%s; %s", until(w.At), extent(generations))
 	}
-	return a.settle(ctx, c, t, w, true)
+	return a.setPoint(ctx, c, t, w, true)
 }
 
 // sameCluster reports whether a later state differs from a point's only in how much is stored.
@@ -151,9 +151,9 @@ func lacking(s *format.State) string {
 	return "some of " + some(names, ", ")
 }
 
-// settle gives the choice its point. Unless doubted, all its headers are known to be sound.
-func (a *Archive) settle(ctx context.Context, c *Choice, t tip, w Wanted, doubted bool) (err error) {
-	s := &survey{a: a, topic: c.Topic, batches: w.AcceptGaps}
+// setPoint completes the choice with a point. Unless doubted, all its headers are known to be readable.
+func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, doubted bool) (err error) {
+	s := &gapFinder{a: a, topic: c.Topic, batches: w.AcceptGaps}
 	if doubted || w.AcceptGaps {
 		if err := s.run(ctx, t); Lasts(err) {
 			return fmt.Errorf("%w; lockstep backup verify says which points are sound, and --at or --branch takes one", err)
@@ -190,10 +190,10 @@ type GapError struct{ gaps string }
 
 func (e *GapError) Error() string { return e.gaps + "; " + otherWays }
 
-// Is makes it one that Lasts.
+// Is makes IsPermanent true of it.
 func (e *GapError) Is(target error) bool { return errors.Is(target, format.ErrDamaged) }
 
-// noteNewer names the points that the operator's own words have ruled out.
+// noteNewer names the newer points that the operator's flags have ruled out.
 func (c *Choice) noteNewer(l *Listing, w Wanted) {
 	chosen := c.Chain[len(c.Chain)-1]
 	for _, folder := range l.Clusters() {

@@ -79,9 +79,8 @@ func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
 	return slices.DeleteFunc(chain, func(p Point) bool { return unknown[p.String()] }), nil
 }
 
-// survey finds the gaps of a point, in one topic or in all for 0. It reads every header, and with batches
-// every byte.
-type survey struct {
+// gapFinder finds the gaps of a point, in one topic or in all for 0. It reads every header, and with batches every byte.
+type gapFinder struct {
 	a       *Archive
 	topic   uint64
 	batches bool
@@ -91,7 +90,7 @@ type survey struct {
 	runs   [][]uint64                        // of each gap's ranges
 }
 
-func (s *survey) run(ctx context.Context, t tip) error {
+func (s *gapFinder) run(ctx context.Context, t tip) error {
 	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // they are named below
 	s.stored = make(map[format.Place]format.Partition)
 	var before Point
@@ -116,7 +115,7 @@ func (s *survey) run(ctx context.Context, t tip) error {
 	return nil
 }
 
-func (s *survey) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
+func (s *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
 	if s.batches {
 		return s.a.Check(ctx, chain)
 	}
@@ -137,7 +136,7 @@ func (s *survey) read(ctx context.Context, chain []Point) iter.Seq2[Checked, err
 	}
 }
 
-func (s *survey) unknown(object string, before, after Point) {
+func (s *gapFinder) unknown(object string, before, after Point) {
 	g := Gap{Object: object, Until: after.Time()}
 	if before.Number > 0 {
 		g.Since = before.Time()
@@ -145,8 +144,8 @@ func (s *survey) unknown(object string, before, after Point) {
 	s.gaps, s.runs = append(s.gaps, g), append(s.runs, nil)
 }
 
-// note names what the damaged topics of an object have gained with it.
-func (s *survey) note(c Checked) {
+// note records which offsets of its damaged topics an object held.
+func (s *gapFinder) note(c Checked) {
 	gaps := make(map[uint64]int)
 	for _, topic := range c.Topics {
 		if _, has := gaps[topic]; !has && (s.topic == 0 || s.topic == topic) {
@@ -167,7 +166,7 @@ func (s *survey) note(c Checked) {
 }
 
 // at returns the gaps as they are at the point: without other topics, other runs, and what was deleted.
-func (s *survey) at(state *format.State) (gaps []Gap) {
+func (s *gapFinder) at(state *format.State) (gaps []Gap) {
 	for i, g := range s.gaps {
 		if g.TopicID != 0 && !state.Whole(g.TopicID) {
 			continue
@@ -186,6 +185,6 @@ func (s *survey) at(state *format.State) (gaps []Gap) {
 }
 
 // unknowns returns the gaps that the state depends on.
-func (s *survey) unknowns() []Gap {
+func (s *gapFinder) unknowns() []Gap {
 	return slices.DeleteFunc(slices.Clone(s.gaps), func(g Gap) bool { return g.TopicID != 0 })
 }

@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Generation is a generation with its objects, by number and then by time. Two uploaders at once leave two
+// Generation is a full copy and the points that follow it, by number and then by time. Two uploaders at once leave two
 // branches, each of them valid.
 type Generation struct {
 	*format.Generation
@@ -23,7 +23,7 @@ func (g *Generation) sort() {
 	slices.SortFunc(g.Points, func(a, b Point) int { return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.TimeMs, b.TimeMs)) })
 }
 
-// link tells each point of a child. The points stay where they are from then on.
+// link sets each point's child. Points must not be reordered afterwards.
 func (g *Generation) link() {
 	children := make(map[uint64]*Point)
 	for i := len(g.Points) - 1; i >= 0; i-- {
@@ -48,8 +48,8 @@ func (g *Generation) orphans() (all []Point) {
 
 func (g *Generation) hasGap() bool { return len(g.orphans()) > 0 }
 
-// dropUnfinished removes and returns the objects that may have overtaken their parent. A parent was stored
-// for certain if a complete point follows it, or more objects than can be in flight.
+// dropUnfinished removes and returns the objects whose parent may never have been stored. A parent was stored for
+// certain if a complete point follows it, or more objects than can be in flight.
 func (g *Generation) dropUnfinished() (dropped []Point) {
 	missing := map[uint64]int64{0: 0} // by point: the number of the last object that it lacks, 0 for none
 	certain := int64(0)               // up to this number, what is missing was lost

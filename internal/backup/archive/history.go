@@ -20,7 +20,7 @@ type Event struct {
 	What   string    `json:"what"`
 }
 
-// Life is the time in which a name was that of one topic.
+// Life is the period in which a name belonged to one topic.
 type Life struct {
 	Topic  uint64    `json:"topic_id"`
 	First  time.Time `json:"first,omitzero"` // of the points from which it can be restored
@@ -40,7 +40,7 @@ type History struct {
 
 	damage    error
 	damagedAt time.Time // the newest point that it hides
-	lost      bool      // some header was its child's copy
+	lost      bool      // some header came from its child's copy
 }
 
 // sighting is what one point says of a name.

@@ -133,9 +133,9 @@ func readFrame(o *format.Object, i int, read reader) (Frame, error) {
 	if o.Lost != nil {
 		return f, o.Lost
 	}
-	sealed, err := read(o.Start(i), f.Size)
+	encrypted, err := read(o.Start(i), f.Size)
 	if err == nil {
-		f.Sections, err = o.Sections(i, sealed)
+		f.Sections, err = o.Sections(i, encrypted)
 	}
 	if err != nil {
 		return f, &ObjectError{o.Name.String(), err}
@@ -156,7 +156,7 @@ type Checked struct {
 func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, error] {
 	return ahead(ctx, func(yield func(request[Checked]) bool) {
 		for _, p := range points {
-			// The second share is for its frames, once they are unpacked.
+			// Twice the size: the frames are also unpacked.
 			if !yield(request[Checked]{2 * p.Size, func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
 				return
 			}
@@ -190,7 +190,7 @@ func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
 	return c, nil
 }
 
-// request is one of the store, with the memory that its result takes.
+// request is a call to the store, with the memory that its result takes.
 type request[T any] struct {
 	bytes int64
 	do    func(context.Context) (T, error)

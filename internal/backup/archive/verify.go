@@ -22,7 +22,7 @@ type Summary struct {
 	Branch     string    `json:"branch,omitempty"`   // of the last
 	Problems   []string  `json:"problems,omitempty"` // the first few
 
-	newest time.Time // of the complete points, sound or not
+	newest time.Time // of the complete points, readable or not
 }
 
 // Report describes a store.
@@ -57,7 +57,7 @@ func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Re
 	return r, err
 }
 
-// report begins one, with the warnings.
+// report lists the store, and starts a Report with the warnings.
 func (a *Archive) report(ctx context.Context) (*Listing, *Report, error) {
 	l, err := a.List(ctx, "")
 	if err != nil {
@@ -102,27 +102,27 @@ func (g *Generation) summary(bad map[uint64]error) Summary {
 			s.Problems = append(s.Problems, err.Error())
 		}
 	}
-	sound := map[uint64]bool{0: true} // it and all before it; false: it is known
+	intact := map[uint64]bool{0: true} // by id: whether the point and all before it can be read
 	for _, p := range g.Points {
-		parent, known := sound[p.Parent]
+		parent, known := intact[p.Parent]
 		if !known {
 			problem(&ObjectError{parentOf(p), store.ErrNotFound})
 		}
-		if sound[p.ID] = parent && !p.Missing && bad[p.ID] == nil; p.Missing {
+		if intact[p.ID] = parent && !p.Missing && bad[p.ID] == nil; p.Missing {
 			problem(&ObjectError{p.String(), store.ErrNotFound})
 			continue
 		} else if bad[p.ID] != nil {
 			problem(bad[p.ID])
 		}
 		s.Points, s.Bytes = s.Points+1, s.Bytes+p.Size
-		if sound[p.ID] && p.Complete && s.First.IsZero() {
+		if intact[p.ID] && p.Complete && s.First.IsZero() {
 			s.First = p.Time()
 		}
 	}
 	if p, found := g.Newest(time.Time{}, true); found {
 		s.newest = p.Time()
 	}
-	left := &Generation{untilMs: g.untilMs, Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !sound[p.ID] })}
+	left := &Generation{untilMs: g.untilMs, Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !intact[p.ID] })}
 	if p, found := left.Newest(time.Time{}, true); found {
 		s.Last, s.Branch = p.Time(), Branch(p.Name)
 	}
@@ -177,8 +177,8 @@ func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, e
 	return left, err
 }
 
-// Verdict returns an error unless the newest complete point of each cluster is sound, and no older than
-// maxAge; 0 allows any age. Damage that newer points have outlived gives a warning.
+// Verdict returns an error unless the newest complete point of each cluster is intact, and no older than maxAge; 0
+// allows any age. Damage that only older points need gives a warning.
 func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 	var clusters []Summary // each one's generation with the newest complete point
 	for _, g := range r.Generations {

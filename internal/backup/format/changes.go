@@ -17,7 +17,7 @@ type Changes struct {
 	Quotas     Edits[kafkawire.Quota, float64] `json:"quotas,omitzero"`
 	Users      Edits[kafkawire.User, Bytes]    `json:"users,omitzero"`
 
-	Queues       Edits[GroupPlace, int64]        `json:"queues,omitzero"`
+	ShareOffsets Edits[GroupPlace, int64]        `json:"queues,omitzero"`
 	GroupConfigs Edits[Bytes, map[string]string] `json:"group_configs,omitzero"`
 }
 
@@ -38,7 +38,7 @@ func (s *State) Since(old *State) Changes {
 	c := Changes{Topics: edits(old.Topics, s.Topics, Topic.equal), Partitions: edits(old.Partitions, s.Partitions, same),
 		Skipped: edits(old.Skipped, s.Skipped, same), Offsets: edits(old.Offsets, s.Offsets, same),
 		ACLs: edits(old.ACLs, s.ACLs, same), Quotas: edits(old.Quotas, s.Quotas, same), Users: edits(old.Users, s.Users, same),
-		Queues: edits(old.Queues, s.Queues, same), GroupConfigs: edits(old.GroupConfigs, s.GroupConfigs, maps.Equal)}
+		ShareOffsets: edits(old.ShareOffsets, s.ShareOffsets, same), GroupConfigs: edits(old.GroupConfigs, s.GroupConfigs, maps.Equal)}
 	if !s.Cluster.equal(old.Cluster) {
 		c.Cluster = new(s.Cluster)
 	}
@@ -74,7 +74,7 @@ func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Gone) }
 // None reports whether the two states are equal.
 func (c *Changes) None() bool {
 	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.Skipped.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count()+
-		c.Queues.count()+c.GroupConfigs.count() == 0
+		c.ShareOffsets.count()+c.GroupConfigs.count() == 0
 }
 
 // Apply makes the state that of the next object.
@@ -93,7 +93,7 @@ func (s *State) Apply(o *Object) {
 	c.ACLs.apply(&s.ACLs)
 	c.Quotas.apply(&s.Quotas)
 	c.Users.apply(&s.Users)
-	c.Queues.apply(&s.Queues)
+	c.ShareOffsets.apply(&s.ShareOffsets)
 	c.GroupConfigs.apply(&s.GroupConfigs)
 }
 

@@ -26,7 +26,7 @@ func everything() *State {
 		ACLs:         map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},
 		Quotas:       map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
 		Users:        map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"},
-		Queues:       map[GroupPlace]int64{{"s", at}: 4},
+		ShareOffsets: map[GroupPlace]int64{{"s", at}: 4},
 		GroupConfigs: map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}}}
 }
 
@@ -62,14 +62,14 @@ func TestHeaderOfVersion1(t *testing.T) {
 
 // plainObject has checksums that fit, whatever its parts are.
 func plainObject(header, frame []byte) []byte {
-	s := &sealer{name: testName.String()}
-	sealed := s.seal(nil, 0, encoder.EncodeAll(header, nil))
-	n := len(sealed)
-	data := slices.Concat([]byte("LSBK\x00\x01"), make([]byte, 24), []byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, sealed)
+	s := &partCipher{name: testName.String()}
+	encrypted := s.encrypt(nil, 0, encoder.EncodeAll(header, nil))
+	n := len(encrypted)
+	data := slices.Concat([]byte("LSBK\x00\x01"), make([]byte, 24), []byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, encrypted)
 	if frame == nil {
 		return data
 	}
-	return s.seal(data, 1, encoder.EncodeAll(frame, nil))
+	return s.encrypt(data, 1, encoder.EncodeAll(frame, nil))
 }
 
 func TestLargeObject(t *testing.T) {
@@ -102,7 +102,7 @@ func TestLargeObject(t *testing.T) {
 
 func TestChildRepeatsItsParent(t *testing.T) {
 	const want = `{"stamp":{"writer":1,"number":2},"quiet":3}`
-	parent, _ := (&Header{Stamp: Stamp{1, 2}, Quiet: 3}).Copy(testName)
+	parent, _ := (&Header{WriterTag: WriterTag{1, 2}, Quiet: 3}).Copy(testName)
 	if string(parent.Header) != want {
 		t.Errorf("%s", parent.Header)
 	}
@@ -158,8 +158,8 @@ func FuzzOpen(f *testing.F) {
 				s.Complete()
 			}
 		}
-		o := &Object{Header: Header{Frames: []Frame{{Bytes: int64(len(frame))}}}, sealer: new(sealer)}
-		sections, _ := o.Sections(0, o.sealer.seal(nil, 1, encoder.EncodeAll(frame, nil)))
+		o := &Object{Header: Header{Frames: []Frame{{Bytes: int64(len(frame))}}}, partCipher: new(partCipher)}
+		sections, _ := o.Sections(0, o.partCipher.encrypt(nil, 1, encoder.EncodeAll(frame, nil)))
 		for _, s := range sections {
 			if s.Partition < 0 || slices.ContainsFunc(s.Batches, func(b kafkawire.Batch) bool { return !b.ChecksumOK() }) {
 				t.Errorf("%+v", s)

@@ -1,5 +1,5 @@
-// Package format is the backup's format: the names of objects, what a point holds, and how both are sealed.
-// It is a promise: every later build reads version 1. docs/reference/backup-format.md describes it.
+// Package format is the backup's format: the names of objects, what a point holds, and how it is encrypted. It is a
+// promise: every later build reads version 1. docs/reference/backup-format.md describes it.
 package format
 
 import (
@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// FullEvery is the distance of the points that hold the whole state. The first of a generation is one.
+// FullEvery is the distance between points that hold the whole state. The first of a generation is one.
 const FullEvery = 360
 
 const timeLayout = "20060102T150405.000Z"
@@ -30,7 +30,7 @@ func ClusterFolder(clusterID string, seed uint64) string {
 	return fmt.Sprintf("%s-%016x", clusterID, seed)
 }
 
-// ForkSuffix ends the folder of a cluster that has parted from another. why is "recovered" or "copy".
+// ForkSuffix ends the folder of a cluster that has forked from another. why is "recovered" or "copy".
 func ForkSuffix(why string) string { return fmt.Sprintf(".%s-%016x", why, NewID()) }
 
 var forkPattern = regexp.MustCompile(`\.(recovered|copy)-[0-9a-f]{16}$`)
@@ -45,7 +45,7 @@ func ClusterID(folder string) string {
 }
 
 func (g Generation) String() string {
-	return fmt.Sprintf("%s/%06d-%s-%012x", g.Cluster, g.Number, stamp(g.BeganMs), g.ID)
+	return fmt.Sprintf("%s/%06d-%s-%012x", g.Cluster, g.Number, tag(g.BeganMs), g.ID)
 }
 
 // Name is the name of an object. Each object is one point. The names alone tell which earlier objects a
@@ -81,10 +81,10 @@ func (n Name) String() string {
 	if n.Complete {
 		kind = "complete"
 	}
-	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, stamp(n.TimeMs), n.ID, n.Parent, kind)
+	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, tag(n.TimeMs), n.ID, n.Parent, kind)
 }
 
-func stamp(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeLayout) }
+func tag(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeLayout) }
 
 var namePattern = regexp.MustCompile(`^([\w.-]+-[0-9a-f]{16})/(\d{6})-([\dT.]{19}Z)-([0-9a-f]{12})/(\d{10})-([\dT.]{19}Z)-([0-9a-f]{12})-([0-9a-f]{12})\.(complete|partial)$`)
 

@@ -17,9 +17,9 @@ type Object struct {
 	// Lost says why the object cannot be read, if the header is its child's copy.
 	Lost error
 
-	parent *Copy
-	starts []int64 // of the frames
-	sealer *sealer
+	parent     *Copy
+	starts     []int64 // of the frames
+	partCipher *partCipher
 }
 
 // firstRead is how much of an object is asked for to get its header.
@@ -46,7 +46,7 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 		return nil, fmt.Errorf("%w: it has version %d, and this build reads version %d; use a newer one", ErrVersion, binary.BigEndian.Uint16(head[4:]), Version)
 	}
 	o := &Object{Name: name}
-	if o.sealer, err = keys.sealer(keyID(head[6:]), [16]byte(head[14:])); err != nil {
+	if o.partCipher, err = keys.partCipher(keyID(head[6:]), [16]byte(head[14:])); err != nil {
 		return nil, err
 	}
 	end := preludeLen + int64(binary.BigEndian.Uint32(head[30:]))
@@ -60,10 +60,10 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 		}
 		head = append(head, rest...)
 	}
-	o.sealer.name = name.String()
+	o.partCipher.name = name.String()
 	text, err := o.unpack(0, head[preludeLen:min(end, int64(len(head)))], 0)
 	stored := storedHeader{Header: &o.Header}
-	if err != nil || json.Unmarshal(text, &stored) != nil || !o.sound() {
+	if err != nil || json.Unmarshal(text, &stored) != nil || !o.valid() {
 		return nil, ErrDamaged
 	}
 	for _, f := range o.Frames {
@@ -87,14 +87,14 @@ func (o *Object) Parent(why error) *Object {
 	}
 	name.Generation = o.Name.Generation
 	p := &Object{Name: name, Lost: why}
-	if json.Unmarshal(o.parent.Header, &p.Header) != nil || !p.sound() {
+	if json.Unmarshal(o.parent.Header, &p.Header) != nil || !p.valid() {
 		return nil
 	}
 	return p
 }
 
-// sound reports whether the header is one that a Writer makes.
-func (h *Header) sound() bool {
+// valid reports whether the header is one that a Writer makes.
+func (h *Header) valid() bool {
 	for _, f := range h.Frames {
 		if f.Size <= 0 || f.Size > maxFrameBytes || f.Bytes <= 0 || f.Bytes > maxFrameBytes {
 			return false
@@ -113,8 +113,8 @@ func (h *Header) sound() bool {
 	return true
 }
 
-func (o *Object) unpack(part int, sealed []byte, bytes int64) ([]byte, error) {
-	packed, err := o.sealer.open(part, sealed)
+func (o *Object) unpack(part int, encrypted []byte, bytes int64) ([]byte, error) {
+	packed, err := o.partCipher.decrypt(part, encrypted)
 	if err != nil {
 		return nil, err
 	}
@@ -132,9 +132,9 @@ type Section struct {
 }
 
 // Sections opens a frame, and checks each of its batches.
-func (o *Object) Sections(frame int, sealed []byte) (all []Section, err error) {
+func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error) {
 	f := o.Frames[frame]
-	plain, err := o.unpack(frame+1, sealed, f.Bytes)
+	plain, err := o.unpack(frame+1, encrypted, f.Bytes)
 	if err != nil || int64(len(plain)) != f.Bytes {
 		return nil, ErrDamaged
 	}

@@ -18,9 +18,9 @@ type State struct {
 	Offsets map[GroupPlace]Offset
 	ACLs    map[kafkawire.ACL]bool
 	Quotas  map[kafkawire.Quota]float64
-	Users   map[kafkawire.User]Bytes // sealed with scram.key_file
+	Users   map[kafkawire.User]Bytes // encrypted with scram.key_file
 
-	Queues       map[GroupPlace]int64 // start offsets of share groups; -1: not decided yet
+	ShareOffsets map[GroupPlace]int64 // start offsets of share groups; -1: not decided yet
 	GroupConfigs map[Bytes]map[string]string
 }
 
@@ -62,7 +62,7 @@ type Partition struct {
 	Whole bool `json:"whole,omitempty"`
 	// Run counts how often the log was read from its start again. Batches of other runs do not count.
 	Run    uint64 `json:"run,omitempty"`
-	Stored int64  `json:"stored,omitempty"` // where the reading goes on
+	Stored int64  `json:"stored,omitempty"` // the next offset to read
 
 	// The rest is for the next uploader.
 	Hash     uint64 `json:"hash,omitempty"` // at Stored, if Hashed
@@ -70,16 +70,16 @@ type Partition struct {
 	WasWhole bool   `json:"was_whole,omitempty"` // at some point of this run
 }
 
-// Transaction names a transaction's part in a partition, as its batches do.
+// Transaction names a transaction within a partition, as its batches do.
 type Transaction struct {
 	Place
 	Producer int64 `json:"producer"`
 	Turn     int16 `json:"turn"`
 }
 
-// Skipped is what the uploader has seen of a transaction that does not count. A restore needs none of it.
+// Skipped is what the uploader has seen of a transaction that is not committed at the point. No restore needs it.
 type Skipped struct {
-	End     int64 `json:"end"`               // behind its last stored batch
+	End     int64 `json:"end"`               // the offset after its last stored batch
 	Outcome byte  `json:"outcome,omitempty"` // as in partlog
 }
 

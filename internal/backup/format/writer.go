@@ -13,8 +13,8 @@ import (
 // An object is a prelude, a header and frames. Numbers in the prelude are big-endian.
 //
 //	prelude   "LSBK" | version 2 | id of the key 8 | salt 16 | length of the header 4
-//	header    JSON, compressed and sealed
-//	frame     sections of one topic, compressed and sealed
+//	header    JSON, compressed and encrypted
+//	frame     sections of one topic, compressed and encrypted
 //	section   partition | run | length, as varints | batches
 const (
 	magic = "LSBK"
@@ -35,15 +35,15 @@ const (
 // Header is the first part of an object.
 type Header struct {
 	Changes
-	Frames []Frame `json:"frames,omitempty"`
-	Stamp  Stamp   `json:"stamp,omitzero"`
+	Frames    []Frame   `json:"frames,omitempty"`
+	WriterTag WriterTag `json:"stamp,omitzero"`
 	// Quiet counts the points in a row, up to this one, that only say that nothing has changed.
 	Quiet int64 `json:"quiet,omitempty"`
 }
 
-// Stamp lets a cluster tell its own objects from those of its copies. It is zero if the uploader could not
-// enter it in the catalog.
-type Stamp struct {
+// WriterTag lets a cluster tell its own objects from those of its copies. It is zero if the uploader could not enter it
+// in the catalog.
+type WriterTag struct {
 	Writer uint64 `json:"writer"` // random, for each uploader
 	Number uint64 `json:"number"` // of its last note in the catalog
 }
@@ -85,15 +85,15 @@ func newEncoder() *zstd.Encoder {
 
 // Writer makes one object after the other.
 type Writer struct {
-	keys    Keys
-	encoder *zstd.Encoder
-	sealer  *sealer
-	frames  []Frame
-	body    []byte
-	open    Frame  // the frame that is being filled
-	plain   []byte // its sections
-	packed  []byte
-	spare   [][]byte // the memory of objects that are stored
+	keys       Keys
+	encoder    *zstd.Encoder
+	partCipher *partCipher
+	frames     []Frame
+	body       []byte
+	open       Frame  // the frame that is being filled
+	plain      []byte // its sections
+	packed     []byte
+	spare      [][]byte // the memory of objects that are stored
 }
 
 // NewWriter returns a Writer with an empty object.
@@ -111,7 +111,7 @@ func (w *Writer) Reset() (err error) {
 	}
 	_, _ = rand.Read(salt[:]) // never fails
 	w.frames, w.body, w.plain = nil, w.body[:0], w.plain[:0]
-	w.sealer, err = w.keys.sealer(id, salt)
+	w.partCipher, err = w.keys.partCipher(id, salt)
 	return err
 }
 
@@ -141,12 +141,12 @@ func (w *Writer) closeFrame() {
 	if need := before + len(w.packed) + 64; need > cap(w.body) && (need > frameBytes || len(w.spare) > 0) {
 		w.grow(need)
 	}
-	w.body = w.sealer.seal(w.body, len(w.frames)+1, w.packed)
+	w.body = w.partCipher.encrypt(w.body, len(w.frames)+1, w.packed)
 	w.open.Size, w.open.Bytes = int64(len(w.body)-before), int64(len(w.plain))
 	w.frames, w.plain = append(w.frames, w.open), w.plain[:0]
 }
 
-// grow takes one step: append would leave four times as much behind as garbage.
+// grow allocates in one step: append would leave four times as much behind as garbage.
 func (w *Writer) grow(need int) {
 	if n := len(w.spare) - 1; n >= 0 && cap(w.spare[n]) >= need {
 		w.body, w.spare = append(w.spare[n][:0], w.body...), slices.Delete(w.spare, n, n+1)
@@ -177,10 +177,10 @@ func (w *Writer) Finish(name Name, h *Header, parent *Copy) ([]byte, error) {
 	if len(text) > maxHeaderBytes {
 		return nil, fmt.Errorf("a point's state has %d bytes, and at most %d could be read again: delete consumer groups", len(text), maxHeaderBytes)
 	}
-	w.sealer.name = name.String()
-	header := w.sealer.seal(nil, 0, w.encoder.EncodeAll(text, nil))
+	w.partCipher.name = name.String()
+	header := w.partCipher.encrypt(nil, 0, w.encoder.EncodeAll(text, nil))
 	head := binary.BigEndian.AppendUint16([]byte(magic), Version)
-	head = binary.BigEndian.AppendUint32(slices.Concat(head, w.sealer.id[:], w.sealer.salt[:]), uint32(len(header)))
+	head = binary.BigEndian.AppendUint32(slices.Concat(head, w.partCipher.id[:], w.partCipher.salt[:]), uint32(len(header)))
 	object := slices.Insert(w.body, 0, append(head, header...)...)
 	w.body = nil
 	return object, nil

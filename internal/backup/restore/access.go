@@ -33,8 +33,8 @@ type Rules struct {
 	Stay     []string `json:"stay,omitempty"`   // the cluster has them, and the point has something else
 }
 
-// living is what the cluster has now.
-type living struct {
+// clusterNow is what the cluster has now.
+type clusterNow struct {
 	access       *fsm.Access
 	onBrokers    aclsync.OnBrokers
 	groupConfigs map[string]map[string]string
@@ -43,9 +43,9 @@ type living struct {
 	shares       map[string]bool // by group: whether it is a share group
 }
 
-func (r *Restorer) living(ctx context.Context) (l living, err error) {
+func (r *Restorer) clusterNow(ctx context.Context) (l clusterNow, err error) {
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
-		l = living{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), adopted: make(map[string]adoptedTopic), noTopics: len(c.Topics) == 0}
+		l = clusterNow{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), adopted: make(map[string]adoptedTopic), noTopics: len(c.Topics) == 0}
 		l.shares = make(map[string]bool, len(c.Consumers.Groups))
 		for name, g := range c.Consumers.Groups {
 			l.shares[name] = g.Shared != nil
@@ -60,7 +60,7 @@ func (r *Restorer) living(ctx context.Context) (l living, err error) {
 }
 
 // missing returns the point's rules that the cluster lacks, in the order in which they are entered.
-func (r *Restorer) missing(ctx context.Context, l *living, o Order, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
+func (r *Restorer) missing(ctx context.Context, l *clusterNow, o Order, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
 	if o.Topic != "" {
 		return all, nil
 	}
@@ -77,9 +77,9 @@ func (r *Restorer) missing(ctx context.Context, l *living, o Order, s *format.St
 			all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: q, Value: value})
 		}
 	}
-	for user, sealed := range s.Users {
+	for user, encrypted := range s.Users {
 		if !o.WithoutUsers && !l.onBrokers.HasUser(user.Name) {
-			all.Users = append(all.Users, fsm.SealedUser{User: user, Sealed: []byte(sealed)})
+			all.Users = append(all.Users, fsm.SealedUser{User: user, Sealed: []byte(encrypted)})
 		}
 	}
 	slices.SortFunc(all.Users, func(a, b fsm.SealedUser) int { return cmp.Compare(a.User.Name, b.User.Name) })
@@ -96,8 +96,8 @@ func configsLine(group format.Bytes) string {
 }
 func number(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
-// planRules says which rules return and which stay, or why the cluster cannot take them.
-func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l living) error {
+// planRules says which rules are restored and which stay as they are, or why the cluster cannot take them.
+func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l clusterNow) error {
 	missing, err := r.missing(ctx, &l, p.Order, s, l.access.Revision)
 	switch {
 	case err != nil:
@@ -139,7 +139,7 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l li
 }
 
 // differences names the rules that the cluster keeps, and that the point has otherwise or not at all.
-func (l *living) differences(s *format.State, o Order, missing fsm.RestoreAccess) (lines []string) {
+func (l *clusterNow) differences(s *format.State, o Order, missing fsm.RestoreAccess) (lines []string) {
 	const onBroker, isNew = ": it was set on a broker directly", ": the point lacks it"
 	for acl, has := range l.access.ACLs {
 		if !has.Deleted && !s.ACLs[acl] {
@@ -185,8 +185,8 @@ func (l *living) differences(s *format.State, o Order, missing fsm.RestoreAccess
 	return lines
 }
 
-// otherTypes warns of the groups whose offsets cannot return, because their name is another type's now.
-func (l *living) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
+// otherTypes warns of the groups whose offsets cannot be restored, because their name has another group type now.
+func (l *clusterNow) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
 	lost := make(map[string]bool)
 	for _, o := range offsets {
 		if share, exists := l.shares[string(o.Group)]; exists && share != o.Share {
@@ -216,7 +216,7 @@ func groupsOf(p *Plan, s *format.State, all bool) []format.Bytes {
 	return slices.DeleteFunc(groups, func(group format.Bytes) bool { return !reads[group] })
 }
 
-// omits reports whether the operator was not told that a rule returns. A plan of an older build names none.
+// omits reports whether the plan did not list a rule as restored. A plan of an older build lists none.
 func (r *Rules) omits(line string) bool {
 	if r == nil {
 		return false
@@ -225,7 +225,7 @@ func (r *Rules) omits(line string) bool {
 	return !named
 }
 
-// groupConfigs returns those that return. The catalog keeps any that a group has got meanwhile.
+// groupConfigs returns those to restore. The catalog keeps any that a group has got meanwhile.
 func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
 	for _, group := range groupsOf(p, s, p.Rules != nil) {
 		if !p.Rules.omits(configsLine(group)) {
@@ -239,7 +239,7 @@ func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
 func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*maxPause)
 	defer cancel()
-	l, err := r.living(ctx)
+	l, err := r.clusterNow(ctx)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func TestPlanNamesTheRulesThatReturn(t *testing.T) {
 	s := &format.State{ACLs: map[kafkawire.ACL]bool{readOf("kept"): true, readOf("lost\n"): true}, Users: map[kafkawire.User]format.Bytes{admin: "old"}}
 	plan := func(acls ...kafkawire.ACL) error {
 		err := c.Access.CreateACLs(acls)
-		l, unread := r.living(t.Context())
+		l, unread := r.clusterNow(t.Context())
 		return errors.Join(err, unread, r.planRules(t.Context(), p, s, l))
 	}
 	if err := plan(readOf("kept"), readOf("new")); !errors.Is(err, errOlderNodes) {

@@ -21,8 +21,8 @@ const (
 	maxKeys = 20_000_000
 	// recordBytes is about what a record takes besides its payload.
 	recordBytes = 8
-	// holeBytes is what a hole adds: a filler, and the header of the batch after it.
-	holeBytes = 2*kafkawire.BatchHeaderLen + 2*recordBytes
+	// offsetGapBytes is what an offset gap adds: a filler, and the header of the batch after it.
+	offsetGapBytes = 2*kafkawire.BatchHeaderLen + 2*recordBytes
 )
 
 var errTooManyKeys = fmt.Errorf("--compact takes at most %d keys at once: restore the compacted topics one by one with --topic, or without --compact", maxKeys)
@@ -56,7 +56,7 @@ func (l *lastRecords) note(base int64, records []kafkawire.Record) {
 	}
 }
 
-// keeps gives up a record only for a later one that was seen.
+// keeps drops a record only if a later one with its key was seen.
 func (l *lastRecords) keeps(offset int64, r kafkawire.Record) bool {
 	return l == nil || r.Key == nil || l.byKey[hashOf(r.Key)].offset <= offset
 }
@@ -73,7 +73,7 @@ func (l *lastRecords) keepsAll(it partlog.Item) bool {
 	return all && err == nil
 }
 
-// runs yields those of consecutive records that stay, with the first offset of each run.
+// runs yields each sequence of consecutive records that stay, with its first offset.
 func (l *lastRecords) runs(base int64, records []kafkawire.Record) iter.Seq2[int64, []kafkawire.Record] {
 	return func(yield func(int64, []kafkawire.Record) bool) {
 		first := 0
@@ -138,12 +138,12 @@ func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.
 		if !t.Compact {
 			continue
 		}
-		var bytes, holes int64
+		var bytes, offsetGaps int64
 		for n := range t.Partitions {
 			l := last[format.Place{Topic: t.ID, Partition: n}]
-			bytes, holes = bytes+l.bytes, holes+min(l.superseded, int64(len(l.byKey)))
+			bytes, offsetGaps = bytes+l.bytes, offsetGaps+min(l.superseded, int64(len(l.byKey)))
 		}
-		bytes = min(bytes, t.Bytes) + holes*holeBytes
+		bytes = min(bytes, t.Bytes) + offsetGaps*offsetGapBytes
 		p.Bytes += bytes - t.Bytes
 		t.Bytes, t.Superseded, t.Expired = bytes, max(0, t.Bytes-bytes), min(t.Expired, bytes)
 		superseded += t.Superseded

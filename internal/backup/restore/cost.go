@@ -20,7 +20,7 @@ const (
 	fillersPerSecond = 5e6
 	bytesPerSecond   = 50e6
 
-	// longAfter is from when a plan warns of the time that fillers take.
+	// longAfter is the time for writing fillers from which a plan warns of it.
 	longAfter = 10 * time.Second
 )
 
@@ -52,8 +52,8 @@ func (r Room) lacks(bytes int64) string {
 	return fmt.Sprintf("each broker needs %s, and that of node %d has %s above disk.reserve", progress.Bytes(bytes), r.Node, progress.Bytes(r.Bytes))
 }
 
-// fillers estimates the offsets of a topic that no record has. The store does not count its records. So every
-// offset of a compacted topic counts, and of another those that have not even a byte.
+// fillers estimates the offsets of a topic that have no record. The store does not count records. So every offset of a
+// compacted topic counts, and of another topic those that exceed its bytes.
 func fillers(s *format.State, t Topic, skip int64) (n int64) {
 	for p := range t.Partitions {
 		n += s.Partitions[format.Place{Topic: t.ID, Partition: p}].Start + skip

@@ -14,11 +14,11 @@ import (
 
 const noTopic = foreigntopics.RestoreWriter
 
-// Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain
-// records, and fillers for all else.
+// Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain records, and
+// fillers (batches without content) for all other offsets.
 type Log struct {
-	At     int64 // where it ends so far
-	Stamps bool  // its topic has LogAppendTime
+	At            int64 // where it ends so far
+	LogAppendTime bool  // its topic's message.timestamp.type
 	// Append gets the items in order.
 	Append func(partlog.Item) error
 
@@ -27,7 +27,7 @@ type Log struct {
 	note func(base int64, records []kafkawire.Record) error
 }
 
-// needs returns the topics of which an object has batches that count, above those that from names.
+// needs returns the topics for which an object has batches of the current run, above the offsets that from gives.
 func needs(o *format.Object, s *format.State, from func(format.Place) int64) map[uint64]bool {
 	needed := make(map[uint64]bool)
 	for _, e := range o.Partitions.Set {
@@ -38,8 +38,8 @@ func needs(o *format.Object, s *format.State, from func(format.Place) int64) map
 	return needed
 }
 
-// Replay continues logs up to the point at the end of a chain, whose state is s, and skip offsets beyond.
-// read is told the bytes of the frames that are done, perhaps by several goroutines.
+// Replay continues logs up to the point at the end of a chain, whose state is s, and adds skip empty offsets. read is
+// called with the bytes of finished frames, perhaps by several goroutines.
 func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.Place]*Log, skip int64, read func(bytes int64)) error {
 	from := make(map[format.Place]int64, len(logs))
 	for at, l := range logs {
@@ -112,7 +112,7 @@ func (l *Log) take(section format.Section, s *format.State) error {
 				continue
 			}
 		}
-		err := it.Runs(from, part.End, l.Stamps, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
+		err := it.Runs(from, part.End, l.LogAppendTime, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
 		if err != nil {
 			return fmt.Errorf("restore the records at offset %d: %w", it.Base, err)
 		}

@@ -45,7 +45,7 @@ func (t adoptedTopic) lost() bool {
 	return false
 }
 
-// keep lets --all go on after its node was lost, and returns the other topics.
+// keep lets --all go on after its node was lost: it keeps the topics that are restored, and returns the others.
 func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTopic) (others []uint64, err error) {
 	var lost, foreign []string
 	for _, id := range ids {

@@ -21,7 +21,7 @@ import (
 const (
 	// marksAtOnce keeps a batch below every broker's default limit.
 	marksAtOnce = 1000
-	// removeTimeout bounds the deletion of a topic. Some brokers say yes, and keep it.
+	// removeTimeout bounds the deletion of a topic. Some brokers report success, and keep it.
 	removeTimeout = 30 * time.Second
 )
 
@@ -86,8 +86,8 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 	return end, nil
 }
 
-// removeLost removes what a restore has left that the node no longer knows, of the names that are wanted. It may
-// be of another point, so nothing continues it.
+// removeLost removes the wanted topics that a restore has left whose plan the node has lost. They may be of another
+// point, so they cannot be continued.
 func (r *Restorer) removeLost(ctx context.Context, wanted func(name string) bool) (names []string, err error) {
 	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
 	if err != nil {

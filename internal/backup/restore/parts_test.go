@@ -61,7 +61,7 @@ func TestRulesGoInSmallParts(t *testing.T) {
 }
 
 func TestOffsetsOfAnotherTypeOfGroupAreNamed(t *testing.T) {
-	l := living{shares: map[string]bool{"queue": true, "plain": false}}
+	l := clusterNow{shares: map[string]bool{"queue": true, "plain": false}}
 	got := l.otherTypes("t", []fsm.AdoptedOffset{{Group: []byte("queue")}, {Group: []byte("queue"), Partition: 1}, {Group: []byte("plain")}, {Group: []byte("new"), Share: true}})
 	if len(got) != 1 || !strings.HasPrefix(got[0], `consumer group "queue" gets no offsets of topic t, because a share group has`) {
 		t.Errorf("%q", got)

@@ -21,8 +21,8 @@ const (
 	connections = 4
 )
 
-// pipe appends to the broker without waiting for each answer. A broker takes the copier's batches only in
-// their order, so after a failure the restore goes on from the log ends.
+// pipe appends to the broker without waiting for each response. A broker takes the copy producer's batches only in
+// sequence, so after a failure the restore goes on from the log ends.
 type pipe struct {
 	appenders []*broker.Appender
 	sessions  []*broker.Session // a partition keeps to one
@@ -51,7 +51,7 @@ func (p *pipe) connect(ctx context.Context, b Broker) error {
 
 func (p *pipe) close() {
 	for _, a := range p.appenders {
-		_ = a.Close() // drain has told of every append
+		_ = a.Close() // drain has reported every append
 	}
 }
 
@@ -89,7 +89,7 @@ func (p *pipe) append(ctx context.Context, session *broker.Session, topic string
 	return nil
 }
 
-// wait takes room, unless an append has failed.
+// wait reserves size bytes of the pipe, unless an append has failed.
 func (p *pipe) wait(ctx context.Context, size int64) error {
 	if err := p.room.Acquire(ctx, size); err != nil {
 		return err

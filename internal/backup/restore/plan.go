@@ -1,5 +1,5 @@
-// Package restore brings topics back from the backup. It writes a flat copy of each onto the node's own
-// broker, where no client sees it, and has the cluster adopt that. The other brokers then copy it.
+// Package restore brings topics back from the backup. It writes each one's committed records onto the node's own broker,
+// where no client sees them, and has the cluster adopt that topic. The other brokers then copy it.
 package restore
 
 import (
@@ -53,7 +53,7 @@ type Cost struct {
 	// Room is the least that a broker has above its reserve, -1 if it is not known.
 	Room     int64 `json:"room"`
 	TooLarge bool  `json:"too_large,omitempty"` // so the plan is refused
-	// Compactable is the part of Space that Order.Compact would lessen.
+	// Compactable is the part of Space that Request.Compact would lessen.
 	Compactable int64 `json:"compactable_bytes,omitempty"`
 	// Seconds pass until the last topic is served, and CopySeconds more until every broker has it.
 	Seconds     float64 `json:"seconds"`
@@ -96,7 +96,7 @@ func namesOf(topics []Topic) (names []string) {
 	return names
 }
 
-// Setting is where a restore goes.
+// Setting describes the cluster that a restore goes into.
 type Setting struct {
 	Folder   string            // the cluster's own, in the store
 	Defaults map[string]string // of topics' configs
@@ -109,7 +109,7 @@ type Setting struct {
 	OtherBrokers bool
 	CopyRate     int64 // recovery.copy_bytes_per_second
 
-	adopted map[string]adoptedTopic // see living
+	adopted map[string]adoptedTopic // see clusterNow
 }
 
 // MakePlan reads the store, and changes nothing.
@@ -152,7 +152,7 @@ func (p *Plan) intoEmpty() bool {
 // readers returns the groups of each topic.
 func readers(s *format.State) map[uint64]map[format.Bytes]bool {
 	groups := make(map[uint64]map[format.Bytes]bool)
-	for _, at := range slices.AppendSeq(slices.Collect(maps.Keys(s.Offsets)), maps.Keys(s.Queues)) {
+	for _, at := range slices.AppendSeq(slices.Collect(maps.Keys(s.Offsets)), maps.Keys(s.ShareOffsets)) {
 		if groups[at.Topic] == nil {
 			groups[at.Topic] = make(map[format.Bytes]bool)
 		}
@@ -163,7 +163,7 @@ func readers(s *format.State) map[uint64]map[format.Bytes]bool {
 
 func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
 	groups := readers(s)
-	// A default that is another one here becomes the topic's own.
+	// A default that differs in this cluster becomes the topic's own config.
 	differ, _ := topicsettings.Adoptable(s.Cluster.Defaults)
 	maps.DeleteFunc(differ, func(name, value string) bool { return defaults[name] == value })
 	for _, id := range ids {

@@ -14,7 +14,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxSkipOffsets takes each broker about half an hour for each partition.
+// MaxSkipOffsets is a limit: skipping that many takes each broker about half an hour per partition.
 const MaxSkipOffsets = 10_000_000_000
 
 // Order is what an operator asks for.
@@ -36,7 +36,7 @@ type Order struct {
 	Incomplete   bool  `json:"incomplete,omitempty"` // the newest point, without the topics that it lacks
 }
 
-// Check returns what is wrong with an order, whatever the store holds.
+// Check returns what is wrong with a request, whatever the store holds.
 func (o Order) Check() error {
 	for _, name := range []string{o.Topic, o.As} {
 		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
@@ -62,7 +62,7 @@ func (o Order) Check() error {
 }
 
 func choose(ctx context.Context, a *archive.Archive, o Order, own string) (*archive.Choice, error) {
-	if o.Topic == "" { // what this cluster has written itself is not meant before any other
+	if o.Topic == "" { // a full restore does not prefer this cluster's own backup
 		own = ""
 	}
 	return a.Choose(ctx, archive.Wanted{Topic: o.Topic, At: o.At, Cluster: o.Cluster, Own: own, Branch: o.Branch, Incomplete: o.Incomplete, AcceptGaps: o.AcceptGaps})

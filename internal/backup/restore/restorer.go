@@ -21,7 +21,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Config are the settings of a Restorer, and the parts of the node that it uses.
+// Config has the settings of a Restorer, and the parts of the node that it uses.
 type Config struct {
 	Self    int32
 	DataDir string
@@ -34,7 +34,7 @@ type Config struct {
 	Whole func(fsm.TP) bool
 	// Take is diskspace.Guard.Take.
 	Take func(ctx context.Context, bytes int64, show func(why string)) error
-	// Gate gives way to the clients. nil: the restore does not.
+	// Gate slows the restore down in favour of clients; it may be nil.
 	Gate    *throttle.Gate
 	Adopter Adopter
 	Broker  Broker
@@ -62,7 +62,7 @@ type Broker interface {
 	DeleteTopic(ctx context.Context, name string) error
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
 	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
-	// NewAppender returns one with a connection of its own, so that no lane waits for a restore.
+	// NewAppender returns one with its own connection, so that replication never waits for a restore.
 	NewAppender() *broker.Appender
 }
 
@@ -86,7 +86,7 @@ type Progress struct {
 	Bytes int64  `json:"bytes"`
 	Total int64  `json:"total"`
 	Step  string `json:"step,omitempty"`
-	// Problem is why it stands still. It is tried again, but one that Lasts needs an operator.
+	// Problem is why it stands still. It is retried, but a permanent one needs an operator.
 	Problem string `json:"problem,omitempty"`
 	Lasts   bool   `json:"lasts,omitempty"`
 }
@@ -151,7 +151,7 @@ func (r *Restorer) Close() {
 
 var errBusy = errors.New("this node has not finished another restore: lockstep status shows it, and lockstep restore --cancel removes it")
 
-// Plan says what an order would do, and changes nothing.
+// Plan says what a request would do, and changes nothing.
 func (r *Restorer) Plan(ctx context.Context, o Order) (*Plan, error) {
 	if r.plan.Load() != nil {
 		return nil, errBusy
@@ -163,7 +163,7 @@ func (r *Restorer) Plan(ctx context.Context, o Order) (*Plan, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
 	}
-	l, err := r.living(ctx)
+	l, err := r.clusterNow(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -27,8 +27,8 @@ const (
 	roomEvery          = 200 * time.Millisecond
 	// topicsAtOnce is how many topics are created, or adopted, at the same time.
 	topicsAtOnce = 8
-	// producerDistance keeps the ids that the cluster gives out away from those that running clients got
-	// after the point. Otherwise an old producer's batch could pass for a new one's repeat.
+	// producerDistance keeps the producer ids that the cluster gives out away from those that running clients got after
+	// the point. Otherwise an old producer's batch could pass for a new one's retry.
 	producerDistance = 1 << 32
 )
 
@@ -43,7 +43,7 @@ var untouched = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconf
 
 // run tries until the restore is done. Every attempt goes on from what the catalog and the broker have.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
-	for pause, said := minPause, ""; ; pause = min(2*pause, maxPause) {
+	for pause, logged := minPause, ""; ; pause = min(2*pause, maxPause) {
 		err := r.try(ctx, p)
 		if err == nil || errors.Is(err, errTaken) {
 			last := Progress{Plan: p.ID, Total: p.total(), Done: err == nil}
@@ -58,8 +58,8 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err.Error() != said {
-			said = err.Error()
+		if err.Error() != logged {
+			logged = err.Error()
 			r.log.Warn("the restore stands still, and is tried again", "error", err)
 		}
 		r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: err.Error(), Lasts: archive.Lasts(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
@@ -133,7 +133,7 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	return a.noteServed(ctx, a.plan, namesOf(topics))
 }
 
-// noteServed ends the restore's hold on names that the catalog has.
+// noteServed releases the names that the catalog now has.
 func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -230,16 +230,16 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
-		stamps := cmp.Or(s.Topics[t.ID].Config[kafkaconfig.TimestampType], s.Cluster.Defaults[kafkaconfig.TimestampType]) == "LogAppendTime"
+		logAppendTime := cmp.Or(s.Topics[t.ID].Config[kafkaconfig.TimestampType], s.Cluster.Defaults[kafkaconfig.TimestampType]) == "LogAppendTime"
 		for n := range t.Partitions {
 			at := format.Place{Topic: t.ID, Partition: n}
 			a.bytes.Add(min(ends[n], s.Partitions[at].Start) / fillersPerByte)
 			session := out.sessions[len(logs)%len(out.sessions)]
-			logs[at] = &Log{At: ends[n], Stamps: stamps, last: last[at], Append: func(it partlog.Item) error {
+			logs[at] = &Log{At: ends[n], LogAppendTime: logAppendTime, last: last[at], Append: func(it partlog.Item) error {
 				if err := a.cfg.Take(ctx, int64(it.Length), a.show); err != nil {
 					return err
 				}
-				if a.cfg.Adopter.NameTaken(t.Name) { // by a client that came a moment before the order
+				if a.cfg.Adopter.NameTaken(t.Name) { // by a client, a moment before the restore began
 					return fmt.Errorf("topic %s was created meanwhile", t.Name)
 				}
 				if it.Kind == partlog.Filler {
@@ -277,7 +277,7 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 	for at, o := range s.Offsets {
 		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata)})
 	}
-	for at, start := range s.Queues {
+	for at, start := range s.ShareOffsets {
 		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: start, Share: true})
 	}
 	return all

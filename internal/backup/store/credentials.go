@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// credentialsLast is how long it takes until a new file counts.
+	// credentialsLast is how long it takes until a changed file is read.
 	credentialsLast = time.Minute
 	// renewEarly is how long before their end a role's credentials are replaced.
 	renewEarly  = 5 * time.Minute
@@ -40,7 +40,7 @@ func (c *credentials) Retrieve(ctx context.Context) (found aws.Credentials, err 
 		ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 		defer cancel()
 		var chain aws.Config
-		quiet := config.WithLogger(logging.Nop{}) // its own writes to standard error, which may block
+		quiet := config.WithLogger(logging.Nop{}) // the default logger writes to standard error, which may block
 		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region), config.WithHTTPClient(c.client), quiet); err == nil {
 			found, err = chain.Credentials.Retrieve(ctx)
 		}

@@ -20,7 +20,7 @@ import (
 const (
 	// unfinished ends the name of a file that is being written, or whose writer was killed.
 	unfinished = ".unfinished"
-	// callsAtOnce bounds the threads that a file system can keep for ever.
+	// callsAtOnce bounds the threads that a hanging file system can block for ever.
 	callsAtOnce = 32
 )
 
@@ -107,7 +107,7 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 	})
 }
 
-// ofFile marks the errors with which file systems report a file's damage. The directory itself has just answered.
+// ofFile marks the errors with which file systems report a file's damage. The directory itself was just readable.
 func ofFile(err error) error {
 	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) || errors.Is(err, syscall.EISDIR) {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)

@@ -18,7 +18,7 @@ const (
 	manual       = "see docs/operating/backup-store.md"
 )
 
-// Concern is a setting of the store that works against the backup. What continues the words "the backup ".
+// Concern is a setting of the store that works against the backup. The field What continues the words "the backup ".
 type Concern struct{ What, Why, Next string }
 
 func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Next }
@@ -107,7 +107,7 @@ func (b *bucket) hidden(ctx context.Context) bool {
 	return false
 }
 
-// seen is what the latest responses have shown. It is all that a key with the least rights can learn.
+// seen is what the latest responses have shown. It is all that a key with minimal permissions can learn.
 type seen struct {
 	mu                 sync.Mutex
 	versioned, expires bool // the last object that was written or read
@@ -129,7 +129,7 @@ func (s *seen) deletion(marker *bool, version *string) {
 
 func isVersion(id *string) bool { return id != nil && *id != "" && *id != "null" }
 
-// versions believes a deletion before a version id, which a store may give without keeping anything.
+// versions trusts a deletion's response more than a version id, which a store may give without keeping anything.
 func (s *seen) versions() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"lockstep/configs"
 )
 
-// What Get says of one object, while the store may be well.
+// Get's errors about one object, while the store itself may be healthy.
 var (
 	ErrNotFound = errors.New("the store does not have it")
 	// ErrUnreadable is returned for a bad sector, and for an object in an archive class.
@@ -29,7 +29,7 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// New returns the store of backup.to. It does not reach for it yet.
+// New returns the store of backup.to. It does not contact it yet.
 func New(cfg configs.Backup) Store {
 	if rest, ok := strings.CutPrefix(cfg.To, configs.S3Scheme); ok {
 		bucket, prefix, _ := strings.Cut(rest, "/")

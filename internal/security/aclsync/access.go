@@ -66,8 +66,8 @@ type Config struct {
 	Authorizes func() bool
 	// NoACLs says that the broker's authorizer has no ACLs, and cannot be asked for them.
 	NoACLs bool
-	// Current returns nil if this node's catalog has every change of ACLs, quotas and users that was
-	// acknowledged before the call. An older catalog could restore or keep rights that were revoked.
+	// Current returns nil if this node's catalog has every change of ACLs, quotas and users that was acknowledged before
+	// the call. An older catalog could restore or keep permissions that were revoked.
 	Current func(ctx context.Context) error
 	// User is the name by which this node authenticates to its broker, if it does.
 	User string
@@ -99,17 +99,17 @@ type Enforcer struct {
 	acls   watch.Value[*knownACLs] // nil before the first comparison
 	quotas atomic.Pointer[quota.Table]
 
-	made                  time.Time
-	confirmed             watch.Value[*confirmation] // the newest; nil before the first
-	aclsLease, usersLease lease
-	outdated              watch.Value[*outdatedUsers] // nil before the first comparison
+	made                        time.Time
+	confirmed                   watch.Value[*confirmation] // the newest; nil before the first
+	aclsValidity, usersValidity validity
+	outdated                    watch.Value[*outdatedUsers] // nil before the first comparison
 
 	compared atomic.Pointer[comparison]
 	peers    watch.Value[map[int32]*Holdings]
 	lacking  atomic.Pointer[findings]
 
 	// Only run uses these.
-	said     map[string]bool // warnings logged
+	warned   map[string]bool // warnings logged
 	hostACLs hostACLs
 	written  written
 }
@@ -117,7 +117,7 @@ type Enforcer struct {
 // New returns an Enforcer that does nothing until Open.
 func New(cfg Config) *Enforcer {
 	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, compareAgain), cmp.Or(cfg.CurrentFor, currentFor)
-	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), said: make(map[string]bool), hostACLs: make(hostACLs)}
+	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), warned: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 
 // Open starts to follow the catalog. It is called once.
@@ -126,8 +126,8 @@ func (a *Enforcer) Open() {
 	a.cancel = cancel
 	a.wg.Go(func() { a.run(ctx) })
 	a.wg.Go(func() { a.confirm(ctx) })
-	a.wg.Go(func() { a.renew(ctx, &a.aclsLease) })
-	a.wg.Go(func() { a.renew(ctx, &a.usersLease) })
+	a.wg.Go(func() { a.renew(ctx, &a.aclsValidity) })
+	a.wg.Go(func() { a.renew(ctx, &a.usersValidity) })
 	a.wg.Go(func() { a.compareWithPeers(ctx) })
 }
 
@@ -192,15 +192,15 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	err := a.enforceUsers(ctx, want, s)
 	if err == nil {
 		a.outdated.Set(&outdatedUsers{s.run, s.outdated})
-		a.usersLease.applied.Set(want.Revision)
+		a.usersValidity.applied.Set(want.Revision)
 	} else if !a.acls.Get().valid() { // clients are let in once the ACLs are known
 		return err
 	}
 	ofACLs := a.enforceACLs(ctx, want, s)
 	if ofACLs == nil {
-		a.aclsLease.applied.Set(want.Revision)
+		a.aclsValidity.applied.Set(want.Revision)
 	}
-	// None of the three depends on another that cannot be set.
+	// A failure to set one of the three does not stop the others.
 	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
 	s.whole = err == nil
 	a.compared.Store(s)
@@ -218,9 +218,9 @@ func byRevision[K comparable](rules map[K]fsm.Rule) []K {
 // warnOnce logs a warning once per process.
 func (a *Enforcer) warnOnce(msg string, args ...any) {
 	key := fmt.Sprint(append([]any{msg}, args...)...)
-	if len(a.said) > 1000 || a.said[key] {
+	if len(a.warned) > 1000 || a.warned[key] {
 		return
 	}
-	a.said[key] = true
+	a.warned[key] = true
 	a.log.Warn(msg, args...)
 }

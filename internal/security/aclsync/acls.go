@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// aclsValid is how long the node judges by ACLs that it cannot read again.
+	// aclsValid is how long the node authorizes by ACLs that it cannot read again.
 	aclsValid = time.Minute
 	// aclsWait is how long a client waits for the first comparison with a broker that has come up.
 	aclsWait = 2 * time.Second
@@ -32,19 +32,19 @@ func (k *knownACLs) valid() bool {
 	return k != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
 }
 
-// HostRules returns the broker's ACLs while it is known to have those of the catalog's leader, and nil
-// otherwise. Then its yes may rest on an ACL that was deleted, or on the lack of one.
+// HostRules returns the broker's ACLs while it is known to have those of the catalog's leader. Otherwise it returns nil:
+// the broker may allow a request because of an ACL that was deleted, or for lack of one.
 func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
-	if k := a.acls.Get(); k.valid() && a.holds(&a.aclsLease) {
+	if k := a.acls.Get(); k.valid() && a.holds(&a.aclsValidity) {
 		return k.hosts
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclsWait)
 	defer cancel()
 	for {
 		k, changed := a.acls.Changed()
-		_, renewed := a.aclsLease.until.Changed()
+		_, renewed := a.aclsValidity.until.Changed()
 		switch {
-		case k.valid() && a.holds(&a.aclsLease):
+		case k.valid() && a.holds(&a.aclsValidity):
 			return k.hosts
 		case !a.cfg.BrokerUp():
 			return nil
@@ -98,8 +98,8 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 	return nil
 }
 
-// changeACLs creates ACLs before it deletes any, in the order of the log: if one right replaces
-// another, the client always has one. It returns the broker's ACLs afterwards.
+// changeACLs creates ACLs before it deletes any, in the order of the log: if one permission replaces another, the client
+// always has one. It returns the broker's ACLs afterwards.
 func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *comparison) ([]kafkawire.ACL, error) {
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	for _, acl := range acls {
@@ -147,8 +147,7 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 	return slices.Collect(maps.Keys(has)), nil
 }
 
-// unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there
-// are none.
+// unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there are none.
 func unenforceable(acls []kafkawire.ACL) string {
 	var named []string
 	for _, acl := range acls {

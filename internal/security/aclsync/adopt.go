@@ -17,9 +17,8 @@ type Rules interface {
 	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error
 }
 
-// Adopt enters the local broker's ACLs and quotas in the catalog, so that every broker gets them. Those
-// that the catalog knows, or has deleted, stay as they are. No broker tells passwords, so users stay
-// behind.
+// Adopt enters the local broker's ACLs and quotas in the catalog, so that every broker gets them. Those that the catalog
+// knows, or has deleted, stay as they are. No broker reveals passwords, so users stay behind.
 func (a *Enforcer) Adopt(ctx context.Context, rules Rules) error {
 	var acls []kafkawire.ACL
 	var err error

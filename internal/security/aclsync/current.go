@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A node that is cut off from the catalog's leader does not learn that a right was revoked. So the
-// broker's ACLs and users count only for a while after a majority has confirmed that they lack nothing.
+// A node that is cut off from the catalog's leader does not learn that a permission was revoked. So the broker's ACLs
+// and users are valid only for a while after a majority has confirmed that they are up to date.
 
 const (
 	// currentFor is that while. It is several elections long, so that no client notices one.
@@ -17,21 +17,21 @@ const (
 	confirmations = 10
 )
 
-// confirmation says that every change which was acknowledged before asked is within a revision.
+// confirmation says that a revision includes every change that was acknowledged before asked.
 type confirmation struct {
 	asked    time.Time
 	revision uint64
 }
 
-// lease says how long the broker's ACLs, or its users, count.
-type lease struct {
+// validity says how long the broker's ACLs, or its users, may be used.
+type validity struct {
 	applied watch.Index // the revision that the broker has
 	until   watch.Index // in nanoseconds since the Enforcer was made
 }
 
-func (a *Enforcer) holds(l *lease) bool { return uint64(time.Since(a.made)) < l.until.Get() }
+func (a *Enforcer) holds(l *validity) bool { return uint64(time.Since(a.made)) < l.until.Get() }
 
-// confirm keeps asking whether the catalog is current. If the broker tells no clients apart, once is enough.
+// confirm keeps asking whether the catalog is current. Without authentication and authorization, once is enough.
 func (a *Enforcer) confirm(ctx context.Context) {
 	every := a.cfg.CurrentFor / confirmations
 	for pause, backoff := time.Duration(0), minBackoff; watch.Pause(ctx, pause); {
@@ -51,8 +51,8 @@ func (a *Enforcer) confirm(ctx context.Context) {
 
 func (a *Enforcer) judgesClients() bool { return a.cfg.Authenticates || a.cfg.Authorizes() }
 
-// renew extends a lease by each confirmation, when the broker has its revision.
-func (a *Enforcer) renew(ctx context.Context, l *lease) {
+// renew extends a validity at each confirmation, once the broker has its revision.
+func (a *Enforcer) renew(ctx context.Context, l *validity) {
 	for {
 		c, changed := a.confirmed.Changed()
 		if c != nil {
@@ -83,7 +83,7 @@ func (a *Enforcer) awaitConfirmation(ctx context.Context) bool {
 	}
 }
 
-// unconfirmed returns the problem of a node whose leases have ended for want of a confirmation.
+// unconfirmed returns the problem of a node whose ACLs and users have expired for lack of a confirmation.
 func (a *Enforcer) unconfirmed() []string {
 	if c := a.confirmed.Get(); c == nil || time.Since(c.asked) < a.cfg.CurrentFor || !a.judgesClients() {
 		return nil

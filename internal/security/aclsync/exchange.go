@@ -13,15 +13,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Direct is what was set on the local broker directly, of one kind. A broker that takes its place does
-// not get that.
+// Direct is the users, ACLs or quotas that were set on the local broker directly. Its replacement does not get them.
 type Direct struct {
 	Names   string // some of them; empty if there are none
 	Unknown error  // why the broker does not say
 }
 
-// OnlyHere asks the local broker for the users, ACLs and quotas that the catalog does not know. The node's
-// own user and quotas are left out. The error is for a question that may be asked again.
+// OnlyHere asks the local broker for the users, ACLs and quotas that the catalog does not know. The node's own user and
+// quotas are left out. After an error the call may be retried.
 func (a *Enforcer) OnlyHere(ctx context.Context) (users, acls, quotas Direct, _ error) {
 	var known *fsm.Access
 	a.cfg.Catalog.Read(func(g *fsm.Group) { known = g.Catalog.Access.Clone() })

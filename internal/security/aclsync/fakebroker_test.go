@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -116,7 +118,7 @@ func (b *accessBroker) CreateACLs(_ context.Context, acls []kafkawire.ACL, refus
 	return b.change(fmt.Sprint("create", names(acls)), func() {
 		for _, acl := range acls {
 			if acl.Name == b.refuses {
-				refused(acl, &broker.CodeError{Code: 42})
+				refused(acl, &broker.CodeError{Code: kerr.InvalidRequest.Code})
 				continue
 			}
 			b.acls[acl] = true

@@ -13,7 +13,7 @@ import (
 // maxNamed is how many ACLs, quotas or users a finding names.
 const maxNamed = 5
 
-// findings are what the operator must mend, and should.
+// findings are what the operator must fix, and should.
 type findings struct{ problems, warnings []string }
 
 func (f *findings) problem(format string, args ...any) {
@@ -35,7 +35,7 @@ type comparison struct {
 
 func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }
 
-// Findings returns what the operator must mend, and should.
+// Findings returns what the operator must fix, and should.
 func (a *Enforcer) Findings() (problems, warnings []string) {
 	s := a.compared.Load()
 	if !s.current() {

@@ -15,8 +15,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A salted password is enough to log in, and stronger than what Kafka itself stores. So the Raft log
-// has it only sealed, with a key that all nodes share and that is not in data_dir:
+// A salted password is enough to log in, and stronger than what Kafka itself stores. So the Raft log has it only
+// encrypted, with a key that all nodes share and that is not in data_dir:
 //
 //	1 byte    the format, 1
 //	8 bytes   the id of the key
@@ -24,15 +24,15 @@ import (
 //	          4 bytes iterations, 4 bytes length of the salt (both big-endian), salt, salted password
 
 const (
-	sealFormat = 1
-	keyIDBytes = 8
+	encryptedFormat = 1
+	keyIDBytes      = 8
 )
 
-// Keys seal and open credentials. The first seals, and any opens. They are immutable.
+// Keys encrypt and decrypt credentials. The first encrypts, and any decrypts. They are immutable.
 type Keys []key
 
 type key struct {
-	id   []byte // tells nothing of the key
+	id   []byte // reveals nothing of the key
 	aead cipher.AEAD
 }
 
@@ -71,19 +71,19 @@ func (keys Keys) ids() (ids []string) {
 
 func boundTo(u kafkawire.User) []byte { return append([]byte{byte(u.Mechanism)}, u.Name...) }
 
-// seal needs at least one key.
-func (keys Keys) seal(u kafkawire.User, c kafkawire.Credential) []byte {
+// encrypt needs at least one key.
+func (keys Keys) encrypt(u kafkawire.User, c kafkawire.Credential) []byte {
 	plain := binary.BigEndian.AppendUint32(nil, uint32(c.Iterations))
 	plain = binary.BigEndian.AppendUint32(plain, uint32(len(c.Salt)))
 	plain = append(append(plain, c.Salt...), c.SaltedPassword...)
-	return keys[0].aead.Seal(append([]byte{sealFormat}, keys[0].id...), nil, plain, boundTo(u))
+	return keys[0].aead.Seal(append([]byte{encryptedFormat}, keys[0].id...), nil, plain, boundTo(u))
 }
 
 var errNoKey = errors.New("no key of scram.key_file decrypts the credential")
 
-func (keys Keys) open(u kafkawire.User, sealed []byte) (kafkawire.Credential, error) {
+func (keys Keys) decrypt(u kafkawire.User, encrypted []byte) (kafkawire.Credential, error) {
 	for _, k := range keys {
-		rest, ok := bytes.CutPrefix(sealed, append([]byte{sealFormat}, k.id...))
+		rest, ok := bytes.CutPrefix(encrypted, append([]byte{encryptedFormat}, k.id...))
 		if !ok {
 			continue
 		}
@@ -99,6 +99,6 @@ func (keys Keys) open(u kafkawire.User, sealed []byte) (kafkawire.Credential, er
 
 // Opens returns an error unless this node can decrypt a user's credential.
 func (a *Enforcer) Opens(u fsm.SealedUser) error {
-	_, err := a.cfg.Keys.open(u.User, u.Sealed)
+	_, err := a.cfg.Keys.decrypt(u.User, u.Sealed)
 	return err
 }

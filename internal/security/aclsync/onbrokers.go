@@ -23,7 +23,7 @@ func (o OnBrokers) HasUser(name string) bool {
 // HasQuota reports whether the quota has a value.
 func (o OnBrokers) HasQuota(q kafkawire.Quota) bool { return o[q.String()] }
 
-// OnBrokers asks the local broker, and the other nodes that answer.
+// OnBrokers asks the local broker, and the other nodes that respond.
 func (a *Enforcer) OnBrokers(ctx context.Context) (OnBrokers, error) {
 	users, err := a.cfg.Broker.Users(ctx)
 	if err != nil && !broker.IsPermanent(err) { // it may have no SCRAM at all

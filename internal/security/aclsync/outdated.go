@@ -15,15 +15,15 @@ type outdatedUsers struct {
 	users map[kafkawire.User]bool
 }
 
-// OutdatedUsers returns the users whose logins the broker must not judge. The caller must not change
-// them. It reports false if the broker that runs now is not compared with a current catalog before ctx ends.
+// OutdatedUsers returns the users that the broker must not authenticate. The caller must not change them. It reports
+// false if the running broker is not compared with a current catalog before ctx ends.
 func (a *Enforcer) OutdatedUsers(ctx context.Context) (_ map[kafkawire.User]bool, known bool) {
 	if !a.cfg.Authenticates {
 		return nil, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclsWait)
 	defer cancel()
-	if _, err := a.usersLease.until.Wait(ctx, uint64(time.Since(a.made))); err != nil {
+	if _, err := a.usersValidity.until.Wait(ctx, uint64(time.Since(a.made))); err != nil {
 		return nil, false
 	}
 	for {

@@ -72,7 +72,7 @@ func lacks(own, theirs []string) string {
 	return some(missing)
 }
 
-// HandleCall tells another node this node's Holdings, or nothing if it names their digest.
+// HandleCall returns this node's Holdings to another node, or nothing if that one sends their digest.
 func (a *Enforcer) HandleCall(known []byte) ([]byte, error) {
 	h := Holdings{User: a.cfg.User, Keys: a.cfg.Keys.ids()}
 	if s := a.compared.Load(); s.current() {
@@ -95,7 +95,7 @@ func parseHoldings(raw []byte) (*Holdings, error) {
 	return h, json.Unmarshal(raw, h)
 }
 
-// askPeers returns the Holdings of the other nodes that answer. An older build does not.
+// askPeers returns the Holdings of the other nodes that respond. An older build does not.
 func (a *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()

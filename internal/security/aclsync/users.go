@@ -13,8 +13,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// written are the revisions of the users that the broker was given since it came up. A broker does
-// not tell passwords, and may be back from a backup: so it gets all of them again each time.
+// written are the revisions of the users that the broker was given since it came up. A broker does not reveal passwords,
+// and may be back from a backup: so it gets all of them again each time.
 type written struct {
 	run       <-chan struct{}
 	revisions map[kafkawire.User]uint64
@@ -48,9 +48,9 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	if a.written.run != s.run {
 		a.written = written{s.run, make(map[kafkawire.User]uint64)}
 	}
-	changes, unopened := a.userChanges(want, users)
-	if len(unopened) > 0 {
-		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", some(unopened))
+	changes, undecryptable := a.userChanges(want, users)
+	if len(undecryptable) > 0 {
+		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", some(undecryptable))
 	}
 	if len(changes) == 0 {
 		return nil
@@ -77,9 +77,9 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	return nil
 }
 
-// userChanges returns what the broker needs. A user whose credential cannot be opened is deleted
-// there, because the broker may have an earlier password.
-func (a *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (changes []kafkawire.UserChange, unopened []string) {
+// userChanges returns what the broker needs. A user whose credential cannot be decrypted is deleted there, because the
+// broker may have an earlier password.
+func (a *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (changes []kafkawire.UserChange, undecryptable []string) {
 	has := make(map[kafkawire.User]bool, len(users))
 	for _, u := range users {
 		has[u] = true
@@ -92,15 +92,15 @@ func (a *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (change
 		c := kafkawire.UserChange{User: u, Delete: rule.Deleted}
 		if !c.Delete {
 			var err error
-			if c.Credential, err = a.cfg.Keys.open(u, []byte(rule.Sealed)); err != nil {
-				c.Delete, unopened = true, append(unopened, u.String())
+			if c.Credential, err = a.cfg.Keys.decrypt(u, []byte(rule.Sealed)); err != nil {
+				c.Delete, undecryptable = true, append(undecryptable, u.String())
 			}
 		}
 		if !c.Delete || has[u] {
 			changes = append(changes, c)
 		}
 	}
-	return changes, unopened
+	return changes, undecryptable
 }
 
 // A Refusal is why a user cannot be changed, with Kafka's code.
@@ -109,8 +109,8 @@ type Refusal struct {
 	Message string
 }
 
-// Seal returns changes as the catalog takes them, and for each why it is refused, or nil. This
-// node's catalog is up to date.
+// Seal encrypts changes for the catalog, and returns for each why it is refused, or nil. This node's catalog must be up
+// to date.
 func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.SealedUser, []*Refusal, error) {
 	peers := a.askPeers(ctx)
 	exists, err := a.existingUsers(ctx, peers)
@@ -122,7 +122,7 @@ func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]
 		own[h.User] = true
 	}
 	keyless := a.keyProblem(peers)
-	var sealed []fsm.SealedUser
+	var encrypted []fsm.SealedUser
 	refusals := make([]*Refusal, len(changes))
 	for i, c := range changes {
 		switch {
@@ -131,14 +131,14 @@ func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]
 		case c.Delete && !exists(c.User):
 			refusals[i] = &Refusal{kerr.ResourceNotFound.Code, "Attempt to delete a user credential that does not exist"}
 		case c.Delete:
-			sealed = append(sealed, fsm.SealedUser{User: c.User})
+			encrypted = append(encrypted, fsm.SealedUser{User: c.User})
 		case keyless != "":
 			refusals[i] = &Refusal{kerr.InvalidRequest.Code, keyless}
 		default:
-			sealed = append(sealed, fsm.SealedUser{User: c.User, Sealed: a.cfg.Keys.seal(c.User, c.Credential)})
+			encrypted = append(encrypted, fsm.SealedUser{User: c.User, Sealed: a.cfg.Keys.encrypt(c.User, c.Credential)})
 		}
 	}
-	return sealed, refusals, nil
+	return encrypted, refusals, nil
 }
 
 // existingUsers returns the test whether the catalog or any broker has a user.

@@ -80,11 +80,11 @@ func newUserWorld(t *testing.T, keys Keys, peers map[int32]*Enforcer) *accessWor
 // alter returns the code of each change when the broker has them.
 func (w *accessWorld) alter(changes ...kafkawire.UserChange) (codes []int16) {
 	w.t.Helper()
-	sealed, refusals, err := w.access.Seal(w.t.Context(), changes)
+	encrypted, refusals, err := w.access.Seal(w.t.Context(), changes)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.has("the users", w.catalog.commit(fsm.KindAlterUsers, fsm.AlterUsers{Changes: sealed}))
+	w.has("the users", w.catalog.commit(fsm.KindAlterUsers, fsm.AlterUsers{Changes: encrypted}))
 	for _, r := range refusals {
 		codes = append(codes, cmp.Or(r, new(Refusal)).Code)
 	}
@@ -202,21 +202,21 @@ func TestKeyFiles(t *testing.T) {
 
 // The bytes are part of the Raft log's format.
 func TestSealedFormat(t *testing.T) {
-	sealed, _ := hex.DecodeString("019d9d2cdea6faf34f737c12925c6fe5c63d34bc87ac5be544b65c98c14e17621b3b1ea9f54a0d98fdf417aae4df27c0c04f58da97acc7")
+	encrypted, _ := hex.DecodeString("019d9d2cdea6faf34f737c12925c6fe5c63d34bc87ac5be544b65c98c14e17621b3b1ea9f54a0d98fdf417aae4df27c0c04f58da97acc7")
 	keys := mustKeys(t, keyB, keyA)
-	if got, err := keys.open(user("alice"), sealed); err != nil || !reflect.DeepEqual(got, password("alice", "secret").Credential) {
-		t.Errorf("%+v, %v; sealed now: %x", got, err, keys[1:].seal(user("alice"), password("alice", "secret").Credential))
+	if got, err := keys.decrypt(user("alice"), encrypted); err != nil || !reflect.DeepEqual(got, password("alice", "secret").Credential) {
+		t.Errorf("%+v, %v; sealed now: %x", got, err, keys[1:].encrypt(user("alice"), password("alice", "secret").Credential))
 	}
-	if _, err := keys.open(user("admin"), sealed); err == nil {
+	if _, err := keys.decrypt(user("admin"), encrypted); err == nil {
 		t.Error("one user's password opens as another's")
 	}
 }
 
 func FuzzOpen(f *testing.F) {
 	keys, want := mustKeys(f, keyA), password("alice", "secret").Credential
-	f.Add(keys.seal(user("alice"), want))
-	f.Fuzz(func(t *testing.T, sealed []byte) {
-		if got, err := keys.open(user("alice"), sealed); err == nil && !reflect.DeepEqual(got, want) {
+	f.Add(keys.encrypt(user("alice"), want))
+	f.Fuzz(func(t *testing.T, encrypted []byte) {
+		if got, err := keys.decrypt(user("alice"), encrypted); err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("it opens as %+v", got)
 		}
 	})

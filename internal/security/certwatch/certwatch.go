@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// Notice is how long before its end a certificate is named.
+	// Notice is how long before its expiry a certificate is reported.
 	Notice = 30 * 24 * time.Hour
 
 	lookEvery = 10 * time.Second
@@ -40,31 +40,31 @@ type Watch struct {
 	sources []Source
 	cancel  context.CancelFunc // nil before Open
 	wg      sync.WaitGroup
-	logged  map[string]time.Time // by a finding's text; only look uses it
+	logged  map[string]time.Time // by a finding's text; only check uses it
 
-	seen watch.Value[sight]
+	seen watch.Value[checkResult]
 }
 
-// sight is the result of one look. It is immutable.
-type sight struct {
+// checkResult is immutable.
+type checkResult struct {
 	ends               map[string]time.Time // by Source.Name
 	problems, warnings []string
 }
 
-// New returns a Watch of nothing.
+// New returns a Watch without sources.
 func New(log hclog.Logger) *Watch { return &Watch{log: log} }
 
 // Add is called before Open.
 func (w *Watch) Add(s Source) { w.sources = append(w.sources, s) }
 
-// Open looks now, and from then on regularly.
+// Open checks now, and from then on regularly.
 func (w *Watch) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
-	w.look(time.Now())
+	w.check(time.Now())
 	w.wg.Go(func() {
 		for watch.Pause(ctx, lookEvery) {
-			w.look(time.Now())
+			w.check(time.Now())
 		}
 	})
 }
@@ -77,8 +77,8 @@ func (w *Watch) Close() {
 	w.wg.Wait()
 }
 
-func (w *Watch) look(now time.Time) {
-	s, logged := sight{ends: make(map[string]time.Time)}, make(map[string]time.Time)
+func (w *Watch) check(now time.Time) {
+	s, logged := checkResult{ends: make(map[string]time.Time)}, make(map[string]time.Time)
 	for _, source := range w.sources {
 		cert := source.InUse(now)
 		if cert == nil {

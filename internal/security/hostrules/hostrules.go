@@ -1,13 +1,12 @@
-// Package hostrules judges the ACLs that name a host. A broker sees every client at its node's
-// address, so it applies these ACLs to all clients or to none. The rules here only take away from
-// what the broker allows:
+// Package hostrules evaluates the ACLs that name a host. A broker sees every client at its node's address, so it applies
+// these ACLs to all clients or to none. The rules here can only deny what the broker allows:
 //
 //   - A DENY applies to the clients at its host, as in Kafka.
-//   - An ALLOW for another host may be the reason for the broker's yes, because the address at
-//     which the broker sees the node is not known. That yes counts only if an ALLOW that does
-//     apply to the client covers the same.
+//   - An ALLOW for another host may be why the broker allows a request, because the address at
+//     which the broker sees the node is not known. The request then needs an ALLOW that does
+//     apply to the client and covers the same.
 //
-// No broker tells who its super users are, so the rules bind them too.
+// No broker reveals its super users, so the rules bind them too.
 package hostrules
 
 import (
@@ -68,7 +67,7 @@ func New(acls []kafkawire.ACL) *Rules {
 	for _, acl := range acls {
 		u := newRule(acl)
 		if !u.allow && !u.denies.IsValid() {
-			continue // the broker judges it for every client, or it matches none
+			continue // the broker applies it to every client, or it matches none
 		}
 		r.byResource[u.resource] = append(r.byResource[u.resource], u)
 		if u.prefixed {
@@ -129,8 +128,8 @@ func javaText(addr netip.Addr) string {
 // None reports whether no ACL names a host.
 func (r *Rules) None() bool { return r.byResource == nil }
 
-// Barred returns the operations on a resource for which the broker's yes does not count, as bits
-// of Kafka's authorized operations.
+// Barred returns the operations on a resource that are denied even if the broker allows them, as bits of Kafka's
+// authorized operations.
 func (r *Rules) Barred(c Client, kind kmsg.ACLResourceType, name string) (barred int32) {
 	addr := plain(c.Addr)
 	host := javaText(addr)
@@ -188,8 +187,8 @@ func producing(kind kmsg.ACLResourceType) int32 {
 	return 0
 }
 
-// BarsProducerID reports whether the broker's yes to a producer id does not count. That needs
-// IDEMPOTENT_WRITE on the cluster, or WRITE on any topic.
+// BarsProducerID reports whether a producer id is denied even if the broker allows it. It needs IDEMPOTENT_WRITE on the
+// cluster, or WRITE on any topic.
 func (r *Rules) BarsProducerID(c Client) bool {
 	granted := false
 	for _, u := range r.writers {

@@ -1,6 +1,5 @@
-// Package quota limits how fast clients produce, and how fast share groups consume. A broker cannot: it sees
-// only the node's requests.
-// Each node counts for itself, as each Kafka broker does.
+// Package quota limits how fast clients produce, and how fast share groups consume. A broker cannot: it sees only the
+// node's requests. Each node counts for itself, as each Kafka broker does.
 package quota
 
 import (
@@ -21,7 +20,7 @@ const (
 	// windows of a second (quota.window.num, quota.window.size.seconds).
 	burst = 10 * time.Second
 
-	// longest is the longest throttle time that an answer can name.
+	// longest is the longest throttle time that fits in a response.
 	longest = math.MaxInt32 * time.Millisecond
 )
 

@@ -22,9 +22,9 @@ const (
 
 var subjectAltName = asn1.ObjectIdentifier{2, 5, 29, 17}
 
-// Issuer makes a certificate in the name of a client that has shown its own. The node cannot pass
-// that one on, because it lacks the key. The broker trusts the Issuer's CA, and makes the same
-// principal of both. Safe for use by many goroutines.
+// Issuer makes a certificate in the name of a client that has shown its own. The node cannot pass that one on, because
+// it lacks the key. The broker trusts the Issuer's CA, and derives the same principal from both. Safe for use by many
+// goroutines.
 type Issuer struct {
 	ca  *Server
 	key *ecdsa.PrivateKey // of all certificates; it never leaves the process

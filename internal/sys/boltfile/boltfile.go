@@ -1,4 +1,4 @@
-// Package boltfile opens bbolt files that are checked before they are believed.
+// Package boltfile opens bbolt files, and checks them before they are trusted.
 //
 // bbolt has no checksum for data. So every transaction of a File also writes the sum of the
 // checksums of all keys and values, and its own id. Older builds read such a file, and write it

@@ -99,7 +99,7 @@ func TestCutFile(t *testing.T) {
 	}
 }
 
-// No sound file is refused, whatever shape its writes gave it.
+// No intact file is refused, whatever shape its writes gave it.
 func TestSumFollowsTheWrites(t *testing.T) {
 	path, rnd, want := filepath.Join(t.TempDir(), "f.db"), rand.New(rand.NewPCG(1, 1)), map[string]string{}
 	for round := range 30 {

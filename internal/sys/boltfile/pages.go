@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// bbolt believes its pages: at a damaged one it panics, loops or returns less. So this file reads
-// them first. Integers are in the machine's order.
+// bbolt trusts its pages: at a damaged one it panics, loops or returns less. So this file reads them first. Integers are
+// in the machine's byte order.
 //
 //	page:    id 8 | kind 2 | count 2 | overflow 4 | elements | their keys and values
 //	meta:    magic 4 | version 4 | page size 4 | flags 4 | root 16 | freelist 8 | pages 8 | txid 8 | FNV-1a 8

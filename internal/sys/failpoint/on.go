@@ -15,19 +15,17 @@ import (
 // Enabled reports whether this build has failpoints.
 const Enabled = true
 
-// FileVariable is the environment variable with the name of the file of orders. The file
-// has one line, "POINT NTH ACTION". The process executes ACTION when it passes POINT for
-// the NTH time since the file was written. ACTION is "kill" (SIGKILL), or "pause" and a
-// duration. The process then writes POINT to a file with the same name and .hit, and
-// deletes the order. With "POINT@OTHER" it waits for a pass of POINT that is the first
-// after a pass of OTHER.
+// FileVariable is the environment variable that names the trigger file. The file has one line, "POINT NTH ACTION". The
+// process executes ACTION when it passes POINT for the NTH time since the file was written. ACTION is "kill" (SIGKILL),
+// or "pause" and a duration. The process then writes POINT to a file with the same name and .hit, and deletes the
+// trigger. With "POINT@OTHER" it waits for a pass of POINT that is the first after a pass of OTHER.
 const FileVariable = "LOCKSTEP_TEST_FAILPOINT_FILE"
 
-var orders = struct {
+var trigger = struct {
 	sync.Mutex
 	path    string
 	written time.Time // modification time of the file that was read
-	point   Point     // empty: no order
+	point   Point     // empty: no trigger
 	nth     int
 	behind  Point         // if set, it must have been passed since the pass before
 	primed  bool          // it has
@@ -36,7 +34,7 @@ var orders = struct {
 
 // Hit marks a place. Any goroutine may call it.
 func Hit(p Point) {
-	if orders.path == "" {
+	if trigger.path == "" {
 		return
 	}
 	if pause := passed(p); pause > 0 {
@@ -46,7 +44,7 @@ func Hit(p Point) {
 
 // passed counts a pass. It returns how long to pause.
 func passed(p Point) time.Duration {
-	o := &orders
+	o := &trigger
 	o.Lock()
 	defer o.Unlock()
 	st, err := os.Stat(o.path)
@@ -76,9 +74,9 @@ func passed(p Point) time.Duration {
 	select {} // until the signal arrives
 }
 
-// read reads a new order. The caller holds the lock.
+// read reads a new trigger. The caller holds the lock.
 func read(written time.Time) {
-	o := &orders
+	o := &trigger
 	o.point, o.written, o.pause = "", written, 0
 	raw, err := os.ReadFile(o.path)
 	if err != nil {
@@ -86,17 +84,17 @@ func read(written time.Time) {
 	}
 	fields := strings.Fields(string(raw))
 	if len(fields) < 3 {
-		panic(fmt.Sprintf("failpoint orders %q: want POINT NTH ACTION", raw))
+		panic(fmt.Sprintf("failpoint trigger %q: want POINT NTH ACTION", raw))
 	}
 	if o.nth, err = strconv.Atoi(fields[1]); err != nil {
-		panic(fmt.Sprintf("failpoint orders %q: %v", raw, err))
+		panic(fmt.Sprintf("failpoint trigger %q: %v", raw, err))
 	}
 	if fields[2] == "pause" && len(fields) == 4 {
 		if o.pause, err = time.ParseDuration(fields[3]); err != nil {
-			panic(fmt.Sprintf("failpoint orders %q: %v", raw, err))
+			panic(fmt.Sprintf("failpoint trigger %q: %v", raw, err))
 		}
 	} else if fields[2] != "kill" {
-		panic(fmt.Sprintf("failpoint orders %q: unknown action", raw))
+		panic(fmt.Sprintf("failpoint trigger %q: unknown action", raw))
 	}
 	point, behind, _ := strings.Cut(fields[0], "@")
 	o.point, o.behind, o.primed = Point(point), Point(behind), false

@@ -1,5 +1,5 @@
-// Package failpoint names places in the code at which a test may kill the process:
-// between a client's request and its answer, and around every durable step.
+// Package failpoint names places in the code at which a test may kill the process: between a client's request and its
+// response, and around every durable step.
 //
 // The code calls Hit with the name of a place. In a normal build Hit is empty and
 // inlined. A build with the tag failpoints reads the file that
@@ -21,24 +21,24 @@ const (
 	StoreBefore     Point = "store-before"     // before entries are written and fsynced
 	StoreAfter      Point = "store-after"      // they are on disk, Raft does not know it
 	ApplyBefore     Point = "apply-before"     // the entry is committed, the state machine has not applied it
-	MergedApplied   Point = "merged-applied"   // the state machine has judged the parts of a merged command
+	MergedApplied   Point = "merged-applied"   // the state machine has checked the parts of a merged batch
 	ApplyAfter      Point = "apply-after"      // the state machine has applied it
 	ResultAfter     Point = "verdict-after"    // the proposer has the result and waits for its broker
 	DispatchBefore  Point = "deal-before"      // the applier is about to read an entry
-	DispatchAfter   Point = "deal-after"       // the lanes have its batches
+	DispatchAfter   Point = "deal-after"       // the partitions' append queues (lanes) have its batches
 	AppendBefore    Point = "append-before"    // before batches are sent to the broker
 	AppendAfter     Point = "append-after"     // they were sent
-	AppendAnswered  Point = "append-answered"  // the broker's answer arrived and was not processed
+	AppendAnswered  Point = "append-answered"  // the broker's response arrived and was not processed
 	AppendProcessed Point = "append-noted"     // it was processed, and waiting requests were told
-	AnswerBefore    Point = "answer-before"    // before the client's answer is queued
+	AnswerBefore    Point = "answer-before"    // before the client's response is queued
 	AnswerAfter     Point = "answer-after"     // it is queued
 	AnswerWritten   Point = "answer-written"   // it was written to the client's connection
 )
 
-// The places that the coordinator passes when a transaction ends.
+// The places that the coordinator passes when a transaction completes.
 const (
-	TransactionDecided    Point = "transaction-decided"     // the outcome is committed, no group has it
-	TransactionGroupEnded Point = "transaction-group-ended" // one group's leader has the markers on its broker
+	TransactionDecided    Point = "transaction-decided"     // the outcome is committed, no Raft group has it
+	TransactionGroupEnded Point = "transaction-group-ended" // one Raft group's leader has the markers on its broker
 	TransactionMarked     Point = "transaction-marked"      // all have, and the catalog does not know it
 )
 
@@ -82,7 +82,7 @@ const (
 	AttemptBefore  Point = "attempt-before"  // before the marker's next attempt is stored
 	AttemptAfter   Point = "attempt-after"   // it is stored, and not sent
 	MarkerSent     Point = "marker-sent"     // the session has the marker
-	MarkerAnswered Point = "marker-answered" // the broker's answer arrived and was not processed
+	MarkerAnswered Point = "marker-answered" // the broker's response arrived and was not processed
 )
 
 // When says which event makes a process pass a place.
@@ -99,7 +99,7 @@ const (
 	WhenServing    When = "serving"    // another node needs such a copy
 	WhenRebuilding When = "rebuilding" // a broker holds records that were never committed
 
-	WhenEnding        When = "ending"          // a transaction ends
+	WhenEnding        When = "ending"          // a transaction commits or aborts
 	WhenMarkerInDoubt When = "marker-in-doubt" // the broker's connection is lost with a marker
 )
 

@@ -19,10 +19,10 @@ const (
 	lookEvery = 100 * time.Millisecond
 	// From busyCores on, work begins to queue for the one thread.
 	busyCores = 0.5
-	// One thread is enough again after calmLooks in a row below calmCores.
+	// One thread is enough again after calmLooks samples in a row below calmCores.
 	calmCores = 0.4
 	calmLooks = 10
-	// A look that is so late has waited behind other goroutines. On a full machine they need not show as CPU.
+	// A sample that is so late has waited behind other goroutines. On a full machine they need not show as CPU.
 	late = 100 * time.Millisecond
 )
 

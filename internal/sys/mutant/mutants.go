@@ -9,7 +9,7 @@ package mutant
 type Mutant string
 
 const (
-	// AckBeforeCommit answers a producer as soon as its batch is proposed.
+	// AckBeforeCommit responds to a producer as soon as its batch is proposed.
 	AckBeforeCommit Mutant = "ack-before-commit"
 	// SkipEndOffsetCheck appends without reading the broker's log end.
 	SkipEndOffsetCheck Mutant = "skip-end-offset-check"
@@ -40,18 +40,18 @@ const (
 	// MarkerTwice gives all attempts of a marker the same epochs, and sends a marker that is in doubt
 	// again although the broker has it.
 	MarkerTwice Mutant = "marker-twice"
-	// NoRuleOfConnections lets a delayed EndTxn count on a connection that its client has left.
+	// NoRuleOfConnections accepts a delayed EndTxn on a connection that its client has abandoned.
 	NoRuleOfConnections Mutant = "no-rule-of-connections"
-	// IgnoreFloor trims the Raft logs of a cluster with a witness as if there were no floor. The
-	// simulator must find it too.
+	// IgnoreFloor trims the Raft logs of a cluster with a witness although a broker still needs them. The simulator must
+	// find it too.
 	IgnoreFloor Mutant = "ignore-floor"
 	// TrustOwnClock takes this node's wall clock for the time of all, so the leader's clock deletes.
 	TrustOwnClock Mutant = "trust-own-clock"
 	// AcceptBeforeCommit confirms a share consumer's acknowledgement as soon as it is proposed.
 	AcceptBeforeCommit Mutant = "accept-before-commit"
-	// SettleWithoutTerm lets the locks of a queue, and their acknowledgements, outlive their leader's term.
+	// SettleWithoutTerm lets a share-partition's locks, and their acknowledgements, outlive their leader's term.
 	SettleWithoutTerm Mutant = "settle-without-term"
-	// ShortReadIsHole takes the offsets that a read did not reach for offsets without a record.
+	// ShortReadIsHole mistakes the offsets that a read did not reach for an offset gap.
 	ShortReadIsHole Mutant = "short-read-is-hole"
 )
 
@@ -66,7 +66,7 @@ const (
 	VoteByAddress Mutant = "vote-by-address"
 	// OldLogVotes lets a node vote although its data_dir was restored from a backup.
 	OldLogVotes Mutant = "old-log-votes"
-	// SkipChecksum believes the files of data_dir without comparing their checksums.
+	// SkipChecksum trusts the files of data_dir without comparing their checksums.
 	SkipChecksum Mutant = "skip-checksum"
 	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
 	CountTimeTwice Mutant = "count-time-twice"
@@ -82,7 +82,7 @@ const (
 	MarkersDecide Mutant = "markers-decide"
 	// CountLaterTransaction counts one that began after the catalog was copied.
 	CountLaterTransaction Mutant = "count-later-transaction"
-	// SkipReadBack takes every object that the store lists for sound.
+	// SkipReadBack assumes that every object that the store lists is intact.
 	SkipReadBack Mutant = "skip-read-back"
 	// ResumeFromMemory lets an uploader that failed or was cut off go on from its own last object.
 	ResumeFromMemory Mutant = "resume-from-memory"

@@ -2,19 +2,19 @@ package watch
 
 import "sync"
 
-// Gather calls ask for all keys at once, and returns the answers by key.
+// Gather calls ask for all keys at once, and returns the results by key.
 func Gather[K comparable, V any](keys []K, ask func(K) V) map[K]V {
-	answers := make(map[K]V, len(keys))
+	results := make(map[K]V, len(keys))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, key := range keys {
 		wg.Go(func() {
-			answer := ask(key)
+			result := ask(key)
 			mu.Lock()
 			defer mu.Unlock()
-			answers[key] = answer
+			results[key] = result
 		})
 	}
 	wg.Wait()
-	return answers
+	return results
 }

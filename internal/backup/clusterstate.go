@@ -22,62 +22,62 @@ type Cluster interface {
 	// Sources returns the nodes that may serve a partition, the best first.
 	Sources(tp fsm.TP) []int32
 	Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
-	// Note enters the next notes in the catalog. After an error they may be there.
+	// Note commits the next notes to the catalog. After an error they may be there.
 	Note(ctx context.Context, notes fsm.BackupNotes) error
-	// Now returns the cluster's time, and whether a majority vouches for it.
+	// Now returns the cluster's time, and whether a majority agrees with it.
 	Now() (time.Time, bool)
 }
 
 // Catalog is a copy of the catalog.
 type Catalog struct {
 	Origin string       // see format.ClusterFolder
-	State  format.State // without Partitions, Skipped and Queues
-	// Turns are the newest transactions by their broker producers, and NextWriter the first of those to come.
+	State  format.State // without Partitions, Skipped and ShareOffsets
+	// Turns has the newest transaction of each producer id that brokers see. NextWriter is the next one to begin.
 	Turns      map[int64]Turn
 	NextWriter partlog.Writer
 
 	Notes      fsm.BackupNotes
 	KeepsNotes bool             // its feature level allows them
-	Places     map[int32]string // of all members; "" for one that has announced none
-	Moved      map[int32]bool   // of those that have announced whether data_dir was another at their last start
+	Places     map[int32]string // identifies each member's data_dir; "" for one that has not announced it
+	Moved      map[int32]bool   // whether data_dir had changed at a member's last start, if announced
 }
 
-// Turn is a transaction, with its outcome if it has one.
+// Turn is a transaction, numbered within its producer id, with its outcome if it has one.
 type Turn struct {
 	Turn    int16
 	Outcome partlog.Outcome
 }
 
-// Log is a partition's committed log. Its JSON is a peer's answer.
+// Log describes a partition's committed log. Its JSON is a peer's response.
 type Log struct {
 	TP       fsm.TP `json:"tp"`
 	Start    int64  `json:"s,omitempty"`
 	End      int64  `json:"e,omitempty"`
 	Hash     uint64 `json:"h,omitempty"`
 	Unhashed int64  `json:"u,omitempty"` // see fsm.Adopted
-	// From is the offset of its first hash point, which has FromHash.
+	// From is the first offset at which the log's running hash is known: FromHash.
 	From     int64  `json:"f,omitempty"`
 	FromHash uint64 `json:"fh,omitempty"`
-	// Queues are the start offsets of its share groups. They were read before End.
-	Queues []format.Entry[format.Bytes, int64] `json:"q,omitempty"`
+	// ShareOffsets are the start offsets of its share groups. They were read before End.
+	ShareOffsets []format.Entry[format.Bytes, int64] `json:"q,omitempty"`
 }
 
-// capture is the moment of a point.
-type capture struct {
+// clusterState is the state that was read for a point: the catalog, and the bounds of the logs.
+type clusterState struct {
 	*Catalog
 	at      time.Time
 	logs    map[fsm.TP]Log
 	missing error // why some logs are not there
 }
 
-// capture takes one whose log starts were all read before its catalog. A consumer may commit, and then delete what
-// it has read: a later log start would take records that the point's offsets still need.
-func (u *Uploader) capture(ctx context.Context) (*capture, error) {
-	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+// clusterState returns a state whose log starts were all read before its catalog. A consumer may commit, and then delete
+// what it has read: a later log start would drop records that the point's offsets still need.
+func (u *Uploader) clusterState(ctx context.Context) (*clusterState, error) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	c, err := takeCapture(ctx, u.cluster)
+	c, err := readClusterState(ctx, u.cluster)
 	if err == nil && u.noteStarts(c) {
-		c, err = takeCapture(ctx, u.cluster)
+		c, err = readClusterState(ctx, u.cluster)
 	}
 	if err != nil {
 		return nil, err
@@ -95,8 +95,8 @@ func (u *Uploader) capture(ctx context.Context) (*capture, error) {
 	return c, err
 }
 
-// noteStarts reports whether a log start has moved since the last capture.
-func (u *Uploader) noteStarts(c *capture) (moved bool) {
+// noteStarts reports whether a log start has moved since the last call.
+func (u *Uploader) noteStarts(c *clusterState) (moved bool) {
 	if u.starts == nil {
 		u.starts = make(map[fsm.TP]int64)
 	}
@@ -109,10 +109,10 @@ func (u *Uploader) noteStarts(c *capture) (moved bool) {
 	return moved
 }
 
-// takeCapture copies the catalog first, and then asks for the log ends. So every record that an offset or a
-// commit of that copy refers to lies below an end.
-func takeCapture(ctx context.Context, cluster Cluster) (c *capture, err error) {
-	c = new(capture)
+// readClusterState copies the catalog first, and then asks for the log ends. So every record that an offset or a commit
+// of that copy refers to lies below an end.
+func readClusterState(ctx context.Context, cluster Cluster) (c *clusterState, err error) {
+	c = new(clusterState)
 	c.at, _ = cluster.Now()
 	if mutant.On(mutant.EndsBeforeCatalog) {
 		c.logs, c.missing = cluster.Logs(ctx)
@@ -123,24 +123,24 @@ func takeCapture(ctx context.Context, cluster Cluster) (c *capture, err error) {
 	return c, err
 }
 
-// queues returns the start offsets of the share groups. A partition whose leader did not answer keeps the last ones.
-func (c *capture) queues(last map[format.GroupPlace]int64) map[format.GroupPlace]int64 {
+// shareOffsets returns the share groups' start offsets. A partition whose leader did not respond keeps the last ones.
+func (c *clusterState) shareOffsets(last map[format.GroupPlace]int64) map[format.GroupPlace]int64 {
 	all := cloneMap(last)
 	maps.DeleteFunc(all, func(at format.GroupPlace, _ int64) bool {
-		_, answered := c.logs[fsm.TP(at.Place)]
-		return answered || c.State.Topics[at.Topic].Partitions == 0
+		_, responded := c.logs[fsm.TP(at.Place)]
+		return responded || c.State.Topics[at.Topic].Partitions == 0
 	})
 	for tp, log := range c.logs {
-		for _, q := range log.Queues {
+		for _, q := range log.ShareOffsets {
 			all[format.GroupPlace{Group: q.Key, Place: format.Place(tp)}] = q.Value
 		}
 	}
 	return all
 }
 
-// committed reports whether the copy of the catalog has a transaction's commit. marker is what a partition
-// says. It counts only for one that had ended. Of any other, some markers may lie above the log ends, and
-// the offsets are not in the copy.
+// committed reports whether the copy of the catalog has a transaction's commit. marker is the outcome in a partition. It
+// counts only for a transaction that had completed. Of any other, some markers may lie above the log ends, and the
+// offsets are not in the copy.
 func (c *Catalog) committed(w partlog.Writer, marker partlog.Outcome) bool {
 	if newest, known := c.Turns[w.Producer]; known && w.Turn == newest.Turn && !mutant.On(mutant.MarkersDecide) {
 		return newest.Outcome == partlog.Commit

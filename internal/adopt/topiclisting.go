@@ -16,47 +16,47 @@ import (
 	"lockstep/proxy"
 )
 
-// The catalog's leader notes in the catalog which topics wait for adoption. So every node can tell
-// clients "not yet", also while the broker that holds such a topic is down.
+// The catalog's leader lists the brokers' own topics, and notes in the catalog which wait for adoption. So every node
+// can give clients a retriable error for them, also while the broker that holds such a topic is down.
 
 const (
-	// firstSurveyEvery is the pause between attempts in a new cluster, whose clients wait.
-	firstSurveyEvery = 100 * time.Millisecond
-	// quietSurveyEvery is the pause while nothing waits. Only a write past the nodes makes a new topic then.
-	quietSurveyEvery = time.Minute
+	// firstListingEvery is the pause between attempts in a new cluster, whose clients wait.
+	firstListingEvery = 100 * time.Millisecond
+	// quietListingEvery is the pause while nothing waits. Only a client that bypasses the nodes adds a topic then.
+	quietListingEvery = time.Minute
 	// maxWaitingBytes bounds the names in the catalog. No topic can be created under the others either,
 	// while their broker is up.
 	maxWaitingBytes = 256 << 10
 )
 
-// surveyOf returns the catalog's survey, and whether it waits for the first.
-func surveyOf(n *raftnode.Node) (s fsm.Adoption, awaited bool) {
+// topicListing returns the listing in the catalog, and whether the initial one is still awaited.
+func topicListing(n *raftnode.Node) (s fsm.Adoption, awaited bool) {
 	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Adoption, g.Catalog.AwaitsBrokerTopics() })
 	return s, awaited
 }
 
-// surveyor keeps the catalog's survey up to date. It belongs to adoptLoop's goroutine.
-type surveyor struct {
+// topicLister keeps the catalog's topic listing up to date. It belongs to adoptLoop's goroutine.
+type topicLister struct {
 	c      *Adopter
-	at     time.Time // of the last survey
-	silent []int32   // at that time
+	at     time.Time // of the last listing
+	silent []int32   // the nodes that did not respond then
 	level  int       // the feature level then
 }
 
 // due reports whether the brokers must be asked.
-func (s *surveyor) due() bool {
-	known, _ := surveyOf(s.c.node)
+func (s *topicLister) due() bool {
+	known, _ := topicListing(s.c.node)
 	announced, level := s.c.view.Announcements(), s.c.node.FeatureLevel()
-	return level >= fsm.WitnessLevel && (!known.Done || s.level != level) || len(known.Waiting) > 0 || time.Since(s.at) > quietSurveyEvery ||
+	return level >= fsm.WitnessLevel && (!known.Done || s.level != level) || len(known.Waiting) > 0 || time.Since(s.at) > quietListingEvery ||
 		slices.ContainsFunc(s.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
 }
 
-// note proposes what the brokers have answered, if it is news.
-func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
+// note commits the brokers' topics to the catalog, if they have changed.
+func (s *topicLister) note(ctx context.Context, r *ForeignReport) error {
 	s.at, s.silent, s.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), s.c.node.FeatureLevel()
-	known, _ := surveyOf(s.c.node)
-	missing := s.c.brokers.unsurveyed(r.Silent)
-	s.c.unsurveyed.Set(missing)
+	known, _ := topicListing(s.c.node)
+	missing := s.c.brokers.unlisted(r.Silent)
+	s.c.unlisted.Set(missing)
 	if s.level < fsm.WitnessLevel || !known.Done && missing != "" {
 		return nil
 	}
@@ -102,16 +102,16 @@ func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
 	return deleted
 }
 
-// inTheWay reports whether a broker's topic keeps a new one from being created. An empty one without an id
-// does only if the survey has it: some such brokers create a topic when they are asked about it.
+// inTheWay reports whether a broker's topic keeps a new one from being created. An empty one without an id does only if
+// the listing has it: some such brokers create a topic when they are asked about it.
 func (c *BrokerTopics) inTheWay(t *foreigntopics.ForeignTopic) bool {
-	known, awaited := surveyOf(c.node)
+	known, awaited := topicListing(c.node)
 	return !t.Empty() || !upgraded(c.node) && !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
 }
 
-// unsurveyed names the silent nodes for which a new cluster waits, "" if there is none. A founder that
-// has never been up counts only if topics are adopted without an order: a cluster begins with a majority.
-func (c *BrokerTopics) unsurveyed(silent map[int32]string) string {
+// unlisted names the unreachable nodes for which a new cluster waits, "" if there is none. A founding node that has
+// never been up counts only if topics are adopted automatically: a cluster begins with a majority.
+func (c *BrokerTopics) unlisted(silent map[int32]string) string {
 	var missing []string
 	for _, id := range slices.Sorted(maps.Keys(silent)) {
 		if c.awaitAll || id == c.self || c.node.HasMet(id) {
@@ -121,27 +121,27 @@ func (c *BrokerTopics) unsurveyed(silent map[int32]string) string {
 	return strings.Join(missing, "; ")
 }
 
-// notYet refuses a new topic for now if a silent broker may hold one of that name. Administrators'
-// clients repeat a request after this code.
+// notYet refuses a new topic for now if an unreachable broker may hold one of that name. Admin clients retry after
+// NOT_CONTROLLER.
 func (c *BrokerTopics) notYet(name string, silent map[int32]string) *proxy.KafkaError {
 	if len(silent) == 0 {
 		return nil
 	}
-	var unsurveyed, waiting bool
+	var unlisted, waiting bool
 	c.node.Catalog().Read(func(g *fsm.Group) {
-		unsurveyed = g.Catalog.BrokersUnasked()
+		unlisted = g.Catalog.BrokersUnasked()
 		_, waiting = slices.BinarySearch(g.Catalog.Adoption.Waiting, name)
 	})
 	if waiting {
 		return proxy.Errorf(kerr.NotController, "a broker that is down now holds a topic %q from before lockstep", name)
 	}
-	if missing := c.unsurveyed(silent); unsurveyed && missing != "" {
+	if missing := c.unlisted(silent); unlisted && missing != "" {
 		return proxy.Errorf(kerr.NotController, "no topic is created before every broker has been asked for its own (%s)", missing)
 	}
 	return nil
 }
 
-// Findings says what clients wait for. Only the catalog's leader does, so that it is said once.
+// Findings says what clients wait for. Only the catalog's leader does, so that status shows it once.
 func (c *Adopter) Findings() (problems, warnings []string) {
 	if why := c.rulesLeft.Get(); why != "" {
 		return []string{why}, nil
@@ -150,11 +150,11 @@ func (c *Adopter) Findings() (problems, warnings []string) {
 		return nil, nil
 	}
 	unfinished := c.unfinished.Get()
-	switch known, awaited := surveyOf(c.node); {
+	switch known, awaited := topicListing(c.node); {
 	case awaited && c.cfg.TakeOver != nil:
 		return []string{"clients wait until it has taken over from its broker: " + c.progress.Get()}, nil
 	case awaited:
-		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unsurveyed.Get(), ": ")}, nil
+		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unlisted.Get(), ": ")}, nil
 	case len(unfinished) > 0 && len(known.Waiting) > 0:
 		return nil, append(c.deletedWarnings(), unfinishedWarning(unfinished))
 	case len(known.Waiting) == 0, c.anyRestores():

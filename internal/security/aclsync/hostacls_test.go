@@ -29,8 +29,8 @@ func TestRemovedHostRulesLinger(t *testing.T) {
 	seen, want, now := hostACLs{}, new(fsm.Access), time.Now()
 	seen.rules([]kafkawire.ACL{readACL("a")[0], denyACL("a", "10.0.0.1"), atHost(readACL("b")[0], "127.0.0.1")}, want, true, now)
 	now = now.Add(time.Minute)
-	for _, after := range []time.Duration{0, 5 * time.Second, linger} {
-		if rules := seen.rules(nil, want, true, now.Add(after)); barred(rules, "a") != (after < linger) || barred(rules, "b") != (after < linger) {
+	for _, after := range []time.Duration{0, 5 * time.Second, removedACLGrace} {
+		if rules := seen.rules(nil, want, true, now.Add(after)); barred(rules, "a") != (after < removedACLGrace) || barred(rules, "b") != (after < removedACLGrace) {
 			t.Errorf("%s after their removal a is barred: %t, b: %t", after, barred(rules, "a"), barred(rules, "b"))
 		}
 	}

@@ -12,26 +12,26 @@ import (
 	"lockstep/kafkawire"
 )
 
-// The node's rules take away from the broker's yes. So they must cover every ACL by which that yes
-// may be wrong, from before the broker says it until no connection remembers it.
+// The node's host rules can only deny what the broker allows. So they must cover every ACL by which the broker may
+// wrongly allow a request, from before the broker has it until no connection caches the decision.
 
-// linger is how long an ACL that names a host counts after its removal. Connections remember a yes
+// removedACLGrace is how long an ACL that names a host counts after its removal. Connections cache a granted permission
 // for 5 s, and the broker needs a moment to apply a deletion.
-const linger = 7 * time.Second
+const removedACLGrace = 7 * time.Second
 
-// hostACLs are those that the broker was seen with, and when each was first missed: zero while it is there.
+// hostACLs are the broker's ACLs that name a host, and when each disappeared: zero while it is there.
 type hostACLs map[kafkawire.ACL]time.Time
 
-// rules returns the rules for a broker that has these ACLs, and should have those of want. If
-// settled, it was told the differences, and has refused those that are left.
-func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, settled bool, now time.Time) *hostrules.Rules {
+// rules returns the rules for a broker that has these ACLs, and should have those of want. If reconciled, it was sent
+// the differences, and has refused those that are left.
+func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bool, now time.Time) *hostrules.Rules {
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	all := make([]kafkawire.ACL, 0, len(acls))
 	for _, acl := range acls {
 		if has[acl] = true; hostrules.NamesHost(acl) {
 			seen[acl] = time.Time{}
 		}
-		if settled && want.ACLs[acl].Deleted {
+		if reconciled && want.ACLs[acl].Deleted {
 			acl = grantingNothing(acl)
 		}
 		all = append(all, acl)
@@ -41,7 +41,7 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, settled bool,
 		case rule.Deleted || has[acl] || !denies(acl):
 		case hostrules.NamesHost(acl):
 			all, seen[acl], has[acl] = append(all, acl), time.Time{}, true
-		case settled:
+		case reconciled:
 			all = append(all, atHost(acl, "0.0.0.0/0"), atHost(acl, "::/0"))
 		}
 	}
@@ -52,7 +52,7 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, settled bool,
 		if seen[acl].IsZero() {
 			seen[acl] = now
 		}
-		if now.Sub(seen[acl]) >= linger {
+		if now.Sub(seen[acl]) >= removedACLGrace {
 			delete(seen, acl)
 		} else {
 			all = append(all, grantingNothing(acl))
@@ -63,8 +63,8 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, settled bool,
 
 func denies(acl kafkawire.ACL) bool { return acl.Permission == int8(kmsg.ACLPermissionTypeDeny) }
 
-// grantingNothing turns an ALLOW into one that applies to no client: a yes that may rest on it
-// then counts only if another ALLOW covers the same.
+// grantingNothing turns an ALLOW into one that applies to no client: what the broker allows because of it then needs
+// another ALLOW that covers the same.
 func grantingNothing(acl kafkawire.ACL) kafkawire.ACL {
 	if denies(acl) {
 		return acl

@@ -12,7 +12,7 @@ import (
 	"slices"
 )
 
-// What is wrong with an object. None of it passes by itself, as an error of the store may.
+// What is wrong with an object. Unlike an error of the store, none of it is transient.
 var (
 	ErrDamaged = errors.New("it is damaged, or was not written under this name")
 	ErrKey     = errors.New("backup.key_file does not fit it")
@@ -24,10 +24,10 @@ func Lasts(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrKey) || errors.Is(err, ErrVersion)
 }
 
-// Keys are the lines of backup.key_file. The first seals, and any opens. Without one, objects are plain.
+// Keys are the lines of backup.key_file. The first encrypts, and any decrypts. Without one, objects are plain.
 type Keys []string
 
-// ID names the key that seals, and tells nothing about it.
+// ID names the key that encrypts, and reveals nothing about it.
 func (k Keys) ID() string {
 	if len(k) == 0 {
 		return "none"
@@ -44,16 +44,16 @@ func derive(secret, purpose string) []byte {
 	return key
 }
 
-// sealer binds the parts of one object to its name, and each to its place.
-type sealer struct {
+// partCipher encrypts the parts of one object, and binds each to the object's name and to its position.
+type partCipher struct {
 	id   keyID
 	salt [16]byte
 	name string
 	aead cipher.AEAD // nil without a key
 }
 
-func (k Keys) sealer(id keyID, salt [16]byte) (*sealer, error) {
-	s := &sealer{id: id, salt: salt}
+func (k Keys) partCipher(id keyID, salt [16]byte) (*partCipher, error) {
+	s := &partCipher{id: id, salt: salt}
 	i := slices.IndexFunc(k, func(secret string) bool { return idOf(secret) == id })
 	switch plain := id == (keyID{}); {
 	case plain && len(k) == 0:
@@ -70,9 +70,9 @@ func (k Keys) sealer(id keyID, salt [16]byte) (*sealer, error) {
 	return s, err
 }
 
-// bound returns the nonce of a part, and what else it must fit. The header is part 0. Only that knows the
-// name, which is given last. The salt ties the frames to it.
-func (s *sealer) bound(part int) (nonce, context []byte) {
+// bound returns a part's nonce and associated data. Only the header, part 0, is bound to the name, which is chosen last.
+// The salt ties the frames to it.
+func (s *partCipher) bound(part int) (nonce, context []byte) {
 	nonce = binary.BigEndian.AppendUint64(make([]byte, 4), uint64(part))
 	context = slices.Concat(s.salt[:], nonce)
 	if part == 0 {
@@ -81,7 +81,7 @@ func (s *sealer) bound(part int) (nonce, context []byte) {
 	return nonce, context
 }
 
-func (s *sealer) seal(dst []byte, part int, plain []byte) []byte {
+func (s *partCipher) encrypt(dst []byte, part int, plain []byte) []byte {
 	nonce, context := s.bound(part)
 	if s.aead != nil {
 		return s.aead.Seal(dst, nonce, plain, context)
@@ -89,20 +89,20 @@ func (s *sealer) seal(dst []byte, part int, plain []byte) []byte {
 	return append(append(dst, plain...), checksum(context, plain)...)
 }
 
-func (s *sealer) open(part int, sealed []byte) ([]byte, error) {
+func (s *partCipher) decrypt(part int, encrypted []byte) ([]byte, error) {
 	nonce, context := s.bound(part)
 	if s.aead != nil {
-		plain, err := s.aead.Open(nil, nonce, sealed, context)
+		plain, err := s.aead.Open(nil, nonce, encrypted, context)
 		if err != nil {
 			return nil, ErrDamaged
 		}
 		return plain, nil
 	}
-	n := len(sealed) - sha256.Size
-	if n < 0 || !bytes.Equal(sealed[n:], checksum(context, sealed[:n])) {
+	n := len(encrypted) - sha256.Size
+	if n < 0 || !bytes.Equal(encrypted[n:], checksum(context, encrypted[:n])) {
 		return nil, ErrDamaged
 	}
-	return sealed[:n], nil
+	return encrypted[:n], nil
 }
 
 func checksum(context, plain []byte) []byte {
