@@ -32,7 +32,7 @@ type oneBroker struct {
 
 const markedTopic = "marked"
 
-// What transactions rely on in Kafka: the examination with its setting and rights, and markers that are
+// What transactions rely on in Kafka: the examination with its setting and permissions, and markers that are
 // written exactly once.
 func TestBrokerTransactions(t *testing.T) {
 	k := harness.MakeBroker(t, harness.RunDir(t), 1)

@@ -58,7 +58,7 @@ func TestCompactionSwitched(t *testing.T) {
 		c.RestartNode(1)
 	})
 	keyless(ctx, t, c, topic, partitions, 30)
-	// Whose copy is made now has no holes of its own making.
+	// A copy that is made now has no offset gaps of its own making.
 	k.underLoad(t, c.Bootstrap(), partitions, func() { wipeBroker(c, ctx, c.Node(1)) })
 	waitComplete(c, ctx, c.Node(1), topic, k.ends)
 	c.WaitHealthy()

@@ -28,7 +28,7 @@ func TestEachFileOfDataDir(t *testing.T) {
 	h, rnd := harness.NewHistory("files"), rand.New(rand.NewPCG(1, 1))
 	c.CreateTopic(c.Node(1), h.Topic, 1)
 	snapshots := func(n *harness.Node) int {
-		found, _ := filepath.Glob(filepath.Join(n.DataDir(), "raft", "group-0", "snapshots", "*[0-9]")) // the pattern is sound
+		found, _ := filepath.Glob(filepath.Join(n.DataDir(), "raft", "group-0", "snapshots", "*[0-9]")) // the pattern is valid
 		return len(found)
 	}
 	for round := 0; snapshots(c.Node(2)) < 2 || snapshots(c.Node(3)) < 2; round++ {

@@ -208,7 +208,7 @@ func (g *consumers) waitProcessed(ctx context.Context, when string, since time.T
 		for p := range g.partitions {
 			first := time.Time{}
 			for _, at := range g.commits[p] {
-				// Within the first second it may be an answer from before.
+				// Within the first second it may be a response from before.
 				if at.After(since.Add(time.Second)) {
 					first = at
 					break

@@ -58,7 +58,7 @@ const (
 	// killGap is what producing may stand still for when something is gone.
 	killGap = 5 * time.Second
 	// hangGap is the same for a broker that hangs: it is asked every second,
-	// has 2 s to answer, and broker.unreachable_after is 1 s more.
+	// has 2 s to respond, and broker.unreachable_after is 1 s more.
 	hangGap = 8 * time.Second
 )
 
@@ -190,7 +190,7 @@ func (k *kills) round(ctx context.Context, number int, f fault) {
 	k.settle(ctx, healthy)
 	k.replicated()
 	k.c.Trusted(ctx)
-	// The plain producer gives up a node that does not answer after 3 s, the
+	// The plain producer gives up a node that does not respond after 3 s, the
 	// others after 10 s: what a stopped process costs is theirs.
 	gap, back, plain := k.gap(begin, down), k.gap(down, time.Now()), k.plain.h.WorstGap(slices.Collect(maps.Keys(k.plain.h.Ends())), begin, down)
 	k.gaps[f.name], k.backs[f.name] = append(k.gaps[f.name], gap), append(k.backs[f.name], back)
@@ -285,8 +285,8 @@ func (k *kills) pause(fromMs, toMs int) {
 }
 
 // noAcks lets time pass without a majority and requires that nothing that was
-// sent since is acknowledged. What was committed before may be told late: an
-// answer waits for all the partitions of its request, some of which may not
+// sent since is acknowledged. What was committed before may be told late: a
+// response waits for all the partitions of its request, some of which may not
 // know yet what became of their batches.
 func (k *kills) noAcks() {
 	k.c.T.Helper()
@@ -303,7 +303,7 @@ func (k *kills) noAcks() {
 		sent, _ := sentSince(h, -1, lost)
 		all += sent
 	}
-	if all == 0 { // the plain producer may wait for one answer all the time
+	if all == 0 { // the plain producer may wait for one response all the time
 		k.c.T.Error("nothing was sent while two of three nodes were dead")
 	}
 }

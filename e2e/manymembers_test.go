@@ -217,7 +217,7 @@ func manyAsk[R kmsg.Response](m *manyMember, req kmsg.Request) (none R, err erro
 }
 
 // heartbeats has every member send them until stop is called, which returns how long the
-// answers took, and how many were not as they should be.
+// responses took, and how many were not as they should be.
 func (m *manyMembers) heartbeats(ctx context.Context) (stop func() (*harness.Latencies, int64)) {
 	ctx, cancel := context.WithCancel(ctx)
 	all := new(harness.Latencies)

@@ -186,7 +186,7 @@ func (m *membership) replace(id int) {
 	if err := n.WriteConfig(c.Nodes, m.clusterID(old), harness.EnvInt(t, "E2E_GROUPS", 3), harness.EnvOr("E2E_LOG_STORE", "wal")); err != nil {
 		t.Fatal(err)
 	}
-	n.StartProxy(t) // not let in before the order
+	n.StartProxy(t) // not let in before the admin request
 	m.order(old, "replace", strconv.Itoa(id))
 	m.bounce(old)
 	m.is(c.Nodes[2], id, "member")

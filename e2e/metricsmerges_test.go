@@ -10,7 +10,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// repeatedInAMerge has a producer send each batch twice, without waiting for an answer.
+// repeatedInAMerge has a producer send each batch twice, without waiting for a response.
 func (s *situations) repeatedInAMerge() {
 	s.t.Helper()
 	to := harness.TopicPartition{Topic: "merged"}

@@ -32,7 +32,7 @@ func (s *situations) transactions() {
 		ids++
 		p := newTransactor(s.t, s.c, fmt.Sprint("id-", ids))
 		defer p.Close()
-		for range 20 { // one of them is ending at a scrape
+		for range 20 { // one of them is prepared at a scrape
 			p.write(topic, 1, "short")
 			p.commit()
 		}

@@ -26,7 +26,7 @@ const (
 	overloadRecent     = 10 * time.Second // within which a reader must have read something
 )
 
-// TestOverload has producers send as fast as they are answered, each with its
+// TestOverload has producers send as fast as they get responses, each with its
 // whole window under way, for OVERLOAD_SECONDS: the nodes' memory stays where it
 // is, no leadership moves, no record fails, none is lost or repeated, and a
 // consumer reads along.
@@ -122,7 +122,7 @@ type overload struct {
 	end  map[int32]int64
 }
 
-// produce returns when all that was sent has its answer.
+// produce returns when all that was sent has its response.
 func (o *overload) produce(ctx context.Context, seeds []string, span time.Duration) {
 	sending, stop := context.WithTimeout(ctx, span)
 	defer stop()

@@ -37,17 +37,17 @@ var poisons = map[string]struct {
 	records    []byte
 	count      int32
 	attributes int16
-	code       int16 // Kafka 4.3's answer
+	code       int16 // Kafka 4.3's response
 }{
-	"garbage":                             {records: []byte(poisonMarker + " and no records"), count: 1, code: 87},
-	"a record fewer than the header says": {records: append(record(0, poisonMarker), record(1, "b")...), count: 3, code: 87},
-	"a record more than the header says":  {records: append(record(0, poisonMarker), record(1, "b")...), count: 1, code: 87},
-	"gzip, a record fewer":                {records: append(harness.Gzipped(append(record(0, "a"), record(1, "b")...)), poisonMarker...), count: 3, attributes: 1, code: 87},
-	"gzip that is none":                   {records: []byte(poisonMarker + " and no gzip"), count: 1, attributes: 1, code: -1},
-	"snappy that is none":                 {records: []byte(poisonMarker + " and no snappy"), count: 1, attributes: 2, code: -1},
-	"lz4 that is none":                    {records: []byte(poisonMarker + " and no lz4"), count: 1, attributes: 3, code: -1},
-	"zstd that is none":                   {records: []byte(poisonMarker + " and no zstd"), count: 1, attributes: 4, code: -1},
-	"an unknown codec":                    {records: []byte(poisonMarker + " and no codec"), count: 1, attributes: 5, code: -1},
+	"garbage":                             {records: []byte(poisonMarker + " and no records"), count: 1, code: kerr.InvalidRecord.Code},
+	"a record fewer than the header says": {records: append(record(0, poisonMarker), record(1, "b")...), count: 3, code: kerr.InvalidRecord.Code},
+	"a record more than the header says":  {records: append(record(0, poisonMarker), record(1, "b")...), count: 1, code: kerr.InvalidRecord.Code},
+	"gzip, a record fewer":                {records: append(harness.Gzipped(append(record(0, "a"), record(1, "b")...)), poisonMarker...), count: 3, attributes: 1, code: kerr.InvalidRecord.Code},
+	"gzip that is none":                   {records: []byte(poisonMarker + " and no gzip"), count: 1, attributes: 1, code: kerr.UnknownServerError.Code},
+	"snappy that is none":                 {records: []byte(poisonMarker + " and no snappy"), count: 1, attributes: 2, code: kerr.UnknownServerError.Code},
+	"lz4 that is none":                    {records: []byte(poisonMarker + " and no lz4"), count: 1, attributes: 3, code: kerr.UnknownServerError.Code},
+	"zstd that is none":                   {records: []byte(poisonMarker + " and no zstd"), count: 1, attributes: 4, code: kerr.UnknownServerError.Code},
+	"an unknown codec":                    {records: []byte(poisonMarker + " and no codec"), count: 1, attributes: 5, code: kerr.UnknownServerError.Code},
 }
 
 // poisoned returns a batch of poisons, of no idempotent producer.
@@ -91,7 +91,7 @@ func TestKafkaRefusesPoison(t *testing.T) {
 }
 
 // poisonRun is a cluster under load that is given poison. The partitions of the
-// other topic have clients of their own: Kafka answers a Produce request as a
+// other topic have clients of their own: Kafka responds to a Produce request as a
 // whole, and what shares one with the poisoned partition waits with it. Its
 // methods are called from the test goroutine only.
 type poisonRun struct {

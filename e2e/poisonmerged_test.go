@@ -113,7 +113,7 @@ func gzipNamed(name string, stream []byte) []byte {
 	return slices.Concat(stream[:headerBytes], []byte(name+"\x00"), stream[headerBytes:])
 }
 
-// poisonPart sends the batches at once, and again as clients do, until each has its answer. It
+// poisonPart sends the batches at once, and again as clients do, until each has its response. It
 // reports whether the batch before the guilty one was taken out with it: then they were merged,
 // for a truncation leaves all that is before the refused batch.
 func (r *poisonRun) poisonPart(p partPoison) (merged bool) {

@@ -64,7 +64,7 @@ func (r *relay) accept() {
 		r.conns[client], r.conns[server] = openGate(), openGate()
 		r.mu.Unlock()
 		r.wg.Go(func() { r.forward(client, server) })
-		r.wg.Go(func() { // answers; they go nowhere when the client is gone
+		r.wg.Go(func() { // responses; they go nowhere when the client is gone
 			_, _ = io.Copy(client, server)
 			_, _ = io.Copy(io.Discard, server)
 			r.forget(client, server)

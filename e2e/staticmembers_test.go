@@ -20,7 +20,7 @@ import (
 // has its old assignment in the same generation, and a process that still uses the id
 // from before is fenced; so it is when the name comes back at the next
 // coordinator, where the committed offset is the one of before. Kafka's own tool
-// gives one answer through each of the proxies all the while.
+// gives one response through each of the proxies all the while.
 func TestStaticMembers(t *testing.T) {
 	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -188,7 +188,7 @@ func (w *statusPage) narrow() {
 }
 
 // stale ends the node and wants the page to say so, with the time since the
-// last answer going on, and to go on by itself when the node is back.
+// last response going on, and to go on by itself when the node is back.
 func (w *statusPage) stale(t *testing.T) {
 	t.Helper()
 	if banner := w.text("#stale"); banner != "" {

@@ -125,7 +125,7 @@ func plainAdoptee(ctx context.Context, t *testing.T, on *harness.Node, topic str
 	t.Helper()
 	a := &adoptee{topic: topic, on: on, partitions: 2}
 	create := kmsg.NewPtrCreateTopicsRequest()
-	create.SetVersion(5) // Chronik's answer to version 4 is malformed
+	create.SetVersion(5) // Chronik's response to version 4 is malformed
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: a.partitions, ReplicationFactor: 1}}
 	if resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](ctx, on.Broker.Addr(), create); err != nil || resp.Topics[0].ErrorCode != 0 {
 		t.Fatalf("create %s on the broker of node %d: %+v, %v", topic, on.ID, resp, err)

@@ -169,7 +169,7 @@ func bulkOn(ctx context.Context, n *harness.Node) (sum int64, err error) {
 	return sum, err
 }
 
-// hasBulk returns bulkOn once the broker answers, and it is above a number.
+// hasBulk returns bulkOn once the broker responds, and it is above a number.
 func (r *witnessRun) hasBulk(n *harness.Node, above int64) (sum int64) {
 	r.t.Helper()
 	r.await(fmt.Sprintf("bulk on the broker of node %d", n.ID), func(ctx context.Context) (err error) {

@@ -72,7 +72,7 @@ func TestAuthorization(t *testing.T) {
 			t.Errorf("%s as admin: %v", what, err)
 		}
 	}
-	// The broker does not answer a client that has not authenticated.
+	// The broker does not respond to a client that has not authenticated.
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(5)
 	rt := kmsg.NewCreateTopicsRequestTopic()

@@ -21,7 +21,7 @@ import (
 )
 
 // TestClientCertificates: the broker knows the node and clients by certificates
-// alone, and the node is its super user. A client has the rights of its own
+// alone, and the node is its super user. A client has the permissions of its own
 // certificate, by the broker's mapping rules; one without has none. ACLs that
 // name a host and certificates near their end are noticed.
 func TestClientCertificates(t *testing.T) {

@@ -212,7 +212,7 @@ func (k testKDC) firstStep(ctx context.Context, t *testing.T, nc net.Conn) net.C
 		must(err)
 	}
 	for {
-		request, err := harness.ReadAnswer(client) // requests are framed like answers
+		request, err := harness.ReadAnswer(client) // requests are framed like responses
 		must(err)
 		pass(nc, request)
 		answer, err := harness.ReadAnswer(nc)

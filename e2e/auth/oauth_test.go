@@ -38,7 +38,7 @@ const (
 
 // TestOAuthBearer: the broker checks signed tokens, and its ACLs hold for their
 // subjects. Clients authenticate again on their connections. A token that the
-// broker refuses opens nothing, though the first answer to it has no error code.
+// broker refuses opens nothing, though the first response to it has no error code.
 func TestOAuthBearer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -118,7 +118,7 @@ func bearer(token string) sasl.Mechanism { return oauth.Auth{Token: token}.AsMec
 
 func signatureOf(token string) string { return token[strings.LastIndexByte(token, '.')+1:] }
 
-// challenged sends a token that the broker refuses, and stops after the first answer.
+// challenged sends a token that the broker refuses, and stops after the first response.
 func challenged(t *testing.T, nc net.Conn, token string) net.Conn {
 	t.Helper()
 	_, message, err := bearer(token).Authenticate(t.Context(), "")

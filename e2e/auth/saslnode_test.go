@@ -201,13 +201,13 @@ func (s *saslNode) quota(ctx context.Context, t *testing.T) {
 		}
 		return err
 	})
-	// All 300 kB go in one request. Its answer names the throttle time, and the
+	// All 300 kB go in one request. Its response names the throttle time, and the
 	// test need not sit that time out.
 	throttle := func(user string) float64 {
 		settings := append(s.how.java(user), "batch.size=500000", "linger.ms=10000")
 		return producerMetric(t, s.javaStores(ctx, t, settings, "bulk", 300, -1), "produce-throttle-time-max")
 	}
-	// Java prints NaN if no answer named a time.
+	// Java prints NaN if no response named a time.
 	if ms := throttle("limited"); !(ms > 0) {
 		t.Errorf("a user with 10 kB/s wrote 300 kB at once: throttle time %v ms, want more than 0", ms)
 	}
@@ -217,8 +217,8 @@ func (s *saslNode) quota(ctx context.Context, t *testing.T) {
 }
 
 // halfway sends requests on connections where the administrator's login has had
-// one answer, without an error code. The node answers these requests itself, so
-// it must not take that answer for the end of the exchange.
+// one response, without an error code. The node handles these requests itself, so
+// it must not take that response for the end of the exchange.
 func (s *saslNode) halfway(ctx context.Context, t *testing.T, begun func() net.Conn) {
 	const group = "kept"
 	control := s.dial(t)
@@ -276,7 +276,7 @@ func (s *saslNode) halfway(ctx context.Context, t *testing.T, begun func() net.C
 	s.c.WaitBrokersHold(s.c.Nodes, "secret", map[int32]int64{0: before + 1})
 }
 
-// firstSASLStep begins a login on nc and returns the answer to its first message.
+// firstSASLStep begins a login on nc and returns the response to its first message.
 func firstSASLStep(t *testing.T, nc net.Conn, mechanism string, message []byte) *kmsg.SASLAuthenticateResponse {
 	t.Helper()
 	handshake := kmsg.NewPtrSASLHandshakeRequest()

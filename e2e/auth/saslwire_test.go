@@ -98,7 +98,7 @@ func goOn(nc net.Conn, limit time.Duration, req func() kmsg.Request) (last time.
 }
 
 // stubborn goes on without authenticating again: with nothing but Produce at a
-// proxy, which writes with rights of its own, and directly at a broker to see what
+// proxy, which writes with permissions of its own, and directly at a broker to see what
 // Kafka does. Both must cut it off when the session is over, not before.
 func (s *scramCluster) stubborn(ctx context.Context) {
 	s.t.Helper()

@@ -219,7 +219,7 @@ func (s *scramCluster) client(t *testing.T, m sasl.Mechanism, opts ...kgo.Opt) *
 	return cl
 }
 
-// grant gives the writer rights on every broker.
+// grant gives the writer permissions on every broker.
 func (s *scramCluster) grant(ctx context.Context, kind kmsg.ACLResourceType, name string, operations ...kmsg.ACLOperation) {
 	s.t.Helper()
 	for _, op := range operations {

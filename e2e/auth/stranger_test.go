@@ -63,7 +63,7 @@ func TestStranger(t *testing.T) {
 			what  string
 			tls   bool
 			certs []tls.Certificate
-			want  string // of the answer; TLS itself tells no more than an alert
+			want  string // of the response; TLS itself tells no more than an alert
 		}{
 			{"without TLS", false, nil, "requires TLS"},
 			{"without a certificate", true, nil, ""},
@@ -112,7 +112,7 @@ func TestStranger(t *testing.T) {
 	c.Verify()
 }
 
-// stranger says that it is a node, and knows all that is no secret.
+// stranger is a peer to reject: it claims to be a node, and knows all that is no secret.
 type stranger struct {
 	cluster string
 	claims  int
@@ -120,7 +120,7 @@ type stranger struct {
 }
 
 // knock opens a stream (1 calls, 2 a group's Raft), sends what is forged behind
-// the opening without waiting for the answer, and returns what the node said
+// the opening without waiting for the response, and returns what the node said
 // until it closed the connection. A welcome fails the test.
 func (s *stranger) knock(t *testing.T, addr string, kind byte, group uint32, forged []byte) string {
 	t.Helper()

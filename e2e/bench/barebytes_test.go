@@ -42,7 +42,7 @@ func TestBenchBareBytes(t *testing.T) {
 }
 
 // bareBytes keeps a row's frames under way for span; client and brokers, which
-// read and answer, are this process, and do not count.
+// read and respond, are this process, and do not count.
 func bareBytes(t *testing.T, row ceilingRow, span time.Duration) (secondsPerGiB, mibPerSecond float64) {
 	t.Helper()
 	args := []string{filepath.Join(harness.RunDir(t), "barebytes")}
@@ -99,7 +99,7 @@ func bareBytes(t *testing.T, row ceilingRow, span time.Duration) (secondsPerGiB,
 	return used / (mib / 1024), mib / took.Seconds()
 }
 
-// serveFrames is a broker that reads one connection's frames and answers each. It
+// serveFrames is a broker that reads one connection's frames and responds to each. It
 // returns its address.
 func serveFrames(t *testing.T) string {
 	t.Helper()

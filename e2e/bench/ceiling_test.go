@@ -29,7 +29,7 @@ import (
 // ceilingRow is one size of what is committed, and how much of it is under way.
 type ceilingRow struct {
 	Bytes  int // of a batch, and of an entry of bare Raft
-	Flying int // batches that are unanswered at once, over all groups
+	Flying int // batches in flight at once, over all groups
 }
 
 var ceilingRows = []ceilingRow{{1 << 10, 192}, {16 << 10, 96}, {128 << 10, 48}}
@@ -37,7 +37,7 @@ var ceilingRows = []ceilingRow{{1 << 10, 192}, {16 << 10, 96}, {128 << 10, 48}}
 // ceilingGroups are Raft groups, and leaders, on both sides.
 const ceilingGroups = 3
 
-// TestBenchCeiling measures what Lockstep takes when its brokers answer at once,
+// TestBenchCeiling measures what Lockstep takes when its brokers respond at once,
 // beside hashicorp/raft alone with the same log store, sizes and number of groups:
 // three processes each. BENCH_ROUNDS and BENCH_SECONDS as for TestBench.
 func TestBenchCeiling(t *testing.T) {
@@ -66,7 +66,7 @@ func TestBenchCeiling(t *testing.T) {
 
 const instantTopic = "instant"
 
-// instantCluster is three proxies whose brokers answer every Produce at once and
+// instantCluster is three proxies whose brokers acknowledge every Produce at once and
 // keep nothing.
 type instantCluster struct {
 	c     *harness.Cluster
@@ -175,7 +175,7 @@ func produceFrame(topic string, partition int32, records []byte) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
 }
 
-// serveInstantly stands in front of a broker, answers each Produce to instantTopic, and
+// serveInstantly stands in front of a broker, acknowledges each Produce to instantTopic, and
 // passes the rest on. It returns its address.
 func serveInstantly(t *testing.T, b *harness.Broker) string {
 	t.Helper()
@@ -245,7 +245,7 @@ func (e *instantEnds) serve(ctx context.Context, conn net.Conn, broker string) e
 	}
 }
 
-// produce answers with the offsets that an empty log gives. It returns nil for other topics: a node
+// produce responds with the offsets that an empty log gives. It returns nil for other topics: a node
 // examines its broker by reading back what it wrote to those.
 func (e *instantEnds) produce(body []byte) ([]byte, error) {
 	version, corr := int16(binary.BigEndian.Uint16(body[2:])), body[4:8]

@@ -57,7 +57,7 @@ var trustOwnClock = mutantCase{name: "trust-own-clock", settings: func(*harness.
 	defer leader.SetClock(m.t, 0)
 	ctx, cancel := context.WithTimeout(m.ctx, 3*time.Second)
 	defer cancel()
-	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error { // a sound product leaves the records
+	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error { // a correct product leaves the records
 		start, err := harness.ListOffset(ctx, leader.Broker.Addr(), "aging", 0, -2)
 		if start == 0 {
 			return errors.New("the broker has all records")

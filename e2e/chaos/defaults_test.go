@@ -95,7 +95,7 @@ func newDisk(ctx context.Context, c *harness.Cluster, n *harness.Node) error {
 	return errors.Join(lost, err)
 }
 
-// oldRecordsLost fails if a broker that answers has deleted some.
+// oldRecordsLost fails if a broker that responds has deleted some.
 func oldRecordsLost(ctx context.Context, c *harness.Cluster) error {
 	for _, n := range c.Serving() {
 		if start, err := harness.ListOffset(ctx, n.Broker.Addr(), oldTopic, 0, -2); err == nil && start > 0 {

@@ -36,7 +36,7 @@ type deletion struct {
 	working, reading         context.Context
 	stopWorking, stopReading context.CancelFunc
 	workers, readers         sync.WaitGroup
-	requests                 sync.WaitGroup // changes of settings without an answer yet
+	requests                 sync.WaitGroup // changes of settings without a response yet
 	changes                  atomic.Int64
 	records                  atomic.Int64
 	ends                     map[string]*atomic.Int64 // by topic: the offset after the last acknowledged record
@@ -113,7 +113,7 @@ func (d *deletion) produce(topic *agingTopic, tick time.Duration) {
 }
 
 // write sends one record, and reports whether it was acknowledged. Some go between two others,
-// to be merged: then a log may start, and compaction may leave a hole, inside a batch.
+// to be merged: then a log may start, and compaction may leave a gap, inside a batch.
 func (d *deletion) write(topic *agingTopic, to *harness.KeptConn, step int, record check.Event) bool {
 	rows := []check.Event{record}
 	if step%7 == 2 && !topic.single {

@@ -14,9 +14,9 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// alter asks any node that answers for a change of settings, and reports whether it was
+// alter asks any node that responds for a change of settings, and reports whether it was
 // acknowledged within some seconds. A node that is paused may make it much later, so the
-// request stays open until that node answers or ends.
+// request stays open until that node responds or ends.
 func (d *deletion) alter(ctx context.Context, topic *agingTopic, to check.Settings) bool {
 	addrs := d.l.c.Bootstrap()
 	conn := &harness.KeptConn{Addr: addrs[rand.IntN(len(addrs))]}

@@ -152,7 +152,7 @@ func (r *copyReader) look(ctx context.Context, topic *agingTopic) (v view, err e
 	if err != nil {
 		return v, err
 	}
-	// Retention may pass the records while the answer is made.
+	// Retention may pass the records while the response is made.
 	if got.LogStartOffset <= v.from {
 		v.starts = append(v.starts, check.Event{Offset: got.LogStartOffset, Text: "Fetch"})
 	}

@@ -243,7 +243,7 @@ func (x *chaos) pause(p *harness.Process) (undo func(), landed func() bool) {
 	}, stopped
 }
 
-// slow lets a process run for a twentieth of each second: it answers, and falls behind.
+// slow lets a process run for a twentieth of each second: it responds, and falls behind.
 func (x *chaos) slow(p *harness.Process) (undo func(), landed func() bool) {
 	ctx, cancel := context.WithCancel(x.t.Context())
 	var pauses atomic.Int64

@@ -176,7 +176,7 @@ func (l *load) waitAcks(ctx context.Context, n int) error {
 	return nil
 }
 
-// finishProducing stops the producers and waits for the last answers.
+// finishProducing stops the producers and waits for the last responses.
 func (l *load) finishProducing(ctx context.Context) error {
 	l.clients.stopOnce.Do(func() { close(l.clients.stopProducers) })
 	l.clients.producing.Wait()

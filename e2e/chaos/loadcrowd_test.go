@@ -97,8 +97,8 @@ func (c *crowd) hangUp() {
 	c.conns[1].Close()
 }
 
-// round sends a batch of every member. Repeats are certain, because two members behave as if an
-// answer had not come: one sends its last batch again, and one its new batch over a second
+// round sends a batch of every member. Repeats are certain, because two members behave as if a
+// response had not come: one sends its last batch again, and one its new batch over a second
 // connection. It reports whether the leader has decided about all batches.
 func (c *crowd) round() bool {
 	codec := c.codec()

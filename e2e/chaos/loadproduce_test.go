@@ -58,7 +58,7 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 	})
 }
 
-// batchCount counts acknowledged batches. If answers are slow, records share a batch.
+// batchCount counts acknowledged batches. If responses are slow, records share a batch.
 type batchCount struct{ atomic.Int64 }
 
 // OnProduceBatchWritten is franz-go's hook.

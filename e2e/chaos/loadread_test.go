@@ -99,7 +99,7 @@ func (l *load) read(cl *kgo.Client, name string, group bool) {
 	}
 }
 
-// askEnds asks one node for end offsets, over and over: whatever is answered
+// askEnds asks one node for end offsets, over and over: whatever is returned
 // must be up to date.
 func (l *load) askEnds(n *harness.Node, every time.Duration) {
 	by := endsReader(n)
@@ -122,7 +122,7 @@ func (l *load) askEnds(n *harness.Node, every time.Duration) {
 // endsReader is who asks a node for end offsets.
 func endsReader(n *harness.Node) string { return fmt.Sprintf("ends-%d", n.ID) }
 
-// askEnd asks once and reports whether it was answered.
+// askEnd asks once and reports whether it got a response.
 func (l *load) askEnd(by string, n *harness.Node, topic string, p int32) bool {
 	l.log.Add(check.Event{Kind: check.Ask, By: by, Topic: topic, Partition: p})
 	ctx, cancel := context.WithTimeout(l.clients.readers, time.Second)

@@ -96,7 +96,7 @@ var mutantCases = []mutantCase{
 		}
 	}},
 	{name: "timeout-is-failure", run: func(m *mutantRun) {
-		// The followers get the leader's entries, their answers do not come.
+		// The followers get the leader's entries, their responses do not come.
 		leader := m.leader()
 		m.sendUntil(3)
 		var undo []func()
@@ -125,7 +125,7 @@ var mutantCases = []mutantCase{
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, 20*time.Second)
 		defer cancel()
-		_ = harness.WaitUntil(ctx, 50*time.Millisecond, func(ctx context.Context) error { // a sound product cuts nothing
+		_ = harness.WaitUntil(ctx, 50*time.Millisecond, func(ctx context.Context) error { // a correct product cuts nothing
 			return errors.Join(m.c.Nodes[0].CutLog(ctx), m.c.Nodes[1].CutLog(ctx), m.c.Nodes[2].CutLog(ctx))
 		})
 	}, run: func(m *mutantRun) {

@@ -27,7 +27,7 @@ var brokersDelete = mutantCase{name: "brokers-delete", seed: eagerEmbedded, sett
 	ctx, cancel := context.WithTimeout(m.ctx, topic.first.Age+2*time.Second)
 	defer cancel()
 	m.d.insist(ctx, topic, keepAll)
-	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error { // a sound product leaves the records
+	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error { // a correct product leaves the records
 		start, errStart := harness.ListOffset(ctx, f.Broker.Addr(), topic.name, 0, -2)
 		end, errEnd := harness.EndOffset(ctx, f.Broker.Addr(), topic.name, 0)
 		if start < end {

@@ -30,7 +30,7 @@ type relay struct {
 // delay says which request is held back.
 type delay struct {
 	api kmsg.Key
-	// silent: the client waits for the answer. Otherwise it loses its connection, and repeats the request.
+	// silent: the client waits for the response. Otherwise it loses its connection, and repeats the request.
 	silent bool
 	taken  chan struct{}
 }
@@ -169,7 +169,7 @@ func (r *relay) hold(api kmsg.Key, silent bool) (taken <-chan struct{}) {
 	return r.order.taken
 }
 
-// pass withdraws an order that no request has met.
+// pass withdraws a trigger that no request has met.
 func (r *relay) pass() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -189,7 +189,7 @@ func (r *relay) take(link *relayed, frame []byte) *delay {
 	return d
 }
 
-// deliver sends the held requests, and returns the APIs of those that were answered.
+// deliver sends the held requests, and returns the APIs of those that got a response.
 func (r *relay) deliver() (answered []kmsg.Key) {
 	r.mu.Lock()
 	held := r.held

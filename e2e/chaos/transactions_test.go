@@ -96,7 +96,7 @@ func (x *transactions) createTopics() {
 	}
 }
 
-// askCoordinator asks one node after the other, until judge takes an answer.
+// askCoordinator asks one node after the other, until judge takes a response.
 func (x *transactions) askCoordinator(ctx context.Context, req kmsg.Request, judge func(kmsg.Response) error) (err error) {
 	for _, n := range x.l.c.Serving() {
 		limit, cancel := context.WithTimeout(ctx, 3*time.Second)

@@ -34,11 +34,11 @@ type committedReader struct {
 	parts    map[harness.TopicPartition]*progress
 }
 
-// progress is how far a reader is in a partition, and what the last answer said.
+// progress is how far a reader is in a partition, and what the last response said.
 type progress struct {
 	next, stable, end int64
 	leads, answered   bool
-	// drained: the last answer had nothing more below the stable offset.
+	// drained: the last response had nothing more below the stable offset.
 	drained bool
 }
 
@@ -194,7 +194,7 @@ func (r *committedReader) fetch(ctx context.Context) error {
 	return err
 }
 
-// take writes the rows of one partition's answer.
+// take writes the rows of one partition's response.
 func (r *committedReader) take(topic string, got *kmsg.FetchResponseTopicPartition) error {
 	p := r.parts[harness.TopicPartition{Topic: topic, Partition: got.Partition}]
 	if got.ErrorCode != 0 {

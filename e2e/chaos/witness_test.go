@@ -126,7 +126,7 @@ var ignoreFloor = mutantCase{name: "ignore-floor", witness: true, settings: func
 	m.loadEvery(5 * time.Millisecond)
 	m.acks(10)
 	m.kill(m.c.Node(1))
-	// Raft asks for a cut after each snapshot. A sound product leaves what node 1 lacks.
+	// Raft asks for a cut after each snapshot. A correct product leaves what node 1 lacks.
 	for _, n := range m.c.Others(1) {
 		const asks = "compacting logs: "
 		before := len(n.LogLines(asks))

@@ -23,8 +23,8 @@ import (
 //	gap            a broker's offsets are not consecutive
 //	stale          an end offset is below one that was acknowledged before the request (S11)
 //	early          a record is missing, and no setting, DeleteRecords or later record allows it yet
-//	returned       a reader got a record below a log start that had been told before
-//	start-back     a log start is below one that had been told before
+//	returned       a reader got a record below a log start that was reported before
+//	start-back     a log start is below one that was reported before
 //	key-returned   a reader got a deleted key's value, and not its tombstone
 //	overdue        records outlast their retention
 //	aborted-read   a reader with read_committed got a record of an aborted or open transaction
@@ -77,11 +77,11 @@ type producer struct {
 
 // part is the state of one partition on all nodes.
 type part struct {
-	at       map[int64]ref // the first value seen at each offset
-	maxAcked int64         // -1 if none
-	held     map[int]*held // by node, read at the end
-	aging    *aging
-	queue    *queue
+	at             map[int64]ref // the first value seen at each offset
+	maxAcked       int64         // -1 if none
+	held           map[int]*held // by node, read at the end
+	aging          *aging
+	sharePartition *sharePartition
 }
 
 // held is one broker's copy of a partition.
@@ -176,7 +176,7 @@ func (c *Checker) Add(e Event) {
 	case Ask:
 		nested(c.asked, e.By)[k] = c.part(k).maxAcked
 	case Resume:
-		// Only for people who read the history. Later answers must meet the same rules.
+		// Only for people who read the history. Later responses must meet the same rules.
 	case End:
 		seen, ok := c.asked[e.By][k]
 		if ok && e.Offset <= seen {
@@ -205,7 +205,7 @@ func (c *Checker) Add(e Event) {
 	case Write, Written, Copy, Commit, Committed, Aborted, Late:
 		c.producerRow(k, e)
 	case Delivered, Unanswered, Queued, Drained, Thinned:
-		c.queueRow(k, e)
+		c.shareRow(k, e)
 	case Given, Covered, Position:
 		c.readerRow(k, e)
 	default:

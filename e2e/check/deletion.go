@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// aging is what is known of a partition from which records may leave.
+// aging is what is known of a partition whose records may be deleted.
 type aging struct {
 	records  map[int64]*op // by offset
 	end      int64         // the offset after the last of them
@@ -47,7 +47,7 @@ func (a *aging) reader(by string) *scanner {
 	return a.readers[by]
 }
 
-// deletionRow checks a row about a partition from which records may leave.
+// deletionRow checks a row about a partition whose records may be deleted.
 func (c *Checker) deletionRow(k tp, e Event) {
 	a := c.aging(k)
 	if a == nil || e.Kind == Scan && e.Reading == nil {
@@ -81,7 +81,7 @@ func (a *aging) sent(o *op) {
 	}
 }
 
-// place notes where a record stands. It may be gone by the end, so it is judged now.
+// place notes a record's offset. It may be gone by the end, so it is judged now.
 func (c *Checker) place(k tp, offset int64, r ref, now time.Duration) {
 	a, o := c.aging(k), c.op(r)
 	if a == nil || o == nil {
@@ -103,7 +103,7 @@ func (c *Checker) place(k tp, offset int64, r ref, now time.Duration) {
 	}
 }
 
-// refuse notes that a record was refused. A reader may have been faster than the answer.
+// refuse notes that a record was refused. A reader may have been faster than the response.
 func (c *Checker) refuse(o *op) {
 	o.state = refused
 	if o.placed {
@@ -117,7 +117,7 @@ func (c *Checker) refusedStands(o *op, offset int64) {
 	c.r.add("failed-visible", "%s record %d was refused and stands at %d of %s/%d", o.producer, o.seq, offset, o.tp.topic, o.tp.partition)
 }
 
-// bound returns the offset below which an answer to a reader must have nothing.
+// bound returns the offset below which a response to a reader must have nothing.
 func (a *aging) bound(e Event) int64 {
 	s := a.reader(e.By)
 	if e.Current {
@@ -223,7 +223,7 @@ func (c *Checker) noteDue(k tp, a *aging, now time.Duration) {
 	}
 }
 
-// Starts returns the log start that every current answer must have from now on, and the one
+// Starts returns the log start that every current response must have from now on, and the one
 // that the partition must reach after its Due row.
 func (c *Checker) Starts(topic string, partition int32) (atLeast, due int64) {
 	if a := c.aging(tp{topic, partition}); a != nil {

@@ -18,7 +18,7 @@ import (
 type Kind string
 
 // Rows of producers. A producer and its counter identify a record. Send is written before
-// the request, and the outcome after the answer, so the order of rows is a real-time
+// the request, and the outcome after the response, so the order of rows is a real-time
 // order.
 const (
 	Send Kind = "send" // an attempt that the harness controls
@@ -33,7 +33,7 @@ const (
 	Poll   Kind = "poll"   // consumer By got a record
 	Ask    Kind = "ask"    // By is about to ask for the end offset
 	End    Kind = "end"    // By got Offset as the end of the partition
-	Resume Kind = "resume" // the process that answers By resumes after a suspension
+	Resume Kind = "resume" // the process that serves By resumes after a suspension
 	Watch  Kind = "watch"  // node By reported the high watermark Offset; By differs for each process
 	Stored Kind = "stored" // the broker of node Node holds a record, read directly at the end
 	Read   Kind = "read"   // the broker of node Node was read from its start to its end, Offset
@@ -87,7 +87,7 @@ type Event struct {
 	Key       string        `json:"key,omitempty"`
 	Tombstone bool          `json:"tombstone,omitempty"`
 	Bytes     int           `json:"bytes,omitempty"`   // of the record's batch, as it was sent
-	Current   bool          `json:"current,omitempty"` // the answer must know of all deletions before the Look
+	Current   bool          `json:"current,omitempty"` // the response must know of all deletions before the Look
 	Settings  *Settings     `json:"settings,omitempty"`
 	Reading   *Reading      `json:"reading,omitempty"`
 	Delivery  *Delivery     `json:"delivery,omitempty"`

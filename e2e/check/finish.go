@@ -20,7 +20,7 @@ func (c *Checker) finishPart(k tp, p *part) {
 	if p.aging != nil {
 		c.finishAging(k, p.aging)
 	}
-	if p.queue != nil && p.queue.limit == 0 {
+	if p.sharePartition != nil && p.sharePartition.limit == 0 {
 		c.r.doubt("the share group did not reach the end of %s/%d", k.topic, k.partition)
 	}
 	nodes := slices.Sorted(maps.Keys(p.held))

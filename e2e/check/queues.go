@@ -9,7 +9,7 @@ import (
 // Findings about a share group, with the number of their rule:
 //
 //	passed-over    a record is neither accepted, rejected, at its delivery limit, deleted nor compacted (1)
-//	miscounted     no deliveries or lost answers explain a count (1); a confirmed release or the limit forbids it (4)
+//	miscounted     no deliveries or lost responses explain a count (1); a confirmed release or the limit forbids it (4)
 //	redelivered    a fetch that began after a confirmed accept or reject got the record (2)
 //	settled-twice  a record has two of them (2)
 //	held-twice     two members held a record at once, or one lost its lock early under the same leader (3)
@@ -18,7 +18,7 @@ import (
 // Rows of a share group.
 const (
 	Delivered  Kind = "delivered"  // session By got the record at Offset, and is finished with it: Delivery
-	Unanswered Kind = "unanswered" // the answer to a fetch for the partition was lost; it was sent at Delivery.Asked
+	Unanswered Kind = "unanswered" // the response to a fetch for the partition was lost; it was sent at Delivery.Asked
 	Queued     Kind = "queued"     // in the end a consumer with read_committed gets this record; Delivery has its Sum
 	Drained    Kind = "drained"    // the lag is 0, and all Queued rows from Offset on are written; Seq is the delivery limit
 	Thinned    Kind = "thinned"    // the partition may be compacted
@@ -82,8 +82,8 @@ func (q *Queues) count(d *Delivery) {
 	}
 }
 
-// queue is what the share group did in one partition.
-type queue struct {
+// sharePartition is a share-partition: what the share group did in one partition.
+type sharePartition struct {
 	deliveries map[int64][]*Delivery
 	lost       []time.Duration
 	records    map[int64]queued
@@ -98,21 +98,21 @@ type queued struct {
 	tombstone bool
 }
 
-// mostLost is how many of the lost answers are believed to have had the same record. Without a bound, a long
+// mostLost is how many of the lost responses are believed to have had the same record. Without a bound, a long
 // run would have an excuse for everything.
 const mostLost = 3
 
-func (q *queue) lostBefore(at time.Duration) int {
+func (q *sharePartition) lostBefore(at time.Duration) int {
 	n, _ := slices.BinarySearch(q.lost, at)
 	return min(n, mostLost)
 }
 
-func (c *Checker) queueRow(k tp, e Event) {
+func (c *Checker) shareRow(k tp, e Event) {
 	p := c.part(k)
-	if p.queue == nil {
-		p.queue = &queue{deliveries: map[int64][]*Delivery{}, records: map[int64]queued{}, newest: map[string]int64{}}
+	if p.sharePartition == nil {
+		p.sharePartition = &sharePartition{deliveries: map[int64][]*Delivery{}, records: map[int64]queued{}, newest: map[string]int64{}}
 	}
-	switch q := p.queue; e.Kind {
+	switch q := p.sharePartition; e.Kind {
 	case Delivered:
 		q.deliveries[e.Offset] = append(q.deliveries[e.Offset], e.Delivery)
 		if c.r.Counts.Queues.count(e.Delivery); e.Broken {
@@ -126,11 +126,11 @@ func (c *Checker) queueRow(k tp, e Event) {
 		q.thinned = true
 	default:
 		q.limit = e.Seq
-		c.judgeQueue(k, q, e)
+		c.judgeSharePartition(k, q, e)
 	}
 }
 
-func (c *Checker) judgeQueue(k tp, q *queue, drained Event) {
+func (c *Checker) judgeSharePartition(k tp, q *sharePartition, drained Event) {
 	slices.Sort(q.lost)
 	for _, offset := range slices.Sorted(maps.Keys(q.deliveries)) {
 		all := q.deliveries[offset]
@@ -160,7 +160,7 @@ func (c *Checker) judgeQueue(k tp, q *queue, drained Event) {
 }
 
 // breach returns the rule that a delivery breaks, and with which other one of its record.
-func (q *queue) breach(d *Delivery, all []*Delivery) (kind string, with *Delivery) {
+func (q *sharePartition) breach(d *Delivery, all []*Delivery) (kind string, with *Delivery) {
 	explained := 1 + q.lostBefore(d.Got)
 	for _, o := range all {
 		if o == d {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Settings are those of a topic that decide what leaves its log.
+// Settings are those of a topic that decide what is deleted from its log.
 type Settings struct {
 	Delete     bool          `json:"delete,omitempty"`  // in cleanup.policy
 	Compact    bool          `json:"compact,omitempty"` // in cleanup.policy
@@ -34,11 +34,11 @@ func (s Settings) Configs() map[string]string {
 }
 
 // change is one request to set a topic's settings. They may be in effect from the request on,
-// whatever its answer, until a change is acknowledged that was requested after that answer.
+// whatever its response, until a change is acknowledged that was requested after that response.
 type change struct {
 	Settings
 	number     int
-	answered   bool
+	responded  bool
 	acked      bool
 	replaces   []*change
 	replaced   bool
@@ -63,7 +63,7 @@ func (c *Checker) alter(e Event) {
 	}
 	ch := &change{Settings: *e.Settings, number: e.Seq}
 	for _, old := range c.changes[e.Topic] {
-		if old.answered && !old.replaced {
+		if old.responded && !old.replaced {
 			ch.replaces = append(ch.replaces, old)
 		}
 	}
@@ -75,7 +75,7 @@ func (c *Checker) altered(e Event) {
 		if ch.number != e.Seq {
 			continue
 		}
-		if ch.answered, ch.acked = true, e.Kind == Altered; !ch.acked {
+		if ch.responded, ch.acked = true, e.Kind == Altered; !ch.acked {
 			return
 		}
 		c.r.Counts.Deletion.Changes++

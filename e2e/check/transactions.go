@@ -15,7 +15,7 @@ const (
 	Commit    Kind = "commit"    // the commit of By is about to be requested
 	Committed Kind = "committed" // it is acknowledged
 	Aborted   Kind = "aborted"   // By is certain never to commit; Text may be Fenced or Abandoned
-	Late      Kind = "late"      // a node has answered a delayed request of the API Text, in the middle of By
+	Late      Kind = "late"      // a node has responded to a delayed request of the API Text, in the middle of By
 )
 
 // Rows of readers with read_committed. Each begins at offset 0.
@@ -69,7 +69,7 @@ type transaction struct {
 	sources   []*txRecord
 }
 
-// visible reports whether every reader must get its records. A commit without an answer has
+// visible reports whether every reader must get its records. A commit without a response has
 // happened if anybody got one of them.
 func (t *transaction) visible() bool {
 	return t.state == acked || t.state == open && t.requested && t.seen != ""

@@ -135,7 +135,7 @@ func (a *runningApp) stop(ctx context.Context) error {
 	return a.proc.Stop(ctx)
 }
 
-// callJSON asks an application's REST interface and decodes the answer.
+// callJSON asks an application's REST interface and decodes the response.
 func callJSON(ctx context.Context, method, url string, body, answer any) error {
 	var sent []byte
 	if body != nil {

@@ -119,7 +119,7 @@ func worth(frame []byte) int {
 	return len(frame) + longestKept*bytes.Count(frame, []byte(harness.RecordedGroup))
 }
 
-// narrow takes out of an answer to ApiVersions what a node does not offer.
+// narrow takes out of a response to ApiVersions what a node does not offer.
 func (tap *requestTap) narrow(frame []byte, offers *sync.Map) []byte {
 	version, ok := offers.LoadAndDelete(binary.BigEndian.Uint32(frame))
 	if !ok {

@@ -13,7 +13,7 @@ import (
 )
 
 // recordedTools are commands of Kafka's own tools that need what the features of
-// other clients do not: rights, quotas, replicas and disks.
+// other clients do not: permissions, quotas, replicas and disks.
 var recordedTools = []string{
 	"org.apache.kafka.tools.AclCommand --add --allow-principal User:alice --operation READ --topic read",
 	"org.apache.kafka.tools.AclCommand --list --topic read",

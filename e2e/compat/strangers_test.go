@@ -165,7 +165,7 @@ func failedOf(cases []string, results map[string]caseResult) (failed []string) {
 }
 
 // unexplained are the cases that Kafka is asked about: those that are not listed and, except in
-// the quick form, those listed as failing there too. For the others its answer would change nothing.
+// the quick form, those listed as failing there too. For the others its response would change nothing.
 func (r *strangersRun) unexplained(s *strangerSuite, failed []string) []string {
 	return slices.DeleteFunc(slices.Clone(failed), func(name string) bool {
 		k := r.known.find(s.name + "/" + name)

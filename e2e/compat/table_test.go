@@ -36,7 +36,7 @@ var compatGaps = []compatGap{
 		client: "kcat", feature: "idempotent producer goes on when its topic is created again", errors: []string{" records of kcat."},
 		why: "the client reports success and sends nothing more, with plain Kafka too",
 	},
-	// Its send() keeps one answer per broker over its tries. A partition that
+	// Its send() keeps one response per broker over its tries. A partition that
 	// moves to a broker which has answered already is never sent again, and
 	// send() says that all is well (kafkajs 2.2.4, src/producer/sendMessages.js).
 	{

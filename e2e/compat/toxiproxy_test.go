@@ -92,7 +92,7 @@ func (x *toxiproxy) handler() http.Handler {
 			}
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			_ = json.NewEncoder(w).Encode(p) // the client sees a cut answer itself
+			_ = json.NewEncoder(w).Encode(p) // the client sees a cut response itself
 		}
 	}
 	mux.HandleFunc("GET /proxies/{name}", with(func(*toxicProxy, io.Reader) error { return nil }))
@@ -206,7 +206,7 @@ func (p *toxicProxy) keep(client, server net.Conn) bool {
 	return true
 }
 
-// pass copies one direction until either side ends; answers may be delayed.
+// pass copies one direction until either side ends; responses may be delayed.
 func (p *toxicProxy) pass(to, from net.Conn, answers bool) {
 	b := make([]byte, 64<<10)
 	for {

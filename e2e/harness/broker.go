@@ -42,7 +42,7 @@ type Broker struct {
 // kill -9, many times that when three start on two busy cores.
 const BrokerReady = 90 * time.Second
 
-// NewBroker starts a broker on an empty disk and returns when it answers.
+// NewBroker starts a broker on an empty disk and returns when it responds.
 func NewBroker(t *testing.T, dir string, nodeID int) *Broker {
 	t.Helper()
 	b := MakeBroker(t, dir, nodeID)

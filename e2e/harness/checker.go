@@ -25,15 +25,15 @@ func (f *Findings) add(kind, format string, args ...any) {
 	}
 }
 
-// Check holds what each broker stores against what the producers and the
+// Check compares what each broker stores with what the producers and the
 // consumer saw. Kinds of finding:
 //
 //	lost        an acknowledged record is not at its offset
-//	duplicate   a payload stands at two offsets of one broker
+//	duplicate   a payload is at two offsets of one broker
 //	foreign     a value that no producer sent, or in another partition
 //	gap         offsets do not count 0, 1, 2, ...
 //	different   two brokers hold different records
-//	order       a producer's records stand in another order than it sent them
+//	order       a producer's records are in another order than it sent them
 //	real-time   a record got an offset below one acknowledged before it was sent
 //	consumer    the consumer saw a gap, a repeat or another value than stored
 func (h *History) Check(dumps map[int]Dump, partitions int32) Findings {

@@ -273,7 +273,7 @@ func (n *Node) LogLines(s string) []string {
 	return out
 }
 
-// Ready returns an error unless /livez and /readyz both answer 200.
+// Ready returns an error unless /livez and /readyz both return 200.
 func (n *Node) Ready(ctx context.Context) error {
 	for _, path := range []string{"/livez", "/readyz"} {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.AdminURL()+path, nil)

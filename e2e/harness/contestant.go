@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Contestant is one way to keep records, with its processes.
+// Contestant is one system that a benchmark measures, with its processes.
 type Contestant struct {
 	Name    string // the column: a to d, or o
 	What    string
@@ -109,7 +109,7 @@ func StartBrokers(t *testing.T, brokers ...*Broker) {
 	}
 }
 
-// Topic makes a topic that every partition of has a leader.
+// Topic makes a topic with a leader for every partition.
 func (k *Contestant) Topic(ctx context.Context, name string, partitions int) error {
 	cl, err := kgo.NewClient(append(ClientOpts(k.Seeds), BrokerVersions())...)
 	if err != nil {

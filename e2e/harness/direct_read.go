@@ -23,7 +23,7 @@ type Dump map[int32][]Stored
 
 // ReadBroker reads every record of a topic from one address, up to the end
 // offsets that this address reports when the call begins. Given a broker's own
-// port it goes around Lockstep altogether: Kafka alone answers.
+// port it goes around Lockstep altogether: Kafka alone responds.
 func ReadBroker(ctx context.Context, addr, topic string, partitions int32) (Dump, error) {
 	ends := make(map[int32]int64, partitions)
 	for p := range partitions {
@@ -36,7 +36,7 @@ func ReadBroker(ctx context.Context, addr, topic string, partitions int32) (Dump
 	return ReadTo(ctx, []string{addr}, topic, ends, BrokerVersions())
 }
 
-// BrokerVersions are versions that brokers other than Kafka answer well, too.
+// BrokerVersions are versions that brokers other than Kafka serve well, too.
 func BrokerVersions() kgo.Opt {
 	v := kversion.Stable()
 	v.SetMaxKeyVersion(int16(kmsg.ApiVersions), 3)

@@ -29,7 +29,7 @@ func (n *Node) Doctor(ctx context.Context, t *testing.T, want int, sets ...strin
 	return found
 }
 
-// Says fails the test unless a finding of that severity speaks of it.
+// Says fails the test unless a finding of that severity mentions it.
 func Says(t *testing.T, found []Finding, severity, part string) {
 	t.Helper()
 	if !slices.ContainsFunc(found, func(f Finding) bool { return f.Severity == severity && strings.Contains(f.What, part) }) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// CutLog returns an error unless the node's raft log was ever cut: Raft says
+// CutLog returns an error unless the node's Raft log was ever trimmed: Raft says
 // where it begins, each time, at log level debug.
 func (n *Node) CutLog(context.Context) error {
 	for _, line := range n.LogLines("compacting logs") {

@@ -24,7 +24,7 @@ type RawConn struct {
 
 func (r *RawConn) HangUp() { r.Conn.Close() }
 
-// Send writes a request; what it returns waits for the answer.
+// Send writes a request; what it returns waits for the response.
 func (r *RawConn) Send(t *testing.T, req kmsg.Request) func() kmsg.Response {
 	t.Helper()
 	if err := r.SetDeadline(time.Now().Add(90 * time.Second)); err != nil {
@@ -122,7 +122,7 @@ func (m *GroupMember) assign() []byte {
 	return a.AppendTo(nil)
 }
 
-// Heartbeat returns the answer's code.
+// Heartbeat returns the response's code.
 func (m *GroupMember) Heartbeat(t *testing.T) int16 {
 	t.Helper()
 	req := kmsg.NewPtrHeartbeatRequest()
@@ -146,7 +146,7 @@ func (m *GroupMember) CommitRequest(topic string, offset int64) *kmsg.OffsetComm
 	return req
 }
 
-// Commit returns the answer's code.
+// Commit returns the response's code.
 func (m *GroupMember) Commit(t *testing.T, topic string, offset int64) int16 {
 	t.Helper()
 	return m.Send(t, m.CommitRequest(topic, offset))().(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode

@@ -14,7 +14,7 @@ import (
 type OpState uint8
 
 const (
-	opUnknown OpState = iota // no answer, or one that leaves the outcome open
+	opUnknown OpState = iota // no response, or one that leaves the outcome open
 	OpAcked
 )
 

@@ -81,7 +81,7 @@ func (j *JavaProducer) Stop(t *testing.T) []ToolAck {
 	return acks
 }
 
-// CheckJava holds the verifiable producer's acknowledgements against each
+// CheckJava compares the verifiable producer's acknowledgements with each
 // broker: every record at its offset, no value twice.
 func CheckJava(t *testing.T, acks []ToolAck, dumps map[int]Dump) {
 	t.Helper()

@@ -90,8 +90,8 @@ func (b Batch) Compressed(c kgo.Compressor) []byte {
 }
 
 // Burst writes a Produce request for each batch, all at once. So the later ones arrive while the
-// first is on its way through Raft, and are merged. It returns the answers that came before an error.
-func (c *KeptConn) Burst(ctx context.Context, to TopicPartition, timeout time.Duration, batches ...[]byte) (answers []kmsg.ProduceResponseTopicPartition, err error) {
+// first is on its way through Raft, and are merged. It returns the responses that came before an error.
+func (c *KeptConn) Burst(ctx context.Context, to TopicPartition, timeout time.Duration, batches ...[]byte) (responses []kmsg.ProduceResponseTopicPartition, err error) {
 	if c.Conn == nil {
 		if c.Conn, err = new(net.Dialer).DialContext(ctx, "tcp", c.Addr); err != nil {
 			return nil, err
@@ -114,19 +114,19 @@ func (c *KeptConn) Burst(ctx context.Context, to TopicPartition, timeout time.Du
 	for i := range batches {
 		frame, err := ReadAnswer(c.Conn)
 		if err != nil {
-			return answers, err
+			return responses, err
 		}
 		resp, err := DecodeResponse(req, frame[4:])
 		if err != nil {
-			return answers, fmt.Errorf("%w: %w", ErrWrongAnswer, err)
+			return responses, fmt.Errorf("%w: %w", ErrWrongAnswer, err)
 		}
 		got := resp.(*kmsg.ProduceResponse).Topics
 		if int(binary.BigEndian.Uint32(frame)) != i || len(got) != 1 || len(got[0].Partitions) != 1 || got[0].Partitions[0].Partition != to.Partition {
-			return answers, fmt.Errorf("%w: number %d has correlation id %x and %+v", ErrWrongAnswer, i, frame[:4], got)
+			return responses, fmt.Errorf("%w: number %d has correlation id %x and %+v", ErrWrongAnswer, i, frame[:4], got)
 		}
-		answers = append(answers, got[0].Partitions[0])
+		responses = append(responses, got[0].Partitions[0])
 	}
-	return answers, nil
+	return responses, nil
 }
 
 // ErrWrongAnswer is an error of Burst that no lost connection explains.

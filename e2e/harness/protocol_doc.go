@@ -32,7 +32,7 @@ type Intended struct {
 
 const (
 	DifferencesHeading = "## Differences, one by one"
-	rightsHeading      = "## Differences of rights, one by one"
+	permissionsHeading = "## Differences of rights, one by one"
 )
 
 var (
@@ -78,7 +78,7 @@ func ParseProtocolDoc(text string) (*ProtocolDoc, error) {
 			}
 			d.APIs[int16(key)] = r
 		}
-		rows := map[string]*[]*Intended{DifferencesHeading: &d.Rows, rightsHeading: &d.Rights}[section]
+		rows := map[string]*[]*Intended{DifferencesHeading: &d.Rows, permissionsHeading: &d.Rights}[section]
 		if rows != nil && cells[0] != "API" && !strings.HasPrefix(cells[0], "--") {
 			added, err := rowsOf(line, cells)
 			if err != nil {

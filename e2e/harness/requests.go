@@ -61,7 +61,7 @@ func Metadata(ctx context.Context, addr, topic string) (*kmsg.MetadataResponse, 
 	return resp, nil
 }
 
-// IsUnknownTopic tells whether a node answered that the topic does not exist.
+// IsUnknownTopic tells whether a node responded that the topic does not exist.
 func IsUnknownTopic(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) }
 
 // ErrNotYet turns "no error" into one, for probes that wait for a refusal.
@@ -162,9 +162,9 @@ func ReadAnswer(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
-// DecodeResponse decodes an answer in its request's version, but for the one to
+// DecodeResponse decodes a response in its request's version, but for the one to
 // an ApiVersions request of an unknown version, which is of version 0. Every
-// byte must belong to the answer.
+// byte must belong to the response.
 func DecodeResponse(req kmsg.Request, body []byte) (kmsg.Response, error) {
 	resp := req.ResponseKind()
 	if _, ok := req.(*kmsg.ApiVersionsRequest); ok && req.GetVersion() > 4 {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Side is one of the two that are asked.
+// Side is one of the two that are compared: Kafka or Lockstep.
 type Side struct {
 	Name    string
 	Addr    string
@@ -115,7 +115,7 @@ func (s *Side) coordinated(ctx context.Context) error {
 }
 
 // Served returns when a topic's partitions are led, which is a moment after its
-// creation is answered.
+// creation is acknowledged.
 func (s *Side) Served(ctx context.Context, topic string, partitions int32) error {
 	return WaitUntil(ctx, 20*time.Millisecond, func(ctx context.Context) error {
 		for p := range partitions {

@@ -17,7 +17,7 @@ import (
 )
 
 // RawCall sends one request over a connection of its own, straight to addr, at
-// the version set in req, and decodes the answer. There is no client between
+// the version set in req, and decodes the response. There is no client between
 // that could retry, cache or go to another address.
 func RawCall[R kmsg.Response](ctx context.Context, addr string, req kmsg.Request) (R, error) {
 	var none R
@@ -136,13 +136,13 @@ func (b Batch) Encode() []byte {
 }
 
 // RawProduce sends one batch with acks=all and returns the base offset and the
-// Kafka error code of the answer.
+// Kafka error code of the response.
 func RawProduce(ctx context.Context, addr, topic string, partition int32, b Batch) (base int64, code int16, err error) {
 	base, code, _, err = RawProduceBytes(ctx, addr, topic, partition, b.Encode(), 5*time.Second)
 	return base, code, err
 }
 
-// RawProduceBytes is RawProduce of bytes as they are; it returns the answer's
+// RawProduceBytes is RawProduce of bytes as they are; it returns the response's
 // message too.
 func RawProduceBytes(ctx context.Context, addr, topic string, partition int32, records []byte, timeout time.Duration) (base int64, code int16, message string, err error) {
 	resp, err := RawCall[*kmsg.ProduceResponse](ctx, addr, RawProduceRequest(topic, partition, records, timeout))
@@ -202,7 +202,7 @@ func ListOffset(ctx context.Context, addr, topic string, partition int32, timest
 	return got.Offset, nil
 }
 
-// CreateTopic asks addr for a topic; it is raw so that the answer of this very
+// CreateTopic asks addr for a topic; it is raw so that the response of this very
 // node is seen.
 func CreateTopic(ctx context.Context, addr, topic string, partitions int32, replication int16) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -233,7 +233,7 @@ func TopicError(ts []kmsg.CreateTopicsResponseTopic) string {
 }
 
 // CreateLocalTopic creates a topic on a bare broker and returns when its
-// partitions are served, which is a moment after the creation was answered.
+// partitions are served, which is a moment after the creation was acknowledged.
 func CreateLocalTopic(ctx context.Context, addr, topic string, partitions int32) error {
 	if err := CreateTopic(ctx, addr, topic, partitions, 1); err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 const (
 	// witnessID is the node that ClusterOpts.Witness makes a witness.
 	witnessID = 3
-	// orderEvery is the pause before a refused order is given again. Each try is a process.
-	orderEvery = 500 * time.Millisecond
+	// requestEvery is the pause before a refused admin request is repeated. Each try is a process.
+	requestEvery = 500 * time.Millisecond
 )
 
 // Serving returns the nodes that have a broker. Clients know no others.
@@ -78,11 +78,11 @@ func (c *Cluster) Lose(n *Node) {
 	}
 }
 
-// Replace gives the order to replace a node that was lost, until it is accepted, and starts the new one.
+// Replace requests the replacement of a node that was lost, until it is accepted, and starts the new one.
 func (c *Cluster) Replace(ctx context.Context, lost *Node) error {
 	c.T.Helper()
 	via := c.Others(lost.ID)[0]
-	err := WaitUntil(ctx, orderEvery, func(ctx context.Context) error {
+	err := WaitUntil(ctx, requestEvery, func(ctx context.Context) error {
 		_, err := via.CLI(ctx, "members", "replace", strconv.Itoa(lost.ID))
 		return err
 	})

@@ -24,7 +24,7 @@ type Workload struct {
 	reader  sync.WaitGroup
 	stopped bool
 
-	// BrokenDisks: brokers answer the consumer with whatever an error of their
+	// BrokenDisks: brokers send the consumer whatever an error of their
 	// disk makes them say, as they would any client.
 	BrokenDisks atomic.Bool
 }
@@ -97,7 +97,7 @@ func StartWorkloadWith(t *testing.T, opts []kgo.Opt, bootstrap []string, topic s
 	return w
 }
 
-// send runs until stopCh closes; the rate does not depend on the answers.
+// send runs until stopCh closes; the rate does not depend on the responses.
 func (w *Workload) send(cl *kgo.Client, name string, partitions int32, tick time.Duration) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -138,8 +138,8 @@ func (w *Workload) read(ctx context.Context, cl *kgo.Client) {
 	}
 }
 
-// StopProducing stops the senders and waits for the answers of what is under
-// way; what is unanswered when ctx ends stays unknown.
+// StopProducing stops the senders and waits for the responses of what is under
+// way; what has none when ctx ends stays unknown.
 func (w *Workload) StopProducing(ctx context.Context) error {
 	if !w.stopped {
 		w.stopped = true

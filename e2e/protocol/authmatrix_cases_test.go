@@ -16,7 +16,7 @@ import (
 type authCase struct {
 	*exchange
 	fresh bool                                         // on a connection of its own
-	same  func(difference) bool                        // not a matter of rights
+	same  func(difference) bool                        // not a matter of permissions
 	mend  func(p *principal, out [2]diffOutcome) error // puts right what it may have changed
 }
 

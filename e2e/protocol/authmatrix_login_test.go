@@ -35,7 +35,7 @@ func (c *loginConn) close() {
 	}
 }
 
-// send sends a request and reads the answer. A request that is not to be answered
+// send sends a request and reads the response. A request that is not to be answered
 // is followed by one that is.
 func (c *loginConn) send(ctx context.Context, x *exchange) (diffOutcome, error) {
 	if c.nc == nil {

@@ -45,7 +45,7 @@ func authShareFetch(s *authScript) {
 				req.MaxWaitMillis = 0
 				return req
 			}
-			// Kafka leaves out a partition that is allowed and has no queue, unless its
+			// Kafka leaves out a partition that is allowed and has no share-partition, unless its
 			// share coordinator says so before the response is sent.
 			c.same = func(d difference) bool {
 				return d.field == "Topics" && d.kafka == "null" || d.kafka == "UNKNOWN_SERVER_ERROR" && d.ours == "UNKNOWN_TOPIC_OR_PARTITION"

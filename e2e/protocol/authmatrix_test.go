@@ -23,7 +23,7 @@ import (
 
 // TestAuthorizationMatrix asks every API that the proxy advertises, in its oldest
 // and its newest version, as every principal: of a broker with Kafka's
-// StandardAuthorizer, and of a proxy in front of another one. The answers must be
+// StandardAuthorizer, and of a proxy in front of another one. The responses must be
 // the same, but for what e2e/protocol/differences.md lists (and for the words of errors).
 func TestAuthorizationMatrix(t *testing.T) {
 	m := newAuthMatrix(t)
@@ -58,7 +58,7 @@ func TestAuthorizationMatrix(t *testing.T) {
 		len(m.principals), len(m.served), m.sent, time.Since(begin).Round(100*time.Millisecond), m.unlike, m.repeated)
 }
 
-// needsNoRight has the APIs that answer all who have logged in alike.
+// needsNoRight has the APIs that treat all who have logged in alike.
 var needsNoRight = map[kmsg.Key]bool{kmsg.ApiVersions: true, kmsg.SASLHandshake: true, kmsg.SASLAuthenticate: true}
 
 // authMatrix is the comparison. All of it is on the test's goroutine but the two
@@ -148,7 +148,7 @@ func (m *authMatrix) ask(p *principal, key, version int16) {
 	}
 }
 
-// run compares the answers to one request, and puts right what it has changed.
+// run compares the responses to one request, and puts right what it has changed.
 func (m *authMatrix) run(p *principal, c *authCase) {
 	if c.fresh || p.how != loggedIn {
 		m.connect(p)
@@ -213,7 +213,7 @@ func (m *authMatrix) one(as [2]*loginConn, i int, x *exchange, out *[2]diffOutco
 }
 
 // unlisted are the differences that count. Words are for people, and what is not
-// a matter of rights is TestProtocolDifferences' to compare.
+// a matter of permissions is TestProtocolDifferences' to compare.
 func (m *authMatrix) unlisted(p *principal, c *authCase, out [2]diffOutcome) []difference {
 	diffs := differences(kmsg.NameForKey(c.key), c.version, c.name, m.sides[0].Normal, m.sides[1].Normal, out[0], out[1])
 	return slices.DeleteFunc(diffs, func(d difference) bool {
@@ -321,7 +321,7 @@ func (m *authMatrix) coordinated(i int) error {
 	return errors.Join(kerr.ErrorForCode(resp.ErrorCode), kerr.ErrorForCode(producer.ErrorCode))
 }
 
-// describe is one side's answer as a tree.
+// describe is one side's response as a tree.
 func (m *authMatrix) describe(i int, out diffOutcome) *tree {
 	if out.resp == nil {
 		return leaf("%s", out.state)
@@ -329,7 +329,7 @@ func (m *authMatrix) describe(i int, out diffOutcome) *tree {
 	return describe(m.sides[i].Normal, "", reflect.ValueOf(out.resp))
 }
 
-// codesOf returns the error codes and the rights in an answer, and who is listed.
+// codesOf returns the error codes and the permissions in a response, and who is listed.
 func codesOf(t *tree) string {
 	var out strings.Builder
 	var walk func(path string, t *tree)

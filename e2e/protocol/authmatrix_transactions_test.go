@@ -23,7 +23,7 @@ func init() {
 	})
 }
 
-// strangers have a producer id that nobody was given. Their requests pass the check of rights, and change nothing.
+// strangers have a producer id that nobody was given. Their requests pass the check of permissions, and change nothing.
 var strangers = []*transactor{{id: harness.OwnName, producer: 1 << 30}, {id: harness.OtherName, producer: 1 << 30}}
 
 // openTransactions gives the ids own-alter and other-alter a transaction with the topics own-grow and

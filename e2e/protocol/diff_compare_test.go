@@ -17,7 +17,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// difference is one field of one answer in which the proxy is not like Kafka.
+// difference is one field of one response in which the proxy is not like Kafka.
 type difference struct {
 	api         string
 	version     int16
@@ -31,9 +31,9 @@ func (d difference) String() string {
 	return fmt.Sprintf("| %s | %d | %s | `%s` | %s | %s |", d.api, d.version, d.request, d.field, d.kafka, d.ours)
 }
 
-// tree is a decoded answer: a leaf has a text, everything else has fields.
+// tree is a decoded response: a leaf has a text, everything else has fields.
 // Elements of an array are fields under their natural key, so that their order
-// is not compared: Kafka's own comes out of hash maps in many answers.
+// is not compared: Kafka's own comes out of hash maps in many responses.
 type tree struct {
 	text   string
 	fields map[string]*tree
@@ -53,7 +53,7 @@ func describeString(n harness.Normal, field, s string) *tree {
 	return leaf("%q", harness.RandomID.ReplaceAllString(s, "random"))
 }
 
-// describe turns an answer into a tree.
+// describe turns a response into a tree.
 func describe(n harness.Normal, field string, v reflect.Value) *tree {
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -25,7 +25,7 @@ type sessionStep struct {
 
 const unnamed = -9
 
-// fetchSessionScript compares the last answer of each conversation.
+// fetchSessionScript compares the last response of each conversation.
 func fetchSessionScript(r *recorder) {
 	version := r.version
 	talk := func(name string, steps ...sessionStep) {
@@ -84,7 +84,7 @@ func (step sessionStep) request(version int16, id int32) *kmsg.FetchRequest {
 	return req
 }
 
-// converse returns the last answer. A node that is not sure to lead ends it with that error.
+// converse returns the last response. A node that is not sure to lead ends it with that error.
 func converse(ctx context.Context, addr string, version int16, steps []sessionStep) (last *kmsg.FetchResponse, err error) {
 	var conn net.Conn
 	id, deadline := int32(0), time.Now().Add(recordedWithin)

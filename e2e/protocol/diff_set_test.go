@@ -21,7 +21,7 @@ type exchange struct {
 	damage       func(raw []byte) []byte // after encoding
 	after        func(ctx context.Context, s *harness.Side, resp kmsg.Response) error
 	talk         func(ctx context.Context, s *harness.Side) (diffOutcome, error) // several requests, in place of build
-	quiet        bool                                                            // prepares something; its answer is not compared
+	quiet        bool                                                            // prepares something; its response is not compared
 	ackless      bool                                                            // must not be answered
 	eventually   bool                                                            // repeated for some seconds until nothing unlisted differs: what it shows arrives a moment after it was made
 }

@@ -43,7 +43,7 @@ func acksOf(first, last int64, types ...int8) acks {
 	return acks{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types}
 }
 
-// asSharer compares the answer to the request that last returns. It may send others first.
+// asSharer compares the response to the request that last returns. It may send others first.
 func (r *recorder) asSharer(name string, last func(m *sharer) kmsg.Request) {
 	group, version := r.of(fmt.Sprint(len(r.list))), r.version
 	r.add(name, nil).talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {

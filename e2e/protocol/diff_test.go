@@ -21,7 +21,7 @@ import (
 
 // TestProtocolDifferences sends one set of requests, over every API and version
 // that the proxy advertises, to a Kafka broker and to a proxy in front of
-// another one, and compares the answers field by field. So it does with what
+// another one, and compares the responses field by field. So it does with what
 // client libraries were seen to send. What differs must be in the table of
 // e2e/protocol/differences.md, and everything in that table must be seen.
 //

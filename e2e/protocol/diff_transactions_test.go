@@ -50,7 +50,7 @@ func prepareTransactions(ctx context.Context, s *harness.Side) error {
 	return errors.Join(p.err, staging.err, done.err, newTransactor(ctx, s.Addr, "kept-empty").err)
 }
 
-// asProducer compares the answer to the request that last returns. It gets a new transactional producer,
+// asProducer compares the response to the request that last returns. It gets a new transactional producer,
 // and may send other requests first.
 func (r *recorder) asProducer(name string, last func(p *transactor) kmsg.Request) {
 	id, version := r.of(fmt.Sprint(len(r.list))), r.version
@@ -66,7 +66,7 @@ func (r *recorder) asProducer(name string, last func(p *transactor) kmsg.Request
 	}
 }
 
-// wrongProducers compares the answers to a request that the producer of an open transaction sends
+// wrongProducers compares the responses to a request that the producer of an open transaction sends
 // with another identity.
 func (r *recorder) wrongProducers(of func(p *transactor) kmsg.Request) {
 	wrong := func(name string, change func(*transactor)) {

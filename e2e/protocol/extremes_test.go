@@ -115,7 +115,7 @@ func (x *extremes) requests(usual usualRequest) {
 			change := changesOf(req)[i]
 			change.apply()
 			if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 || before == string(req.AppendTo(nil)) {
-				continue // it wants no answer, or this version lacks the field
+				continue // it wants no response, or this version lacks the field
 			}
 			x.send(fmt.Sprintf("%s %d, %s", kmsg.NameForKey(req.Key()), version, change.name), req)
 		}

@@ -25,7 +25,7 @@ import (
 const scriptTopic = "orders"
 
 // TestGroupScripts sends random scripts of group requests to a Kafka broker and to
-// our coordinator: the answers must be equal. GROUP_SCRIPTS says how many,
+// our coordinator: the responses must be equal. GROUP_SCRIPTS says how many,
 // GROUP_SEED where they begin, GROUP_JOBS how many run at a time.
 func TestGroupScripts(t *testing.T) {
 	runGroupScripts(t, func() groupSide { return newLockstepSide(t) }, numberFrom(t, "GROUP_SCRIPTS", 500))
@@ -69,7 +69,7 @@ func runGroupScripts(t *testing.T, ours func() groupSide, count int) {
 	t.Logf("%d scripts, %d steps; %d ended early, because the broker is free to choose there", ran.Load(), steps.Load(), cut.Load())
 }
 
-// runGroupScript runs a script again, slowly, if the answers differ: either side may have taken
+// runGroupScript runs a script again, slowly, if the responses differ: either side may have taken
 // two requests in another order.
 func runGroupScript(t *testing.T, seed int, sides [2]groupSide) (*groupScript, error) {
 	s := newGroupScript(t.Context(), seed, sides)
@@ -224,7 +224,7 @@ func (s *groupScript) run(steps int) error {
 func (s *groupScript) meet() error {
 	describe := kmsg.NewPtrDescribeGroupsRequest()
 	describe.Version, describe.Groups = 5, []string{s.group}
-	ctx, cancel := context.WithTimeout(s.ctx, awaitAnswer)
+	ctx, cancel := context.WithTimeout(s.ctx, awaitResponse)
 	defer cancel()
 	begin := time.Now()
 	return harness.WaitUntil(ctx, 2*time.Millisecond, func(ctx context.Context) error {
@@ -272,7 +272,7 @@ func (s *groupScript) equalVotes() bool {
 	return len(counts) > 1 && counts[len(counts)-1] == counts[len(counts)-2]
 }
 
-// unprocessed reports whether a side has still to process a request, or to answer it although
+// unprocessed reports whether a side has still to process a request, or to respond to it although
 // no other member holds it up. look is what DescribeGroups says. It is a guess: which members
 // hold up a rebalance is the broker's to know, since some have an id and never joined.
 func (s *groupScript) unprocessed(side int, look string) bool {

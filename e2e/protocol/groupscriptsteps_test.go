@@ -100,7 +100,7 @@ func (s *groupScript) commit(m *scriptMember) (string, func(int) kmsg.Request) {
 	}
 }
 
-// compare takes the answers that either side has given. The other must give the same
+// compare takes the responses that either side has given. The other must give the same
 // ones, and no other.
 func (s *groupScript) compare() error {
 	s.sides[1].quiet()
@@ -163,7 +163,7 @@ func (s *groupScript) chosen(r *kmsg.JoinGroupResponse, side int) string {
 	return s.names[side][r.LeaderID] + " " + *r.Protocol
 }
 
-// show prints what an answer says, with names in place of ids.
+// show prints what a response says, with names in place of ids.
 func (s *groupScript) show(r kmsg.Response, side int) string {
 	name := func(id string) string {
 		if n := s.names[side][id]; n != "" || id == "" {

@@ -20,7 +20,7 @@ import (
 	"lockstep/internal/groups/coordinator"
 )
 
-// groupSide answers requests of consumer groups. An answer may take as long as
+// groupSide serves requests of consumer groups. A response may take as long as
 // other members take, and comes through the channel.
 type groupSide interface {
 	ask(req kmsg.Request) <-chan kmsg.Response
@@ -108,7 +108,7 @@ func (k *kafkaSide) hangUp() {
 type lockstepSide struct {
 	t       *testing.T
 	c       *coordinator.Coordinator
-	pending sync.WaitGroup // answers of the log
+	pending sync.WaitGroup // responses of the log
 
 	mu      sync.Mutex // guards catalog
 	catalog *fsm.Group
@@ -237,15 +237,15 @@ func (s *lockstepSide) describe(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	return r
 }
 
-// awaitAnswer is how long a side may take that should answer.
-const awaitAnswer = 10 * time.Second
+// awaitResponse is how long a side may take that should respond.
+const awaitResponse = 10 * time.Second
 
 func receive(ctx context.Context, answers <-chan kmsg.Response) (kmsg.Response, error) {
 	select {
 	case r := <-answers:
 		return r, nil
-	case <-time.After(awaitAnswer):
-		return nil, fmt.Errorf("no answer within %s", awaitAnswer)
+	case <-time.After(awaitResponse):
+		return nil, fmt.Errorf("no answer within %s", awaitResponse)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

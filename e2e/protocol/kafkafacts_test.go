@@ -20,8 +20,8 @@ var (
 )
 
 // TestKafkaKeepsItsPromises holds a real broker to what the applier is built
-// on: how it answers repeated, missing and unknown sequences of a producer id,
-// before and after it was stopped and killed. A Kafka release that answers
+// on: how it responds to repeated, missing and unknown sequences of a producer id,
+// before and after it was stopped and killed. A Kafka release that responds
 // otherwise fails here first.
 func TestKafkaKeepsItsPromises(t *testing.T) {
 	b := harness.NewBroker(t, harness.RunDir(t)+"/kafka", 11)
@@ -62,7 +62,7 @@ func TestKafkaKeepsItsPromises(t *testing.T) {
 			t.Errorf("after %s: leader epoch %d, was %d; want it higher", how, now, epoch)
 		}
 		epoch = now
-		// Each round leaves one batch behind, killed right after its answer.
+		// Each round leaves one batch behind, killed right after its response.
 		seq, offset := int32(1+round), int64(9+round)
 		f.send("a repeat after "+how, 0, reserved, 1, seq-1, 1, offset-1, 0)
 		f.send("a gap after "+how, 0, reserved, 1, seq+1, 1, -1, outOfOrder)
@@ -87,7 +87,7 @@ type facts struct {
 	topic string
 }
 
-// send produces count records with the given identity and compares the answer;
+// send produces count records with the given identity and compares the response;
 // wantBase counts only when wantCode is 0.
 func (f *facts) send(what string, partition int32, id int64, epoch int16, seq int32, count int, wantBase int64, wantCode int16) {
 	f.t.Helper()

@@ -38,7 +38,7 @@ const (
 )
 
 // TestLargeRequests has ten producers send requests of 30 MB, each the next one as
-// soon as it has its answer, for LARGE_SECONDS, and a small one beside them: every
+// soon as it has its response, for LARGE_SECONDS, and a small one beside them: every
 // batch is acknowledged once and is on all brokers, and no proxy takes more memory
 // than its budget. The times are printed beside those of requests of 1 MB at the
 // same rate and of an idle cluster. With LARGE_NATIVE=1 a native cluster of three
@@ -149,7 +149,7 @@ func (l *largeLoad) topic(t *testing.T, topic string, partitions, least int) (le
 }
 
 // run has producers send requests of so many batches for a span, at a rate in bytes
-// per second for all of them or, if that is 0, as fast as they are answered. Beside
+// per second for all of them or, if that is 0, as fast as responses come. Beside
 // them a small producer asks each node 50 times a second.
 func (l *largeLoad) run(t *testing.T, producers, batches int, rate float64, span time.Duration) *largeRun {
 	t.Helper()
@@ -258,7 +258,7 @@ func (l *largeLoad) send(conn net.Conn, req *kmsg.ProduceRequest, numbers map[in
 	}
 }
 
-// note takes an answer down and returns what must be sent again.
+// note takes a response down and returns what must be sent again.
 func (l *largeLoad) note(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse, numbers map[int32]uint64) (again []kmsg.ProduceRequestTopicPartition, err error) {
 	sent, parts := req.Topics[0], resp.Topics[0].Partitions
 	if len(parts) != len(sent.Partitions) {
@@ -268,7 +268,7 @@ func (l *largeLoad) note(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse, n
 	defer l.mu.Unlock()
 	for _, p := range parts {
 		acked := l.acked[harness.TopicPartition{Topic: sent.Topic, Partition: p.Partition}]
-		// Kafka answers those that it refuses first.
+		// Kafka responds to those that it refuses first.
 		i := slices.IndexFunc(sent.Partitions, func(s kmsg.ProduceRequestTopicPartition) bool { return s.Partition == p.Partition })
 		switch n, twice := acked[p.BaseOffset]; {
 		case i < 0:
@@ -354,7 +354,7 @@ func watchHeap(t *testing.T, c *harness.Cluster) (largest func() float64) {
 	}
 }
 
-// heapInUse is 0 if the node does not answer.
+// heapInUse is 0 if the node does not respond.
 func heapInUse(n *harness.Node) (bytes float64) {
 	resp, err := n.AdminClient().Get(n.AdminURL() + "/metrics")
 	if err != nil {

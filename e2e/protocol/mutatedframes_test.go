@@ -24,10 +24,10 @@ const (
 	steadyParts = 3
 
 	framesClients = 48
-	// answerWithin is how long a frame's answer is waited for before the next
+	// responseWithin is how long a frame's response is waited for before the next
 	// frame is sent behind it.
-	answerWithin = 20 * time.Millisecond
-	// silentMost is how many frames one connection sends without any answer.
+	responseWithin = 20 * time.Millisecond
+	// silentMost is how many frames one connection sends without any response.
 	silentMost = 8
 )
 
@@ -38,7 +38,7 @@ type frameCounts struct {
 
 func (c *frameCounts) String() string {
 	return fmt.Sprintf("%d answered, %d connections closed, %d without an answer within %s",
-		c.answered.Load(), c.closed.Load(), c.silent.Load(), answerWithin)
+		c.answered.Load(), c.closed.Load(), c.silent.Load(), responseWithin)
 }
 
 // frameClient sends frames one after the other, over as many connections as it
@@ -86,7 +86,7 @@ func (f *frameClient) send() error {
 		f.hangUp()
 		return nil
 	}
-	if err := f.nc.SetReadDeadline(time.Now().Add(answerWithin)); err != nil {
+	if err := f.nc.SetReadDeadline(time.Now().Add(responseWithin)); err != nil {
 		return err
 	}
 	switch _, err := f.nc.Read(f.buf); {

@@ -50,7 +50,7 @@ func TestFetchBehindACommit(t *testing.T) {
 	}
 }
 
-// pipelined sends requests at once and returns their answers. The versions are not flexible ones.
+// pipelined sends requests at once and returns their responses. The versions are not flexible ones.
 func pipelined(t *testing.T, conn net.Conn, requests ...kmsg.Request) (answers []kmsg.Response) {
 	t.Helper()
 	check := func(_ int, err error) {

@@ -99,7 +99,7 @@ func (p *oneProducer) send(ctx context.Context, version int16, s sequenceStep) (
 }
 
 // TestProducerScriptsLikeKafka sends the same batches to a bare Kafka broker and
-// to Lockstep, and expects the same answers step by step, in every version of
+// to Lockstep, and expects the same responses step by step, in every version of
 // Produce. In the middle of every script a proxy that leads is killed and started
 // again. (The bare broker is not: after that it knows the last batch of a
 // producer and no others.) The difference that is meant is a producer that is
@@ -220,7 +220,7 @@ func newProducerBeginsAt0(c *harness.Cluster, ctx context.Context, bare *harness
 	}
 }
 
-// initProducerIDs compares the answers to InitProducerId without a transactional
+// initProducerIDs compares the responses to InitProducerId without a transactional
 // id, but for the ids.
 func initProducerIDs(c *harness.Cluster, ctx context.Context, bare *harness.Broker) {
 	t := c.T

@@ -43,7 +43,7 @@ const (
 )
 
 // TestStoredForm gives a plain Kafka broker and a cluster the same batches and
-// compares answers and what is stored: codec, size, timestamps. Consumers then
+// compares responses and what is stored: codec, size, timestamps. Consumers then
 // read it, and a producer goes on while the leader is killed.
 func TestStoredForm(t *testing.T) {
 	c := harness.SharedCluster(t)

@@ -31,7 +31,7 @@ func nameByIDs(s *harness.Side, req kmsg.Request) {
 	}
 }
 
-// nameAgain puts the names of a Produce's topics into its answer, whose order is not compared.
+// nameAgain puts the names of a Produce's topics into its response, whose order is not compared.
 func nameAgain(req kmsg.Request, resp kmsg.Response) {
 	if produced, ok := resp.(*kmsg.ProduceResponse); ok {
 		for i, t := range produced.Topics {

@@ -40,7 +40,7 @@ func newTransactor(ctx context.Context, addr, id string) *transactor {
 var passing = []int16{kerr.ConcurrentTransactions.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code,
 	kerr.NotCoordinator.Code, kerr.NotLeaderForPartition.Code, kerr.NotEnoughReplicas.Code}
 
-// firstCode returns the first error code in an answer, or 0.
+// firstCode returns the first error code in a response, or 0.
 func firstCode(resp kmsg.Response) int16 { return codeIn(reflect.ValueOf(resp).Elem()) }
 
 func codeIn(v reflect.Value) (code int16) {
@@ -60,7 +60,7 @@ func codeIn(v reflect.Value) (code int16) {
 	return code
 }
 
-// ask returns the first answer without a passing error.
+// ask returns the first response without a passing error.
 func (p *transactor) ask(req kmsg.Request) (resp kmsg.Response) {
 	p.until(func(ctx context.Context) (err error) {
 		if resp, err = harness.RawRoundTrip(ctx, p.addr, req); err != nil {
@@ -82,7 +82,7 @@ func (p *transactor) until(done func(context.Context) error) {
 	}
 }
 
-// must sends requests that have to succeed, and returns the last answer.
+// must sends requests that have to succeed, and returns the last response.
 func (p *transactor) must(requests ...kmsg.Request) (resp kmsg.Response) {
 	for _, req := range requests {
 		if resp = p.ask(req); p.err != nil {

@@ -68,7 +68,7 @@ func run(args []string) error {
 	n.followers = followers
 	err = n.serve()
 	for _, f := range followers {
-		err = errors.Join(err, f.CloseWrite()) // the slower follower still has to answer
+		err = errors.Join(err, f.CloseWrite()) // the slower follower still has to respond
 	}
 	return errors.Join(err, <-ended, <-ended)
 }
@@ -232,7 +232,7 @@ func readAcks(follower net.Conn, to chan<- uint64) {
 	}
 }
 
-// forward sends to the broker what a majority has stored, and answers the client when the
+// forward sends to the broker what a majority has stored, and responds to the client when the
 // broker has it.
 func (n *node) forward(from <-chan *batch, acked <-chan uint64) error {
 	var safe uint64

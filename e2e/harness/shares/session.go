@@ -17,7 +17,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// Session is a share session with one node. No client library is between, which could retry or hide an answer.
+// Session is a share session with one node. No client library is between, which could retry or hide a response.
 type Session struct {
 	g          *Group
 	name       string
@@ -78,8 +78,8 @@ func (s *Session) choose(p partition, choice Choice) (all []kmsg.ShareFetchReque
 	return all
 }
 
-// answered notes the code of a partition's acknowledgements.
-func (s *Session) answered(p partition, code int16, asked time.Duration) {
+// noteAcknowledged notes the code of a partition's acknowledgements.
+func (s *Session) noteAcknowledged(p partition, code int16, asked time.Duration) {
 	now, renewed := s.g.log.Now(), false
 	for _, row := range s.held[p] {
 		switch d := row.Delivery; code {
@@ -94,7 +94,7 @@ func (s *Session) answered(p partition, code int16, asked time.Duration) {
 	}
 }
 
-// Acknowledge answers for all records that the session holds. It renews all of them or none.
+// Acknowledge covers all records that the session holds. It renews all of them or none.
 func (s *Session) Acknowledge(ctx context.Context, choice Choice) error {
 	req := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: new(Name), MemberID: &s.name, ShareSessionEpoch: s.epoch, IsRenewAck: choice(0) == check.Renew}
 	for p := range s.held {
@@ -105,14 +105,14 @@ func (s *Session) Acknowledge(ctx context.Context, choice Choice) error {
 		req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: p.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part}})
 	}
 	asked := s.g.log.Now()
-	answer, err := s.ask(ctx, req)
+	response, err := s.ask(ctx, req)
 	if err != nil {
 		return err
 	}
-	resp := answer.(*kmsg.ShareAcknowledgeResponse)
+	resp := response.(*kmsg.ShareAcknowledgeResponse)
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			s.answered(partition{t.TopicID, p.Partition}, p.ErrorCode, asked)
+			s.noteAcknowledged(partition{t.TopicID, p.Partition}, p.ErrorCode, asked)
 		}
 	}
 	return kerr.ErrorForCode(resp.ErrorCode)
@@ -135,18 +135,18 @@ func (s *Session) Fetch(ctx context.Context, most int32, choice Choice) error {
 			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p.number, AcknowledgementBatches: s.choose(p, choice)}}})
 	}
 	asked := s.g.log.Now()
-	answer, err := s.ask(ctx, req)
+	response, err := s.ask(ctx, req)
 	if err != nil {
 		for p, topic := range s.partitions {
 			s.g.log.Add(check.Event{Kind: check.Unanswered, By: s.name, Topic: topic, Partition: p.number, Delivery: &check.Delivery{Asked: asked}})
 		}
 		return err
 	}
-	resp := answer.(*kmsg.ShareFetchResponse)
+	resp := response.(*kmsg.ShareFetchResponse)
 	s.lock = time.Duration(resp.AcquisitionLockTimeoutMillis) * time.Millisecond
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			s.answered(partition{t.TopicID, p.Partition}, p.AcknowledgeErrorCode, asked)
+			s.noteAcknowledged(partition{t.TopicID, p.Partition}, p.AcknowledgeErrorCode, asked)
 			s.take(partition{t.TopicID, p.Partition}, &p, asked)
 		}
 	}

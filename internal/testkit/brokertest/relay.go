@@ -12,7 +12,7 @@ import (
 )
 
 // Relay is a TCP relay in front of a broker. It records request frames, holds back
-// answers and cuts connections.
+// responses and cuts connections.
 type Relay struct {
 	ln     net.Listener
 	frames chan []byte // every request frame's body
@@ -22,7 +22,7 @@ type Relay struct {
 	upstream string
 	conns    []net.Conn
 	dials    int
-	gate     chan struct{} // answers pass while it is closed
+	gate     chan struct{} // responses pass while it is closed
 	edit     func(frame []byte) []byte
 }
 
@@ -103,7 +103,7 @@ func (r *Relay) pump(from, to net.Conn, through func([]byte) []byte) {
 	}
 }
 
-// Hold holds back answers until release.
+// Hold holds back responses until release.
 func (r *Relay) Hold() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

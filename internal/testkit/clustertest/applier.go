@@ -53,7 +53,7 @@ type FakeReplica struct {
 type FakeRefusals struct {
 	Refused  []apply.Refusal
 	BatchIs  string
-	NoPledge bool // it gives no pledges
+	NoPledge bool // it gives no truncation votes
 	Pledges  int
 	Released int
 	Guilty   []string // reasons of QuarantineRefused

@@ -26,7 +26,7 @@ type ForeignBroker struct {
 	TakenID      uint64 // an earlier cluster wrote them under this topic id
 
 	obstacles map[string]*foreigntopics.Obstacle // by name of the new topic
-	later     map[string]*foreigntopics.Obstacle // from the second question on
+	later     map[string]*foreigntopics.Obstacle // from the second call on
 }
 
 func (b *ForeignBroker) Judge(_ context.Context, name string, _ int32, _ map[string]string) (*foreigntopics.Obstacle, error) {

@@ -20,7 +20,7 @@ type link struct {
 
 	mu    sync.Mutex
 	cut   bool
-	delay time.Duration // of answers
+	delay time.Duration // of responses
 	ended bool
 	conns []net.Conn
 }

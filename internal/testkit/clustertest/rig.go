@@ -266,7 +266,7 @@ func Batch(pid int64, seq int32, value string) []byte {
 	return raw
 }
 
-// Produce appends a batch at a node and waits for the answer.
+// Produce appends a batch at a node and waits for the response.
 func (r *Rig) Produce(m *Member, t *proxy.Topic, p int32, raw []byte) proxy.AppendResult {
 	r.T.Helper()
 	done := make(chan proxy.AppendResult, 2)

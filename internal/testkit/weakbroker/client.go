@@ -16,13 +16,13 @@ import (
 
 const (
 	maxFrame     = 64 << 20
-	mostAtOnce   = 64                   // unanswered requests of one client
-	largestTaken = 10_000_000           // bytes; a larger request is never answered
+	mostAtOnce   = 64                   // in-flight requests of one client
+	largestTaken = 10_000_000           // bytes; a larger request gets no response
 	mostLate     = 2 * time.Millisecond // longest delay of a request, so that a later one can overtake it
 )
 
 // client is one connection. Its requests run in order or, with Disorder, concurrently. The
-// answers are always in order.
+// responses are always in order.
 type client struct {
 	f       *Front
 	ctx     context.Context // its end closes the connections to the client and to the broker
@@ -69,7 +69,7 @@ func (f *Front) serve(conn net.Conn) {
 	wg.Wait()
 }
 
-// request returns the answer frame, or nil to close the connection.
+// request returns the response frame, or nil to close the connection.
 func (c *client) request(frame []byte) []byte {
 	h, body, err := kafkawire.ParseRequestHeader(frame)
 	if err != nil {
@@ -102,7 +102,7 @@ func (c *client) request(frame []byte) []byte {
 	return c.f.shorten(kafkawire.AppendResponse(nil, h.Key, resp.GetVersion(), h.CorrelationID, resp), h.Key)
 }
 
-// pass forwards a frame to the broker and returns its answer.
+// pass forwards a frame to the broker and returns its response.
 func (c *client) pass(frame []byte) []byte {
 	var broker net.Conn
 	select {

@@ -37,7 +37,7 @@ func (f *Front) noteDeleted(topic string) {
 	}
 }
 
-// listOffsets edits the answers about log end offsets and timestamps.
+// listOffsets edits the responses about log end offsets and timestamps.
 func (f *Front) listOffsets(req *kmsg.ListOffsetsRequest) func(kmsg.Response) {
 	asked := make(map[partitionOf]int64)
 	for _, t := range req.Topics {

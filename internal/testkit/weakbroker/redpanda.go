@@ -43,7 +43,7 @@ var (
 	redpandaAliases = []string{"log.cleanup.policy", "log.message.timestamp.type", "log.compression.type", "log.roll.ms", "log.cleaner.delete.retention.ms"}
 )
 
-// redpandaServes reports whether a request is answered. Any other ends the connection.
+// redpandaServes reports whether a request gets a response. Any other ends the connection.
 func redpandaServes(key, version int16) bool {
 	newest, known := redpandaVersions[kmsg.Key(key)]
 	return known && version <= newest || kmsg.Key(key) == kmsg.ApiVersions

@@ -19,7 +19,7 @@ const (
 	// refused batch leaves a gap, which the log end offset shows only after the next batch.
 	// It refuses repeats, and forgets all producers when it ends.
 	Sequences Weakness = "sequences"
-	// Silent: the answer to a refused batch has neither an error nor an offset.
+	// Silent: the response to a refused batch has neither an error nor an offset.
 	Silent Weakness = "silent"
 	// Disorder: the requests of one connection run concurrently.
 	Disorder Weakness = "disorder"
@@ -40,7 +40,7 @@ const (
 	WaitsEach Weakness = "waits-each"
 	// NoTimeSearch: a search by timestamp finds offset 500, whatever the log has.
 	NoTimeSearch Weakness = "no-time-search"
-	// ShortAnswers: some answers end before the protocol's schema does.
+	// ShortAnswers: some responses end before the protocol's schema does.
 	ShortAnswers Weakness = "short-answers"
 
 	// Chronik: the broker has Chronik's cluster id and placeholders. With All it is the model of that broker.

@@ -17,7 +17,7 @@ type sequenceOf struct {
 	partition int32
 }
 
-// weaken edits a request. The function that it returns edits the answer; nil means no edit.
+// weaken edits a request. The function that it returns edits the response; nil means no edit.
 func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	if f.weak[Redpanda] {
 		return f.asRedpanda(req)
@@ -43,7 +43,7 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 			}
 		}
 	case *kmsg.DeleteTopicsRequest:
-		if f.weak[NoDelete] { // the answer says that they are gone
+		if f.weak[NoDelete] { // the response says that they are gone
 			names := req.TopicNames
 			req.TopicNames, req.Topics = nil, nil
 			return func(resp kmsg.Response) {
@@ -71,13 +71,13 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 var placeholders = []kmsg.Key{kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas, kmsg.DescribeUserSCRAMCredentials,
 	kmsg.AlterUserSCRAMCredentials, kmsg.DescribeProducers, kmsg.DescribeTransactions, kmsg.ListTransactions}
 
-// onlyUnsupported returns a placeholder's answer: an error code, whatever the API's schema is.
+// onlyUnsupported returns a placeholder's response: an error code, whatever the API's schema is.
 func onlyUnsupported(correlation int32) []byte {
 	answer := binary.BigEndian.AppendUint32(kafkawire.AppendFrameSize(nil, 6), uint32(correlation))
 	return binary.BigEndian.AppendUint16(answer, uint16(kerr.UnsupportedVersion.Code))
 }
 
-// shorten removes the last byte of some answers.
+// shorten removes the last byte of some responses.
 func (f *Front) shorten(answer []byte, key int16) []byte {
 	if f.weak[ShortAnswers] && (key == int16(kmsg.FindCoordinator) || key == int16(kmsg.DescribeClientQuotas)) {
 		answer = answer[:len(answer)-1]
@@ -159,7 +159,7 @@ func (f *Front) produce(req *kmsg.ProduceRequest) func(kmsg.Response) {
 }
 
 // dropUnread removes batches in snappy and lz4 from a request. They take no offset. The
-// function that it returns adds the answers.
+// function that it returns adds the responses.
 func (f *Front) dropUnread(req *kmsg.ProduceRequest) func(kmsg.Response) {
 	var answers []kmsg.ProduceResponseTopic
 	for i := range req.Topics {
