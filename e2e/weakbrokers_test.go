@@ -54,7 +54,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 		t.Fatalf("adopt conflict from node 3: %+v (%v), want node 1's copy aside", outcomes, err)
 	}
 	aside, chosen := copies[0], copies[2]
-	restartForKeptOffsets(c, c.Node(2), "node 2 cannot open or attach")
+	restartForKeptOffsets(c, c.Node(2), "node 2 cannot open or connect")
 	c.WaitLed(chosen.topic, chosen.partitions)
 	ends := fillTopic(t, c.Bootstrap(), chosen.topic, chosen.partitions, 1<<20)
 	waitComplete(c, ctx, c.Node(2), chosen.topic, ends)

@@ -11,9 +11,9 @@ import (
 
 // Package access describes these.
 type (
-	Access     = access.Access
-	Rule       = access.Rule
-	SealedUser = access.SealedUser
+	Access        = access.Access
+	Rule          = access.Rule
+	EncryptedUser = access.EncryptedUser
 	// RestoreAccess needs RestoreLevel.
 	RestoreAccess = access.Restore
 )
@@ -35,7 +35,7 @@ type AlterQuotas struct {
 
 // AlterUsers sets and deletes SCRAM users, in this order. It needs IdentityLevel.
 type AlterUsers struct {
-	Changes []SealedUser `json:"changes"`
+	Changes []EncryptedUser `json:"changes"`
 }
 
 // applyAccess applies the commands of this file, and returns false for any other command.

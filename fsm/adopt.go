@@ -29,9 +29,9 @@ const CodeNotReserved = -1002
 
 // Adopted describes a topic at the time of its adoption. It is never modified.
 type Adopted struct {
-	// Holders are the ids of the source brokers' replicas, which are adopted; internal/replica/foreigntopics makes and
+	// Sources are the ids of the source brokers' replicas, which are adopted; internal/replica/foreigntopics makes and
 	// reads them. Each has exactly the logs in Partitions.
-	Holders []string `json:"holders"`
+	Sources []string `json:"holders"`
 	// Discard are the ids of copies with other records. The operator gave them up:
 	// their brokers may delete them.
 	Discard    []string           `json:"discard,omitempty"`
@@ -115,7 +115,7 @@ func (a *AdoptedPartition) problem() string {
 	switch {
 	case a.Start < 0 || a.End < a.Start || a.End > 1<<62:
 		return "its offsets are not in order"
-	case a.Last.Count < 0 || a.Last.Count > 0 && (a.Last.Base < 0 || a.Last.End() != a.End || a.Last.Stamp() != partlog.Adopted(a.Last.Base)):
+	case a.Last.Count < 0 || a.Last.Count > 0 && (a.Last.Base < 0 || a.Last.End() != a.End || a.Last.EpochSequence() != partlog.Adopted(a.Last.Base)):
 		return "its last batch is not where it ends"
 	case len(a.HashPoints) > MaxAdoptedHashPoints:
 		return "it has too many hash points"
@@ -169,8 +169,8 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if n, ok := c.reserved.names[a.Topic]; !ok || n != a.Name {
 		return rejected(CodeNotReserved, "topic id %d is not reserved for %q", a.Topic, a.Name)
 	}
-	if a.Adopted == nil || len(a.Adopted.Holders) == 0 || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
-		return rejected(kerr.InvalidRequest.Code, "an adopted topic has a holder and 1 to %d partitions", MaxPartitions)
+	if a.Adopted == nil || len(a.Adopted.Sources) == 0 || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
+		return rejected(kerr.InvalidRequest.Code, "an adopted topic has a source broker and 1 to %d partitions", MaxPartitions)
 	}
 	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
 		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)

@@ -23,7 +23,7 @@ func adoptedLog(topic uint64, start int64) ([]byte, AdoptedPartition) {
 		copy(b[:8], appendOffset(nil, p.End))
 		raw = append(raw, b...)
 		stamped := kafkawire.Batch(slices.Clone(b))
-		kafkawire.StampInPlace(stamped, partlog.ProducerID(topic), 0, partlog.Adopted(p.End).Sequence)
+		kafkawire.SetProducer(stamped, partlog.ProducerID(topic), 0, partlog.Adopted(p.End).Sequence)
 		p.Hash = partlog.Position{Hash: p.Hash}.Advance(partlog.Item{Header: partlog.Header{Base: p.End, CRC: stamped.CRC()}, Length: len(stamped)}).Hash
 		p.Last = partlog.Header{Base: p.End, Count: b.Count(), CRC: stamped.CRC(), Sequence: partlog.Adopted(p.End).Sequence}
 		p.End += int64(b.Count())
@@ -45,7 +45,7 @@ func TestAdoptedPartitionContinuesAtItsLogEnd(t *testing.T) {
 		m := newMachine(t, 1)
 		m.entry(0, Control(KindRecover, Recover{Number: 2}))
 		open := Open{CatalogIndex: 1, Topic: testTP.Topic, Name: "t", Total: 4, Partitions: []int32{3},
-			Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{{}, {}, {}, p}}}
+			Adopted: &Adopted{Sources: []string{"a"}, Partitions: []AdoptedPartition{{}, {}, {}, p}}}
 		if r := m.applyOne(Control(KindOpenAdopted, open)); r.Verdict != Done || !slices.Equal(r.Partitions, []TP{testTP}) {
 			t.Fatalf("open: %+v", r)
 		}
@@ -77,7 +77,7 @@ func TestAdoptedSequencesContinueWithoutRecovery(t *testing.T) {
 	_, p := adoptedLog(testTP.Topic, math.MaxInt32-2)
 	m := newMachine(t, 1)
 	m.applyOne(Control(KindOpenAdopted, Open{CatalogIndex: 1, Topic: testTP.Topic, Name: "t", Total: 4, Partitions: []int32{3},
-		Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{{}, {}, {}, p}}}))
+		Adopted: &Adopted{Sources: []string{"a"}, Partitions: []AdoptedPartition{{}, {}, {}, p}}}))
 	if r := m.send(batchSpec{size: 5}); m.item(r).Epoch != 0 || m.item(r).Sequence != partlog.Adopted(p.End).Sequence || m.item(r).Sequence != 2 {
 		t.Errorf("the next batch has epoch %d sequence %d at offset %d", m.item(r).Epoch, m.item(r).Sequence, r.BaseOffset)
 	}
@@ -130,7 +130,7 @@ func TestAdoptionNeedsTheReservedTopicID(t *testing.T) {
 	reserve := func(name string) Command { return Control(KindReserveTopic, ReserveTopic{Name: name}) }
 	adopt := func(id uint64, name string, p AdoptedPartition) Command {
 		return Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: name, Groups: 3, Config: map[string]string{"retention.ms": "5"},
-			Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{p, p}}})
+			Adopted: &Adopted{Sources: []string{"a"}, Partitions: []AdoptedPartition{p, p}}})
 	}
 	first := m.want("reserve", reserve("a"), Done, 0).Topic
 	id := m.want("reserve again", reserve("a"), Done, 0).Topic
@@ -164,7 +164,7 @@ func TestAdoptionNeedsTheReservedTopicID(t *testing.T) {
 	id = m.want("reserve", reserve("c"), Done, 0).Topic
 	_, p = adoptedLog(id, 5)
 	m.want("adopt with offsets", Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "c", Groups: 3,
-		Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{p}},
+		Adopted: &Adopted{Sources: []string{"a"}, Partitions: []AdoptedPartition{p}},
 		Offsets: []AdoptedOffset{{Group: []byte("g\xff"), Offset: 8, Metadata: []byte("m")}, {Group: []byte("h"), Partition: 1, Offset: 8},
 			{Group: []byte("h"), Offset: -1}}}), Done, 0)
 	want := consumers.CommittedOffset{Offset: 8, Metadata: "m", CommitMs: m.ClockMs}
@@ -203,7 +203,7 @@ func TestAdoptionWithTransactionsNeedsTheirLevel(t *testing.T) {
 	m := newMachine(t, CatalogGroup)
 	id := m.want("reserve", Control(KindReserveTopic, ReserveTopic{Name: "a"}), Done, 0).Topic
 	adopt := Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1,
-		Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{{End: 9}}, Transactions: true}})
+		Adopted: &Adopted{Sources: []string{"a"}, Partitions: []AdoptedPartition{{End: 9}}, Transactions: true}})
 	m.want("a lower level", Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel - 1, Seed: 1}), Done, 0)
 	m.want("below the level", adopt, Rejected, kerr.InvalidRequest.Code)
 	m.want("the level", Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel, Seed: 1}), Done, 0)

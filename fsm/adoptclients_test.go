@@ -16,7 +16,7 @@ func TestAdoptedProducerMayRepeatItsBatches(t *testing.T) {
 	logs := make([]AdoptedPartition, testTP.Partition+1)
 	logs[testTP.Partition].End = 100
 	m.applyOne(Control(KindOpenAdopted, Open{CatalogIndex: 1, Topic: testTP.Topic, Name: "t", Total: 4, Partitions: []int32{testTP.Partition},
-		Adopted: &Adopted{Holders: []string{"a"}, Partitions: logs}}))
+		Adopted: &Adopted{Sources: []string{"a"}, Partitions: logs}}))
 	adopt := Control(KindAdoptProducers, AdoptProducers{TP: testTP, End: 100, Batches: []AdoptedBatch{
 		{Producer: 7, Sequence: 40, Count: 2, Offset: 90},
 		{Producer: 8, Sequence: 1, Count: 5, Offset: 91}, // overlaps
@@ -220,7 +220,7 @@ func TestAdoptionAndWhatClientsKnow(t *testing.T) {
 	adopt := func(name string, known *KnownAs) *CatalogTopic {
 		id := l.step(Control(KindReserveTopic, ReserveTopic{Name: name})).Topic
 		l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: name, Groups: 1, KnownAs: known, LastProducer: ClientProducerBase + 77,
-			Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
+			Adopted: &Adopted{Sources: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 		return l.Catalog.Topics[id]
 	}
 	if got := adopt("c", &KnownAs{ID: [16]byte{9}, Epochs: []int32{4}}); got.KafkaID(seedA) != [16]byte{9} || got.KnownAs.Epochs[0] != 4 || !l.Catalog.AwaitsBrokerTopics() {
@@ -245,7 +245,7 @@ func TestAnUpgradedClusterOfAdoptedTopicsIsNotNew(t *testing.T) {
 	l := &ledger{machine: newMachine(t, CatalogGroup)}
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel, Seed: seedA}))
 	id := l.step(Control(KindReserveTopic, ReserveTopic{Name: "a"})).Topic
-	l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
+	l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Sources: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
 	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsBrokerTopics() || !l.Catalog.Upgraded() {
 		t.Errorf("with %d topics its adoption is %+v", len(l.Catalog.Topics), l.Catalog.Adoption)

@@ -58,7 +58,7 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 		if !share {
 			c.Consumers.AdoptOffset(env, group, consumers.OffsetToCommit{TP: tp, Offset: o.Offset, Metadata: string(o.Metadata)})
 		} else if log := a.Adopted.partition(o.Partition); log != nil { // a start offset beyond the log end would skip new records
-			c.Consumers.AdoptQueue(env, group, consumers.QueueStart{TP: tp, Offset: min(o.Offset, log.End)})
+			c.Consumers.AdoptStartOffset(env, group, consumers.StartOffset{TP: tp, Offset: min(o.Offset, log.End)})
 		}
 	}
 	var configs []consumers.GroupConfig

@@ -19,7 +19,7 @@ func atRestoreLevel(t *testing.T) *machine {
 // readByMany reserves a name, and returns an adoption with the offsets of 30 consumer groups and a share group.
 func readByMany(m *machine) AdoptTopic {
 	id := m.want("reserve", Control(KindReserveTopic, ReserveTopic{Name: "a"}), Done, 0).Topic
-	a := AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Holders: []string{"h"}, Partitions: make([]AdoptedPartition, 20)}}
+	a := AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Sources: []string{"h"}, Partitions: make([]AdoptedPartition, 20)}}
 	for p := range int32(20) {
 		a.Offsets = append(a.Offsets, AdoptedOffset{Group: []byte("share"), Partition: p, Share: true})
 		for g := range 30 {
@@ -84,27 +84,27 @@ func TestRestoresCommandsNeedTheirLevel(t *testing.T) {
 
 func TestRestoredRulesOnlyFillGaps(t *testing.T) {
 	m := atRestoreLevel(t)
-	user := func(name string, mechanism int8, sealed string) SealedUser {
-		return SealedUser{User: kafkawire.User{Name: name, Mechanism: mechanism}, Sealed: []byte(sealed)}
+	user := func(name string, mechanism int8, sealed string) EncryptedUser {
+		return EncryptedUser{User: kafkawire.User{Name: name, Mechanism: mechanism}, Encrypted: []byte(sealed)}
 	}
 	acls, quota := []kafkawire.ACL{{Name: "before"}, {Name: "after"}}, kafkawire.Quota{Key: "rate"}
-	m.entry(0, Control(KindAlterUsers, AlterUsers{Changes: []SealedUser{user("alice", 1, "fresh"), user("alice", 2, ""), user("bob", 1, "")}}),
+	m.entry(0, Control(KindAlterUsers, AlterUsers{Changes: []EncryptedUser{user("alice", 1, "fresh"), user("alice", 2, ""), user("bob", 1, "")}}),
 		Control(KindDeleteACLs, DeleteACLs{ACLs: acls[:1]}))
 	restore := Control(KindRestoreAccess, RestoreAccess{Since: m.Catalog.Access.Revision, ACLs: acls, Quotas: []kafkawire.QuotaChange{{Quota: quota, Value: 1}},
-		Users: []SealedUser{user("alice", 1, "leaked"), user("alice", 2, "leaked"), user("bob", 1, "old"), user("bob", 2, "old")}})
+		Users: []EncryptedUser{user("alice", 1, "leaked"), user("alice", 2, "leaked"), user("bob", 1, "old"), user("bob", 2, "old")}})
 	m.entry(0, Control(KindDeleteACLs, DeleteACLs{ACLs: acls[1:]}), Control(KindAlterQuotas, AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: quota, Value: 2}}}))
 	check := func(when, bob string) {
 		t.Helper()
 		m.want(when, restore, Done, 0)
 		a := m.Catalog.Access
 		sealed := func(name string) string {
-			return a.Users[user(name, 1, "").User].Sealed + "," + a.Users[user(name, 2, "").User].Sealed
+			return a.Users[user(name, 1, "").User].Encrypted + "," + a.Users[user(name, 2, "").User].Encrypted
 		}
 		if sealed("alice") != "fresh," || sealed("bob") != bob || a.ACLs[acls[0]].Deleted || !a.ACLs[acls[1]].Deleted || a.Quotas[quota].Value != 2 {
 			t.Errorf("%s: %+v", when, a)
 		}
 	}
 	check("the first attempt", "old,old")
-	m.entry(0, Control(KindAlterUsers, AlterUsers{Changes: []SealedUser{user("bob", 1, ""), user("bob", 2, "")}}))
+	m.entry(0, Control(KindAlterUsers, AlterUsers{Changes: []EncryptedUser{user("bob", 1, ""), user("bob", 2, "")}}))
 	check("after a crash", ",")
 }

@@ -121,7 +121,7 @@ type topicNames struct {
 
 type entry struct {
 	term       uint64
-	stateEpoch sharestate.Stamp
+	stateEpoch sharestate.StateEpoch
 }
 
 // counters give out numbers that must never repeat.

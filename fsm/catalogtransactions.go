@@ -50,8 +50,8 @@ func (c *Catalog) noteTransactionalIDs(index uint64, a *txnids.AdoptTransactiona
 	c.Adoption.Transactional, c.Version = true, index
 }
 
-// EndedBelow returns the lowest number of a transaction that is not completed. The group must have the catalog.
-func (g *Group) EndedBelow() uint64 { return g.Catalog.Transactions.EndedBelow(g.Recovery) }
+// CompletedBelow returns the lowest number of a transaction that is not completed. The group must have the catalog.
+func (g *Group) CompletedBelow() uint64 { return g.Catalog.Transactions.CompletedBelow(g.Recovery) }
 
 // HasOpened says whether a partition's group has opened it, and its topic is not being deleted.
 func (c *Catalog) HasOpened(tp TP) bool {

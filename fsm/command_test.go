@@ -88,7 +88,7 @@ func TestEveryKindIsReadable(t *testing.T) {
 		if err != nil {
 			t.Fatalf("entry %d: %v", i, err)
 		}
-		for _, r := range results.Answers {
+		for _, r := range results.Results {
 			if r.Code == kerr.InvalidRequest.Code {
 				t.Errorf("entry %d: kind %d was not understood: %s", i, r.Kind, r.Message)
 			}
@@ -143,7 +143,7 @@ func TestApplyRefusesUnreadableEntries(t *testing.T) {
 			m := openMachine(t)
 			index, clock, before := m.Index, m.ClockMs, dump(m.Group)
 			results, err := m.Apply(m.Index+1, c.data)
-			if !errors.Is(err, c.want) || results.Answers != nil || results.Items != nil {
+			if !errors.Is(err, c.want) || results.Results != nil || results.Items != nil {
 				t.Errorf("got %v, %v; want %v", results, err, c.want)
 			}
 			if m.Index != index || m.ClockMs != clock || dump(m.Group) != before {
@@ -181,7 +181,7 @@ func TestOldEntriesAreRead(t *testing.T) {
 			t.Errorf("after an append: %s", dump(g))
 		}
 		results, err := g.Apply(uint64(i+1), raw)
-		if err != nil || len(results.Answers) != 1 || results.Answers[0].Verdict == Rejected {
+		if err != nil || len(results.Results) != 1 || results.Results[0].Verdict == Rejected {
 			t.Errorf("entry %d: %+v, %v", i, results, err)
 		}
 		g = reload(t, g)

@@ -15,7 +15,7 @@ func applyOne(t *testing.T, g *Group, kind Kind, body any) Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return results.Answers[0]
+	return results.Results[0]
 }
 
 // Of two changes to the same settings the second is refused, and a group never returns to

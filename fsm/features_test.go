@@ -74,7 +74,7 @@ func TestLeveledStateFormat(t *testing.T) {
 	compareWithFile(t, g, "testdata/state-v7.hex")
 
 	g.Catalog.FeatureLevel = IdentityLevel
-	users := AlterUsers{Changes: []SealedUser{{User: kafkawire.User{Name: "a", Mechanism: 2}, Sealed: []byte{1, 2, 3}}, {User: kafkawire.User{Name: "b", Mechanism: 1}}}}
+	users := AlterUsers{Changes: []EncryptedUser{{User: kafkawire.User{Name: "a", Mechanism: 2}, Encrypted: []byte{1, 2, 3}}, {User: kafkawire.User{Name: "b", Mechanism: 1}}}}
 	if r, err := g.ApplyInTerm(3, g.Index+1, EncodeEntry(0, []Command{Control(KindAlterUsers, users)})); err != nil || r[0].Verdict != Done {
 		t.Fatalf("%+v %v", r, err)
 	}

@@ -66,14 +66,14 @@ type Item struct {
 	partlog.Item // its Batch aliases the entry
 	TP           TP
 	Command      LogPosition
-	HashBefore   uint64        // of the partition's log before the item
-	NextBefore   partlog.Stamp // the applier's epoch and sequence before it; a transaction's item does not carry them
-	StableAfter  int64         // Partition.StableOffset of the log that ends with it
+	HashBefore   uint64                // of the partition's log before the item
+	NextBefore   partlog.EpochSequence // the applier's epoch and sequence before it; a transaction's item does not carry them
+	StableAfter  int64                 // Partition.StableOffset of the log that ends with it
 }
 
 // Applied is the outcome of an entry: a result for each command, and the appended items in order.
 type Applied struct {
-	Answers []Result
+	Results []Result
 	Items   []Item
 }
 
@@ -109,17 +109,17 @@ type Group struct {
 
 	KeepsSpans bool // see KeepSpans
 
-	Partitions map[TP]*Partition
-	Topics     map[uint64]*Open  // the newest Open of each topic that has partitions here; never modified
-	Queues     sharestate.Queues // not in Partitions, which the applier clones
-	Catalog    *Catalog          // nil except in group 0
+	Partitions      map[TP]*Partition
+	Topics          map[uint64]*Open           // the newest Open of each topic that has partitions here; never modified
+	SharePartitions sharestate.SharePartitions // not in Partitions, which the applier clones
+	Catalog         *Catalog                   // nil except in group 0
 
 	onlyPartition *TP // if not nil, Apply processes this partition only
 }
 
 // NewGroup returns the state machine of an empty log.
 func NewGroup(id uint32) *Group {
-	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), Queues: make(sharestate.Queues)}
+	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), SharePartitions: make(sharestate.SharePartitions)}
 	if id == CatalogGroup {
 		g.Catalog = newCatalog()
 	}
@@ -142,7 +142,7 @@ func (g *Group) OnlyPartition(tp TP) *Group {
 // Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on it ignores consumer
 // groups, share-partitions, and the catalog's transactions.
 func (g *Group) Apply(index uint64, data []byte) (a Applied, err error) {
-	a.Answers, err = g.applyEntry(0, index, data, &a.Items)
+	a.Results, err = g.applyEntry(0, index, data, &a.Items)
 	return a, err
 }
 
@@ -188,7 +188,7 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 	g.Index = index
 	g.ClockMs += int64(min(elapsed, MaxElapsedMs))
 	if g.Catalog != nil {
-		g.Catalog.entry = entry{term, g.Stamp()}
+		g.Catalog.entry = entry{term, g.StateEpoch()}
 	}
 	results := make([]Result, 0, len(cmds))
 	for i, c := range cmds {
@@ -322,7 +322,7 @@ func (g *Group) close(a *Close) Result {
 	slices.SortFunc(r.Partitions, TP.Compare)
 	for _, tp := range r.Partitions {
 		delete(g.Partitions, tp)
-		delete(g.Queues, tp)
+		delete(g.SharePartitions, tp)
 	}
 	delete(g.Topics, a.Topic)
 	if len(r.Partitions) > 0 {

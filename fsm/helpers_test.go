@@ -70,8 +70,8 @@ func (m *machine) entry(elapsed uint32, cmds ...Command) []Result {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	if len(a.Answers) != len(cmds) {
-		m.t.Fatalf("%d answers to %d commands", len(a.Answers), len(cmds))
+	if len(a.Results) != len(cmds) {
+		m.t.Fatalf("%d answers to %d commands", len(a.Results), len(cmds))
 	}
 	if m.items == nil {
 		m.items = make(map[LogPosition]Item)
@@ -80,7 +80,7 @@ func (m *machine) entry(elapsed uint32, cmds ...Command) []Result {
 		it.Batch = nil
 		m.items[it.Command] = it
 	}
-	return a.Answers
+	return a.Results
 }
 
 // item returns what the command of a result added to the log.

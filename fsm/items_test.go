@@ -20,8 +20,8 @@ func TestEveryKindOfItem(t *testing.T) {
 		g := fsm.NewGroup(1)
 		apply := func(cmd fsm.Command) []fsm.Item {
 			a, err := g.Apply(g.Index+1, fsm.EncodeEntry(0, []fsm.Command{cmd}))
-			if err != nil || a.Answers[0].Verdict == fsm.Rejected {
-				t.Fatalf("%+v, %v", a.Answers, err)
+			if err != nil || a.Results[0].Verdict == fsm.Rejected {
+				t.Fatalf("%+v, %v", a.Results, err)
 			}
 			if len(a.Items) > 0 && !cmd.Kind.OfPartition() && cmd.Kind != fsm.KindEndTransaction {
 				t.Errorf("command %d adds items, and is not OfPartition: it could overtake others", cmd.Kind)
@@ -34,7 +34,7 @@ func TestEveryKindOfItem(t *testing.T) {
 		for _, cmd := range cmds {
 			for _, last = range apply(cmd) {
 				read := asStored(t, last)
-				if err := at.Admits(read.Stamp()); err != nil || read.Kind != last.Kind || read.Header != last.Header || at.Hash != last.HashBefore {
+				if err := at.Admits(read.EpochSequence()); err != nil || read.Kind != last.Kind || read.Header != last.Header || at.Hash != last.HashBefore {
 					t.Fatalf("%+v is read as %+v at %+v: %v", last.Header, read.Header, at, err)
 				}
 				before, at = at, at.Advance(read)

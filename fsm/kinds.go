@@ -32,9 +32,9 @@ const (
 	KindAdoptProducers       Kind = 15 // the idempotent producers of an adopted partition
 	KindOpenAdopted          Kind = 33 // as KindOpen, for an adopted topic
 	KindForgetLostBatches    Kind = 92 // producers may resend batches whose loss an operator accepted
-	KindOpenQueue            Kind = 94 // create a share-partition
-	KindSettleQueue          Kind = 95 // a share group has acknowledged or released records
-	KindDropQueue            Kind = 96 // delete a share-partition
+	KindOpenSharePartition   Kind = 94 // create a share-partition
+	KindUpdateSharePartition Kind = 95 // a share group has acknowledged or released records
+	KindDropSharePartition   Kind = 96 // delete a share-partition
 )
 
 // The commands of the catalog, in group 0 only.
@@ -72,18 +72,18 @@ const (
 	KindLoseOffsets        Kind = 89
 
 	// Consumer groups.
-	KindCommitOffsets    Kind = 40
-	KindDeleteGroup      Kind = 41
-	KindDeleteOffsets    Kind = 42
-	KindTouchGroups      Kind = 43
-	KindExpireOffsets    Kind = 44
-	KindBeginGeneration  Kind = 45
-	KindAssignGeneration Kind = 46
-	KindReplaceMember    Kind = 47
-	KindUpdateMembers    Kind = 51
-	KindResumeGeneration Kind = 52
-	KindAlterQueues      Kind = 53
-	KindAlterGroupConfig Kind = 54
+	KindCommitOffsets     Kind = 40
+	KindDeleteGroup       Kind = 41
+	KindDeleteOffsets     Kind = 42
+	KindTouchGroups       Kind = 43
+	KindExpireOffsets     Kind = 44
+	KindBeginGeneration   Kind = 45
+	KindAssignGeneration  Kind = 46
+	KindReplaceMember     Kind = 47
+	KindUpdateMembers     Kind = 51
+	KindResumeGeneration  Kind = 52
+	KindAlterShareOffsets Kind = 53
+	KindAlterGroupConfig  Kind = 54
 
 	// ACLs, quotas and SCRAM users.
 	KindCreateACLs    Kind = 60
@@ -101,7 +101,7 @@ const (
 	KindCompleteTransaction    Kind = 69
 	KindForgetTransactionalIDs Kind = 70
 	KindSwitchTransactions     Kind = 71
-	KindSettleTransactions     Kind = 72
+	KindFinishRecovery         Kind = 72
 	KindAdoptTransactionalIDs  Kind = 73
 )
 
@@ -109,7 +109,7 @@ const (
 // groups, as a client's request about a transaction may. Such commands are committed in the order in
 // which they were proposed.
 func (k Kind) OfConsumerGroup() bool {
-	return k >= KindCommitOffsets && k <= KindReplaceMember || k >= KindUpdateMembers && k <= KindAlterQueues ||
+	return k >= KindCommitOffsets && k <= KindReplaceMember || k >= KindUpdateMembers && k <= KindAlterShareOffsets ||
 		k >= KindInitProducer && k <= KindDecideTransaction
 }
 
@@ -142,9 +142,9 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindEndTransaction:       decodeJSON[EndTransaction],
 	KindEndTransactionsBelow: decodeJSON[EndTransactionsBelow],
 
-	KindOpenQueue:   decodeBinary(sharestate.ReadOpen),
-	KindSettleQueue: decodeBinary(sharestate.ReadSettle),
-	KindDropQueue:   decodeBinary(sharestate.ReadDrop),
+	KindOpenSharePartition:   decodeBinary(sharestate.ReadOpen),
+	KindUpdateSharePartition: decodeBinary(sharestate.ReadUpdate),
+	KindDropSharePartition:   decodeBinary(sharestate.ReadDrop),
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],
@@ -178,18 +178,18 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 	KindNoteBackup:         decodeJSON[BackupNotes],
 
-	KindCommitOffsets:    decodeBinary(consumers.ReadCommitOffsets),
-	KindDeleteGroup:      decodeJSON[consumers.DeleteGroup],
-	KindDeleteOffsets:    decodeJSON[consumers.DeleteOffsets],
-	KindTouchGroups:      decodeJSON[consumers.TouchGroups],
-	KindExpireOffsets:    decodeJSON[consumers.ExpireOffsets],
-	KindBeginGeneration:  decodeBinary(consumers.ReadBeginGeneration),
-	KindAssignGeneration: decodeBinary(consumers.ReadAssignGeneration),
-	KindReplaceMember:    decodeBinary(consumers.ReadReplaceMember),
-	KindUpdateMembers:    decodeBinary(consumers.ReadUpdateMembers),
-	KindResumeGeneration: decodeBinary(consumers.ReadResumeGeneration),
-	KindAlterQueues:      decodeJSON[consumers.AlterQueues],
-	KindAlterGroupConfig: decodeJSON[consumers.AlterConfig],
+	KindCommitOffsets:     decodeBinary(consumers.ReadCommitOffsets),
+	KindDeleteGroup:       decodeJSON[consumers.DeleteGroup],
+	KindDeleteOffsets:     decodeJSON[consumers.DeleteOffsets],
+	KindTouchGroups:       decodeJSON[consumers.TouchGroups],
+	KindExpireOffsets:     decodeJSON[consumers.ExpireOffsets],
+	KindBeginGeneration:   decodeBinary(consumers.ReadBeginGeneration),
+	KindAssignGeneration:  decodeBinary(consumers.ReadAssignGeneration),
+	KindReplaceMember:     decodeBinary(consumers.ReadReplaceMember),
+	KindUpdateMembers:     decodeBinary(consumers.ReadUpdateMembers),
+	KindResumeGeneration:  decodeBinary(consumers.ReadResumeGeneration),
+	KindAlterShareOffsets: decodeJSON[consumers.AlterShareOffsets],
+	KindAlterGroupConfig:  decodeJSON[consumers.AlterConfig],
 
 	KindCreateACLs:    decodeJSON[CreateACLs],
 	KindDeleteACLs:    decodeJSON[DeleteACLs],
@@ -205,7 +205,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindCompleteTransaction:    decodeJSON[txnids.CompleteTransaction],
 	KindForgetTransactionalIDs: decodeJSON[txnids.ForgetTransactionalIDs],
 	KindSwitchTransactions:     decodeJSON[txnids.SwitchTransactions],
-	KindSettleTransactions:     decodeJSON[txnids.SettleTransactions],
+	KindFinishRecovery:         decodeJSON[txnids.FinishRecovery],
 	KindAdoptTransactionalIDs:  decodeJSON[txnids.AdoptTransactionalIDs],
 }
 
@@ -259,11 +259,11 @@ func Binary(args interface{ Body() []byte }) Command {
 	case *consumers.ResumeGeneration:
 		c.Kind = KindResumeGeneration
 	case *sharestate.Open:
-		c.Kind = KindOpenQueue
-	case *sharestate.Settle:
-		c.Kind = KindSettleQueue
+		c.Kind = KindOpenSharePartition
+	case *sharestate.Update:
+		c.Kind = KindUpdateSharePartition
 	case *sharestate.Drop:
-		c.Kind = KindDropQueue
+		c.Kind = KindDropSharePartition
 	case *txnids.InitProducer:
 		c.Kind = KindInitProducer
 	case *txnids.AddToTransaction:

@@ -141,8 +141,8 @@ func TestMergedEqualsItsParts(t *testing.T) {
 				t.Fatal(err)
 			}
 			before := int64(0)
-			for i, w := range want.Answers {
-				if g := got.Answers[0].Part(i, before); g != w.Part(0, 0) {
+			for i, w := range want.Results {
+				if g := got.Results[0].Part(i, before); g != w.Part(0, 0) {
 					t.Fatalf("seed %d round %d part %d: %+v, alone %+v", seed, round, i, g, w.Part(0, 0))
 				}
 				before += int64(parts[i].Batch.Count())
@@ -201,7 +201,7 @@ func TestMergedFormat(t *testing.T) {
 		}
 		a, err := m.Apply(m.Index+1, EncodeEntry(0, []Command{mergedCommand(t, parts...)}))
 		if err != nil || len(consumed(t, a.Items)) != 608 {
-			t.Fatalf("codec %d: %+v, %v", codec, a.Answers, err)
+			t.Fatalf("codec %d: %+v, %v", codec, a.Results, err)
 		}
 		if got := fmt.Sprintf("%.12x", sha256.Sum256(a.Items[0].Batch)); got != want {
 			t.Errorf("codec %d: the batch without its first part has the digest %s", codec, got)
@@ -287,7 +287,7 @@ func FuzzMergedCommand(f *testing.F) {
 			}
 			return
 		}
-		if r := a.Answers[0]; r.Verdict == Appended && (a.Items[0].Count != r.Count || m.Partitions[testTP].NextOffset != r.EndOffset()) {
+		if r := a.Results[0]; r.Verdict == Appended && (a.Items[0].Count != r.Count || m.Partitions[testTP].NextOffset != r.EndOffset()) {
 			t.Fatalf("%+v for an item of %d records", r, a.Items[0].Count)
 		}
 		if dump(reload(t, m.Group)) != dump(m.Group) {
@@ -313,7 +313,7 @@ func TestMergedFormatOfSizedParts(t *testing.T) {
 		m.applyOne(AppendCommand(testTP, parts[0].Batch))
 		a, err := m.Apply(m.Index+1, EncodeEntry(0, []Command{mergedCommand(t, parts...)}))
 		if err != nil || len(consumed(t, a.Items)) != 8 || !a.Items[0].Batch.Sized() {
-			t.Fatalf("codec %d: %+v, %v", codec, a.Answers, err)
+			t.Fatalf("codec %d: %+v, %v", codec, a.Results, err)
 		}
 		if got := fmt.Sprintf("%.12x", sha256.Sum256(a.Items[0].Batch)); got != want {
 			t.Errorf("codec %d: the batch without its first part has the digest %s", codec, got)

@@ -91,7 +91,7 @@ func (p *Partition) clone() *Partition {
 
 // End returns the position at the log end.
 func (p *Partition) End() partlog.Position {
-	return partlog.Position{Offset: p.NextOffset, Next: partlog.Stamp{Epoch: p.Epoch, Sequence: p.Sequence, Known: true}, Hash: p.Hash}
+	return partlog.Position{Offset: p.NextOffset, Next: partlog.EpochSequence{Epoch: p.Epoch, Sequence: p.Sequence, Known: true}, Hash: p.Hash}
 }
 
 func (p *Partition) setEnd(end partlog.Position) {

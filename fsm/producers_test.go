@@ -158,8 +158,8 @@ func (s *producerScript) send(b batchSpec) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if show(&again.Answers[0]) != show(&r) {
-		s.t.Fatalf("step %d, %+v: %s, and after a snapshot %s", s.steps, b, show(&again.Answers[0]), show(&r))
+	if show(&again.Results[0]) != show(&r) {
+		s.t.Fatalf("step %d, %+v: %s, and after a snapshot %s", s.steps, b, show(&again.Results[0]), show(&r))
 	}
 	v, code, base := s.model.append(b)
 	if r.Verdict != v || r.Code != code || v != Rejected && (r.BaseOffset != base || r.Count != b.count) {

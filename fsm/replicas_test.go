@@ -52,7 +52,7 @@ func replicasAgree(t *testing.T, rnd *rand.Rand, done map[Kind]int) map[Verdict]
 		if !reflect.DeepEqual(inA.Items, inB.Items) {
 			t.Fatalf("index %d: the logs gain other items", index)
 		}
-		ra, rb := inA.Answers, inB.Answers
+		ra, rb := inA.Results, inB.Results
 		for i := range ra {
 			if x, y := show(&ra[i]), show(&rb[i]); x != y {
 				t.Fatalf("index %d command %d:\n%s\n%s", index, i, x, y)
@@ -68,7 +68,7 @@ func replicasAgree(t *testing.T, rnd *rand.Rand, done map[Kind]int) map[Verdict]
 			if len(its)+len(alone.Items) > 0 && !reflect.DeepEqual(its, alone.Items) {
 				t.Fatalf("index %d: %s alone gains other items", index, tp)
 			}
-			for i, ro := range alone.Answers {
+			for i, ro := range alone.Results {
 				if concernsPartition(&ra[i]) && ra[i].TP == tp && show(&ro) != show(&ra[i]) {
 					t.Fatalf("index %d command %d, %s alone:\n%s\n%s", index, i, tp, show(&ro), show(&ra[i]))
 				}

@@ -13,9 +13,9 @@ const ShareLevel = kafkawire.ShareLevel
 
 const sharesStateVersion = placesStateVersion + ShareLevel
 
-// Stamp returns the position of the last applied entry, as a state epoch.
-func (g *Group) Stamp() sharestate.Stamp {
-	return sharestate.Stamp{Recovery: g.Recovery, Index: g.Index}
+// StateEpoch returns the position of the last applied entry, as a state epoch.
+func (g *Group) StateEpoch() sharestate.StateEpoch {
+	return sharestate.StateEpoch{Recovery: g.Recovery, Index: g.Index}
 }
 
 // LogOf returns the ends of a partition's log, and whether it is open.
@@ -34,7 +34,7 @@ func (g *Group) applySharePartition(term uint64, c sharestate.Command) Result {
 	if !open || term == 0 {
 		return g.notOpen(c.Header().TP)
 	}
-	if err := g.Queues.Apply(term, log, c); err != nil {
+	if err := g.SharePartitions.Apply(term, log, c); err != nil {
 		return rejected(kerr.NotLeaderForPartition.Code, "%v", err)
 	}
 	return Result{}
@@ -42,14 +42,14 @@ func (g *Group) applySharePartition(term uint64, c sharestate.Command) Result {
 
 // hasShares says whether the state ends with a section for share groups.
 func (g *Group) hasShares() bool {
-	return len(g.Queues) > 0 || g.Catalog != nil && g.Catalog.Consumers.HasShares()
+	return len(g.SharePartitions) > 0 || g.Catalog != nil && g.Catalog.Consumers.HasShares()
 }
 
 func (g *Group) appendShares(b []byte) []byte {
 	if !g.hasShares() {
 		return b
 	}
-	if b = g.Queues.AppendTo(b); g.Catalog != nil {
+	if b = g.SharePartitions.AppendTo(b); g.Catalog != nil {
 		b = g.Catalog.Consumers.AppendShares(b)
 	}
 	return b
@@ -59,7 +59,7 @@ func (g *Group) decodeShares(r *stateReader, version byte) {
 	if r.Err != nil || version < sharesStateVersion || len(r.Rest) == 0 {
 		return
 	}
-	if g.Queues.Read(&r.Reader, g.LogOf); g.Catalog != nil {
+	if g.SharePartitions.Read(&r.Reader, g.LogOf); g.Catalog != nil {
 		g.Catalog.Consumers.ReadShares(&r.Reader, g.Catalog.consumersEnv(g.ClockMs))
 	}
 	if !g.hasShares() {

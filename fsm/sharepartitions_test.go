@@ -28,16 +28,16 @@ func TestQueuesFollowTheirPartition(t *testing.T) {
 	open := Binary(&sharestate.Open{Head: jobsHead, Start: 10})
 	g := inTerm(t, inTerm(t, NewGroup(1), Rejected, open), Done, openJobs)
 	before := g.stateVersion()
-	if _, err := g.Apply(g.Index+1, EncodeEntry(0, []Command{open})); err != nil || len(g.Queues) > 0 {
-		t.Fatalf("a state machine that follows only the logs has %v: %v", g.Queues, err)
+	if _, err := g.Apply(g.Index+1, EncodeEntry(0, []Command{open})); err != nil || len(g.SharePartitions) > 0 {
+		t.Fatalf("a state machine that follows only the logs has %v: %v", g.SharePartitions, err)
 	}
-	g = inTerm(t, g, Done, open, Control(KindLogStart, LogStart{TP: jobs, Offset: 15}), Binary(&sharestate.Settle{Head: jobsHead, Runs: []sharestate.Run{{First: 15, End: 40, Count: sharestate.Done}}}),
+	g = inTerm(t, g, Done, open, Control(KindLogStart, LogStart{TP: jobs, Offset: 15}), Binary(&sharestate.Update{Head: jobsHead, Runs: []sharestate.Run{{First: 15, End: 40, Count: sharestate.Done}}}),
 		Control(KindTruncate, Truncate{TP: jobs, Index: 1, Offset: 30, Sequence: 30}))
-	if q := g.Queues.Get(jobsHead.Key); q.Start != 30 || q.Deleted != 5 || g.stateVersion() != sharesStateVersion {
+	if q := g.SharePartitions.Get(jobsHead.Key); q.Start != 30 || q.Deleted != 5 || g.stateVersion() != sharesStateVersion {
 		t.Errorf("%+v in version %d", q, g.stateVersion())
 	}
-	if g = inTerm(t, g, Done, Control(KindClose, Close{Topic: 1})); len(g.Queues) > 0 || g.stateVersion() != before {
-		t.Errorf("after the close: %v in version %d", g.Queues, g.stateVersion())
+	if g = inTerm(t, g, Done, Control(KindClose, Close{Topic: 1})); len(g.SharePartitions) > 0 || g.stateVersion() != before {
+		t.Errorf("after the close: %v in version %d", g.SharePartitions, g.stateVersion())
 	}
 }
 
@@ -45,7 +45,7 @@ func TestQueuesFollowTheirPartition(t *testing.T) {
 func sharesState(t testing.TB) *Group {
 	member := consumers.EpochMember{ID: "m", Epoch: 1, Target: []TP{jobs}}
 	cmds := []Command{
-		Control(KindAlterQueues, consumers.AlterQueues{Term: 3, Group: []byte("s"), Starts: []consumers.QueueStart{{TP: jobs, Offset: 7}}}),
+		Control(KindAlterShareOffsets, consumers.AlterShareOffsets{Term: 3, Group: []byte("s"), Starts: []consumers.StartOffset{{TP: jobs, Offset: 7}}}),
 		Binary(&consumers.UpdateMembers{Term: 3, Group: "joined", Of: consumers.OfShareGroup, Epochs: consumers.Epochs{Group: 2, Target: 2}, Changed: []consumers.EpochMember{member}}),
 		Control(KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("s"), Set: map[string]string{"a": "1", "b": "2"}}),
 	}
@@ -54,7 +54,7 @@ func sharesState(t testing.TB) *Group {
 	g := inTerm(t, NewGroup(CatalogGroup), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel - 1, Seed: seedA}),
 		Control(KindCreateTopic, CreateTopic{Name: "jobs", Partitions: 1, Groups: 1}), openJobs, Binary(&consumers.BeginGeneration{Term: 3, Group: "c", Number: 1, Roster: twoMembers()}))
 	g = inTerm(t, inTerm(t, g, Rejected, cmds...), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel}))
-	return inTerm(t, g, Done, append(cmds, Binary(&sharestate.Open{Head: jobsHead, Start: 7}), Binary(&sharestate.Settle{Head: jobsHead, Runs: []sharestate.Run{{First: 9, End: 12, Count: 2}}}))...)
+	return inTerm(t, g, Done, append(cmds, Binary(&sharestate.Open{Head: jobsHead, Start: 7}), Binary(&sharestate.Update{Head: jobsHead, Runs: []sharestate.Run{{First: 9, End: 12, Count: 2}}}))...)
 }
 
 func TestShareGroupsInTheCatalog(t *testing.T) {
@@ -62,7 +62,7 @@ func TestShareGroupsInTheCatalog(t *testing.T) {
 	compareWithFile(t, g, "testdata/state-v13-shares.hex")
 	g = inTerm(t, g, Done, Control(KindCreatePartitions, CreatePartitions{Topic: 1, Total: 2, Groups: 1}), Control(KindExpireOffsets, consumers.ExpireOffsets{}))
 	for k, want := range map[sharestate.Key]int64{{Group: "s", TP: jobs}: 7, {Group: "joined", TP: jobs}: consumers.Undecided, {Group: "joined", TP: TP{Topic: 1, Partition: 1}}: 0} {
-		if start, known := g.Catalog.Consumers.StartOf(k); !known || start.Offset != want || start.Stamp.Index == 0 {
+		if start, known := g.Catalog.Consumers.StartOf(k); !known || start.Offset != want || start.StateEpoch.Index == 0 {
 			t.Errorf("%v begins at %+v, want %d", k, start, want)
 		}
 	}

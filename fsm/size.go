@@ -3,7 +3,7 @@ package fsm
 // Size estimates the bytes of the encoded state, and how many of them are consumer groups'. It
 // errs on the high side, and visits every committed offset.
 func (g *Group) Size() (all, consumerGroups int) {
-	all = 256 + g.Queues.Size()
+	all = 256 + g.SharePartitions.Size()
 	if c := g.Catalog; c != nil {
 		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)+len(c.Lost)) + c.Transactions.Size() + len(c.Backup.Text)
 		for _, t := range c.Topics {

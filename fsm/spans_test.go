@@ -28,7 +28,7 @@ func TestSpansBeginWithTheirCommand(t *testing.T) {
 	if got := reload(t, m.Group).Partitions[testTP].Spans; !slices.Equal(got, want) {
 		t.Errorf("spans %+v, want %+v", got, want)
 	}
-	adopted := &Adopted{Holders: []string{"h"}, Partitions: []AdoptedPartition{{Start: 5, End: 50}}}
+	adopted := &Adopted{Sources: []string{"h"}, Partitions: []AdoptedPartition{{Start: 5, End: 50}}}
 	m.applyOne(Control(KindOpenAdopted, Open{CatalogIndex: 2, Topic: 8, Name: "old", Total: 1, Partitions: []int32{0}, Adopted: adopted}))
 	if got := m.Partitions[TP{Topic: 8}].Spans; !slices.Equal(got, []Span{UnreadSpan(50, 600)}) {
 		t.Errorf("an adopted partition has the spans %+v", got)

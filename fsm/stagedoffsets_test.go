@@ -132,7 +132,7 @@ func TestLimitsOfATransaction(t *testing.T) {
 }
 
 // Random requests of producers, their zombies and their left connections. Whatever happens, a transaction
-// keeps its outcome and its identity, EndedBelow is right, and the offset is the last one that was sent
+// keeps its outcome and its identity, CompletedBelow is right, and the offset is the last one that was sent
 // among those that were committed.
 func TestRandomTransactionalIDs(t *testing.T) {
 	for seed := range uint64(12) {
@@ -152,7 +152,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				p = &callers[id][r.IntN(len(callers[id]))]
 			}
 			switch n, known := r.IntN(40), p.known(); {
-			case known != nil && known.State == txnids.TransactionEnding && n < 30:
+			case known != nil && known.State == txnids.TransactionPrepared && n < 30:
 				p.complete()
 			case n < 2 || known == nil || p.ProducerEpoch != known.ProducerEpoch && n < 20:
 				if p.init() == kerr.ProducerFenced.Code {
@@ -180,7 +180,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				committed = step + 1
 			case r.IntN(5) == 0:
 				l.step(Control(KindRecover, Recover{Number: l.Recovery + 1}))
-				l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: l.Recovery}))
+				l.step(Control(KindFinishRecovery, txnids.FinishRecovery{Recovery: l.Recovery}))
 			}
 			for id := range l.ids().All() {
 				now := id.Current
@@ -190,15 +190,15 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				if outcomes[now.Number], writers[now.Writer] = id.Outcome, now.Number; id.Outcome == partlog.Commit {
 					committed = max(committed, staged[now.Number])
 				}
-				if id.Unended() && now.Number < l.EndedBelow() {
+				if id.Uncompleted() && now.Number < l.CompletedBelow() {
 					t.Fatalf("seed %d, step %d: %+v is below EndedBelow", seed, step, id)
 				}
 			}
 			got := strings.TrimSuffix(l.offset("g", inOrders), "?")
-			if ids, _ := l.ids().Count(); ids > 3 || l.EndedBelow() < completedBelow || got != strings.TrimPrefix(fmt.Sprint(committed), "0") {
-				t.Fatalf("seed %d, step %d: %d ids, endedBelow %d after %d, offset %q, want %d", seed, step, ids, l.EndedBelow(), completedBelow, got, committed)
+			if ids, _ := l.ids().Count(); ids > 3 || l.CompletedBelow() < completedBelow || got != strings.TrimPrefix(fmt.Sprint(committed), "0") {
+				t.Fatalf("seed %d, step %d: %d ids, endedBelow %d after %d, offset %q, want %d", seed, step, ids, l.CompletedBelow(), completedBelow, got, committed)
 			}
-			completedBelow = l.EndedBelow()
+			completedBelow = l.CompletedBelow()
 		}
 		if len(outcomes) < 20 {
 			t.Errorf("seed %d has only %d transactions", seed, len(outcomes))
@@ -210,7 +210,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 func everyTransactionState(t testing.TB) *Group {
 	l := newLedger(t)
 	l.step(Control(KindRecover, Recover{Number: 1}))
-	l.after(70, Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 1, Differences: []string{"torn"}}))
+	l.after(70, Control(KindFinishRecovery, txnids.FinishRecovery{Recovery: 1, Differences: []string{"torn"}}))
 	ended := l.staging("ended", 1)
 	ended.decide(true)
 	ended.complete()
@@ -266,8 +266,8 @@ func BenchmarkTransactionalIDs(b *testing.B) {
 				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{Binary(&txnids.InitProducer{Requester: by, TimeoutMs: 1, Unused: n, MaxIDs: ids}),
 					Binary(&txnids.AddToTransaction{Requester: by, NowMs: 1, Partitions: []TP{inOrders}, Groups: []string{"g"}}), Binary(&txnids.StageOffsets{Requester: by, Term: ledgerTerm, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: inOrders}}}),
 					Binary(&txnids.DecideTransaction{Requester: by, Commit: true}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: uint64(n)})}))
-				if err != nil || g.EndedBelow() != uint64(n)+1 {
-					b.Fatal(err, g.EndedBelow())
+				if err != nil || g.CompletedBelow() != uint64(n)+1 {
+					b.Fatal(err, g.CompletedBelow())
 				}
 			}
 			for range ids {

@@ -22,9 +22,9 @@ type EndTransaction struct {
 	partlog.Transaction
 	Outcome    partlog.Outcome `json:"outcome"`
 	Partitions []TP            `json:"partitions"` // of this group; one that is not open is skipped
-	// EndedBelow is the lowest transaction number that is not completed in the catalog. These partitions forget the
+	// CompletedBelow is the lowest transaction number that is not completed in the catalog. These partitions forget the
 	// transactions below it, and take no more batches of them.
-	EndedBelow uint64 `json:"floor"`
+	CompletedBelow uint64 `json:"floor"`
 }
 
 // EndTransactionsBelow gives every partition of a group the catalog's CompletedBelow, after a recovery. The catalog has
@@ -117,7 +117,7 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 }
 
 func (g *Group) endTransaction(a *EndTransaction, log gains) Result {
-	if !a.Valid() || a.Outcome != partlog.Commit && a.Outcome != partlog.Abort || a.EndedBelow > a.Number {
+	if !a.Valid() || a.Outcome != partlog.Commit && a.Outcome != partlog.Abort || a.CompletedBelow > a.Number {
 		return rejected(kerr.InvalidRequest.Code, "an end names a transaction that has not ended, and commits or aborts it")
 	}
 	ended := new(TransactionResult)
@@ -126,7 +126,7 @@ func (g *Group) endTransaction(a *EndTransaction, log gains) Result {
 		if !ok {
 			continue
 		}
-		p.endBelow(a.EndedBelow, log)
+		p.endBelow(a.CompletedBelow, log)
 		if t := p.end(a.Transaction, a.Outcome, log); t != nil && t.marker >= 0 {
 			ended.Markers = append(ended.Markers, MarkerAt{tp, t.marker, t.outcome})
 		}

@@ -23,7 +23,7 @@ func inTransaction(t partlog.Transaction, s batchSpec) Command {
 }
 
 func endOf(t partlog.Transaction, o partlog.Outcome, completedBelow uint64) Command {
-	return Control(KindEndTransaction, EndTransaction{Transaction: t, Outcome: o, Partitions: []TP{{Topic: 99}, testTP}, EndedBelow: completedBelow})
+	return Control(KindEndTransaction, EndTransaction{Transaction: t, Outcome: o, Partitions: []TP{{Topic: 99}, testTP}, CompletedBelow: completedBelow})
 }
 
 func (m *machine) expectMarkers(cmd Command, want ...MarkerAt) Result {
@@ -174,7 +174,7 @@ func (m *transactionModel) run(cmd Command) Result {
 			m.t.Fatalf("stable offset %d, want %d", it.StableAfter, m.stableOffset())
 		}
 	}
-	return a.Answers[0]
+	return a.Results[0]
 }
 
 func (m *transactionModel) completedBelow() uint64 {

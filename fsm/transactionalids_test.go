@@ -169,7 +169,7 @@ func TestEndedBelowAndTurns(t *testing.T) {
 	a, b := l.producer("a"), l.producer("b")
 	completedBelow := func(want uint64) {
 		t.Helper()
-		if got := l.EndedBelow(); got != want {
+		if got := l.CompletedBelow(); got != want {
 			t.Fatalf("EndedBelow is %d, want %d", got, want)
 		}
 	}
@@ -269,19 +269,19 @@ func TestRecoveryFencesTransactionalProducers(t *testing.T) {
 	decided.add(inOrders)
 	decided.decide(true)
 	l.step(Control(KindRecover, Recover{Number: 2}))
-	if a, b := open.known(), decided.known(); a.State != txnids.TransactionEnding || a.Outcome != partlog.Abort || b.Outcome != partlog.Commit {
+	if a, b := open.known(), decided.known(); a.State != txnids.TransactionPrepared || a.Outcome != partlog.Abort || b.Outcome != partlog.Commit {
 		t.Fatalf("%+v\n%+v", a, b)
 	}
 	l.is("a commit of a transaction that the catalog has lost", idle.decide(true), kerr.ProducerFenced)
 	l.is("before every group has EndedBelow", idle.init(), kerr.CoordinatorLoadInProgress)
 	open.complete()
 	decided.complete()
-	if completedBelow := l.EndedBelow(); completedBelow != 2<<counterBits+1 {
+	if completedBelow := l.CompletedBelow(); completedBelow != 2<<counterBits+1 {
 		t.Errorf("EndedBelow is %#x", completedBelow)
 	}
-	l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 1}))
+	l.step(Control(KindFinishRecovery, txnids.FinishRecovery{Recovery: 1}))
 	l.is("after an earlier recovery's EndedBelow", idle.init(), kerr.CoordinatorLoadInProgress)
-	l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 2, Differences: make([]string, 99)}))
+	l.step(Control(KindFinishRecovery, txnids.FinishRecovery{Recovery: 2, Differences: make([]string, 99)}))
 	for _, p := range []caller{idle, open} {
 		old := p.Producer
 		if l.is("afterwards", p.init(), nil); p.Producer == old {

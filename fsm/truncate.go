@@ -62,7 +62,7 @@ func (g *Group) logStart(a *LogStart) Result {
 		p.LogStart = a.Offset
 		p.dropHashPointsBelow(a.Offset)
 		p.dropSpansBelow(a.Offset)
-		g.Queues.Fit(a.TP, p.log())
+		g.SharePartitions.Fit(a.TP, p.log())
 	}
 	return Result{TP: a.TP, BaseOffset: p.LogStart}
 }
@@ -107,7 +107,7 @@ func (g *Group) truncate(a *Truncate) Result {
 	r := p.checkTruncate(a, g.Index)
 	if r.Verdict != Rejected {
 		p.truncate(a, g.Index)
-		g.Queues.Fit(a.TP, p.log())
+		g.SharePartitions.Fit(a.TP, p.log())
 		r.BaseOffset, r.Hash, r.Sequence = p.NextOffset, p.Hash, p.Sequence
 	}
 	r.TP = a.TP

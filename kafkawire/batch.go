@@ -158,13 +158,13 @@ func identity(producerID int64, epoch int16, baseSequence int32) (id [identityLe
 // checksum is as fast.
 const correctFrom = 2 << 10
 
-// StampedCRC is the checksum of b with other producer fields: id, epoch and base sequence.
+// CRCWithProducer is the checksum of b with other producer fields: id, epoch and base sequence.
 //
 // The checksum of a larger batch is not computed from its bytes, but corrected from the stored one by the difference of
 // the producer fields. So it is correct only if the stored one is: CheckProduce verified that before the batch was
 // proposed, and Raft entries have their own checksums. If the bytes changed anyway, the result does not match them and
 // the broker refuses the batch. A newly computed checksum would hide the change.
-func StampedCRC(b Batch, producerID int64, epoch int16, baseSequence int32) uint32 {
+func CRCWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32) uint32 {
 	id := identity(producerID, epoch, baseSequence)
 	if len(b) < correctFrom {
 		crc := crc32.Checksum(b[offAttributes:offProducerID], castagnoli)
@@ -177,25 +177,25 @@ func StampedCRC(b Batch, producerID int64, epoch int16, baseSequence int32) uint
 	return b.CRC() ^ crcShift(bareCRC(id[:]), len(b)-offCount)
 }
 
-// Stamp appends a copy of b to dst as the given producer would have sent it: with base offset 0, partition leader epoch
+// AppendWithProducer appends a copy of b to dst as the given producer would have sent it: with base offset 0, partition leader epoch
 // −1 (as Java's producer), the new producer fields, and the checksum of CRCWithProducer. The checksum of b must be
 // correct. Never use it on a transactional batch, which must keep its producer.
-func Stamp(dst []byte, b Batch, producerID int64, epoch int16, baseSequence int32) []byte {
-	head := StampHead(b, producerID, epoch, baseSequence, StampedCRC(b, producerID, epoch, baseSequence))
+func AppendWithProducer(dst []byte, b Batch, producerID int64, epoch int16, baseSequence int32) []byte {
+	head := HeaderWithProducer(b, producerID, epoch, baseSequence, CRCWithProducer(b, producerID, epoch, baseSequence))
 	return append(append(dst, head[:]...), b[BatchHeaderLen:]...)
 }
 
-// StampInPlace replaces the producer fields of b and corrects the checksum, which must be correct before. The base
+// SetProducer replaces the producer fields of b and corrects the checksum, which must be correct before. The base
 // offset stays. Never use it on a transactional batch, which must keep its producer.
-func StampInPlace(b Batch, producerID int64, epoch int16, baseSequence int32) {
-	crc, id := StampedCRC(b, producerID, epoch, baseSequence), identity(producerID, epoch, baseSequence)
+func SetProducer(b Batch, producerID int64, epoch int16, baseSequence int32) {
+	crc, id := CRCWithProducer(b, producerID, epoch, baseSequence), identity(producerID, epoch, baseSequence)
 	copy(b[offProducerID:], id[:])
 	binary.BigEndian.PutUint32(b[offCRC:], crc)
 }
 
-// StampHead returns the header that AppendWithProducer writes; crc is the result of CRCWithProducer. b's own bytes from
+// HeaderWithProducer returns the header that AppendWithProducer writes; crc is the result of CRCWithProducer. b's own bytes from
 // BatchHeaderLen on follow the header, so a caller can write the two to a connection without a copy.
-func StampHead(b Batch, producerID int64, epoch int16, baseSequence int32, crc uint32) (head [BatchHeaderLen]byte) {
+func HeaderWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32, crc uint32) (head [BatchHeaderLen]byte) {
 	copy(head[:], b)
 	id := identity(producerID, epoch, baseSequence)
 	copy(head[offProducerID:], id[:])

@@ -59,7 +59,7 @@ func TestStamp(t *testing.T) {
 		in := buildBatch(c.id, 100, c.body)
 		put(offBaseOffset, int64(77))(put(offLeaderEpoch, int32(5))(in))
 		before := bytes.Clone(in)
-		out := Stamp([]byte("head"), in, 1<<40+9, 3, math.MaxInt32)
+		out := AppendWithProducer([]byte("head"), in, 1<<40+9, 3, math.MaxInt32)
 		if !bytes.Equal(in, before) || string(out[:4]) != "head" {
 			t.Fatalf("%s: the input was changed", c.name)
 		}
@@ -70,7 +70,7 @@ func TestStamp(t *testing.T) {
 		if b.ProducerID() != 1<<40+9 || b.ProducerEpoch() != 3 || b.BaseSequence() != math.MaxInt32 || b.BaseOffset() != 0 || b.int32(offLeaderEpoch) != -1 {
 			t.Errorf("%s: %x", c.name, b[:BatchHeaderLen])
 		}
-		if crc := StampedCRC(in, 1<<40+9, 3, math.MaxInt32); crc != b.CRC() {
+		if crc := CRCWithProducer(in, 1<<40+9, 3, math.MaxInt32); crc != b.CRC() {
 			t.Errorf("%s: StampedCRC %x, stamped %x", c.name, crc, b.CRC())
 		}
 		// The other fields stay.
@@ -78,7 +78,7 @@ func TestStamp(t *testing.T) {
 			!bytes.Equal(b[offCount:], in[offCount:]) || b.int32(offLength) != in.int32(offLength) {
 			t.Errorf("%s: more than the identity was changed", c.name)
 		}
-		if c.id == codecNone && StampedCRC(in, -1, -1, -1) != in.CRC() {
+		if c.id == codecNone && CRCWithProducer(in, -1, -1, -1) != in.CRC() {
 			t.Error("stamping what stands there changes the checksum")
 		}
 	}

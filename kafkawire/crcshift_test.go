@@ -22,7 +22,7 @@ func randomBatch(rng *rand.Rand, n int) Batch {
 
 // fullCRC computes the checksum of a batch with new producer fields from all of its bytes.
 func fullCRC(b Batch, producerID int64, epoch int16, sequence int32) uint32 {
-	return crc32.Checksum(Stamp(nil, b, producerID, epoch, sequence)[offAttributes:], castagnoli)
+	return crc32.Checksum(AppendWithProducer(nil, b, producerID, epoch, sequence)[offAttributes:], castagnoli)
 }
 
 func TestCRCShift(t *testing.T) {
@@ -61,7 +61,7 @@ func TestStampedCRCEqualsTheFullChecksum(t *testing.T) {
 			sequence int32
 		}{{0, 0, 0}, {-1, -1, -1}, {math.MaxInt64, math.MaxInt16, math.MaxInt32}, {math.MinInt64, 1, 1},
 			{b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()}, {rng.Int64(), int16(rng.Uint32()), rng.Int32()}} {
-			if got, want := StampedCRC(b, id.pid, id.epoch, id.sequence), fullCRC(b, id.pid, id.epoch, id.sequence); got != want {
+			if got, want := CRCWithProducer(b, id.pid, id.epoch, id.sequence), fullCRC(b, id.pid, id.epoch, id.sequence); got != want {
 				t.Errorf("%d bytes, %+v: %#x, want %#x", n, id, got, want)
 			}
 		}
@@ -73,7 +73,7 @@ func TestStampedCRCEqualsTheFullChecksum(t *testing.T) {
 func TestStampKeepsDamageVisible(t *testing.T) {
 	b := randomBatch(rand.New(rand.NewPCG(5, 6)), correctFrom)
 	b[len(b)-1] ^= 1
-	if Batch(Stamp(nil, b, 1<<40, 0, 7)).ChecksumOK() {
+	if Batch(AppendWithProducer(nil, b, 1<<40, 0, 7)).ChecksumOK() {
 		t.Error("the stamped batch's checksum is right, its bytes are not")
 	}
 }
@@ -85,7 +85,7 @@ func FuzzStampedCRC(f *testing.F) {
 	f.Fuzz(func(t *testing.T, seed uint64, size int, pid int64, epoch int16, sequence int32) {
 		n := BatchHeaderLen + int(uint(size)%(256<<10))
 		b := randomBatch(rand.New(rand.NewPCG(seed, 0)), n)
-		if got, want := StampedCRC(b, pid, epoch, sequence), fullCRC(b, pid, epoch, sequence); got != want {
+		if got, want := CRCWithProducer(b, pid, epoch, sequence), fullCRC(b, pid, epoch, sequence); got != want {
 			t.Fatalf("%d bytes: %#x, want %#x", n, got, want)
 		}
 	})
@@ -100,7 +100,7 @@ func BenchmarkStampedCRC(b *testing.B) {
 		batch := randomBatch(rand.New(rand.NewPCG(7, 8)), size.bytes)
 		b.Run(size.name+"/stamped", func(b *testing.B) {
 			for b.Loop() {
-				StampedCRC(batch, 1<<40, 0, 7)
+				CRCWithProducer(batch, 1<<40, 0, 7)
 			}
 		})
 		b.Run(size.name+"/anew", func(b *testing.B) {

@@ -20,7 +20,7 @@ func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epo
 	base, newest, stamped := records[0].TimestampMs, int64(-1), true
 	var body, record []byte
 	for i, r := range records {
-		newest, stamped = max(newest, r.TimestampMs), stamped && r.Stamped
+		newest, stamped = max(newest, r.TimestampMs), stamped && r.LogAppendTime
 		record = append(record[:0], 0)
 		record = binary.AppendVarint(record, r.TimestampMs-base)
 		record = binary.AppendVarint(record, int64(i))

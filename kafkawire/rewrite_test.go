@@ -43,7 +43,7 @@ func TestStoredInTheTopicsCodec(t *testing.T) {
 		src := encodeRecords(testRecords(n))
 		_, want := readBack(t, buildBatch(codecNone, n, src))
 		for _, c := range codecCases(t, src) {
-			sent := Stamp(nil, buildBatch(c.id, n, c.body), 77, 3, 12)
+			sent := AppendWithProducer(nil, buildBatch(c.id, n, c.body), 77, 3, 12)
 			for _, to := range []Compression{
 				{true, codecNone, DefaultLevel}, {true, codecSnappy, DefaultLevel},
 				{true, codecGzip, DefaultLevel}, {true, codecGzip, 1}, {true, codecGzip, 9},
@@ -143,7 +143,7 @@ func TestBrokersOwnTimes(t *testing.T) {
 			t.Errorf("%s: the newest record has %d, the header %d, want %d", c.name, newest, b.MaxTimestamp(), stamped)
 		}
 		if err := VisitRecords(b, 1<<30, func(r Record) bool {
-			if r.TimestampMs != stamped || !r.Stamped {
+			if r.TimestampMs != stamped || !r.LogAppendTime {
 				t.Fatalf("%s: a record has the time %d", c.name, r.TimestampMs)
 			}
 			return true

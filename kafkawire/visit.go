@@ -13,8 +13,8 @@ type Record struct {
 	TimestampMs int64
 	Key, Value  []byte
 	Payload     []byte
-	// Stamped says that the leader or a broker set the timestamp (message.timestamp.type).
-	Stamped bool
+	// LogAppendTime says that the leader or a broker set the timestamp (message.timestamp.type).
+	LogAppendTime bool
 	// Sized is Batch.Sized of its batch.
 	Sized bool
 }
@@ -28,7 +28,7 @@ func VisitRecords(b Batch, bound int64, visit func(Record) bool) error {
 		return visitSent(b, bound, visit)
 	}
 	return visitSent(b, bound, func(r Record) bool {
-		r.TimestampMs, r.Stamped = b.MaxTimestamp(), true // as consumers read it
+		r.TimestampMs, r.LogAppendTime = b.MaxTimestamp(), true // as consumers read it
 		return visit(r)
 	})
 }

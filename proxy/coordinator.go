@@ -17,8 +17,8 @@ type Coordinator interface {
 
 	ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Sender, respond func(*kmsg.ShareGroupHeartbeatResponse))
 	DescribeShare(group string) (d kmsg.ShareGroupDescribeResponseGroup, known bool)
-	// AlterQueues sets a share group's start offsets, or deletes those of some topics. It waits for the commit.
-	AlterQueues(group string, starts map[TopicPartition]int64, deleted []uint64) *KafkaError
+	// AlterShareOffsets sets a share group's start offsets, or deletes those of some topics. It waits for the commit.
+	AlterShareOffsets(group string, starts map[TopicPartition]int64, deleted []uint64) *KafkaError
 
 	// StreamsHeartbeat waits for the commit. It also returns the internal topics to create, which are never modified.
 	StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from Sender) (*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
@@ -26,7 +26,7 @@ type Coordinator interface {
 
 	List() []kmsg.ListGroupsResponseGroup
 	Describe(group string) (d kmsg.DescribeGroupsResponseGroup, known bool)
-	DescribeEpochs(group string) (d kmsg.ConsumerGroupDescribeResponseGroup, known bool)
+	DescribeConsumer(group string) (d kmsg.ConsumerGroupDescribeResponseGroup, known bool)
 	Delete(group string, done func(code int16))
 
 	MayFetch(group, member string, epoch int32) int16

@@ -13,8 +13,8 @@ type Quorum struct {
 
 // QuorumMember is a node's instance of the group.
 type QuorumMember struct {
-	Node     int32
-	Commit   uint64    // its commit index in its last announcement
-	Heard    time.Time // when that announcement came, zero if never
-	CaughtUp bool      // it then had what the leader had committed
+	Node             int32
+	Commit           uint64    // its commit index in its last announcement
+	LastAnnouncement time.Time // when that announcement came, zero if never
+	CaughtUp         bool      // it then had what the leader had committed
 }

@@ -12,9 +12,9 @@ type ShareGroups interface {
 	// OpenShareSession returns nil if the node has group.share.max.share.sessions already.
 	OpenShareSession(group, member string) ShareSession
 
-	// QueuePositions returns where a share group stands in each partition of its topics, sorted. It sees every
+	// SharePositions returns where a share group stands in each partition of its topics, sorted. It sees every
 	// acknowledgement that succeeded before the call, and the topics that this node's catalog has.
-	QueuePositions(ctx context.Context, group string) ([]QueuePosition, error)
+	SharePositions(ctx context.Context, group string) ([]SharePosition, error)
 }
 
 // ShareSession holds the locks of one member on one connection. It has one Fetch at a time.
@@ -84,8 +84,8 @@ type Selection struct {
 	Wanted []kafkawire.Offsets
 }
 
-// QueuePosition is the progress of one share-partition.
-type QueuePosition struct {
+// SharePosition is the progress of one share-partition.
+type SharePosition struct {
 	Topic      string
 	Partition  int32
 	Start, Lag int64 // -1 until the start is decided

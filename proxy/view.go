@@ -41,8 +41,8 @@ type View struct {
 
 // Adoption says which topics from before Lockstep the brokers may hold that the cluster has not taken over yet.
 type Adoption struct {
-	Unsurveyed bool     // any topic may exist: the initial topic listing of the brokers is not complete
-	Waiting    []string // sorted
+	Unlisted bool     // any topic may exist: the initial topic listing of the brokers is not complete
+	Waiting  []string // sorted
 	// Transactional says that transactional producers were adopted with a broker.
 	Transactional bool
 }
@@ -50,7 +50,7 @@ type Adoption struct {
 // Awaits reports whether a topic is not in the View, and may be adopted.
 func (v *View) Awaits(topic string) bool {
 	_, waiting := slices.BinarySearch(v.Adoption.Waiting, topic)
-	return (waiting || v.Adoption.Unsurveyed) && v.Topics[topic] == nil
+	return (waiting || v.Adoption.Unlisted) && v.Topics[topic] == nil
 }
 
 // MayLack reports whether a topic, or a partition of it, may exist although the View lacks it. Clients then get a
@@ -59,7 +59,7 @@ func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(t
 
 // MayLackID is MayLack for a topic that is named by its id.
 func (v *View) MayLackID() bool {
-	return !v.CatalogReady || v.Adoption.Unsurveyed || len(v.Adoption.Waiting) > 0
+	return !v.CatalogReady || v.Adoption.Unlisted || len(v.Adoption.Waiting) > 0
 }
 
 // Contact is how well a node is connected with the others, from best to worst.

@@ -27,7 +27,7 @@ const (
 	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
 	MethodLogEnds        uint8 = 80 // the committed logs of a group, from its confirmed leader
 	MethodBackupNow      uint8 = 81 // the uploader writes a backup point
-	MethodQueuePositions uint8 = 82 // where a share group stands in a group's partitions, from its confirmed leader
+	MethodSharePositions uint8 = 82 // where a share group stands in a group's partitions, from its confirmed leader
 
 	// From feature level 7 on.
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers

@@ -17,8 +17,8 @@ import (
 // MaxMessage is the largest payload of a call in bytes, and of a response that every node reads.
 const MaxMessage = 24 << 20
 
-// MaxAnswer is the largest response to a node with Hello.LargeResponses. It has room for the largest batch.
-const MaxAnswer = 32 << 20
+// MaxResponse is the largest response to a node with Hello.LargeResponses. It has room for the largest batch.
+const MaxResponse = 32 << 20
 
 // Config describes the internode port of one node.
 type Config struct {
@@ -59,7 +59,7 @@ type limits struct {
 
 func defaultLimits() limits {
 	return limits{handshake: 5 * time.Second, ping: 3 * time.Second, idle: 10 * time.Second, write: 10 * time.Second,
-		message: MaxMessage, response: MaxAnswer, handlers: 256}
+		message: MaxMessage, response: MaxResponse, handlers: 256}
 }
 
 // responseLimit returns the largest response that a node reads.

@@ -21,7 +21,7 @@ var errNotAdopted = errors.New("not every topic was adopted")
 
 func adoptCommand() *cobra.Command {
 	var f adminFlags
-	var o adopt.AdoptOrder
+	var o adopt.AdoptRequest
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "adopt [TOPIC...]",
@@ -138,7 +138,7 @@ type adopted struct {
 const maxConcurrentAdoptions = 4
 
 // adoptAll starts to adopt topics, in their order. Each channel gets the outcome of one.
-func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptOrder) []chan adopted {
+func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptRequest) []chan adopted {
 	done := make([]chan adopted, len(names))
 	free := make(chan struct{}, maxConcurrentAdoptions)
 	for i := range names {
@@ -164,7 +164,7 @@ func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptOr
 
 // adopt adopts the topics named, or all. That includes those in conflict: the node refuses
 // them and says how to choose a copy.
-func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptOrder) error {
+func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptRequest) error {
 	r, err := a.report(ctx) // also finds a node that responds
 	if err != nil {
 		return err
@@ -210,7 +210,7 @@ func (one adopted) print(w io.Writer) {
 		fmt.Fprintf(w, "! %s: %s\n", one.Topic, one.Error)
 		return
 	}
-	parts := []string{"as it is on node " + idList(r.Holders)}
+	parts := []string{"as it is on node " + idList(r.Sources)}
 	for _, p := range []struct {
 		what  string
 		nodes []int32

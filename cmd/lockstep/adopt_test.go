@@ -35,7 +35,7 @@ func adoptServer(t *testing.T, silent map[int32]string) (addr string, asked *[]s
 		case name == "two" && r.URL.Query().Get("from") == "":
 			_ = enc.Encode(map[string]string{"error": "say which with --from"})
 		default:
-			_ = enc.Encode(map[string]any{"result": adopt.AdoptResult{Topic: name, Partitions: 4, Offsets: 90, Holders: []int32{2},
+			_ = enc.Encode(map[string]any{"result": adopt.AdoptResult{Topic: name, Partitions: 4, Offsets: 90, Sources: []int32{2},
 				Copying: []int32{1, 3}, Aside: []int32{5}, Groups: 7, Dropped: []string{"a.b"}}})
 		}
 	}))

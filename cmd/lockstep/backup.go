@@ -65,7 +65,7 @@ func printTaken(w io.Writer, t *backup.Taken) (err error) {
 	if t.Point == "" {
 		_, err = fmt.Fprintln(w, "the cluster has no topics, so nothing is stored")
 	} else {
-		_, err = fmt.Fprintf(w, "the point of %s is complete (node %d)\n", archive.Stamp(t.Time), t.Node)
+		_, err = fmt.Fprintf(w, "the point of %s is complete (node %d)\n", archive.FormatTime(t.Time), t.Node)
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func timeText(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return archive.Stamp(t)
+	return archive.FormatTime(t)
 }
 
 func printBackup(w io.Writer, r *archive.Report) error {

@@ -45,7 +45,7 @@ The command copies no file itself, and no node leaves the cluster. lockstep back
 takes a point of the continuous backup instead, for which nothing is stopped.`,
 		Example: `  lockstep backup prepare`,
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveOrder{Backup: true}) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveRequest{Backup: true}) },
 	}
 	f.add(cmd)
 	needsToken(cmd)

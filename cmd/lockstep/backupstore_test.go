@@ -29,7 +29,7 @@ func TestRestoreWithAGapAndAnEmptiedDirectory(t *testing.T) {
 		records := c.produce(c.client(c.kafka(1)), "orders", part, 1, 3)[0]
 		c.prints(1, backupCommand, []string{"now"}, 0)
 		// Until then the uploader takes a point unasked, which could split the next records.
-		c.awaitOutput(2, statusCommand, nil, 0, `backup: complete \d+ s ago, proven \d+ s ago`)
+		c.awaitOutput(2, statusCommand, nil, 0, `backup: complete \d+ s ago, verified \d+ s ago`)
 		if part == "lost" {
 			lost = slices.Max(objectsOf(t, store))
 		} else {

@@ -96,7 +96,7 @@ runs in --data-dir. If none runs, it starts one.`,
 			ctx, cancel := stopSignals()
 			defer cancel()
 			return failed(demo.DeleteAndRestore(ctx, of, func(ctx context.Context, client *admin.Client, addr, topic string) error {
-				f := restoreFlags{request: restore.Order{Topic: topic}, yes: true}
+				f := restoreFlags{request: restore.Request{Topic: topic}, yes: true}
 				return f.run(ctx, cmd, client, addr)
 			}, cmd.OutOrStdout()))
 		},

@@ -135,7 +135,7 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 }
 
 // await polls until the step is taken or refused, or --wait is over. It never interrupts a request.
-func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *admin.Client) (*exchange.Answer, error) {
+func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *admin.Client) (*exchange.Result, error) {
 	bar := progress.Start(cmd.ErrOrStderr(), "exchange")
 	defer bar.Done()
 	bar.Set(0, 0, "the brokers verify their replicas")

@@ -319,7 +319,7 @@ func TestThreeNodesReplicate(t *testing.T) {
 	t.Run("as Kafka", func(t *testing.T) { replicate(t, startInCluster(t)) })
 	t.Run("weak brokers", func(t *testing.T) {
 		replicate(t, startInCluster(t, weakbroker.Sequences, weakbroker.Silent, weakbroker.Disorder,
-			weakbroker.NoTopicIDs, weakbroker.NoSettings, weakbroker.ShortAnswers))
+			weakbroker.NoTopicIDs, weakbroker.NoSettings, weakbroker.ShortResponses))
 	})
 }
 

@@ -21,7 +21,7 @@ var errIncompleteLeave = errors.New("some brokers lack committed offsets, marker
 
 func leaveCommand() *cobra.Command {
 	var f adminFlags
-	var o adopt.LeaveOrder
+	var o adopt.LeaveRequest
 	var dirs []string
 	cmd := &cobra.Command{
 		Use:   "leave",
@@ -63,7 +63,7 @@ then asks no node, and empties the fillers in the broker's files.`,
 }
 
 // handBack has the nodes write to their brokers what only the cluster stores.
-func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveOrder) error {
+func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveRequest) error {
 	return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 		reports, err := client.Leave(ctx, addr, o)
 		if err != nil {
@@ -73,7 +73,7 @@ func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveOrder) error {
 	})
 }
 
-func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, o adopt.LeaveOrder, output string) error {
+func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, o adopt.LeaveRequest, output string) error {
 	table := func(w io.Writer, reports map[int32]adopt.LeaveReport) error { return tableLeave(w, reports, o.Backup) }
 	if err := printResult(w, output, reports, table); err != nil {
 		return err

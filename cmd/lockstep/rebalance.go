@@ -117,7 +117,7 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 		g := &r.Groups[i]
 		switch {
 		case g.Moving:
-			status = fmt.Sprintf("Raft group %d is moving to nodes %s: nodes %s vote, %s copy", g.Group, idList(g.Ordered), dash(idList(g.Votes)), dash(idList(g.Learns)))
+			status = fmt.Sprintf("Raft group %d is moving to nodes %s: nodes %s vote, %s copy", g.Group, idList(g.Placed), dash(idList(g.Votes)), dash(idList(g.Learns)))
 		case !g.Again:
 			done++
 		case next == nil:

@@ -70,7 +70,7 @@ func TestRestoreKeepsTheReserve(t *testing.T) {
 	c := startBackedUp(t, func(*configs.Config) {})
 	own, other := c.withDisk(2), c.withDisk(3)
 	want := c.twoPoints("orders")
-	order, flags := restore.Order{Topic: "orders", As: "back"}, []string{"--topic", "orders", "--as", "back"}
+	order, flags := restore.Request{Topic: "orders", As: "back"}, []string{"--topic", "orders", "--as", "back"}
 
 	// The disk fills between the plan and the confirmation. Node 1 makes the plans that must not replace it.
 	p := c.plan(order)

@@ -32,7 +32,7 @@ const (
 // restoreFlags are a restore request as it is typed.
 type restoreFlags struct {
 	adminFlags
-	request                  restore.Order
+	request                  restore.Request
 	at                       string
 	configs                  []string
 	all, cancel, yes, dryRun bool
@@ -161,10 +161,10 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 }
 
 // checkOlderNode refuses a plan whose node has ignored a flag, and warns of what such a node overwrites.
-func checkOlderNode(o restore.Order, p *restore.Plan) error {
+func checkOlderNode(o restore.Request, p *restore.Plan) error {
 	const next = "upgrade it, or name an upgraded node with --admin"
 	var ignored []string
-	for flag, differs := range map[string]bool{"--branch": o.Branch != p.Order.Branch, "--accept-gaps": o.AcceptGaps != p.Order.AcceptGaps, "--compact": o.Compact != p.Order.Compact} {
+	for flag, differs := range map[string]bool{"--branch": o.Branch != p.Request.Branch, "--accept-gaps": o.AcceptGaps != p.Request.AcceptGaps, "--compact": o.Compact != p.Request.Compact} {
 		if differs {
 			ignored = append(ignored, flag)
 		}
@@ -195,7 +195,7 @@ func confirmed(ctx context.Context, in io.Reader, stderr io.Writer) bool {
 
 func printPlan(w io.Writer, p *restore.Plan) error {
 	cluster, _, _ := strings.Cut(p.Point, "/")
-	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.Stamp(p.Time), cluster, p.Node)
+	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.FormatTime(p.Time), cluster, p.Node)
 	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tFILLERS\tCONFIGS")
 	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
 		var configs []string
@@ -212,7 +212,7 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
 	}
 	printCost(w, p)
-	if p.Order.Topic == "" {
+	if p.Request.Topic == "" {
 		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
 	}
 	rules := cmp.Or(p.Rules, new(restore.Rules))
@@ -263,7 +263,7 @@ func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, 
 		case err == nil:
 			err = errors.New(p.Problem)
 		}
-		if p.Lasts || time.Since(moved) > restorePatience {
+		if p.Permanent || time.Since(moved) > restorePatience {
 			return fmt.Errorf("%w; %s", err, goesOn)
 		}
 		bar.Set(p.Bytes, p.Total, cmp.Or(p.Problem, p.Step))

@@ -140,7 +140,7 @@ func TestRestoreThatStandsStill(t *testing.T) {
 	client, addr := admin.NewClient(nil), c.nodes[2].cfg.Admin.Listen
 	defer client.Close()
 	begin := func(as string) (mend func()) {
-		plan, err := client.PlanRestore(c.ctx, addr, restore.Order{Topic: "orders", As: as})
+		plan, err := client.PlanRestore(c.ctx, addr, restore.Request{Topic: "orders", As: as})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,7 +193,7 @@ func TestRestoreThatLosesItsName(t *testing.T) {
 	c.prints(1, backupCommand, []string{"now"}, 0)
 	client, cfg := admin.NewClient(nil), c.nodes[2].cfg
 	defer client.Close()
-	plan, err := client.PlanRestore(c.ctx, cfg.Admin.Listen, restore.Order{Topic: "orders", As: "late"})
+	plan, err := client.PlanRestore(c.ctx, cfg.Admin.Listen, restore.Request{Topic: "orders", As: "late"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,15 +15,15 @@ import (
 
 func TestPlanOfAnOlderNode(t *testing.T) {
 	const older, newer = `{"node":2,"order":{},"users":1}`, `{"node":2,"order":{"branch":"b","accept_gaps":true,"compact":true},"users":1,"rules":{"revision":0}}`
-	flags := restore.Order{Branch: "b", AcceptGaps: true, Compact: true}
+	flags := restore.Request{Branch: "b", AcceptGaps: true, Compact: true}
 	for _, c := range []struct {
-		order      restore.Order
+		order      restore.Request
 		plan, want string
 	}{
 		{flags, older, "node 2 runs an older build, which ignores --accept-gaps and --branch and --compact"},
-		{restore.Order{}, older, "<nil> [node 2 runs an older build, which overwrites"},
-		{restore.Order{}, `{"node":2,"order":{},"quotas":1}`, "<nil> [node 2 runs an older build, which overwrites"},
-		{restore.Order{}, `{"node":2,"order":{},"acls":1}`, "<nil> []"},
+		{restore.Request{}, older, "<nil> [node 2 runs an older build, which overwrites"},
+		{restore.Request{}, `{"node":2,"order":{},"quotas":1}`, "<nil> [node 2 runs an older build, which overwrites"},
+		{restore.Request{}, `{"node":2,"order":{},"acls":1}`, "<nil> []"},
 		{flags, newer, "<nil> []"},
 	} {
 		p := new(restore.Plan)
@@ -51,10 +51,10 @@ func TestCompactRestore(t *testing.T) {
 			c.point()
 		}
 	}
-	if got := c.plan(restore.Order{Topic: "log", As: "unused", Compact: true}).Topics[0]; got.Compact {
+	if got := c.plan(restore.Request{Topic: "log", As: "unused", Compact: true}).Topics[0]; got.Compact {
 		t.Errorf("a topic that is not compacted: %+v", got)
 	}
-	p := c.plan(restore.Order{Topic: "log", As: "back", Compact: true, Config: map[string]string{"cleanup.policy": "compact"}})
+	p := c.plan(restore.Request{Topic: "log", As: "back", Compact: true, Config: map[string]string{"cleanup.policy": "compact"}})
 	if want := int64(3 * 200); p.Bytes < want || p.Bytes > 2*want {
 		t.Errorf("the plan has %d bytes for three records", p.Bytes)
 	}

@@ -59,7 +59,7 @@ func TestOffsetsAreEnteredInParts(t *testing.T) {
 	c.prints(1, adoptCommand, []string{"events"}, 0)
 	check("events")
 	c.point()
-	p := c.plan(restore.Order{Topic: "events", As: "back"})
+	p := c.plan(restore.Request{Topic: "events", As: "back"})
 	c.begin(p)
 	c.finish(p)
 	check("back")
@@ -142,7 +142,7 @@ func TestRestoreKeepsUsersAndQuotas(t *testing.T) {
 	}
 	c.setUser(cl, "alice", sha512, old)
 	c.point()
-	at := c.plan(restore.Order{Topic: "payroll", As: "unused"}).Time
+	at := c.plan(restore.Request{Topic: "payroll", As: "unused"}).Time
 
 	c.deleteTopic(1, "payroll")
 	c.setUser(cl, "alice", sha256, fresh)
@@ -160,7 +160,7 @@ func TestRestoreKeepsUsersAndQuotas(t *testing.T) {
 		`stays: quota producer_byte_rate of user "alice" = 2000: at the point 1000`, `stays: configs of group "alice": .*latest.*earliest`,
 		`warning: user "late" .* was deleted in this cluster`, `^[^\x1b]*$`)
 
-	p := c.plan(restore.Order{At: at})
+	p := c.plan(restore.Request{At: at})
 	c.setUser(cl, "late", sha512, fresh)
 	c.setQuota(cl, "late", 3000)
 	c.setUser(cl, "revoked", sha256, 0)
@@ -173,7 +173,7 @@ func TestRestoreKeepsUsersAndQuotas(t *testing.T) {
 		t.Errorf("the broker has %q, want %q", got, want)
 	}
 	c.deleteTopic(1, "payroll")
-	left := c.plan(restore.Order{At: at}).Rules
+	left := c.plan(restore.Request{At: at}).Rules
 	if !slices.Contains(left.Return, `configs of group "revoked"`) || slices.Contains(left.Return, `configs of group "late"`) {
 		t.Errorf("the cluster lacks %q", left.Return)
 	}

@@ -57,7 +57,7 @@ func (c *backedUp) twoPoints(topic string) (values []string) {
 }
 
 // plan waits until node 2 has one.
-func (c *backedUp) plan(o restore.Order) *restore.Plan {
+func (c *backedUp) plan(o restore.Request) *restore.Plan {
 	c.t.Helper()
 	for {
 		p, err := c.admin.PlanRestore(c.ctx, c.nodes[2].cfg.Admin.Listen, o)
@@ -165,10 +165,10 @@ func halfATopic(t *testing.T, weak ...weakbroker.Weakness) {
 	want := c.twoPoints("orders")
 	other := c.twoPoints("other")
 	leaveHalf := func(as string) {
-		mend := c.beginHalf(c.plan(restore.Order{Topic: "other", As: as}))
+		mend := c.beginHalf(c.plan(restore.Request{Topic: "other", As: as}))
 		c.losePlan()
 		mend()
-		c.plan(restore.Order{Topic: "other", As: "unused"}) // the node is ready
+		c.plan(restore.Request{Topic: "other", As: "unused"}) // the node is ready
 		c.awaitOutput(1, adoptCommand, nil, 0, as+` +unfinished +2 `)
 		c.prints(1, adoptCommand, []string{as, "--from", "2"}, 1, `node 2 holds a part of topic "`+as+`"`)
 	}
@@ -205,11 +205,11 @@ func TestTopicsAreServedAsTheyFinish(t *testing.T) {
 	want := c.twoPoints("small")
 	c.produce(c.client(c.kafka(1)), "high", "last", 1, 1)
 	c.point()
-	at := c.plan(restore.Order{Topic: "high", As: "unused"}).Time
+	at := c.plan(restore.Request{Topic: "high", As: "unused"}).Time
 	for _, name := range []string{"seed", "high", "small"} {
 		c.deleteTopic(1, name)
 	}
-	all := restore.Order{At: at}
+	all := restore.Request{At: at}
 	mend := c.beginHalf(c.plan(all))
 	c.has("small", want)
 	c.shown(1, "that the other waits", func(v *proxy.View) bool { return v.Awaits("high") })
@@ -236,7 +236,7 @@ func TestTopicsAreServedAsTheyFinish(t *testing.T) {
 func TestRestoreOfAnOlderBuildGoesOn(t *testing.T) {
 	c := startBackedUp(t, func(*configs.Config) {})
 	want := c.twoPoints("orders")
-	p := c.plan(restore.Order{Topic: "orders", As: "back"})
+	p := c.plan(restore.Request{Topic: "orders", As: "back"})
 	mend := c.beginHalf(p)
 	c.stop(2)
 	text := fmt.Sprintf(`{"id":"1a2b","node":2,"order":{"topic":"orders","as":"back"},"point":%q,"time":"2026-12-27T09:30:00Z","topics":[{"id":%d,"name":"back",`+

@@ -262,7 +262,7 @@ func printRecovery(w io.Writer, st *status.Cluster) error {
 		if n.Witness {
 			verified = "-"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s/%s\t%s\t%s\t%s\n", n.ID, mib(r.Log.Bytes), mib(r.Log.Held), mib(r.Log.Limit),
+		fmt.Fprintf(t, "%d\t%s\t%s/%s\t%s\t%s\t%s\n", n.ID, mib(r.Log.Bytes), mib(r.Log.Retained), mib(r.Log.Limit),
 			mib(r.Log.Disk), copyText(r.Copy), verified)
 	}
 	return t.Flush()

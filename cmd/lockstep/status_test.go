@@ -24,7 +24,7 @@ func sampleStatus() status.Cluster {
 			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
 			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},
 			{ID: 3, Alive: true, Raft: "c:7400", Broker: status.Broker{State: "up"}, Recovery: &monitor.RecoveryReport{
-				Log:   monitor.LogReport{Bytes: 700 << 20, Held: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
+				Log:   monitor.LogReport{Bytes: 700 << 20, Retained: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
 				Copy:  &monitor.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
 				Scrub: repair.ScrubStatus{Partitions: 9, Verified: 4}}},
 		},

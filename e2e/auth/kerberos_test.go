@@ -212,10 +212,10 @@ func (k testKDC) firstStep(ctx context.Context, t *testing.T, nc net.Conn) net.C
 		must(err)
 	}
 	for {
-		request, err := harness.ReadAnswer(client) // requests are framed like responses
+		request, err := harness.ReadResponse(client) // requests are framed like responses
 		must(err)
 		pass(nc, request)
-		answer, err := harness.ReadAnswer(nc)
+		answer, err := harness.ReadResponse(nc)
 		must(err)
 		if kmsg.Key(binary.BigEndian.Uint16(request)) != kmsg.SASLAuthenticate {
 			pass(client, answer)

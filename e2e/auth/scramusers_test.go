@@ -125,7 +125,7 @@ func addKnownUser(c *harness.Cluster, ctx context.Context, user, password string
 	c.T.Helper()
 	req := harness.SetUser(user, harness.SCRAMSHA512, 4096)
 	salted, err := pbkdf2.Key(sha512.New, password, req.Upsertions[0].Salt, 4096, sha512.Size)
-	key, malformed := hex.DecodeString(harness.SealingKey)
+	key, malformed := hex.DecodeString(harness.EncryptionKey)
 	if err = errors.Join(err, malformed); err != nil {
 		c.T.Fatal(err)
 	}

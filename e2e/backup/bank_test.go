@@ -71,7 +71,7 @@ func TestBank(t *testing.T) {
 
 	drill, moved := newSite(t, harness.ClusterOpts{Begin: 1, Settings: store.With("backup.interval=0s")}), map[int]bool{}
 	for i := range want {
-		at := stores.Stamp(points[i*len(points)/want])
+		at := stores.FormatTime(points[i*len(points)/want])
 		drill.Node(1).Must(t, "restore", "--all", "--at", at, "--yes")
 		moved[drill.audit(at, false)] = true
 		for i := range tellers {

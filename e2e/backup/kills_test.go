@@ -82,7 +82,7 @@ func TestKillAtEveryStepOfARestore(t *testing.T) {
 	s.must(err)
 	s.must(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	s.Node(1).Must(t, "backup", "now")
-	n, resumed, at := s.Node(2), 0, stores.Stamp(time.Now()) // each comparison makes the source longer
+	n, resumed, at := s.Node(2), 0, stores.FormatTime(time.Now()) // each comparison makes the source longer
 	for nth := 1; ; nth++ {
 		name, proc := fmt.Sprintf("restored-%03d", nth), n.Proc
 		restore := []string{"restore", "--topic", "source", "--at", at, "--as", name, "--yes"}

@@ -123,7 +123,7 @@ func TestMistakesAreUndone(t *testing.T) {
 	acks := map[string][]acknowledged{"orders": stop["orders"](), "clicks": stop["clicks"]()}
 	t.Log(s.Node(2).Must(t, "backup", "list", "--topic", "clicks"))
 	t.Log(s.Node(2).Must(t, "restore", "--topic", "orders", "--yes"))
-	t.Log(s.Node(3).Must(t, "restore", "--topic", "clicks", "--at", stores.Stamp(mistake), "--as", "clicks-before", "--yes"))
+	t.Log(s.Node(3).Must(t, "restore", "--topic", "clicks", "--at", stores.FormatTime(mistake), "--as", "clicks-before", "--yes"))
 	for was, topic := range map[string]string{"orders": "orders", "clicks": "clicks-before"} {
 		s.holds(topic, 3, acks[was], mistake.Add(-3*time.Second))
 		s.continues(topic, committed[was])

@@ -62,7 +62,7 @@ func (x *chaos) checkBackup(history string) error {
 		for i := 1; err == nil && i <= restoredPoints; i++ {
 			at := points[i*len(points)/restoredPoints-1]
 			if err = b.checkPoint(ctx, n, topic, log, at); err != nil {
-				err = fmt.Errorf("%s at %s: %w", topic.name, stores.Stamp(at), err)
+				err = fmt.Errorf("%s at %s: %w", topic.name, stores.FormatTime(at), err)
 			}
 		}
 		if err != nil {
@@ -103,7 +103,7 @@ func readWhole(ctx context.Context, n *harness.Node, topic loadTopic) (_ harness
 
 func (b *backupRun) checkPoint(ctx context.Context, n *harness.Node, topic loadTopic, log harness.Dump, at time.Time) error {
 	as := loadTopic{fmt.Sprint(topic.name, "-", at.UnixMilli()), topic.partitions}
-	if _, err := n.CLI(ctx, "restore", "--topic", topic.name, "--at", stores.Stamp(at), "--as", as.name, "--yes"); err != nil {
+	if _, err := n.CLI(ctx, "restore", "--topic", topic.name, "--at", stores.FormatTime(at), "--as", as.name, "--yes"); err != nil {
 		return err
 	}
 	restored, err := readWhole(ctx, n, as)
@@ -117,7 +117,7 @@ func (b *backupRun) checkPoint(ctx context.Context, n *harness.Node, topic loadT
 	}
 	for _, e := range b.acks {
 		if told := b.began.Add(e.At); e.Topic == topic.name && told.Before(at) && e.Offset >= int64(len(restored[e.Partition])) {
-			return fmt.Errorf("it lacks offset %d of partition %d, which was acknowledged at %s", e.Offset, e.Partition, stores.Stamp(told))
+			return fmt.Errorf("it lacks offset %d of partition %d, which was acknowledged at %s", e.Offset, e.Partition, stores.FormatTime(told))
 		}
 	}
 	return harness.DeleteTopic(ctx, n.KafkaAddr(), as.name)

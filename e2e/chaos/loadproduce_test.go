@@ -144,7 +144,7 @@ func (l *load) burst(conn *harness.KeptConn, to harness.TopicPartition, timeout 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout+500*time.Millisecond)
 	defer cancel()
 	answers, err := conn.Burst(ctx, to, timeout, batches...)
-	if errors.Is(err, harness.ErrWrongAnswer) {
+	if errors.Is(err, harness.ErrWrongResponse) {
 		l.fatal("a producer of %s/%d: %v", to.Topic, to.Partition, err)
 	}
 	outcomes := slices.Repeat([]check.Event{{Kind: check.Info}}, len(batches))

@@ -123,7 +123,7 @@ func framed(frame []byte) []byte {
 func (r *relay) passRequests(link *relayed) {
 	defer link.client.Close()
 	for {
-		frame, err := harness.ReadAnswer(link.client) // a request has the same frame
+		frame, err := harness.ReadResponse(link.client) // a request has the same frame
 		if err == nil {
 			if d := r.take(link, frame); d != nil {
 				if d.silent {
@@ -144,7 +144,7 @@ func (link *relayed) passAnswers() {
 	defer close(link.answered)
 	defer link.client.Close()
 	for {
-		frame, err := harness.ReadAnswer(link.server)
+		frame, err := harness.ReadResponse(link.server)
 		if err != nil {
 			return
 		}

@@ -204,7 +204,7 @@ func (c *Checker) Add(e Event) {
 		c.deletionRow(k, e)
 	case Write, Written, Copy, Commit, Committed, Aborted, Late:
 		c.producerRow(k, e)
-	case Delivered, Unanswered, Queued, Drained, Thinned:
+	case Delivered, NoResponse, Queued, Drained, Thinned:
 		c.shareRow(k, e)
 	case Given, Covered, Position:
 		c.readerRow(k, e)

@@ -18,7 +18,7 @@ import (
 // Rows of a share group.
 const (
 	Delivered  Kind = "delivered"  // session By got the record at Offset, and is finished with it: Delivery
-	Unanswered Kind = "unanswered" // the response to a fetch for the partition was lost; it was sent at Delivery.Asked
+	NoResponse Kind = "unanswered" // the response to a fetch for the partition was lost; it was sent at Delivery.Asked
 	Queued     Kind = "queued"     // in the end a consumer with read_committed gets this record; Delivery has its Sum
 	Drained    Kind = "drained"    // the lag is 0, and all Queued rows from Offset on are written; Seq is the delivery limit
 	Thinned    Kind = "thinned"    // the partition may be compacted
@@ -37,15 +37,15 @@ const (
 
 // Delivery is the life of one lock, as its member saw it.
 type Delivery struct {
-	Count    int           `json:"count,omitempty"`
-	Sum      uint32        `json:"sum,omitempty"` // of key, value and timestamp
-	Asked    time.Duration `json:"asked,omitempty"`
-	Got      time.Duration `json:"got,omitempty"`
-	Expires  time.Duration `json:"expires,omitempty"` // at the earliest
-	Held     time.Duration `json:"held,omitempty"`    // when its last confirmed acknowledgement was sent
-	Ack      Ack           `json:"ack,omitempty"`     // the last one
-	Outcome  Kind          `json:"outcome,omitempty"` // OK, Info, or Fail for INVALID_RECORD_STATE
-	Answered time.Duration `json:"answered,omitempty"`
+	Count     int           `json:"count,omitempty"`
+	Sum       uint32        `json:"sum,omitempty"` // of key, value and timestamp
+	Asked     time.Duration `json:"asked,omitempty"`
+	Got       time.Duration `json:"got,omitempty"`
+	Expires   time.Duration `json:"expires,omitempty"` // at the earliest
+	Held      time.Duration `json:"held,omitempty"`    // when its last confirmed acknowledgement was sent
+	Ack       Ack           `json:"ack,omitempty"`     // the last one
+	Outcome   Kind          `json:"outcome,omitempty"` // OK, Info, or Fail for INVALID_RECORD_STATE
+	Responded time.Duration `json:"answered,omitempty"`
 }
 
 func (d *Delivery) settles() bool { return d.Ack == Accept || d.Ack == Reject }
@@ -118,7 +118,7 @@ func (c *Checker) shareRow(k tp, e Event) {
 		if c.r.Counts.Queues.count(e.Delivery); e.Broken {
 			c.r.add("misdelivered", "%s got a lock on %d of %s/%d, which is no producer's record", e.By, e.Offset, k.topic, k.partition)
 		}
-	case Unanswered:
+	case NoResponse:
 		q.lost = append(q.lost, e.Delivery.Asked)
 	case Queued:
 		q.records[e.Offset], q.newest[e.Key] = queued{e.Delivery.Sum, e.Key, e.Tombstone}, max(q.newest[e.Key], e.Offset)
@@ -172,9 +172,9 @@ func (q *sharePartition) breach(d *Delivery, all []*Delivery) (kind string, with
 		switch confirmed := o.Outcome == OK; {
 		case confirmed && o.settles() && d.Outcome == OK && d.settles():
 			return "settled-twice", o
-		case confirmed && o.settles() && o.Answered < d.Asked:
+		case confirmed && o.settles() && o.Responded < d.Asked:
 			return "redelivered", o
-		case confirmed && o.Ack == Release && o.Answered < d.Asked && d.Count <= o.Count:
+		case confirmed && o.Ack == Release && o.Responded < d.Asked && d.Count <= o.Count:
 			return "miscounted", o
 		case d.Got < o.Held && o.Got < max(d.Asked, d.Held):
 			return "held-twice", o
@@ -183,7 +183,7 @@ func (q *sharePartition) breach(d *Delivery, all []*Delivery) (kind string, with
 	switch {
 	case d.Count < 1 || d.Count > min(explained, q.limit):
 		return "miscounted", nil
-	case d.Outcome == Fail && d.Answered < d.Expires: // a change of leader has another code
+	case d.Outcome == Fail && d.Responded < d.Expires: // a change of leader has another code
 		return "held-twice", nil
 	}
 	return "", nil

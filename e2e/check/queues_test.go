@@ -10,7 +10,7 @@ import (
 
 // delivery of offset 0 takes from at to at+3, and its lock lasts for 5.
 func delivery(at time.Duration, count int, ack Ack, outcome Kind, changes ...func(*Event)) Event {
-	e := Event{Kind: Delivered, Delivery: &Delivery{Count: count, Asked: at, Got: at + 1, Answered: at + 3, Expires: at + 5, Ack: ack, Outcome: outcome}}
+	e := Event{Kind: Delivered, Delivery: &Delivery{Count: count, Asked: at, Got: at + 1, Responded: at + 3, Expires: at + 5, Ack: ack, Outcome: outcome}}
 	if outcome == OK {
 		e.Delivery.Held = at + 2
 	}
@@ -21,8 +21,8 @@ func delivery(at time.Duration, count int, ack Ack, outcome Kind, changes ...fun
 }
 
 func TestPlantedFaultsOfQueues(t *testing.T) {
-	accepted, lost := delivery(10, 1, Accept, OK), Event{Kind: Unanswered, Delivery: &Delivery{Asked: 1}}
-	late := func(e *Event) { e.Delivery.Answered = 90 }
+	accepted, lost := delivery(10, 1, Accept, OK), Event{Kind: NoResponse, Delivery: &Delivery{Asked: 1}}
+	late := func(e *Event) { e.Delivery.Responded = 90 }
 	next := func(e *Event) { e.Offset = 1 }
 	newer := Event{Kind: Queued, Offset: 1, Key: "k", Delivery: &Delivery{}}
 	for name, tc := range map[string]struct {

@@ -99,7 +99,7 @@ func (f *lateFront) requests(c *lateConn) {
 	defer c.client.Close()
 	in := bufio.NewReader(c.client)
 	for {
-		frame, err := harness.ReadAnswer(in)
+		frame, err := harness.ReadResponse(in)
 		if err != nil {
 			break
 		}
@@ -135,7 +135,7 @@ func (f *lateFront) responses(c *lateConn) {
 	defer close(c.late)
 	in := bufio.NewReader(c.node)
 	for {
-		frame, err := harness.ReadAnswer(in)
+		frame, err := harness.ReadResponse(in)
 		if err != nil {
 			return
 		}

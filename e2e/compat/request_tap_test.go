@@ -78,7 +78,7 @@ func (tap *requestTap) pass(from, to net.Conn, look func([]byte) []byte) {
 	tap.wg.Go(func() {
 		in := bufio.NewReader(from)
 		for {
-			frame, err := harness.ReadAnswer(in)
+			frame, err := harness.ReadResponse(in)
 			if err != nil {
 				break
 			}

@@ -31,7 +31,7 @@ func TestClientsThroughARestore(t *testing.T) {
 			m.busy("before the mistake", time.Now())
 			point := time.Now()
 			c.Node(1).Must(t, "backup", "now")
-			at := stores.Stamp(time.Now())
+			at := stores.FormatTime(time.Now())
 			harness.Pause(t.Context(), 5*time.Second) // offsets that are given again
 			check(t, harness.DeleteTopic(t.Context(), c.Node(1).KafkaAddr(), "orders"))
 			harness.Pause(t.Context(), 2*time.Second)
@@ -94,7 +94,7 @@ func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, no
 	for o, both := range events {
 		for _, e := range slices.Concat(both[:]...) {
 			if i, there := find(e); (e.at.Before(point) || e.at.After(deleted)) && (!there || log[e.partition][i].Value != e.text) {
-				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, stores.Stamp(e.at), e.text, e.partition, e.offset)
+				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, stores.FormatTime(e.at), e.text, e.partition, e.offset)
 			}
 		}
 		next := map[int32]int{}

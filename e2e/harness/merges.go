@@ -112,22 +112,22 @@ func (c *KeptConn) Burst(ctx context.Context, to TopicPartition, timeout time.Du
 		return nil, err
 	}
 	for i := range batches {
-		frame, err := ReadAnswer(c.Conn)
+		frame, err := ReadResponse(c.Conn)
 		if err != nil {
 			return responses, err
 		}
 		resp, err := DecodeResponse(req, frame[4:])
 		if err != nil {
-			return responses, fmt.Errorf("%w: %w", ErrWrongAnswer, err)
+			return responses, fmt.Errorf("%w: %w", ErrWrongResponse, err)
 		}
 		got := resp.(*kmsg.ProduceResponse).Topics
 		if int(binary.BigEndian.Uint32(frame)) != i || len(got) != 1 || len(got[0].Partitions) != 1 || got[0].Partitions[0].Partition != to.Partition {
-			return responses, fmt.Errorf("%w: number %d has correlation id %x and %+v", ErrWrongAnswer, i, frame[:4], got)
+			return responses, fmt.Errorf("%w: number %d has correlation id %x and %+v", ErrWrongResponse, i, frame[:4], got)
 		}
 		responses = append(responses, got[0].Partitions[0])
 	}
 	return responses, nil
 }
 
-// ErrWrongAnswer is an error of Burst that no lost connection explains.
-var ErrWrongAnswer = errors.New("the answer is not that of the request")
+// ErrWrongResponse is an error of Burst that no lost connection explains.
+var ErrWrongResponse = errors.New("the answer is not that of the request")

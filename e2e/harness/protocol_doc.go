@@ -32,7 +32,7 @@ type Intended struct {
 
 const (
 	DifferencesHeading = "## Differences, one by one"
-	permissionsHeading = "## Differences of rights, one by one"
+	permissionsHeading = "## Differences of permissions, one by one"
 )
 
 var (

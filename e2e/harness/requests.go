@@ -148,7 +148,7 @@ func NewTopic(name string, partitions int32, settings ...string) kmsg.CreateTopi
 	return t
 }
 
-func ReadAnswer(r io.Reader) ([]byte, error) {
+func ReadResponse(r io.Reader) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return nil, err

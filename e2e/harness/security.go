@@ -140,14 +140,14 @@ func RaftTLS(cert *testcert.Cert, caFile string) []string {
 
 const SCRAMSHA256, SCRAMSHA512 = 1, 2
 
-// SealingKey is what scram.key_file holds in tests.
-const SealingKey = "6f1d3c5b7a99e8d7c6b5a4938271605f4e3d2c1b0a19283746556473829100ab"
+// EncryptionKey is what scram.key_file holds in tests.
+const EncryptionKey = "6f1d3c5b7a99e8d7c6b5a4938271605f4e3d2c1b0a19283746556473829100ab"
 
-// KeyFileSetting writes SealingKey into a file, and returns the setting that names it.
+// KeyFileSetting writes EncryptionKey into a file, and returns the setting that names it.
 func KeyFileSetting(t *testing.T) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "scram.key")
-	WriteSecret(t, file, []byte(SealingKey+"\n"))
+	WriteSecret(t, file, []byte(EncryptionKey+"\n"))
 	return "scram.key_file=" + file
 }
 

@@ -112,7 +112,7 @@ func (c *loginConn) exchange(x *exchange) (diffOutcome, error) {
 	var frame []byte
 	_, err := c.nc.Write(raw)
 	if err == nil {
-		frame, err = harness.ReadAnswer(c.nc)
+		frame, err = harness.ReadResponse(c.nc)
 	}
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):

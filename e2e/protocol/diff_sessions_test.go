@@ -103,7 +103,7 @@ func converse(ctx context.Context, addr string, version int16, steps []sessionSt
 		if err != nil {
 			return nil, err
 		}
-		frame, err := harness.ReadAnswer(conn)
+		frame, err := harness.ReadResponse(conn)
 		if err != nil {
 			return nil, err
 		}

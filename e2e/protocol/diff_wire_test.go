@@ -48,7 +48,7 @@ func sendTo(s *harness.Side, ctx context.Context, x *exchange) (diffOutcome, err
 	if _, err := conn.Write(raw); err != nil {
 		return diffOutcome{}, err
 	}
-	frame, err := harness.ReadAnswer(conn)
+	frame, err := harness.ReadResponse(conn)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		return diffOutcome{state: "closed"}, nil

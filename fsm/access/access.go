@@ -26,10 +26,10 @@ const (
 
 // Rule is the catalog's record of one ACL, quota or user.
 type Rule struct {
-	Revision uint64  // Access.Revision at the rule's last change
-	Deleted  bool    // no broker may have it
-	Value    float64 // the quota's value, if it is not deleted
-	Sealed   string  // the user's encrypted credential, if it is not deleted
+	Revision  uint64  // Access.Revision at the rule's last change
+	Deleted   bool    // no broker may have it
+	Value     float64 // the quota's value, if it is not deleted
+	Encrypted string  // the user's encrypted credential, if it is not deleted
 }
 
 // Access holds all ACLs, quotas and users of the catalog. It is modified in place: readers copy
@@ -55,11 +55,11 @@ func (a *Access) Clone() *Access {
 // Live counts the rules that are not deleted.
 func (a *Access) Live() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
 
-// SealedUser is a user with its encrypted credential, or without one if it is deleted. The state
+// EncryptedUser is a user with its encrypted credential, or without one if it is deleted. The state
 // machine does not look into it.
-type SealedUser struct {
-	User   kafkawire.User `json:"user"`
-	Sealed []byte         `json:"sealed,omitempty"`
+type EncryptedUser struct {
+	User      kafkawire.User `json:"user"`
+	Encrypted []byte         `json:"sealed,omitempty"`
 }
 
 // Why a change is rejected. No part of it is applied then.
@@ -71,7 +71,7 @@ var (
 // setRule stores a rule and counts the change, if there is one.
 func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
 	old, known := rules[k]
-	if known && old.Deleted == r.Deleted && old.Value == r.Value && old.Sealed == r.Sealed {
+	if known && old.Deleted == r.Deleted && old.Value == r.Value && old.Encrypted == r.Encrypted {
 		return
 	}
 	if known && old.Deleted {
@@ -148,10 +148,10 @@ func (a *Access) AlterQuotas(changes []kafkawire.QuotaChange) error {
 }
 
 // AlterUsers sets and deletes users, in this order.
-func (a *Access) AlterUsers(changes []SealedUser) error {
+func (a *Access) AlterUsers(changes []EncryptedUser) error {
 	added := make(map[kafkawire.User]bool)
 	for _, u := range changes {
-		if r, known := a.Users[u.User]; len(u.Sealed) > 0 && (!known || r.Deleted) {
+		if r, known := a.Users[u.User]; len(u.Encrypted) > 0 && (!known || r.Deleted) {
 			added[u.User] = true
 		}
 	}
@@ -159,7 +159,7 @@ func (a *Access) AlterUsers(changes []SealedUser) error {
 		return err
 	}
 	for _, u := range changes {
-		setRule(a, a.Users, u.User, Rule{Deleted: len(u.Sealed) == 0, Sealed: string(u.Sealed)})
+		setRule(a, a.Users, u.User, Rule{Deleted: len(u.Encrypted) == 0, Encrypted: string(u.Encrypted)})
 	}
 	a.dropOldestDeleted()
 	return nil

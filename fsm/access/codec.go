@@ -143,7 +143,7 @@ func (a *Access) appendUsers(b []byte) []byte {
 	for _, u := range slices.SortedFunc(maps.Keys(a.Users), compareUser) {
 		r := a.Users[u]
 		if b = appendRule(append(codec.AppendString(b, u.Name), byte(u.Mechanism)), r); !r.Deleted {
-			b = codec.AppendString(b, r.Sealed)
+			b = codec.AppendString(b, r.Encrypted)
 		}
 	}
 	return b
@@ -158,7 +158,7 @@ func readUsers(r *codec.Reader, a *Access, seen map[uint64]bool) {
 		}
 		rule := readRule(r, a, seen)
 		if !rule.Deleted {
-			rule.Sealed = r.String("credential")
+			rule.Encrypted = r.String("credential")
 		}
 		if i > 0 && compareUser(last, u) >= 0 {
 			r.Fail("user %q follows %q: not sorted", u.Name, last.Name)

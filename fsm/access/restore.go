@@ -13,7 +13,7 @@ type Restore struct {
 	ACLs   []kafkawire.ACL         `json:"acls,omitempty"`
 	Quotas []kafkawire.QuotaChange `json:"quotas,omitempty"`
 	// Users has all credentials of each of its users.
-	Users []SealedUser `json:"users,omitempty"`
+	Users []EncryptedUser `json:"users,omitempty"`
 }
 
 // Len counts the rules.
@@ -29,8 +29,8 @@ func stays[K comparable](rules map[K]Rule, k K, since uint64) bool {
 func (a *Access) Missing(r Restore) Restore {
 	r.ACLs = slices.DeleteFunc(slices.Clone(r.ACLs), func(acl kafkawire.ACL) bool { return stays(a.ACLs, acl, r.Since) })
 	r.Quotas = slices.DeleteFunc(slices.Clone(r.Quotas), func(c kafkawire.QuotaChange) bool { return c.Delete || stays(a.Quotas, c.Quota, r.Since) })
-	r.Users = slices.DeleteFunc(slices.Clone(r.Users), func(u SealedUser) bool {
-		return len(u.Sealed) == 0 || stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA256}, r.Since) ||
+	r.Users = slices.DeleteFunc(slices.Clone(r.Users), func(u EncryptedUser) bool {
+		return len(u.Encrypted) == 0 || stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA256}, r.Since) ||
 			stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA512}, r.Since)
 	})
 	return r

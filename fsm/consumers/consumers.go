@@ -46,8 +46,8 @@ type Catalog interface {
 // Env is the context in which a command is applied or a state is encoded.
 type Env struct {
 	Catalog
-	ClockMs int64            // the replicated clock
-	Stamp   sharestate.Stamp // of the entry
+	ClockMs    int64                 // the replicated clock
+	StateEpoch sharestate.StateEpoch // of the entry
 
 	// What the catalog's feature level allows.
 	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions bool
@@ -93,7 +93,7 @@ func (s *State) Apply(env Env, args any) (Result, bool) {
 		return env.fenced(a.Term, func() Result { return s.updateMembers(env, a) }), true
 	case *ResumeGeneration:
 		return env.fenced(a.Term, func() Result { return s.resumeGeneration(env, a) }), true
-	case *AlterQueues:
+	case *AlterShareOffsets:
 		return env.fenced(a.Term, func() Result { return s.alterShareOffsets(env, a) }), true
 	case *AlterConfig:
 		return s.alterConfig(env, a), true

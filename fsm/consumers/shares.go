@@ -10,9 +10,9 @@ import (
 // A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft groups (package
 // sharestate). The catalog says which share-partitions it has, and where they begin.
 
-// MaxQueues is the most share-partitions that share groups may ask for together. Each has its own copy of its share
+// MaxSharePartitions is the most share-partitions that share groups may ask for together. Each has its own copy of its share
 // group's name, and counts once more for each 256 bytes of that.
-const MaxQueues = 100_000
+const MaxSharePartitions = 100_000
 
 // Undecided is the start offset of a share-partition that follows share.auto.offset.reset.
 const Undecided = -1
@@ -22,15 +22,15 @@ type SharedTopics map[uint64]*SharedTopic
 
 // SharedTopic is a topic that a share group reads.
 type SharedTopic struct {
-	Stamp      sharestate.Stamp
+	StateEpoch sharestate.StateEpoch
 	Partitions int32           // that the topic had then
 	Starts     map[int32]Start // that were set since
 }
 
 // Start is a share-partition's start offset. It is ignored once that is open in this state epoch or a later one.
 type Start struct {
-	Stamp  sharestate.Stamp
-	Offset int64 // or Undecided
+	StateEpoch sharestate.StateEpoch
+	Offset     int64 // or Undecided
 }
 
 // StartOf returns a share-partition's start. A partition added later is read from its beginning.
@@ -39,9 +39,9 @@ func (t *SharedTopic) StartOf(partition int32) Start {
 		return start
 	}
 	if partition >= t.Partitions {
-		return Start{t.Stamp, 0}
+		return Start{t.StateEpoch, 0}
 	}
-	return Start{t.Stamp, Undecided}
+	return Start{t.StateEpoch, Undecided}
 }
 
 // Shared returns the topics of a share group, nil if there is no such share group.
@@ -60,8 +60,8 @@ func (s *State) StartOf(k sharestate.Key) (Start, bool) {
 	return Start{}, false
 }
 
-// QueuesFit says whether a share group may have these topics too. Each is named once.
-func (s *State) QueuesFit(c Catalog, group string, topics []uint64) bool {
+// SharePartitionsFit says whether a share group may have these topics too. Each is named once.
+func (s *State) SharePartitionsFit(c Catalog, group string, topics []uint64) bool {
 	weight := func(name string, topic uint64) int { return int(c.Partitions(topic)) * (1 + len(name)/256) }
 	n := 0
 	for _, id := range topics {
@@ -77,20 +77,20 @@ func (s *State) QueuesFit(c Catalog, group string, topics []uint64) bool {
 			n += weight(name, id)
 		}
 	}
-	return n <= MaxQueues
+	return n <= MaxSharePartitions
 }
 
-// AlterQueues sets start offsets of an empty share group, or deletes those of some topics. Without Deleted it creates
+// AlterShareOffsets sets start offsets of an empty share group, or deletes those of some topics. Without Deleted it creates
 // the share group.
-type AlterQueues struct {
-	Term    uint64       `json:"term"`
-	Group   []byte       `json:"group"`
-	Starts  []QueueStart `json:"starts,omitempty"`
-	Deleted []uint64     `json:"deleted,omitempty"`
+type AlterShareOffsets struct {
+	Term    uint64        `json:"term"`
+	Group   []byte        `json:"group"`
+	Starts  []StartOffset `json:"starts,omitempty"`
+	Deleted []uint64      `json:"deleted,omitempty"`
 }
 
-// QueueStart is the start offset of one share-partition.
-type QueueStart struct {
+// StartOffset is the start offset of one share-partition.
+type StartOffset struct {
 	TP     partlog.TP `json:"tp"`
 	Offset int64      `json:"offset"` // negative: Undecided
 }
@@ -121,7 +121,7 @@ func (ts SharedTopics) add(env Env, tp partlog.TP) bool {
 		return false
 	}
 	if ts[tp.Topic] == nil {
-		ts[tp.Topic] = &SharedTopic{env.Stamp, env.Partitions(tp.Topic), make(map[int32]Start)}
+		ts[tp.Topic] = &SharedTopic{env.StateEpoch, env.Partitions(tp.Topic), make(map[int32]Start)}
 	}
 	return true
 }
@@ -135,13 +135,13 @@ func (ts SharedTopics) addTargets(env Env, members []EpochMember) {
 	}
 }
 
-func (ts SharedTopics) setStart(env Env, at QueueStart) {
+func (ts SharedTopics) setStart(env Env, at StartOffset) {
 	if ts.add(env, at.TP) {
-		ts[at.TP.Topic].Starts[at.TP.Partition] = Start{env.Stamp, max(at.Offset, Undecided)}
+		ts[at.TP.Topic].Starts[at.TP.Partition] = Start{env.StateEpoch, max(at.Offset, Undecided)}
 	}
 }
 
-func (s *State) alterShareOffsets(env Env, a *AlterQueues) Result {
+func (s *State) alterShareOffsets(env Env, a *AlterShareOffsets) Result {
 	if len(a.Deleted) > 0 && !s.Has(string(a.Group)) {
 		return rejected(kerr.GroupIDNotFound.Code, "no such share group")
 	}
@@ -161,9 +161,9 @@ func (s *State) alterShareOffsets(env Env, a *AlterQueues) Result {
 	return Result{}
 }
 
-// AdoptQueue stores the start offset that a share group had at a broker, or in a backup. It skips a name that a
+// AdoptStartOffset stores the start offset that a share group had at a broker, or in a backup. It skips a name that a
 // consumer group has.
-func (s *State) AdoptQueue(env Env, group string, at QueueStart) {
+func (s *State) AdoptStartOffset(env Env, group string, at StartOffset) {
 	if g, _ := s.shareGroup(env, group); g != nil {
 		g.Shared.setStart(env, at)
 	}

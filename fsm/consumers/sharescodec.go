@@ -66,9 +66,9 @@ func (s *State) AppendShares(b []byte) []byte {
 }
 
 func appendSharedTopic(b []byte, id uint64, t *SharedTopic) []byte {
-	b = codec.AppendNumbers(t.Stamp.AppendTo(binary.AppendUvarint(b, id)), int64(t.Partitions))
+	b = codec.AppendNumbers(t.StateEpoch.AppendTo(binary.AppendUvarint(b, id)), int64(t.Partitions))
 	return appendMap(b, t.Starts, func(b []byte, partition int32, at Start) []byte {
-		return binary.AppendUvarint(at.Stamp.AppendTo(codec.AppendNumbers(b, int64(partition))), uint64(at.Offset)+1)
+		return binary.AppendUvarint(at.StateEpoch.AppendTo(codec.AppendNumbers(b, int64(partition))), uint64(at.Offset)+1)
 	})
 }
 
@@ -94,7 +94,7 @@ func readSharedTopic(r *codec.Reader, env Env) (uint64, *SharedTopic) {
 	if env.Partitions(id) == 0 {
 		r.Fail("a share group has topic %d, which the catalog does not have", id)
 	}
-	return id, &SharedTopic{sharestate.ReadStamp(r), r.Int31("partitions"), readMap(r, "start offsets", func() (int32, Start) {
-		return r.Int31("partition"), Start{sharestate.ReadStamp(r), int64(r.Number("start offset", math.MaxInt64+1) - 1)}
+	return id, &SharedTopic{sharestate.ReadStateEpoch(r), r.Int31("partitions"), readMap(r, "start offsets", func() (int32, Start) {
+		return r.Int31("partition"), Start{sharestate.ReadStateEpoch(r), int64(r.Number("start offset", math.MaxInt64+1) - 1)}
 	})}
 }

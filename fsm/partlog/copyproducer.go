@@ -20,11 +20,11 @@ func isCopyProducer(producer int64) bool {
 	return producer >= copyProducerID(0) && producer <= copyProducerID(maxTopic)
 }
 
-// ByCopier reports whether the item is in the flat part of a copy.
-func (h Header) ByCopier() bool { return isCopyProducer(h.Producer) }
+// ByCopyProducer reports whether the item is in the flat part of a copy.
+func (h Header) ByCopyProducer() bool { return isCopyProducer(h.Producer) }
 
 // maker returns the identity of an item that is made here.
-func (p Position) maker(topic uint64) (producer int64, s Stamp) {
+func (p Position) maker(topic uint64) (producer int64, s EpochSequence) {
 	if p.Flat {
 		return copyProducerID(topic), Adopted(p.Offset)
 	}
@@ -40,14 +40,14 @@ func (it Item) Flattened(topic uint64) (_ Item, ok bool) {
 	b := slices.Clone(it.Batch)
 	producer, s := Position{Offset: it.Base, Flat: true}.maker(topic)
 	kafkawire.LeaveTransaction(b)
-	kafkawire.StampInPlace(b, producer, s.Epoch, s.Sequence)
+	kafkawire.SetProducer(b, producer, s.Epoch, s.Sequence)
 	return Of(b), true
 }
 
 // standsFor reports whether an item of a flat part may be where another one ends. Nothing but the end
 // can be compared.
 func (it Item) standsFor(other Item, compacted bool) bool {
-	return it.ByCopier() && it.End() == other.End() && (compacted || it.Kind == Filler || other.ByCopier())
+	return it.ByCopyProducer() && it.End() == other.End() && (compacted || it.Kind == Filler || other.ByCopyProducer())
 }
 
 // NeedsFlatCopy reports whether a log with this batch can only be adopted by flat copies: it has
@@ -63,7 +63,7 @@ type Sender struct {
 
 // SenderOf returns what a broker remembers after a batch.
 func SenderOf(b kafkawire.Batch) Sender {
-	return Sender{b.ProducerID(), b.ProducerEpoch(), Stamp{Sequence: b.BaseSequence()}.after(int64(b.LastOffsetDelta())).Sequence}
+	return Sender{b.ProducerID(), b.ProducerEpoch(), EpochSequence{Sequence: b.BaseSequence()}.after(int64(b.LastOffsetDelta())).Sequence}
 }
 
 // Of reports whether the sender is the applier or the copy producer of a topic id.
@@ -74,5 +74,5 @@ func (s Sender) Of(topic uint64) bool {
 // InTheWay reports whether a log that ends at an offset must not be adopted under a topic id: an earlier
 // cluster wrote it under that id, and the broker would refuse the new applier's first batch.
 func (s Sender) InTheWay(topic uint64, end int64) bool {
-	return s.Of(topic) && (isCopyProducer(s.Producer) || Stamp{s.Epoch, s.Last, true}.after(1) != Adopted(end))
+	return s.Of(topic) && (isCopyProducer(s.Producer) || EpochSequence{s.Epoch, s.Last, true}.after(1) != Adopted(end))
 }

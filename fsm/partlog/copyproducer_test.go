@@ -27,7 +27,7 @@ func TestFlattenedItemIsTheCopiers(t *testing.T) {
 	was := Of(transactional(t, NewWriter(1).Producer))
 	flat, ok := was.Flattened(7)
 	read, err := Read(7, flat.Batch)
-	if !ok || err != nil || read.Kind != Records || !read.ByCopier() || read.Sequence != 40 || read.Writer() != (Writer{}) || read.Header.Item().Kind != Records {
+	if !ok || err != nil || read.Kind != Records || !read.ByCopyProducer() || read.Sequence != 40 || read.Writer() != (Writer{}) || read.Header.Item().Kind != Records {
 		t.Fatalf("%+v, %v", read.Header, err)
 	}
 	if topic, ours := TopicOf(flat.Batch); topic != 7 || !ours || Foreign(8, flat.Batch) == "" {
@@ -39,7 +39,7 @@ func TestFlattenedItemIsTheCopiers(t *testing.T) {
 	if was.Differs(flat, true) != "" || was.Differs(flat, false) == "" || flat.Differs(was, true) == "" || flat.Differs(flat, false) != "" {
 		t.Error("it must stand for another item in a compacted log, and only there")
 	}
-	if next, err := flat.After().NewFiller(7, 3); err != nil || !next.ByCopier() || next.Sequence != 42 {
+	if next, err := flat.After().NewFiller(7, 3); err != nil || !next.ByCopyProducer() || next.Sequence != 42 {
 		t.Errorf("the next filler: %+v, %v", next.Header, err)
 	}
 }
@@ -50,7 +50,7 @@ func TestRandomProducerIsNotLockstep(t *testing.T) {
 	for range 1000 {
 		producer := rng.Int64()
 		b := kafkawire.Batch(kafkawire.AppendFiller(nil, 1, producer, 0, 0))
-		if _, ours := TopicOf(b); ours || NeedsFlatCopy(b) || Of(b).ByCopier() {
+		if _, ours := TopicOf(b); ours || NeedsFlatCopy(b) || Of(b).ByCopyProducer() {
 			t.Fatalf("producer %d is taken for an applier or a copier", producer)
 		}
 	}

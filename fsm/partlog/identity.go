@@ -38,8 +38,8 @@ func Foreign(topic uint64, b kafkawire.Batch) string {
 	return ""
 }
 
-// Stamp is the applier's producer epoch and sequence at an offset. The zero value is unknown.
-type Stamp struct {
+// EpochSequence is the applier's producer epoch and sequence at an offset. The zero value is unknown.
+type EpochSequence struct {
 	Epoch    int16
 	Sequence int32
 	Known    bool
@@ -47,16 +47,16 @@ type Stamp struct {
 
 // EpochStart returns sequence 0 of an epoch. A broker accepts a producer's new epoch only from sequence 0 on
 // (ProducerAppendInfo.checkSequence), and refuses the old epoch from then on.
-func EpochStart(epoch int16) Stamp { return Stamp{Epoch: epoch, Known: true} }
+func EpochStart(epoch int16) EpochSequence { return EpochSequence{Epoch: epoch, Known: true} }
 
 // after advances the sequence by n, modulo 2^31.
-func (s Stamp) after(n int64) Stamp {
+func (s EpochSequence) after(n int64) EpochSequence {
 	s.Sequence = int32((int64(s.Sequence) + n) & math.MaxInt32)
 	return s
 }
 
 // Adopted returns the epoch and sequence assumed for an offset of a log from before its adoption.
-func Adopted(offset int64) Stamp { return EpochStart(0).after(offset) }
+func Adopted(offset int64) EpochSequence { return EpochStart(0).after(offset) }
 
 // AsCommitted returns batches of a broker's log as nodes compare them. Other producers wrote the batches below end,
 // before the topic was adopted: these get the applier's identity, and the leader's LogAppendTime mark if the broker set
@@ -76,9 +76,9 @@ func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 				b = kafkawire.Batch(raw[at : at+len(b)])
 			}
 			if OfTransaction(b) {
-				kafkawire.StampInPlace(b, b.ProducerID()|brokerProducerBase, b.ProducerEpoch(), b.BaseSequence())
+				kafkawire.SetProducer(b, b.ProducerID()|brokerProducerBase, b.ProducerEpoch(), b.BaseSequence())
 			} else if s := Adopted(b.BaseOffset()); !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
-				kafkawire.StampInPlace(b, ProducerID(topic), s.Epoch, s.Sequence)
+				kafkawire.SetProducer(b, ProducerID(topic), s.Epoch, s.Sequence)
 			}
 		}
 		at += len(b)
@@ -93,7 +93,7 @@ func needsProducerFields(topic uint64, end int64, b kafkawire.Batch) bool {
 	if OfTransaction(b) {
 		return b.ProducerID() < brokerProducerBase && b.ChecksumOK()
 	}
-	same := b.ProducerID() == ProducerID(topic) && Stamp{b.ProducerEpoch(), b.BaseSequence(), true} == Adopted(b.BaseOffset())
+	same := b.ProducerID() == ProducerID(topic) && EpochSequence{b.ProducerEpoch(), b.BaseSequence(), true} == Adopted(b.BaseOffset())
 	return !same && b.ChecksumOK()
 }
 

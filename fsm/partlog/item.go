@@ -68,12 +68,12 @@ func (h Header) Item() Item {
 // End returns the first offset after the item.
 func (h Header) End() int64 { return h.Base + int64(h.Count) }
 
-// Stamp returns the applier's epoch and sequence on the item. On any other item it is unknown.
-func (h Header) Stamp() Stamp {
+// EpochSequence returns the applier's epoch and sequence on the item. On any other item it is unknown.
+func (h Header) EpochSequence() EpochSequence {
 	if h.Producer != 0 {
-		return Stamp{}
+		return EpochSequence{}
 	}
-	return Stamp{h.Epoch, h.Sequence, true}
+	return EpochSequence{h.Epoch, h.Sequence, true}
 }
 
 // Item is what a broker stores as one batch.
@@ -143,7 +143,7 @@ const MaxRecordBytes = 1 << 30
 // At returns the position at an offset from the item's base to its end. It has no hash. A transaction's item does not
 // carry the applier's sequence.
 func (it Item) At(offset int64) Position {
-	p := Position{Offset: offset, Next: it.Stamp(), Flat: it.ByCopier()}
+	p := Position{Offset: offset, Next: it.EpochSequence(), Flat: it.ByCopyProducer()}
 	if traits[it.Kind].sequenced && !p.Flat {
 		p.Next = p.Next.after(offset - it.Base)
 	}
@@ -159,7 +159,7 @@ func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []b
 	if it.Kind == Marker {
 		return [kafkawire.BatchHeaderLen]byte(it.Batch), it.Batch[kafkawire.BatchHeaderLen:]
 	}
-	return kafkawire.StampHead(it.Batch, cmp.Or(it.Producer, ProducerID(topic)), it.Epoch, it.Sequence, it.CRC), it.Batch[kafkawire.BatchHeaderLen:]
+	return kafkawire.HeaderWithProducer(it.Batch, cmp.Or(it.Producer, ProducerID(topic)), it.Epoch, it.Sequence, it.CRC), it.Batch[kafkawire.BatchHeaderLen:]
 }
 
 // Differs describes how an item on a broker differs from this one, "" if it does not. Compaction

@@ -50,13 +50,13 @@ func (h Header) IsRestOf(whole Header) bool {
 // Continues reports whether the rest of the item may follow a broker's item that ends inside it. Behind
 // a flat part the broker takes any sequence.
 func (it Item) Continues(last Item) bool {
-	return last.ByCopier() || (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker &&
+	return last.ByCopyProducer() || (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker &&
 		last.Producer == it.Producer && last.Epoch == it.Epoch && last.sequenceAt(last.End()) == it.sequenceAt(last.End())
 }
 
 // sequenceAt returns the sequence that the item's own producer has at an offset.
 func (h Header) sequenceAt(offset int64) int32 {
-	return Stamp{Sequence: h.Sequence}.after(offset - h.Base).Sequence
+	return EpochSequence{Sequence: h.Sequence}.after(offset - h.Base).Sequence
 }
 
 func madeInTransaction(offset int64, raw []byte) (Item, error) {

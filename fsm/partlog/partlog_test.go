@@ -10,7 +10,7 @@ import (
 )
 
 func at(offset int64, epoch int16, sequence int32) Position {
-	return Position{Offset: offset, Next: Stamp{epoch, sequence, true}}
+	return Position{Offset: offset, Next: EpochSequence{epoch, sequence, true}}
 }
 
 func TestEveryKindHasTraits(t *testing.T) {
@@ -41,13 +41,13 @@ func TestSequencesWrap(t *testing.T) {
 	if back, start := end.Rewind(3, 4); back != at(3, 2, 0) || start != 3 {
 		t.Errorf("rewound before the epoch to %+v, from %d", back, start)
 	}
-	if !it.At(10).Precedes(end.Next) || end.Precedes(it.Stamp()) || !end.Precedes(EpochStart(3)) || end.Precedes(Stamp{1, 5, true}) {
+	if !it.At(10).Precedes(end.Next) || end.Precedes(it.EpochSequence()) || !end.Precedes(EpochStart(3)) || end.Precedes(EpochSequence{1, 5, true}) {
 		t.Error("stamps are in the wrong order")
 	}
 }
 
 func TestWhatMayComeNext(t *testing.T) {
-	for s, want := range map[Stamp]bool{{2, 7, true}: true, {3, 0, true}: true, {2, 8, true}: false, {2, 0, true}: false, {3, 7, true}: false, {1, 0, true}: false} {
+	for s, want := range map[EpochSequence]bool{{2, 7, true}: true, {3, 0, true}: true, {2, 8, true}: false, {2, 0, true}: false, {3, 7, true}: false, {1, 0, true}: false} {
 		if err := at(20, 2, 7).Admits(s); (err == nil) != want {
 			t.Errorf("%+v: %v", s, err)
 		}
@@ -67,7 +67,7 @@ func TestFillersBridgeAGap(t *testing.T) {
 		bridged++
 		for _, run := range slices.DeleteFunc(runs, func(r Run) bool { return r.From.Offset == r.To }) {
 			filler, err := run.From.NewFiller(0, int32(run.To-run.From.Offset))
-			if err != nil || filler.Kind != Filler || filler.Base != p.Offset || p.Admits(filler.Stamp()) != nil {
+			if err != nil || filler.Kind != Filler || filler.Base != p.Offset || p.Admits(filler.EpochSequence()) != nil {
 				t.Fatalf("at %+v on the way to %+v: %+v, %v", p, to, filler.Header, err)
 			}
 			p = p.Advance(filler)

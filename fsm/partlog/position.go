@@ -10,7 +10,7 @@ import (
 // Position is an offset between two items, with what the next one must continue.
 type Position struct {
 	Offset int64
-	Next   Stamp
+	Next   EpochSequence
 	Hash   uint64 // of the log below Offset; a reader knows for itself whether it began with a true one
 	Flat   bool   // the log below is a copy's flat part, so what is made here is the copy producer's
 }
@@ -47,7 +47,7 @@ func (p Position) Advance(it Item) Position {
 
 // Admits returns an error unless an item with this epoch and sequence may come next: it continues the sequence, or
 // begins a later epoch, or has none.
-func (p Position) Admits(s Stamp) error {
+func (p Position) Admits(s EpochSequence) error {
 	switch was := p.Next; {
 	case !was.Known, !s.Known, s == was, s.Epoch > was.Epoch && s == EpochStart(s.Epoch):
 		return nil
@@ -60,7 +60,7 @@ func (p Position) Admits(s Stamp) error {
 
 // Precedes reports whether an applier wrote an item with this epoch and sequence at the position or later. A repeated
 // or foreign batch moves the offsets, but not the sequence.
-func (p Position) Precedes(s Stamp) bool {
+func (p Position) Precedes(s EpochSequence) bool {
 	if s.Epoch != p.Next.Epoch {
 		return s.Epoch > p.Next.Epoch
 	}
@@ -109,7 +109,7 @@ func (p Position) Gap(to Position) ([]Run, error) {
 
 // Place returns the item that a client's batch becomes here.
 func (p Position) Place(topic uint64, b kafkawire.Batch) Item {
-	crc := kafkawire.StampedCRC(b, ProducerID(topic), p.Next.Epoch, p.Next.Sequence)
+	crc := kafkawire.CRCWithProducer(b, ProducerID(topic), p.Next.Epoch, p.Next.Sequence)
 	return Item{Kind: Records, Length: len(b), Batch: b,
 		Header: Header{Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: p.Next.Sequence, Epoch: p.Next.Epoch}}
 }

@@ -28,7 +28,7 @@ func (it Item) Runs(from, to int64, logAppendTime bool, take func(base int64, re
 		if len(run) == 0 {
 			base = offset
 		}
-		r.Stamped = r.Stamped || lostAppendTime
+		r.LogAppendTime = r.LogAppendTime || lostAppendTime
 		run, bytes = append(run, r), bytes+len(r.Payload)
 		return failed == nil
 	})

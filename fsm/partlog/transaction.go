@@ -79,7 +79,7 @@ func (o Outcome) String() string { return [...]string{"undecided", "commit", "ab
 // PlaceIn returns the item that a client's batch becomes here. before is the number of records that
 // its transaction has in this log, modulo 2^31.
 func (p Position) PlaceIn(w Writer, before int32, b kafkawire.Batch) Item {
-	crc := kafkawire.StampedCRC(b, w.Producer, w.epoch(), before)
+	crc := kafkawire.CRCWithProducer(b, w.Producer, w.epoch(), before)
 	return Item{Kind: Transactional, Length: len(b), Batch: b,
 		Header: Header{Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: before, Epoch: w.epoch(), Producer: w.Producer}}
 }
@@ -114,7 +114,7 @@ func ofTransaction(it Item) Item {
 // differsInTransaction is Differs where one of the two items belongs to a transaction.
 func (it Item) differsInTransaction(got Item, compacted bool) string {
 	switch {
-	case got.Kind != it.Kind || got.Writer() != it.Writer() || got.ByCopier() != it.ByCopier():
+	case got.Kind != it.Kind || got.Writer() != it.Writer() || got.ByCopyProducer() != it.ByCopyProducer():
 		return fmt.Sprintf("is %s, committed is %s", got.describe(), it.describe())
 	case compacted && got.End() == it.End() && (got.Outcome == it.Outcome || got.Outcome == Undecided):
 		return ""
@@ -128,7 +128,7 @@ func (it Item) describe() string {
 	if it.Producer == 0 {
 		return it.Kind.String()
 	}
-	if it.ByCopier() {
+	if it.ByCopyProducer() {
 		return it.Kind.String() + " of a flat copy"
 	}
 	return fmt.Sprintf("%s of producer %d, turn %d", it.Kind, it.Producer, it.Writer().Turn)

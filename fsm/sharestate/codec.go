@@ -26,13 +26,13 @@ const (
 	minSharePartitionSize = 8
 )
 
-func (s Stamp) AppendTo(b []byte) []byte {
+func (s StateEpoch) AppendTo(b []byte) []byte {
 	return binary.AppendUvarint(codec.AppendNumbers(b, int64(s.Recovery)), s.Index)
 }
 
-// ReadStamp reads what AppendTo wrote.
-func ReadStamp(r *codec.Reader) Stamp {
-	return Stamp{r.Int15("recovery number"), r.Number("stamp", math.MaxUint64)}
+// ReadStateEpoch reads what AppendTo wrote.
+func ReadStateEpoch(r *codec.Reader) StateEpoch {
+	return StateEpoch{r.Int15("recovery number"), r.Number("state epoch", math.MaxUint64)}
 }
 
 func (k Key) appendTo(b []byte) []byte { return codec.AppendString(k.TP.AppendTo(b), k.Group) }
@@ -43,11 +43,11 @@ func readKey(r *codec.Reader) Key { return Key{TP: partlog.ReadTP(r), Group: r.S
 func (k Key) Compare(o Key) int { return cmp.Or(k.TP.Compare(o.TP), cmp.Compare(k.Group, o.Group)) }
 
 func (h *Head) encode() []byte {
-	return binary.AppendUvarint(h.Stamp.AppendTo(h.appendTo(nil)), h.Term)
+	return binary.AppendUvarint(h.StateEpoch.AppendTo(h.appendTo(nil)), h.Term)
 }
 
 func readHead(r *codec.Reader) Head {
-	return Head{readKey(r), ReadStamp(r), r.Number("term", math.MaxUint64)}
+	return Head{readKey(r), ReadStateEpoch(r), r.Number("term", math.MaxUint64)}
 }
 
 func appendRuns(b []byte, runs []Run) []byte {
@@ -79,7 +79,7 @@ func readRuns(r *codec.Reader) (runs []Run) {
 func (a *Open) Body() []byte { return codec.AppendNumbers(a.encode(), a.Start) }
 
 // Body implements Command.
-func (a *Settle) Body() []byte { return appendRuns(a.encode(), a.Runs) }
+func (a *Update) Body() []byte { return appendRuns(a.encode(), a.Runs) }
 
 // Body implements Command.
 func (a *Drop) Body() []byte { return a.encode() }
@@ -87,14 +87,14 @@ func (a *Drop) Body() []byte { return a.encode() }
 // ReadOpen reads what Body wrote.
 func ReadOpen(r *codec.Reader) *Open { return &Open{readHead(r), r.Int63("start")} }
 
-// ReadSettle reads what Body wrote.
-func ReadSettle(r *codec.Reader) *Settle { return &Settle{readHead(r), readRuns(r)} }
+// ReadUpdate reads what Body wrote.
+func ReadUpdate(r *codec.Reader) *Update { return &Update{readHead(r), readRuns(r)} }
 
 // ReadDrop reads what Body wrote.
 func ReadDrop(r *codec.Reader) *Drop { return &Drop{readHead(r)} }
 
 // Size estimates the bytes of AppendTo. It errs on the high side.
-func (qs Queues) Size() (n int) {
+func (qs SharePartitions) Size() (n int) {
 	for k, q := range qs.All() {
 		n += 64 + len(k.Group) + 12*len(q.Runs)
 	}
@@ -102,31 +102,31 @@ func (qs Queues) Size() (n int) {
 }
 
 // AppendTo encodes all share-partitions.
-func (qs Queues) AppendTo(b []byte) []byte {
+func (qs SharePartitions) AppendTo(b []byte) []byte {
 	all := maps.Collect(qs.All())
 	b = codec.AppendNumbers(b, int64(len(all)))
 	for _, k := range slices.SortedFunc(maps.Keys(all), Key.Compare) {
 		q := all[k]
-		b = appendRuns(codec.AppendNumbers(q.Stamp.AppendTo(k.appendTo(b)), q.Start, q.Deleted), q.Runs)
+		b = appendRuns(codec.AppendNumbers(q.StateEpoch.AppendTo(k.appendTo(b)), q.Start, q.Deleted), q.Runs)
 	}
 	return b
 }
 
 // Read reads what AppendTo wrote. logOf reports false for a partition that is not open.
-func (qs Queues) Read(r *codec.Reader, logOf func(partlog.TP) (Log, bool)) {
+func (qs SharePartitions) Read(r *codec.Reader, logOf func(partlog.TP) (Log, bool)) {
 	var last Key
-	for i := range r.Each("queues", minSharePartitionSize) {
+	for i := range r.Each("share-partitions", minSharePartitionSize) {
 		k := readKey(r)
-		q := &Queue{Stamp: ReadStamp(r), Start: r.Int63("start"), Deleted: r.Int63("deleted offsets"), Runs: readRuns(r)}
+		q := &SharePartition{StateEpoch: ReadStateEpoch(r), Start: r.Int63("start"), Deleted: r.Int63("deleted offsets"), Runs: readRuns(r)}
 		log, open := logOf(k.TP)
-		tidy := Queue{Start: max(q.Start, log.Start)}
+		tidy := SharePartition{Start: max(q.Start, log.Start)}
 		tidy.raise(q.Runs)
 		tidy.truncate(log.End)
 		switch {
 		case i > 0 && last.Compare(k) >= 0:
-			r.Fail("the queues of %s are not sorted", k.TP)
+			r.Fail("the share-partitions of %s are not sorted", k.TP)
 		case !open || tidy.Start != q.Start || !slices.Equal(tidy.Runs, q.Runs):
-			r.Fail("a queue does not fit the log of %s", k.TP)
+			r.Fail("a share-partition does not fit the log of %s", k.TP)
 		}
 		qs.put(k, q)
 		last = k

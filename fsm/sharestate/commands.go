@@ -13,15 +13,15 @@ type Key struct {
 	TP    partlog.TP
 }
 
-// Queues are the share-partitions of one Raft group, by partition and share group. No inner map is empty.
-type Queues map[partlog.TP]map[string]*Queue
+// SharePartitions are the share-partitions of one Raft group, by partition and share group. No inner map is empty.
+type SharePartitions map[partlog.TP]map[string]*SharePartition
 
 // Get returns nil if there is no such share-partition.
-func (qs Queues) Get(k Key) *Queue { return qs[k.TP][k.Group] }
+func (qs SharePartitions) Get(k Key) *SharePartition { return qs[k.TP][k.Group] }
 
 // All yields the share-partitions in no order.
-func (qs Queues) All() iter.Seq2[Key, *Queue] {
-	return func(yield func(Key, *Queue) bool) {
+func (qs SharePartitions) All() iter.Seq2[Key, *SharePartition] {
+	return func(yield func(Key, *SharePartition) bool) {
 		for tp, ofPartition := range qs {
 			for group, q := range ofPartition {
 				if !yield(Key{group, tp}, q) {
@@ -32,9 +32,9 @@ func (qs Queues) All() iter.Seq2[Key, *Queue] {
 	}
 }
 
-func (qs Queues) put(k Key, q *Queue) {
+func (qs SharePartitions) put(k Key, q *SharePartition) {
 	if qs[k.TP] == nil {
-		qs[k.TP] = make(map[string]*Queue)
+		qs[k.TP] = make(map[string]*SharePartition)
 	}
 	qs[k.TP][k.Group] = q
 }
@@ -45,8 +45,8 @@ type Log struct{ Start, End int64 }
 // Head begins every command.
 type Head struct {
 	Key
-	Stamp Stamp
-	Term  uint64 // in which the leader decided. In another, other members may have had the records.
+	StateEpoch StateEpoch
+	Term       uint64 // in which the leader decided. In another, other members may have had the records.
 }
 
 // Header implements Command.
@@ -64,8 +64,8 @@ type Open struct {
 	Start int64
 }
 
-// Settle raises delivery counts, and advances the start offset past what is done.
-type Settle struct {
+// Update raises delivery counts, and advances the start offset past what is done.
+type Update struct {
 	Head
 	Runs []Run // in order, without overlap
 }
@@ -75,28 +75,28 @@ type Drop struct{ Head }
 
 var (
 	errOtherTerm       = errors.New("it was decided in another term")
-	errOtherStateEpoch = errors.New("the queue was reset or deleted")
+	errOtherStateEpoch = errors.New("the share-partition was reset or deleted")
 	errBeyondLog       = errors.New("it names offsets beyond the log end offset")
 )
 
 // Apply applies a command of an entry with that term. After an error nothing has changed.
-func (qs Queues) Apply(term uint64, log Log, c Command) error {
+func (qs SharePartitions) Apply(term uint64, log Log, c Command) error {
 	h := c.Header()
 	if h.Term != term {
 		return errOtherTerm
 	}
 	q := qs.Get(h.Key)
 	if open, ok := c.(*Open); ok {
-		if q == nil || q.Stamp.Before(h.Stamp) {
-			qs.put(h.Key, &Queue{Stamp: h.Stamp, Start: min(max(open.Start, log.Start), log.End)})
+		if q == nil || q.StateEpoch.Before(h.StateEpoch) {
+			qs.put(h.Key, &SharePartition{StateEpoch: h.StateEpoch, Start: min(max(open.Start, log.Start), log.End)})
 		}
 		return nil
 	}
-	if q == nil || q.Stamp != h.Stamp {
+	if q == nil || q.StateEpoch != h.StateEpoch {
 		return errOtherStateEpoch
 	}
 	switch c := c.(type) {
-	case *Settle:
+	case *Update:
 		if n := len(c.Runs); n > 0 && c.Runs[n-1].End > log.End {
 			return errBeyondLog
 		}
@@ -110,7 +110,7 @@ func (qs Queues) Apply(term uint64, log Log, c Command) error {
 }
 
 // Fit clamps a partition's share-partitions to its log, after a deletion of records or a truncation.
-func (qs Queues) Fit(tp partlog.TP, log Log) {
+func (qs SharePartitions) Fit(tp partlog.TP, log Log) {
 	for _, q := range qs[tp] {
 		q.raiseStart(log.Start)
 		q.truncate(log.End)

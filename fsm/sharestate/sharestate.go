@@ -8,15 +8,15 @@ import (
 	"slices"
 )
 
-// Stamp is the position in the catalog's log at which a share-partition was created or reset. A later one replaces the
+// StateEpoch is the position in the catalog's log at which a share-partition was created or reset. A later one replaces the
 // share-partition's state.
-type Stamp struct {
+type StateEpoch struct {
 	Recovery int16
 	Index    uint64
 }
 
 // Before says whether s is the older state epoch.
-func (s Stamp) Before(o Stamp) bool {
+func (s StateEpoch) Before(o StateEpoch) bool {
 	return cmp.Or(cmp.Compare(s.Recovery, o.Recovery), cmp.Compare(s.Index, o.Index)) < 0
 }
 
@@ -29,10 +29,10 @@ type Run struct {
 	Count      int16
 }
 
-// Queue is a share-partition's state. It is modified in place.
-type Queue struct {
-	Stamp Stamp
-	Start int64 // the share-partition start offset: all below is done
+// SharePartition is a share-partition's state. It is modified in place.
+type SharePartition struct {
+	StateEpoch StateEpoch
+	Start      int64 // the share-partition start offset: all below is done
 	// Runs lie at or above Start, in order. Neighbours differ in their Count, and none has 0.
 	Runs []Run
 	// Deleted counts the offsets that left the log before they were done.
@@ -40,7 +40,7 @@ type Queue struct {
 }
 
 // DoneBelow counts the offsets between Start and end that are done.
-func (q *Queue) DoneBelow(end int64) (n int64) {
+func (q *SharePartition) DoneBelow(end int64) (n int64) {
 	for _, r := range q.Runs {
 		if r.Count == Done && r.First < end {
 			n += min(r.End, end) - r.First
@@ -50,7 +50,7 @@ func (q *Queue) DoneBelow(end int64) (n int64) {
 }
 
 // raise gives each offset the higher of its two counts. runs are in order, and do not overlap.
-func (q *Queue) raise(runs []Run) {
+func (q *SharePartition) raise(runs []Run) {
 	merged := make([]Run, 0, len(q.Runs)+len(runs))
 	old, at := q.Runs, q.Start
 	for len(old)+len(runs) > 0 {
@@ -84,14 +84,14 @@ func countAt(runs *[]Run, at int64) (count int16, end int64) {
 	return 0, math.MaxInt64
 }
 
-func (q *Queue) raiseStart(offset int64) {
+func (q *SharePartition) raiseStart(offset int64) {
 	if offset > q.Start {
 		q.Deleted += offset - q.Start - q.DoneBelow(offset)
 		q.raise([]Run{{q.Start, offset, Done}})
 	}
 }
 
-func (q *Queue) truncate(end int64) {
+func (q *SharePartition) truncate(end int64) {
 	q.Start = min(q.Start, end)
 	q.Runs = slices.DeleteFunc(q.Runs, func(r Run) bool { return r.First >= end })
 	if n := len(q.Runs); n > 0 {

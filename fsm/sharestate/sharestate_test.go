@@ -10,11 +10,11 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-var head = Head{Key: Key{"g", partlog.TP{Topic: 1}}, Stamp: Stamp{0, 5}, Term: 2}
+var head = Head{Key: Key{"g", partlog.TP{Topic: 1}}, StateEpoch: StateEpoch{0, 5}, Term: 2}
 
-func read(raw []byte, log Log) (Queues, error) {
-	return codec.ReadWhole(raw, func(r *codec.Reader) Queues {
-		qs := make(Queues)
+func read(raw []byte, log Log) (SharePartitions, error) {
+	return codec.ReadWhole(raw, func(r *codec.Reader) SharePartitions {
+		qs := make(SharePartitions)
 		qs.Read(r, func(partlog.TP) (Log, bool) { return log, true })
 		return qs
 	})
@@ -23,7 +23,7 @@ func read(raw []byte, log Log) (Queues, error) {
 // Runs say what a count for each offset would say, through state updates, deletions, truncations and snapshots.
 func TestQueueEqualsCountsOfEachOffset(t *testing.T) {
 	for seed := range uint64(100) {
-		rnd, qs, log := rand.New(rand.NewPCG(seed, 0)), make(Queues), Log{}
+		rnd, qs, log := rand.New(rand.NewPCG(seed, 0)), make(SharePartitions), Log{}
 		var counts []int16
 		var deleted int64
 		err := qs.Apply(2, log, &Open{head, 0})
@@ -42,14 +42,14 @@ func TestQueueEqualsCountsOfEachOffset(t *testing.T) {
 				counts = counts[:log.End]
 				qs.Fit(head.TP, log)
 			default:
-				s := &Settle{Head: head}
+				s := &Update{Head: head}
 				for at := rnd.Int64N(log.End); at < log.End && len(s.Runs) < 3; at += rnd.Int64N(4) {
 					r := Run{at, min(at+1+rnd.Int64N(6), log.End), []int16{1, 2, Done}[rnd.IntN(3)]}
 					for s.Runs = append(s.Runs, r); at < r.End; at++ {
 						counts[at] = max(counts[at], r.Count)
 					}
 				}
-				if s, err = codec.ReadWhole(s.Body(), ReadSettle); err == nil {
+				if s, err = codec.ReadWhole(s.Body(), ReadUpdate); err == nil {
 					err = qs.Apply(2, log, s)
 				}
 			}
@@ -75,21 +75,21 @@ func TestQueueEqualsCountsOfEachOffset(t *testing.T) {
 
 func TestStampsAndTerms(t *testing.T) {
 	older, recovered, otherTerm := head, head, head
-	older.Stamp, recovered.Stamp, otherTerm.Term = Stamp{0, 4}, Stamp{1, 1}, 1
-	qs, done := make(Queues), []Run{{10, 30, Done}}
+	older.StateEpoch, recovered.StateEpoch, otherTerm.Term = StateEpoch{0, 4}, StateEpoch{1, 1}, 1
+	qs, done := make(SharePartitions), []Run{{10, 30, Done}}
 	for i, step := range []struct {
 		c     Command
 		err   error
 		start int64 // -1: no queue
 	}{
-		{&Settle{head, done}, errOtherStateEpoch, -1},
+		{&Update{head, done}, errOtherStateEpoch, -1},
 		{&Open{head, 0}, nil, 10},
 		{&Open{head, 50}, nil, 10},
 		{&Open{older, 50}, nil, 10},
-		{&Settle{older, done}, errOtherStateEpoch, 10},
-		{&Settle{otherTerm, done}, errOtherTerm, 10},
-		{&Settle{head, []Run{{10, 101, Done}}}, errBeyondLog, 10},
-		{&Settle{head, done}, nil, 30},
+		{&Update{older, done}, errOtherStateEpoch, 10},
+		{&Update{otherTerm, done}, errOtherTerm, 10},
+		{&Update{head, []Run{{10, 101, Done}}}, errBeyondLog, 10},
+		{&Update{head, done}, nil, 30},
 		{&Open{recovered, 1000}, nil, 100},
 		{&Drop{head}, errOtherStateEpoch, 100},
 		{&Drop{recovered}, nil, -1},
@@ -107,8 +107,8 @@ func TestStampsAndTerms(t *testing.T) {
 // What can be read has one encoding, and no command makes a state that cannot be read.
 func FuzzQueues(f *testing.F) {
 	log := Log{10, 100}
-	state := Queues{head.TP: {"g": {Stamp: head.Stamp, Start: 12, Runs: []Run{{14, 20, 1}}}}}.AppendTo(nil)
-	for _, c := range []Command{&Open{head, 3}, &Settle{head, []Run{{5, 15, Done}, {18, 30, 2}}}, &Drop{head}} {
+	state := SharePartitions{head.TP: {"g": {StateEpoch: head.StateEpoch, Start: 12, Runs: []Run{{14, 20, 1}}}}}.AppendTo(nil)
+	for _, c := range []Command{&Open{head, 3}, &Update{head, []Run{{5, 15, Done}, {18, 30, 2}}}, &Drop{head}} {
 		f.Add(state, c.Body())
 	}
 	f.Fuzz(func(t *testing.T, state, body []byte) {
@@ -126,7 +126,7 @@ func FuzzQueues(f *testing.F) {
 			}
 		}
 		apply(codec.ReadWhole(body, ReadOpen))
-		apply(codec.ReadWhole(body, ReadSettle))
+		apply(codec.ReadWhole(body, ReadUpdate))
 		apply(codec.ReadWhole(body, ReadDrop))
 	})
 }

@@ -109,7 +109,7 @@ func ReadStageOffsets(r *codec.Reader) *StageOffsets {
 
 // AppendTo encodes the transactional ids, with the offsets that they have staged.
 func (ts *Transactions) AppendTo(b []byte, env Env) []byte {
-	b = codec.AppendNumbers(codec.AppendString(append(b, codec.Flag(ts.On)), ts.WhyOff), int64(ts.Settled), int64(ts.lastNumber), int64(env.Consumers.LastStaged))
+	b = codec.AppendNumbers(codec.AppendString(append(b, codec.Flag(ts.On)), ts.WhyOff), int64(ts.FinishedRecovery), int64(ts.lastNumber), int64(env.Consumers.LastStaged))
 	b = codec.AppendNumbers(codec.AppendStrings(b, ts.Differences), ts.differencesMs, int64(len(ts.byName)))
 	for t := range idsOf(&ts.uncompleted) {
 		b = t.appendUncompleted(t.appendTo(b), env)
@@ -141,7 +141,7 @@ func (t *TransactionalID) appendUncompleted(b []byte, env Env) []byte {
 
 // Read reads what AppendTo wrote into a new state, and into env.Consumers.
 func (ts *Transactions) Read(r *codec.Reader, env Env) {
-	ts.On, ts.WhyOff, ts.Settled = r.Flag("switch"), r.String("reason"), int16(r.Number("settled recovery", uint64(env.Recovery)))
+	ts.On, ts.WhyOff, ts.FinishedRecovery = r.Flag("switch"), r.String("reason"), int16(r.Number("settled recovery", uint64(env.Recovery)))
 	ts.lastNumber = r.Number("last transaction", uint64(env.Recovery)<<counterBits|1<<(counterBits-1))
 	env.Consumers.LastStaged = uint64(r.Int62("last staged offset"))
 	ts.Differences, ts.differencesMs = r.Strings("differences"), r.Clock("difference", env.ClockMs)
@@ -149,7 +149,7 @@ func (ts *Transactions) Read(r *codec.Reader, env Env) {
 	last := uint64(0)
 	for range r.Each("transactional ids", minTransactionalIDSize) {
 		t := readTransactionalID(r, env, ts.lastNumber)
-		if t.Unended() {
+		if t.Uncompleted() {
 			if t.Current.Number <= last || ts.idle.Len() > 0 {
 				r.Fail("transaction %d is out of order", t.Current.Number)
 			}
@@ -173,7 +173,7 @@ func readTransactionalID(r *codec.Reader, env Env, lastNumber uint64) *Transacti
 			last.connection = r.Uint64("connection")
 		}
 	}
-	t.State = TransactionState(r.Number("state of a transaction", uint64(TransactionEnded)))
+	t.State = TransactionState(r.Number("state of a transaction", uint64(TransactionCompleted)))
 	flags := r.Number("flags of a transactional id", 1<<timedOutBit|uint64(allHandovers)<<1|1)
 	t.timedOut = flags>>timedOutBit != 0
 	if t.Handover = Handover(flags>>1) & allHandovers; flags&1 != 0 {

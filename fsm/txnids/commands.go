@@ -87,8 +87,8 @@ type SwitchTransactions struct {
 	WhyOff string `json:"why_off,omitempty"`
 }
 
-// SettleTransactions notes that every group has aborted what a recovery left open.
-type SettleTransactions struct {
+// FinishRecovery notes that every group has aborted what a recovery left open.
+type FinishRecovery struct {
 	Recovery    int16    `json:"recovery"`
 	Differences []string `json:"differences,omitempty"`
 }
@@ -102,7 +102,7 @@ func (ts *Transactions) mayBegin(env Env) *kerr.Error {
 		return kerr.InvalidTxnState
 	case !ts.On:
 		return kerr.CoordinatorNotAvailable
-	case ts.Settled < env.Recovery:
+	case ts.FinishedRecovery < env.Recovery:
 		return kerr.CoordinatorLoadInProgress
 	}
 	return nil
@@ -119,7 +119,7 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	if !ts.On && ts.byName[a.ID] == nil {
 		return refusal(kerr.CoordinatorNotAvailable)
 	}
-	if ts.Settled < env.Recovery {
+	if ts.FinishedRecovery < env.Recovery {
 		return refusal(kerr.CoordinatorLoadInProgress)
 	}
 	named := a.ProducerEpoch
@@ -144,7 +144,7 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	t.beginAgain(named)
 	t.timedOut = false
 	switch {
-	case t.State == TransactionEnding:
+	case t.State == TransactionPrepared:
 		if named == NoProducer {
 			t.before = NoProducer // it has a successor now
 		}
@@ -232,7 +232,7 @@ func (a *AddToTransaction) applyTo(env Env, ts *Transactions) Result {
 }
 
 func (a *AddToTransaction) check(env Env, ts *Transactions, t *TransactionalID) *kerr.Error {
-	if t.State == TransactionEnding {
+	if t.State == TransactionPrepared {
 		return kerr.ConcurrentTransactions
 	}
 	for _, tp := range a.Partitions {
@@ -308,7 +308,7 @@ func (a *DecideTransaction) decide(env Env, t *TransactionalID) Result {
 	case handled:
 		return r
 	case t.State == TransactionOpen:
-		if t.State, t.Outcome = TransactionEnding, outcome; a.Commit {
+		if t.State, t.Outcome = TransactionPrepared, outcome; a.Commit {
 			env.Consumers.CommitStaged(env.Env, t.offsets)
 		}
 		return Result{Changed: true}
@@ -333,7 +333,7 @@ func (a *AbortTransaction) applyTo(env Env, ts *Transactions) Result {
 
 func (a *CompleteTransaction) applyTo(env Env, ts *Transactions) Result {
 	t := ts.byNumber[a.Number]
-	if t == nil || t.State != TransactionEnding {
+	if t == nil || t.State != TransactionPrepared {
 		return Result{}
 	}
 	ts.end(env, t)
@@ -356,11 +356,11 @@ func (a *SwitchTransactions) applyTo(env Env, ts *Transactions) Result {
 	return Result{Changed: true}
 }
 
-func (a *SettleTransactions) applyTo(env Env, ts *Transactions) Result {
-	if a.Recovery != env.Recovery || ts.Settled == env.Recovery {
+func (a *FinishRecovery) applyTo(env Env, ts *Transactions) Result {
+	if a.Recovery != env.Recovery || ts.FinishedRecovery == env.Recovery {
 		return Result{}
 	}
-	ts.Settled = a.Recovery
+	ts.FinishedRecovery = a.Recovery
 	ts.noteDifferences(a.Differences, env.ClockMs)
 	return Result{Changed: true}
 }

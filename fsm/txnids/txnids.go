@@ -20,10 +20,10 @@ type TransactionState byte
 
 // The states. Their numbers are in snapshots.
 const (
-	TransactionEmpty  TransactionState = iota // Kafka's Empty
-	TransactionOpen                           // Ongoing: it takes partitions, records and offsets
-	TransactionEnding                         // PrepareCommit, PrepareAbort: its markers are being written
-	TransactionEnded                          // CompleteCommit, CompleteAbort: the broker of each partition's leader has the marker
+	TransactionEmpty     TransactionState = iota // Kafka's Empty
+	TransactionOpen                              // Ongoing: it takes partitions, records and offsets
+	TransactionPrepared                          // PrepareCommit, PrepareAbort: its markers are being written
+	TransactionCompleted                         // CompleteCommit, CompleteAbort: the broker of each partition's leader has the marker
 )
 
 // MaxTransactionalID is the longest transactional id, in bytes: the limit of Kafka's strings.
@@ -95,17 +95,17 @@ func (t *TransactionalID) LacksOffsets() bool {
 	return t.State == TransactionOpen && t.offsets.LacksOffsets()
 }
 
-// Unended reports whether the transaction is open or prepared.
-func (t *TransactionalID) Unended() bool {
-	return t.State == TransactionOpen || t.State == TransactionEnding
+// Uncompleted reports whether the transaction is open or prepared.
+func (t *TransactionalID) Uncompleted() bool {
+	return t.State == TransactionOpen || t.State == TransactionPrepared
 }
 
 // Transactions is the catalog's part of transactions. No command's work grows with the number of ids.
 type Transactions struct {
 	On     bool   // transactions may begin
 	WhyOff string // "" until the first SwitchTransactions
-	// Settled is the newest recovery number after which every group has aborted what was left open.
-	Settled int16
+	// FinishedRecovery is the newest recovery number after which every group has aborted what was left open.
+	FinishedRecovery int16
 	// Differences name the outcomes that a recovery left different in a partition and in the catalog.
 	Differences   []string
 	differencesMs int64 // when the last one was added
@@ -126,7 +126,7 @@ func New() *Transactions {
 // Size estimates the bytes of AppendTo. It visits all that open transactions have.
 func (ts *Transactions) Size() int {
 	n := ts.nameBytes + 64*len(ts.byName)
-	for t := range ts.Unended() {
+	for t := range ts.Uncompleted() {
 		n += 16*len(t.Partitions) + t.offsets.Size()
 	}
 	return n
@@ -138,8 +138,8 @@ func (ts *Transactions) Named(id string) *TransactionalID { return ts.byName[id]
 // All yields the transactional ids in no order.
 func (ts *Transactions) All() iter.Seq[*TransactionalID] { return maps.Values(ts.byName) }
 
-// Unended yields the ids with an open or prepared transaction, the oldest first.
-func (ts *Transactions) Unended() iter.Seq[*TransactionalID] { return idsOf(&ts.uncompleted) }
+// Uncompleted yields the ids with an open or prepared transaction, the oldest first.
+func (ts *Transactions) Uncompleted() iter.Seq[*TransactionalID] { return idsOf(&ts.uncompleted) }
 
 // Count returns the number of transactional ids, and of their open or prepared transactions.
 func (ts *Transactions) Count() (ids, uncompleted int) { return len(ts.byName), len(ts.byNumber) }
@@ -151,8 +151,8 @@ func idsOf(l *list.List) iter.Seq[*TransactionalID] {
 	}
 }
 
-// EndedBelow returns the lowest transaction number that is not completed, at the group's recovery number.
-func (ts *Transactions) EndedBelow(recovery int16) uint64 {
+// CompletedBelow returns the lowest transaction number that is not completed, at the group's recovery number.
+func (ts *Transactions) CompletedBelow(recovery int16) uint64 {
 	if e := ts.uncompleted.Front(); e != nil {
 		return e.Value.(*TransactionalID).Current.Number
 	}
@@ -188,7 +188,7 @@ func (ts *Transactions) Verify(id string, p ProducerEpoch, tp partlog.TP) (*Tran
 func (ts *Transactions) add(t *TransactionalID) {
 	ts.byName[t.Name] = t
 	ts.nameBytes += len(t.Name)
-	if t.Unended() {
+	if t.Uncompleted() {
 		ts.byNumber[t.Current.Number], t.place = t, ts.uncompleted.PushBack(t)
 	} else {
 		t.place = ts.idle.PushBack(t)
@@ -197,7 +197,7 @@ func (ts *Transactions) add(t *TransactionalID) {
 
 // use postpones the time at which an id is forgotten.
 func (ts *Transactions) use(t *TransactionalID, clockMs int64) {
-	if t.usedMs = clockMs; !t.Unended() {
+	if t.usedMs = clockMs; !t.Uncompleted() {
 		ts.idle.MoveToBack(t.place)
 	}
 }
@@ -236,14 +236,14 @@ func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int6
 
 // fence aborts the open transaction and bumps the epoch. heir may ask for the new epoch.
 func (t *TransactionalID) fence(heir ProducerEpoch) {
-	t.State, t.Outcome, t.before = TransactionEnding, partlog.Abort, heir
+	t.State, t.Outcome, t.before = TransactionPrepared, partlog.Abort, heir
 	t.Epoch++ // no transaction begins in the last epoch
 }
 
 // end notes that a prepared transaction has its markers.
 func (ts *Transactions) end(env Env, t *TransactionalID) {
 	env.Consumers.Unstage(t.offsets)
-	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionEnded, 0, nil, nil, env.ClockMs
+	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionCompleted, 0, nil, nil, env.ClockMs
 	delete(ts.byNumber, t.Current.Number)
 	ts.uncompleted.Remove(t.place)
 	t.place = ts.idle.PushBack(t)
@@ -251,7 +251,7 @@ func (ts *Transactions) end(env Env, t *TransactionalID) {
 
 // Recover aborts what is open after a lost quorum.
 func (ts *Transactions) Recover() {
-	for t := range ts.Unended() {
+	for t := range ts.Uncompleted() {
 		if t.State == TransactionOpen {
 			t.fence(t.ProducerEpoch)
 		}

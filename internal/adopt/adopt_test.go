@@ -36,18 +36,18 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 		if !errors.As(err, &ke) || ke.Code != kerr.TopicAlreadyExists.Code || !strings.Contains(ke.Message, "lockstep adopt old") {
 			t.Errorf("create a topic that a broker holds: %v", err)
 		}
-		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"})
+		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(got.Holders) != 1 || got.Holders[0] != 2 || len(got.Copying) != 2 || got.Groups != 1 || len(got.Dropped) != 1 {
+		if len(got.Sources) != 1 || got.Sources[0] != 2 || len(got.Copying) != 2 || got.Groups != 1 || len(got.Dropped) != 1 {
 			t.Errorf("the result is %+v", got)
 		}
 		for _, m := range r.Members {
 			r.Sees(m, "the topic led", func(s *monitor.Published) bool { return clustertest.Leads(s, "old", 0) > 0 })
 			r.Holds(m, 0, "its state", func(g *fsm.Group) bool {
 				top := g.Catalog.TopicByName("old")
-				return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.Adopted.Holders[0] == "old-77" &&
+				return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.Adopted.Sources[0] == "old-77" &&
 					g.Catalog.Consumers.Groups["g"] != nil && g.Catalog.Consumers.Groups["g"].Offsets[fsm.TP{Topic: top.ID}].Offset == 2
 			})
 			r.Holds(m, (uint32(got.TopicID)-1)%clustertest.Groups, "a partition that begins at offset 5", func(g *fsm.Group) bool {
@@ -61,7 +61,7 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 		if a := r.Produce(r.LeaderOf((uint32(got.TopicID)-1)%clustertest.Groups), m.Cluster.View().Topics["old"], 0, clustertest.Batch(-1, 0, "new")); a.Code != 0 || a.BaseOffset != 5 {
 			t.Errorf("the next record: %+v", a)
 		}
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"}); err == nil {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"}); err == nil {
 			t.Error("adopted twice")
 		}
 		if f, err := m.Cluster.Foreign(r.Ctx()); err != nil || f.Topics[0].State != adopt.CopyAside {
@@ -83,30 +83,30 @@ func TestAdoptLeavesAConflictToTheOperator(t *testing.T) {
 		held[1].Put("same", 5, 9)
 		held[3].Put("same", 5, 9)
 		for _, name := range []string{"two", "three"} {
-			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}); !errors.Is(err, adopt.ErrConflict) || !strings.Contains(err.Error(), "--from") {
+			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: name}); !errors.Is(err, adopt.ErrConflict) || !strings.Contains(err.Error(), "--from") {
 				t.Errorf("%s, without a choice: %v", name, err)
 			}
 		}
-		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "same"}); err != nil || len(got.Holders) != 2 || len(got.Copying) != 1 {
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "same"}); err != nil || len(got.Sources) != 2 || len(got.Copying) != 1 {
 			t.Errorf("same records: %+v, %v", got, err)
 		}
-		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "two", From: 2}); err != nil || len(got.Aside) != 1 || got.Aside[0] != 1 {
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "two", From: 2}); err != nil || len(got.Aside) != 1 || got.Aside[0] != 1 {
 			t.Errorf("two copies, one chosen: %+v, %v", got, err)
 		}
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "three", From: 2}); !errors.Is(err, adopt.ErrConflict) || !strings.Contains(err.Error(), "--discard") {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "three", From: 2}); !errors.Is(err, adopt.ErrConflict) || !strings.Contains(err.Error(), "--discard") {
 			t.Errorf("one node of three could hold it: %v", err)
 		}
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "three", From: 2, Discard: []int32{2}}); err == nil {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "three", From: 2, Discard: []int32{2}}); err == nil {
 			t.Error("the source was given up")
 		}
-		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "three", From: 2, Discard: []int32{3}})
+		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "three", From: 2, Discard: []int32{3}})
 		if err != nil || len(got.Discarded) != 1 || len(got.Aside) != 1 {
 			t.Fatalf("one given up, one kept aside: %+v, %v", got, err)
 		}
 		r.Holds(m, 0, "what is given up, and only that", func(g *fsm.Group) bool {
 			top := g.Catalog.TopicByName("three")
 			return top != nil && len(top.Adopted.Discard) == 1 && top.Adopted.Discard[0] == "three-3" &&
-				len(top.Adopted.Holders) == 1 && top.Adopted.Holders[0] == "three-2"
+				len(top.Adopted.Sources) == 1 && top.Adopted.Sources[0] == "three-2"
 		})
 	})
 }
@@ -118,7 +118,7 @@ func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
 		held[1].Put("old", 5, 1)
 		held[2].Put("old", 6, 2)
 		held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
-		_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 1, Discard: []int32{2}})
+		_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", From: 1, Discard: []int32{2}})
 		if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2") {
 			t.Errorf("got %v, want that node 2 must be upgraded", err)
 		}
@@ -135,7 +135,7 @@ func TestOlderBuildCannotAdoptACopyWithoutAnID(t *testing.T) {
 		if err != nil || !strings.Contains(string(raw), `"problem"`) {
 			t.Errorf("an older build is answered %s, %v", raw, err)
 		}
-		if _, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"}); err != nil {
+		if _, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"}); err != nil {
 			t.Errorf("this build: %v", err)
 		}
 	})
@@ -152,7 +152,7 @@ func TestDeletedTopicIsAdoptedByNameOnly(t *testing.T) {
 		if f, err := c.Foreign(r.Ctx()); err != nil || len(f.Topics) != 1 || f.Topics[0].State != adopt.CopyDeleted {
 			t.Errorf("listed: %+v, %v", f, err)
 		}
-		if _, err := c.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"}); err != nil {
+		if _, err := c.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -167,7 +167,7 @@ func TestAdoptionIsFinishedByTheCatalogsLeader(t *testing.T) {
 		n := r.Members[3].Node
 		id := r.Submit(n, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: "old"}).Topic
 		r.Submit(n, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: "old", Groups: clustertest.Groups,
-			Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 3}, {Start: 2, End: 4}}}})
+			Adopted: &fsm.Adopted{Sources: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 3}, {Start: 2, End: 4}}}})
 		r.Stop(3)
 		for _, m := range r.Members {
 			for p, want := range []int64{3, 4} {
@@ -187,14 +187,14 @@ func TestAdoptRefusesWhatCannotBeCopied(t *testing.T) {
 		held[2].Put("old", 5, 1)
 		held[2].Why = "partition 0 has records of a transaction"
 		m := r.Members[1]
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "transaction") {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "transaction") {
 			t.Errorf("adopted: %v", err)
 		}
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 3}); !errors.Is(err, adopt.ErrNothingForeign) {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", From: 3}); !errors.Is(err, adopt.ErrNothingForeign) {
 			t.Errorf("from a node that has none: %v", err)
 		}
 		r.Stop(2)
-		_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"})
+		_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"})
 		if !errors.Is(err, adopt.ErrNothingForeign) || !strings.Contains(err.Error(), "node 2 could not be queried") {
 			t.Errorf("of a node that is away: %v", err)
 		}
@@ -222,7 +222,7 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 		r.Reports(m, "the earlier cluster's topic", func(s status.Cluster) bool {
 			return !s.Healthy && strings.Contains(problem(s), "the broker of node 2 holds 1 topics") && strings.Contains(problem(s), "(earlier)")
 		})
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "earlier"}); err != nil {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "earlier"}); err != nil {
 			t.Fatal(err)
 		}
 		r.Reports(m, "that it was adopted", func(s status.Cluster) bool { return problem(s) == "" })

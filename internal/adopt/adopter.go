@@ -30,7 +30,7 @@ type Config struct {
 	// Offsets is the local broker's consumer group API; nil: it has none.
 	Offsets        OffsetBroker
 	Shares         ShareBroker
-	QueuePositions func(ctx context.Context, group string) ([]proxy.QueuePosition, error)
+	SharePositions func(ctx context.Context, group string) ([]proxy.SharePosition, error)
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
 	HandBackRetention func(ctx context.Context) error
 	// HandBackSettings gives it all topic configs, and names the topics that are being written to. WithFillers counts

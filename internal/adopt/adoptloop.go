@@ -109,7 +109,7 @@ func (a *autoAdopt) adoptNext(ctx context.Context, r *ForeignReport) {
 		if ctx.Err() != nil || t.State != CopySingle && t.State != CopySame && t.State != CopyEmpty || !t.unchanged(before[t.Name]) || time.Now().Before(a.retryAt[t.Name]) {
 			continue
 		}
-		if _, err := a.c.Adopt(ctx, AdoptOrder{Topic: t.Name, automatic: true}); err != nil && ctx.Err() == nil {
+		if _, err := a.c.Adopt(ctx, AdoptRequest{Topic: t.Name, automatic: true}); err != nil && ctx.Err() == nil {
 			a.retryAt[t.Name] = time.Now().Add(adoptAgain)
 			a.c.log.Warn("a topic that brokers hold was not adopted", "topic", t.Name, "error", err)
 		}

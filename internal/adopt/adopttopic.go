@@ -14,8 +14,8 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// AdoptOrder is the admin request to adopt a topic.
-type AdoptOrder struct {
+// AdoptRequest is the admin request to adopt a topic.
+type AdoptRequest struct {
 	Topic string
 	// From is the node whose broker has the right copy. 0: all copies are equal, or there is only one.
 	From int32
@@ -33,7 +33,7 @@ type AdoptResult struct {
 	TopicID    uint64   `json:"topic_id"`
 	Partitions int      `json:"partitions"`
 	Offsets    int64    `json:"offsets"`           // between log starts and log ends
-	Holders    []int32  `json:"holders"`           // nodes whose copy is used as it is
+	Sources    []int32  `json:"holders"`           // nodes whose copy is used as it is
 	Copying    []int32  `json:"copying,omitempty"` // nodes whose broker gets a copy
 	Discarded  []int32  `json:"discarded,omitempty"`
 	Aside      []int32  `json:"kept_aside,omitempty"`       // nodes whose broker keeps its own topic, and gets no copy
@@ -47,7 +47,7 @@ type AdoptResult struct {
 // Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker whose copy may be equal. It
 // returns when the topic's Raft groups have it; copying goes on afterwards. After an error the request can be repeated.
 // Any goroutine.
-func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error) {
+func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, error) {
 	if c.brokers == nil {
 		return nil, ErrNothingForeign
 	}
@@ -101,7 +101,7 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 		return nil, err
 	}
 	c.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,
-		"holders", r.Holders, "kept-aside", r.Aside, "discarded", r.Discarded)
+		"holders", r.Sources, "kept-aside", r.Aside, "discarded", r.Discarded)
 	if len(r.Dropped) > 0 {
 		c.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
 	}
@@ -135,7 +135,7 @@ func worthAdopting(byNode map[int32][]foreigntopics.ForeignTopic) map[int32]fore
 
 // adoptPlan is the state of one Adopt call. It belongs to that call's goroutine.
 type adoptPlan struct {
-	request AdoptOrder
+	request AdoptRequest
 	copies  map[int32]foreigntopics.ForeignTopic // by node; see worthAdopting
 	silent  map[int32]string
 	served  bool // see Adopter.served
@@ -226,7 +226,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 // checkTopicKnown refuses a topic whose settings or records an older build in the cluster would
 // not understand.
 func (c *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
-	if s.Stamped && !c.view.AwaitFeatureLevel(ctx, 1) {
+	if s.LogAppendTime && !c.view.AwaitFeatureLevel(ctx, 1) {
 		return fmt.Errorf("%w: its records have their broker's time (LogAppendTime), and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}
 	if (s.Transactions || s.Open != "") && !c.view.AwaitFeatureLevel(ctx, fsm.TransactionLevel) {
@@ -235,7 +235,7 @@ func (c *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content,
 	return c.requests.CheckSettingsKnown(ctx, nil, config)
 }
 
-// sharedCopyID is what builds before 0.1.0 call every copy on a broker without topic ids. Each of
+// sharedCopyID is what builds before 0.2.0 call every copy on a broker without topic ids. Each of
 // them would delete its copy if the catalog discarded that id.
 const sharedCopyID = "00000000000000000000000000000000"
 
@@ -258,7 +258,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		_, silent := p.silent[id]
 		switch {
 		case p.same[id] != nil:
-			r.Holders = append(r.Holders, id)
+			r.Sources = append(r.Sources, id)
 		case has && slices.Contains(p.request.Discard, id):
 			if t.CopyID == sharedCopyID {
 				return fmt.Errorf("%w: node %d runs a build that cannot tell its broker's copy from others; upgrade it first", ErrNotAdoptable, id)
@@ -277,7 +277,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		return fmt.Errorf("adopt topic %s: %w: that of node %d, and others on %s; say which with --from NODE, the others' are kept aside",
 			p.request.Topic, ErrConflict, p.source, strings.Join(differ, ", "))
 	}
-	if able := len(r.Holders) + len(r.Copying); 2*able <= len(nodes) {
+	if able := len(r.Sources) + len(r.Copying); 2*able <= len(nodes) {
 		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: save what only another copy has, and then discard it with --discard NODE (node %s)%s",
 			p.request.Topic, ErrConflict, able, len(nodes), strings.Join(differ, " or "), p.silence())
 	}
@@ -290,8 +290,8 @@ const noCopy = "none"
 // adopted is the part of the plan that the catalog stores.
 func (p *adoptPlan) adopted() *fsm.Adopted {
 	a := &fsm.Adopted{Discard: p.discard, Partitions: p.scan.Partitions, Transactions: p.scan.Transactions}
-	for _, id := range p.result.Holders {
-		a.Holders = append(a.Holders, cmp.Or(p.same[id].CopyID, noCopy))
+	for _, id := range p.result.Sources {
+		a.Sources = append(a.Sources, cmp.Or(p.same[id].CopyID, noCopy))
 	}
 	return a
 }

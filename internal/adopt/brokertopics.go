@@ -40,9 +40,9 @@ type BrokerTopics struct {
 	node    *raftnode.Node
 	view    View
 
-	awaitAll bool                                                    // see unlisted
-	tookOver bool                                                    // the cluster's clients were those of the local broker
-	adopt    func(context.Context, AdoptOrder) (*AdoptResult, error) // Adopter.Adopt
+	awaitAll bool                                                      // see unlisted
+	tookOver bool                                                      // the cluster's clients were those of the local broker
+	adopt    func(context.Context, AdoptRequest) (*AdoptResult, error) // Adopter.Adopt
 
 	restoring watch.Value[[]string] // sorted; see restore.go
 }

@@ -24,7 +24,7 @@ func mayBeDeleted(n *raftnode.Node, name string) (may bool) {
 
 // refuseDeleted ends an automatic adoption that could bring a deleted topic back. It is called after the topic id is
 // reserved: creating the topic later invalidates the reservation.
-func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptOrder) error {
+func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptRequest) error {
 	if !o.automatic {
 		return nil
 	}

@@ -71,7 +71,7 @@ func TestDeletedTopicReturnsOnlyByOrder(t *testing.T) {
 				if _, err := m.Cluster.Adopt(r.Ctx(), adopt.Automatic("customers")); err == nil || !strings.Contains(err.Error(), "may have been deleted") {
 					t.Errorf("without an order: %v", err)
 				}
-				if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "customers"}); err != nil {
+				if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "customers"}); err != nil {
 					t.Errorf("by an order: %v", err)
 				}
 			})

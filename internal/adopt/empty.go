@@ -40,7 +40,7 @@ func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error
 	if len(copies) == 0 {
 		return false, nil
 	}
-	_, err := c.adopt(ctx, AdoptOrder{Topic: name, From: withMostPartitions(copies), automatic: true})
+	_, err := c.adopt(ctx, AdoptRequest{Topic: name, From: withMostPartitions(copies), automatic: true})
 	switch {
 	case err == nil:
 		return true, nil

@@ -78,12 +78,12 @@ func TestEmptyCopyIsNotAdoptedBesideASilentBroker(t *testing.T) {
 			c.Auto.Foreign = map[int32]adopt.ForeignTopics{1: other, 2: new(clustertest.ForeignBroker), 3: slow}[c.Self]
 		})
 		m := r.Members[1]
-		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "orders"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 3") {
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "orders"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 3") {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		slow.started.Store(true)
 		allBrokersRespond(r, m)
-		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "orders"}); err != nil || got.Offsets != 5 {
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "orders"}); err != nil || got.Offsets != 5 {
 			t.Errorf("%+v, %v", got, err)
 		}
 	})

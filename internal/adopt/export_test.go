@@ -13,4 +13,4 @@ func (c *Adopter) CheckTopicKnown(ctx context.Context, s *foreigntopics.Content,
 }
 
 // Automatic returns the order of an adoption that no operator has asked for.
-func Automatic(topic string) AdoptOrder { return AdoptOrder{Topic: topic, automatic: true} }
+func Automatic(topic string) AdoptRequest { return AdoptRequest{Topic: topic, automatic: true} }

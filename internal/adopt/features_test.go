@@ -24,7 +24,7 @@ func TestStampedRecordsWaitForEveryBuild(t *testing.T) {
 		r.Start(1, 2, 3)
 		one := r.Members[1]
 		r.Until("all nodes are heard of", func() bool { return len(one.Cluster.Announcements()) == 3 })
-		stamped := &foreigntopics.Content{Stamped: true}
+		stamped := &foreigntopics.Content{LogAppendTime: true}
 		if err := one.Cluster.CheckTopicKnown(r.Ctx(), stamped, nil); !errors.Is(err, adopt.ErrNotAdoptable) {
 			t.Errorf("beside an older build: %v", err)
 		}

@@ -39,7 +39,7 @@ func TestMoreOffsetsThanOneEntryTakes(t *testing.T) {
 		r.Start(1, 2, 3)
 		one := r.Members[1]
 		r.LevelIs(one, fsm.RestoreLevel-1)
-		if _, err := one.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "adopted"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "upgrade") {
+		if _, err := one.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "adopted"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "upgrade") {
 			t.Errorf("beside an older build: %v", err)
 		}
 		r.Stop(3)
@@ -48,7 +48,7 @@ func TestMoreOffsetsThanOneEntryTakes(t *testing.T) {
 		r.LevelIs(one, fsm.FeatureLevel)
 		two := r.Members[2] // it must ask node 1 for the offsets
 		r.LevelIs(two, fsm.FeatureLevel)
-		if _, err := two.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "adopted"}); err != nil {
+		if _, err := two.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "adopted"}); err != nil {
 			t.Fatal(err)
 		}
 		restored := adopt.Restored{Name: "restored", Ends: append([]int64{5}, make([]int64, partitions-1)...), Offsets: held[1].Offsets}

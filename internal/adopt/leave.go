@@ -55,7 +55,7 @@ type LeaveReport struct {
 
 // Leave commits the offsets of all consumer groups to the brokers of all nodes, as the catalog
 // has them now. It may be called again. Any goroutine.
-func (c *Adopter) Leave(ctx context.Context, o LeaveOrder) map[int32]LeaveReport {
+func (c *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveReport {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	if o.EndTransactions {
@@ -90,11 +90,11 @@ func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload
 	if len(payload) == 0 {
 		payload = []byte("{}")
 	}
-	leave := func(ctx context.Context, o LeaveOrder) (LeaveReport, error) { return c.leaveHere(ctx, o), nil }
-	return peercall.Handler("the order to leave", leave)(ctx, from, payload)
+	leave := func(ctx context.Context, o LeaveRequest) (LeaveReport, error) { return c.leaveHere(ctx, o), nil }
+	return peercall.Handler("the request to leave", leave)(ctx, from, payload)
 }
 
-func (c *Adopter) leaveHere(ctx context.Context, o LeaveOrder) LeaveReport {
+func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	var ended error
 	if o.EndTransactions {
 		ended = c.handBackTransactions(ctx)

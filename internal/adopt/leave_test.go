@@ -33,7 +33,7 @@ func TestLeave(t *testing.T) {
 		}
 		edit(2, func(b *clustertest.FakeGroupBroker) { b.Occupied = []string{"busy"} })
 		edit(3, func(b *clustertest.FakeGroupBroker) { b.Err = broker.ErrUnsupported })
-		got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{})
+		got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveRequest{})
 		if one := got[1]; one.Groups != 2 || one.Offsets != 3 || one.Error != "" || len(one.Occupied) != 0 {
 			t.Errorf("node 1: %+v", one)
 		}
@@ -53,7 +53,7 @@ func TestLeave(t *testing.T) {
 			announced := r.Members[1].Cluster.Announcements()
 			return announced[3] == nil
 		})
-		if got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{}); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
+		if got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveRequest{}); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
 			t.Errorf("with node 3 away: %+v", got)
 		}
 	})

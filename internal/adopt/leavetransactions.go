@@ -19,8 +19,8 @@ type Transactions interface {
 	AbortAll(ctx context.Context) error
 }
 
-// LeaveOrder is the admin request to leave. It is also a peer message.
-type LeaveOrder struct {
+// LeaveRequest is the admin request to leave. It is also a peer message.
+type LeaveRequest struct {
 	// EndTransactions aborts the open transactions, waits until every broker has all markers, and lets
 	// the brokers verify transactions again.
 	EndTransactions bool `json:"end_transactions,omitempty"`

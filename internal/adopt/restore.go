@@ -175,7 +175,7 @@ func (c *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
 	}
 	// The applier links an adopted topic to the broker's a moment later, and may have created an empty one.
 	in := c.node.TopicNamed(name)
-	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsHolder(in.Adopted, t.CopyID)), nil
+	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsSource(in.Adopted, t.CopyID)), nil
 }
 
 // voidAdoption replaces a name's reservation, if it has one: an adoption whose response was lost could otherwise still
@@ -209,7 +209,7 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 		return errors.New("the broker has lost some of what it was given") // the next attempt writes that again
 	}
 	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
-		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Holders: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
+		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
 	command.Adopted.Discard = c.unfinishedCopies(ctx, t.Name)
 	if t.Epochs != nil {
 		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}

@@ -67,7 +67,7 @@ func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 }
 
 func (c *Adopter) handBackShareOffsets(ctx context.Context, name string, r *LeaveReport) error {
-	positions, err := c.cfg.QueuePositions(ctx, name)
+	positions, err := c.cfg.SharePositions(ctx, name)
 	if err != nil {
 		return fmt.Errorf("read the offsets of share group %q: %w", name, err)
 	}

@@ -37,8 +37,8 @@ type TakeOver struct {
 // FormerBroker is the local broker as its clients left it (foreigntopics.Handover).
 type FormerBroker interface {
 	TransactionalIDs(ctx context.Context) ([]txnids.AdoptedTransactionalID, error)
-	// Settle aborts the open transactions. done is called when the topics are read.
-	Settle(ctx context.Context) (done func(), err error)
+	// AbortAndReadOffsets aborts the open transactions. done is called when the topics are read.
+	AbortAndReadOffsets(ctx context.Context) (done func(), err error)
 	// Inspect reads a topic, also one that is adopted.
 	Inspect(ctx context.Context, name string) (*foreigntopics.Content, error)
 }
@@ -135,7 +135,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("adopt transactional ids: %w", err)
 	}
-	done, err := c.cfg.TakeOver.Broker.Settle(ctx)
+	done, err := c.cfg.TakeOver.Broker.AbortAndReadOffsets(ctx)
 	if err == nil {
 		defer done()
 	} else if !isPermanent(err) { // else each topic says what it lacks
@@ -201,7 +201,7 @@ func (c *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
 
 func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
 	for attempt := 1; c.node.TopicNamed(name) == nil; attempt++ {
-		_, err := c.Adopt(ctx, AdoptOrder{Topic: name, From: c.cfg.Self, AbortOpen: true})
+		_, err := c.Adopt(ctx, AdoptRequest{Topic: name, From: c.cfg.Self, AbortOpen: true})
 		switch {
 		case err == nil:
 			whole.Store(name, true)
@@ -269,7 +269,7 @@ func (c *Adopter) awaitLeaders(ctx context.Context) {
 	late := time.After(leadersWithin)
 	for {
 		v, changed := c.view.Changed()
-		ready := v.CatalogReady && !v.Adoption.Unsurveyed && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")
+		ready := v.CatalogReady && !v.Adoption.Unlisted && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")
 		for _, t := range v.Topics {
 			ready = ready && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
 		}

@@ -80,7 +80,7 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 		refused("orders", kerr.NotController)
 		r.Create(m, "new", 1)
 		slow.started.Store(true)
-		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "empty"}); err != nil || !slices.Equal(got.Holders, []int32{3}) {
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "empty"}); err != nil || !slices.Equal(got.Sources, []int32{3}) {
 			t.Fatalf("a topic without records: %+v, %v", got, err)
 		}
 		if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
@@ -105,7 +105,7 @@ func (b formerBroker) TransactionalIDs(context.Context) ([]txnids.AdoptedTransac
 	return []txnids.AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, TimeoutMs: 1000}}, nil
 }
 
-func (b formerBroker) Settle(ctx context.Context) (func(), error) {
+func (b formerBroker) AbortAndReadOffsets(ctx context.Context) (func(), error) {
 	select {
 	case <-b.settle:
 	case <-ctx.Done():
@@ -152,14 +152,14 @@ func TestTakeOver(t *testing.T) {
 		enter := func(name string) {
 			id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}).Topic
 			r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: name, Groups: clustertest.Groups,
-				Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
+				Adopted: &fsm.Adopted{Sources: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
 		}
 		enter("halfway") // as after a crash between the entry in the catalog and the producers
 		close(former.settle)
 		r.Until("the list of topics", func() bool { return watch.Closed(listing) })
 		enter("late") // as when an entry is committed after its attempt has timed out
 		close(entered)
-		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unsurveyed })
+		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
 		v := m.Cluster.View()
 		if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.LeaderEpoch(0) != 4 {
 			t.Fatalf("clients see %+v", orders)
@@ -226,7 +226,7 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 		})
 		close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
 		m := r.Members[2]
-		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unsurveyed })
+		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unlisted })
 		r.Settle()
 		// Producer 7 of another broker is not the client that has this id now.
 		for name, want := range map[string]struct {
@@ -234,7 +234,7 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 			offset int64
 		}{"founders": {1, 4}, "joiners": {2, 5}} {
 			brokers[want.on].Put(name, 5, 1)
-			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}); err != nil {
+			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: name}); err != nil {
 				t.Fatal(err)
 			}
 			r.Sees(m, name, func(s *monitor.Published) bool { return s.View.Topics[name] != nil })

@@ -24,15 +24,15 @@ func TestOpenTransactionIsAnObstacle(t *testing.T) {
 		}
 		held[3].TakenID = 3
 		m := r.Members[1]
-		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", AbortOpen: true}); !errors.Is(err, adopt.ErrConflict) {
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", AbortOpen: true}); !errors.Is(err, adopt.ErrConflict) {
 			t.Errorf("in a conflict: %v", err)
 		}
-		_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 2})
+		_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", From: 2})
 		if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2 producer 9 has an open transaction") || !strings.Contains(err.Error(), "--abort-open") {
 			t.Errorf("without --abort-open: %v", err)
 		}
-		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 2, AbortOpen: true})
-		if err != nil || !slices.Equal(got.AbortedOn, []int32{2, 3}) || !slices.Equal(got.Holders, []int32{2, 3}) || got.Offsets != 6 || held[1].Open == "" {
+		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", From: 2, AbortOpen: true})
+		if err != nil || !slices.Equal(got.AbortedOn, []int32{2, 3}) || !slices.Equal(got.Sources, []int32{2, 3}) || got.Offsets != 6 || held[1].Open == "" {
 			t.Fatalf("with --abort-open: %+v, %v", got, err)
 		}
 		if got.TopicID != 4 {

@@ -26,15 +26,15 @@ func TestAdoptAndLeaveWithAWitness(t *testing.T) {
 			f, err := one.Foreign(r.Ctx())
 			return err == nil && len(f.Topics) == 2 && len(f.Silent) == 0
 		})
-		got, err := one.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"})
-		if err != nil || !slices.Equal(got.Holders, []int32{1}) || !slices.Equal(got.Copying, []int32{2}) {
+		got, err := one.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"})
+		if err != nil || !slices.Equal(got.Sources, []int32{1}) || !slices.Equal(got.Copying, []int32{2}) {
 			t.Errorf("adopted: %+v, %v", got, err)
 		}
 		// With node 2's copy kept aside, one broker would be the only one to hold the topic.
-		if _, err := one.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "two", From: 1}); !errors.Is(err, adopt.ErrConflict) {
+		if _, err := one.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "two", From: 1}); !errors.Is(err, adopt.ErrConflict) {
 			t.Errorf("adopted on one broker: %v", err)
 		}
-		if left := one.Leave(r.Ctx(), adopt.LeaveOrder{}); len(left) != 2 || left[1].Error != "" || left[2].Error != "" {
+		if left := one.Leave(r.Ctx(), adopt.LeaveRequest{}); len(left) != 2 || left[1].Error != "" || left[2].Error != "" {
 			t.Errorf("left: %+v", left)
 		}
 	})

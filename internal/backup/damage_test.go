@@ -71,7 +71,7 @@ func (w *world) checkDamage(a *archive.Archive, name, how string) {
 		if err == nil {
 			err = w.check(a, chain)
 		}
-		if err != nil && (p.Number < bad.Number || !archive.Lasts(err) || !strings.Contains(err.Error(), number)) {
+		if err != nil && (p.Number < bad.Number || !archive.IsPermanent(err) || !strings.Contains(err.Error(), number)) {
 			t.Fatalf("%s %s: point %d: %v", name, how, p.Number, err)
 		}
 	}
@@ -96,7 +96,7 @@ func TestKeys(t *testing.T) {
 	}
 	other := format.Keys{strings.Repeat("x", 32)}
 	for _, keys := range []format.Keys{other, nil} {
-		_, _, err := restore.MakePlan(t.Context(), &archive.Archive{Store: m, Keys: keys}, restore.Order{}, restore.Setting{})
+		_, _, err := restore.MakePlan(t.Context(), &archive.Archive{Store: m, Keys: keys}, restore.Request{}, restore.Setting{})
 		if !errors.Is(err, format.ErrKey) {
 			t.Errorf("with the keys %q: %v", keys, err)
 		}
@@ -110,7 +110,7 @@ func TestKeys(t *testing.T) {
 	// Whoever may write to the store could plant a plain backup.
 	m, a = newMemory()
 	someBackup(t, &archive.Archive{Store: m})
-	if _, _, err := restore.MakePlan(t.Context(), a, restore.Order{}, restore.Setting{}); !errors.Is(err, format.ErrKey) {
+	if _, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{}); !errors.Is(err, format.ErrKey) {
 		t.Errorf("a plain store with a key: %v", err)
 	}
 }
@@ -125,7 +125,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 	delete(w.topics, 1)
 	w.catchUp(u)
 	here := restore.Setting{Folder: testFolder, Now: time.UnixMilli(w.nowMs).Add(time.Hour), Defaults: map[string]string{"cleanup.policy": "delete"}}
-	plan := func(o restore.Order) string {
+	plan := func(o restore.Request) string {
 		p, _, err := restore.MakePlan(t.Context(), a, o, here)
 		if err != nil {
 			return err.Error()
@@ -140,15 +140,15 @@ func TestChoiceOfThePoint(t *testing.T) {
 			}
 		}
 	}
-	expect(plan(restore.Order{Topic: "plain"}), configured.String(), "retention will delete about", "delete.retention.ms:86400000 retention.ms:1000")
-	expect(plan(restore.Order{Topic: "plain", Config: map[string]string{"retention.ms": "-1"}}), "retention.ms:-1] [each broker needs")
-	expect(plan(restore.Order{Topic: "plain", At: time.UnixMilli(1)}), "no point up to 1970", "the backup goes back to 2027")
-	expect(plan(restore.Order{At: time.UnixMilli(1)}), "no complete point up to 1970", "the backup goes back to 2027")
-	expect(plan(restore.Order{Topic: "other"}), `no point has a topic "other"`)
+	expect(plan(restore.Request{Topic: "plain"}), configured.String(), "retention will delete about", "delete.retention.ms:86400000 retention.ms:1000")
+	expect(plan(restore.Request{Topic: "plain", Config: map[string]string{"retention.ms": "-1"}}), "retention.ms:-1] [each broker needs")
+	expect(plan(restore.Request{Topic: "plain", At: time.UnixMilli(1)}), "no point up to 1970", "the backup goes back to 2027")
+	expect(plan(restore.Request{At: time.UnixMilli(1)}), "no complete point up to 1970", "the backup goes back to 2027")
+	expect(plan(restore.Request{Topic: "other"}), `no point has a topic "other"`)
 	w.create("plain", 1, nil)
 	w.catchUp(u)
-	expect(plan(restore.Order{Topic: "plain"}), "2 topics have had the name", "--at "+archive.Stamp(configured.Time()))
-	expect(plan(restore.Order{Topic: "plain", At: good.Time()}), good.String())
+	expect(plan(restore.Request{Topic: "plain"}), "2 topics have had the name", "--at "+archive.FormatTime(configured.Time()))
+	expect(plan(restore.Request{Topic: "plain", At: good.Time()}), good.String())
 	events := must(a.Describe(t.Context(), "plain", "", "")).Topic.Events
 	if len(events) != 4 || events[1].What != `configured: retention.ms="1000"` || !events[1].Before.Equal(good.Time()) || events[2].What != "deleted" {
 		t.Errorf("%+v", events)
@@ -158,11 +158,11 @@ func TestChoiceOfThePoint(t *testing.T) {
 		m.objects[strings.Replace(name, "test-", "second-", 1)] = data
 	}
 	m.objects["notes.txt"] = []byte("x")
-	expect(plan(restore.Order{}), "choose one with --cluster")
-	expect(plan(restore.Order{Cluster: "test"}), testFolder)
-	expect(plan(restore.Order{Cluster: "second"}), "was not written under this name")
-	expect(plan(restore.Order{Topic: "table"}), testFolder)
-	expect(plan(restore.Order{Topic: "other"}), "--cluster chooses among second-")
+	expect(plan(restore.Request{}), "choose one with --cluster")
+	expect(plan(restore.Request{Cluster: "test"}), testFolder)
+	expect(plan(restore.Request{Cluster: "second"}), "was not written under this name")
+	expect(plan(restore.Request{Topic: "table"}), testFolder)
+	expect(plan(restore.Request{Topic: "other"}), "--cluster chooses among second-")
 	expect(fmt.Sprint(must(a.Describe(t.Context(), "", "", "")).Foreign), "notes.txt")
 }
 

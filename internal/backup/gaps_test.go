@@ -58,13 +58,13 @@ func TestLostObjectCostsOnlyItsTopics(t *testing.T) {
 	m, a := newMemory()
 	names := pointsOfOneTopicEach(w, a)
 	delete(m.objects, names[2])
-	p, _, err := restore.MakePlan(t.Context(), a, restore.Order{Topic: "plain"}, restore.Setting{})
+	p, _, err := restore.MakePlan(t.Context(), a, restore.Request{Topic: "plain"}, restore.Setting{})
 	if err != nil || p.Point != names[4] || len(p.Gaps) != 0 {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	lost := w.logs[fsm.TP{Topic: 4}].items[1]
 	gap := fmt.Sprintf("topic other may lack the offsets %d to %d of partition 0, because object %s", lost.Base, lost.End()-1, names[2])
-	for _, o := range []restore.Order{{Topic: "other"}, {}} {
+	for _, o := range []restore.Request{{Topic: "other"}, {}} {
 		if _, _, err := restore.MakePlan(t.Context(), a, o, restore.Setting{}); !errors.Is(err, format.ErrDamaged) || !strings.Contains(err.Error(), gap) || !strings.Contains(err.Error(), "--accept-gaps") {
 			t.Errorf("%+v: %v", o, err)
 		}
@@ -86,7 +86,7 @@ func TestGapOfWhichNothingIsKnown(t *testing.T) {
 	delete(m.objects, names[1])
 	clear(m.objects[names[2]])
 	for _, topic := range []string{"", "plain"} {
-		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: topic}); !archive.Lasts(err) || !strings.Contains(err.Error(), "--accept-gaps") {
+		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: topic}); !archive.IsPermanent(err) || !strings.Contains(err.Error(), "--accept-gaps") {
 			t.Errorf("%q: %v", topic, err)
 		}
 		c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, AcceptGaps: true}))

@@ -97,7 +97,7 @@ func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, erro
 		if last {
 			names = append(names, g.last.String())
 		}
-		if err := u.has(ctx, names...); archive.Lasts(err) {
+		if err := u.has(ctx, names...); archive.IsPermanent(err) {
 			return true, nil
 		} else if err != nil {
 			return false, err

@@ -185,7 +185,7 @@ func TestUploaderWaitsForItsTurnAndForTheStore(t *testing.T) {
 		asked := time.Now()
 		taken, err := u.Now(t.Context(), false)
 		watch.Pause(t.Context(), time.Minute)
-		if r := u.Report(); err != nil || taken.Point == "" || r.CompleteMs < asked.UnixMilli() || r.OldestMs != taken.Time.UnixMilli() || r.ProvenMs == 0 || r.Problem != "" {
+		if r := u.Report(); err != nil || taken.Point == "" || r.CompleteMs < asked.UnixMilli() || r.OldestMs != taken.Time.UnixMilli() || r.VerifiedMs == 0 || r.Problem != "" {
 			t.Errorf("%+v, %v, %+v", taken, err, r)
 		}
 	})

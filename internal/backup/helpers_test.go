@@ -154,7 +154,7 @@ func restored(ctx context.Context, a *archive.Archive, chain []archive.Point) (*
 		end := int64(0)
 		got[at] = nil
 		logs[at] = &restore.Log{Append: func(it partlog.Item) error {
-			if it.Base != end || !it.ByCopier() || partlog.OfTransaction(it.Batch) || !it.Batch.ChecksumOK() || !partlog.IsComplete(it.Batch) {
+			if it.Base != end || !it.ByCopyProducer() || partlog.OfTransaction(it.Batch) || !it.Batch.ChecksumOK() || !partlog.IsComplete(it.Batch) {
 				return fmt.Errorf("a broker would not take %+v at offset %d", it.Header, end)
 			}
 			if end = it.End(); it.Kind == partlog.Filler {

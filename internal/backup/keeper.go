@@ -94,7 +94,7 @@ func (k *keeper) step(ctx context.Context, c *ownListing) bool {
 		more, unread = k.verifyNewest(ctx, c)
 	}
 	if ctx.Err() == nil {
-		k.u.update(func(r *Report) { r.Undeleted, r.Unproven = text(undeleted), text(unread) })
+		k.u.update(func(r *Report) { r.Undeleted, r.Unverified = text(undeleted), text(unread) })
 		k.u.announceNotes(c.at)
 	}
 	return more

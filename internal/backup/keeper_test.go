@@ -45,7 +45,7 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 		"a record changes, within the day": {func(m *memory) { m.flip(m.names()[1]) },
 			func(w *world, u *Uploader) *Uploader {
 				w.pass(24 * time.Hour)
-				if w.tend(u); !u.Report().Unsound || u.Report().ProvenMs != 0 {
+				if w.tend(u); !u.Report().Incomplete || u.Report().VerifiedMs != 0 {
 					w.t.Errorf("once it is read back: %+v", u.Report())
 				}
 				return u
@@ -63,12 +63,12 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 				u := threePoints(w, a)
 				u.cfg.Keep = 100 * time.Hour
 				w.catchUp(u)
-				if c.harm(m); u.Report().ProvenMs == 0 {
+				if c.harm(m); u.Report().VerifiedMs == 0 {
 					t.Errorf("before: %+v", u.Report())
 				}
 				u = c.then(w, u)
 				next, r := w.catchUp(u).point, u.Report()
-				if next.Generation.Number != 2 || len(r.Damage) != 1 || !strings.HasPrefix(r.Damage[0], "generation 1: object") || r.Unsound {
+				if next.Generation.Number != 2 || len(r.Damage) != 1 || !strings.HasPrefix(r.Damage[0], "generation 1: object") || r.Incomplete {
 					t.Errorf("%s, %+v", next, r)
 				}
 				if u = newUploader(a, w); w.catchUp(u).point.Generation.Number != 2 || len(u.Report().Damage) != 1 {
@@ -105,11 +105,11 @@ func TestEmptiedDirectoryIsAnError(t *testing.T) {
 					u = newUploader(a, w)
 				}
 			}
-			if r := u.Report(); !strings.Contains(r.Problem, "mount it again") || !r.Unsound || len(m.objects) > 1 {
+			if r := u.Report(); !strings.Contains(r.Problem, "mount it again") || !r.Incomplete || len(m.objects) > 1 {
 				t.Errorf("%+v, and %d objects", r, len(m.objects))
 			}
 			u.fullDue.Store(true)
-			if w.catchUp(u); w.check(a, w.lastPoint(a)) != nil || u.Report().Unsound {
+			if w.catchUp(u); w.check(a, w.lastPoint(a)) != nil || u.Report().Incomplete {
 				t.Errorf("after backup now --full: %+v", u.Report())
 			}
 		})

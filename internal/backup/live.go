@@ -29,12 +29,12 @@ type Requests interface {
 
 // Live is the Cluster of a running node.
 type Live struct {
-	Self      int32
-	ClusterID string
-	Node      *raftnode.Node
-	Monitor   *monitor.Monitor
-	Requests  Requests
-	Queues    *sharepartition.Queues
+	Self            int32
+	ClusterID       string
+	Node            *raftnode.Node
+	Monitor         *monitor.Monitor
+	Requests        Requests
+	SharePartitions *sharepartition.Manager
 	// Defaults returns the configs of a topic that sets none, nil while they are unknown.
 	Defaults func() map[string]string
 	// Stretch is apply.Applier.Read.
@@ -43,7 +43,7 @@ type Live struct {
 
 // Serve registers the peer call for log ends. Every node serves it, with or without backup.to.
 func (l *Live) Serve() {
-	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a question about log ends", l.groupLogs))
+	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a request for log ends", l.groupLogs))
 }
 
 // Folder returns the cluster's folder in the store, "" while it has no seed.
@@ -126,7 +126,7 @@ func copyCatalog(g *fsm.Group) format.State {
 	}
 	copyRules(s.ACLs, c.Access.ACLs, func(fsm.Rule) bool { return true })
 	copyRules(s.Quotas, c.Access.Quotas, func(r fsm.Rule) float64 { return r.Value })
-	copyRules(s.Users, c.Access.Users, func(r fsm.Rule) format.Bytes { return format.Bytes(r.Sealed) })
+	copyRules(s.Users, c.Access.Users, func(r fsm.Rule) format.Bytes { return format.Bytes(r.Encrypted) })
 	return s
 }
 
@@ -175,7 +175,7 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 
 // groupLogs describes the logs of a group, once a majority has confirmed that this node leads it.
 func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err error) {
-	positions, err := l.Queues.LedPositions(ctx, group, nil)
+	positions, err := l.SharePartitions.LedPositions(ctx, group, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -134,7 +134,7 @@ func TestProofIsOfOneStore(t *testing.T) {
 	moved.objects = maps.Clone(m.objects)
 	u := newUploader(b, w)
 	u.cfg.Store = "another"
-	if w.catchUp(u); u.Report().ProvenMs != 0 {
+	if w.catchUp(u); u.Report().VerifiedMs != 0 {
 		t.Errorf("%+v", u.Report())
 	}
 }

@@ -41,10 +41,10 @@ func (u *Uploader) Collect(out chan<- prometheus.Metric) {
 		return max(0, now.Sub(time.UnixMilli(ms))).Seconds()
 	}
 	if r.Point == "" && r.CompleteMs != 0 && r.OldestMs == 0 { // without topics there is nothing to verify
-		r.ProvenMs = r.CompleteMs
+		r.VerifiedMs = r.CompleteMs
 	}
 	out <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, age(r.CompleteMs))
-	out <- prometheus.MustNewConstMetric(verifiedDesc, prometheus.GaugeValue, age(r.ProvenMs))
+	out <- prometheus.MustNewConstMetric(verifiedDesc, prometheus.GaugeValue, age(r.VerifiedMs))
 	out <- prometheus.MustNewConstMetric(damagedDesc, prometheus.GaugeValue, float64(len(r.Damage)))
 	out <- prometheus.MustNewConstMetric(readBackDesc, prometheus.CounterValue, float64(u.readBack.Load()))
 	out <- prometheus.MustNewConstMetric(uploadedDesc, prometheus.CounterValue, float64(u.uploaded.Load()))

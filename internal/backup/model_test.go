@@ -192,7 +192,7 @@ func (m *model) audit() {
 	var o outcome
 	verified := func() bool {
 		n, _ := u.book.read()
-		return o.complete && !o.copying && n.Verified.Generation == o.point.Generation.ID && u.Report().ProvenMs > w.nowMs-quietEvery.Milliseconds()
+		return o.complete && !o.copying && n.Verified.Generation == o.point.Generation.ID && u.Report().VerifiedMs > w.nowMs-quietEvery.Milliseconds()
 	}
 	for i := 0; i < 12 && !verified(); i++ { // to finish a copy, read it back, and make another
 		o = w.tend(u)

@@ -42,7 +42,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 			case o.complete && o.point.Number == 0:
 				return Taken{Node: u.cfg.Self}, nil
 			case o.complete && !(full && o.copying):
-				if taken, err := u.confirm(ctx, o); !archive.Lasts(err) || lost {
+				if taken, err := u.confirm(ctx, o); !archive.IsPermanent(err) || lost {
 					return taken, err
 				}
 				lost = true // the next rounds say why, or make a new copy

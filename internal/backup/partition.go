@@ -157,7 +157,7 @@ func (p *point) read(ctx context.Context, node int32, at format.Place, from int6
 func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s *repair.Stretch) (err error) {
 	part, log := p.state.Partitions[at], p.c.logs[fsm.TP(at)]
 	defer func() { p.state.Partitions[at] = part }()
-	if s.Holes && !p.pin(at, &part, node) {
+	if s.Gaps && !p.pin(at, &part, node) {
 		return nil
 	}
 	if err := p.takeBatches(at, &part, s); err != nil {
@@ -166,9 +166,9 @@ func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s 
 	}
 	switch hashMatches := part.Hashed && part.Hash == log.Hash; {
 	case part.Stored < part.End:
-	case hashMatches, !part.Hashed && !s.Holes:
+	case hashMatches, !part.Hashed && !s.Gaps:
 		p.markWhole(at, &part)
-	case s.Holes:
+	case s.Gaps:
 		return p.checkCompacted(ctx, at, &part)
 	default:
 		times := p.g.wrong[at].times + 1
@@ -193,7 +193,7 @@ func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.S
 		}
 	}()
 	if len(s.Batches) == 0 {
-		return skipOffsetGap(part, part.End, s.Holes || part.End <= log.Unhashed)
+		return skipOffsetGap(part, part.End, s.Gaps || part.End <= log.Unhashed)
 	}
 	for raw := s.Batches; len(raw) > 0 && part.Stored < part.End; {
 		var b kafkawire.Batch
@@ -204,11 +204,11 @@ func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.S
 		if err != nil {
 			return err
 		}
-		status := s.Fates.Of(b)
-		if status == broker.Undecided && it.Base < log.Unhashed {
+		status := s.TxnStatuses.Of(b)
+		if status == broker.Open && it.Base < log.Unhashed {
 			return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
 		}
-		if err := advance(part, it, log, s.Holes); err != nil || it.Base >= part.End {
+		if err := advance(part, it, log, s.Gaps); err != nil || it.Base >= part.End {
 			return err
 		}
 		p.countRecords(at, b)
@@ -240,7 +240,7 @@ func advance(part *format.Partition, it partlog.Item, log Log, offsetGaps bool) 
 		part.Hash, part.Hashed = log.FromHash, true
 	}
 	part.Hash = partlog.Position{Offset: it.Base, Hash: part.Hash}.Advance(it).Hash
-	if !part.Hashed || !it.Kind.Committed() || it.ByCopier() || it.Base < log.Unhashed {
+	if !part.Hashed || !it.Kind.Committed() || it.ByCopyProducer() || it.Base < log.Unhashed {
 		part.Hash, part.Hashed = 0, false
 	}
 	part.Stored = min(it.End(), part.End)

@@ -179,12 +179,12 @@ func (p *point) store(ctx context.Context) error {
 }
 
 // noteTransaction notes a transaction's batch or marker. stored says that the object has it.
-func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, status broker.Fate) {
+func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, status broker.TxnStatus) {
 	w := it.Writer()
 	key := format.Transaction{Place: at, Producer: w.Producer, Turn: w.Turn}
 	s, skipped := p.state.Skipped[key]
 	switch {
-	case stored && status == broker.Kept:
+	case stored && status == broker.Committed:
 		s = format.Skipped{End: it.End(), Outcome: byte(partlog.Commit)}
 	case stored:
 		s.End = it.End()

@@ -155,7 +155,7 @@ func TestWrongBrokerIsNotBelieved(t *testing.T) {
 		w.lie = func(node int32, s *repair.Stretch) {
 			if b, _, err := kafkawire.ParseBatch(s.Batches); err == nil && node == 1 {
 				b[len(b)-2] ^= 1
-				kafkawire.StampInPlace(b, b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
+				kafkawire.SetProducer(b, b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
 			}
 		}
 		w.write(plain, nil)

@@ -45,14 +45,14 @@ func (u *Uploader) announce(o *outcome) {
 		}
 		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.unstored, others
 		if o.complete {
-			r.CompleteMs, r.Point, r.Unsound = o.at.UnixMilli(), "", false
+			r.CompleteMs, r.Point, r.Incomplete = o.at.UnixMilli(), "", false
 		}
 		if o.point.Number > 0 {
 			r.Point, r.Generation = o.point.String(), max(r.Generation, o.point.Generation.Number)
 			r.OldestMs = cmp.Or(r.OldestMs, o.point.TimeMs)
 		}
 		if emptied {
-			r.Unsound, r.OldestMs = true, 0
+			r.Incomplete, r.OldestMs = true, 0
 		}
 	})
 	u.announceNotes(o.at)
@@ -65,13 +65,13 @@ func (u *Uploader) announceNotes(at time.Time) {
 			return
 		}
 		n, folder := u.book.read()
-		r.ProvenMs, r.Damage = n.Verified.AtMs, nil
+		r.VerifiedMs, r.Damage = n.Verified.AtMs, nil
 		for _, d := range n.Damage {
 			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.Number, d.Why))
-			r.Unsound = r.Unsound || inGeneration(r.Point, d.Generation)
+			r.Incomplete = r.Incomplete || inGeneration(r.Point, d.Generation)
 		}
-		if r.Unsound {
-			r.ProvenMs = 0
+		if r.Incomplete {
+			r.VerifiedMs = 0
 		}
 		if f := n.Fork; f.From == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
 			r.Forked = ""
@@ -92,14 +92,14 @@ func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
 			r.Unreached = ""
 		} else {
-			r.Problem, r.Undeleted, r.Unproven, r.Copying, r.OfStore, r.Others, r.Forked = "", "", "", false, nil, nil, ""
+			r.Problem, r.Undeleted, r.Unverified, r.Copying, r.OfStore, r.Others, r.Forked = "", "", "", false, nil, nil, ""
 		}
 		if other := reports[uploader]; !r.Uploading && other.CompleteMs != 0 {
-			r.CompleteMs, r.OldestMs, r.Point, r.ProvenMs, r.Unsound, r.Damage = other.CompleteMs, other.OldestMs, other.Point, other.ProvenMs, other.Unsound, other.Damage
+			r.CompleteMs, r.OldestMs, r.Point, r.VerifiedMs, r.Incomplete, r.Damage = other.CompleteMs, other.OldestMs, other.Point, other.VerifiedMs, other.Incomplete, other.Damage
 		}
 		for _, other := range reports {
 			if r.Generation = max(r.Generation, other.Generation); r.CompleteMs == 0 {
-				r.CompleteMs, r.Point, r.Unsound = other.CompleteMs, other.Point, other.Unsound
+				r.CompleteMs, r.Point, r.Incomplete = other.CompleteMs, other.Point, other.Incomplete
 			}
 		}
 	})
@@ -123,7 +123,7 @@ func (u *Uploader) giveUp(why error) {
 
 // probe finds out whether this node could go on with the backup, before it has to.
 func (u *Uploader) probe(ctx context.Context) {
-	if r := u.Report(); r.Point != "" && !r.Unsound {
+	if r := u.Report(); r.Point != "" && !r.Incomplete {
 		if err := u.has(ctx, r.Point); ctx.Err() == nil {
 			u.update(func(r *Report) { r.Unreached = text(err) })
 		}

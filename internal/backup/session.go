@@ -79,7 +79,7 @@ func (l *storeScan) sort(ctx context.Context, g *archive.Generation) error {
 	var damage error
 	for o, err := range l.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
 		switch {
-		case archive.Lasts(err):
+		case archive.IsPermanent(err):
 			damage = err
 		case err != nil:
 			return err
@@ -158,7 +158,7 @@ func (l *storeScan) continueNewest(ctx context.Context) error {
 			continue // it was given up
 		}
 		resumed, err := l.continueOne(ctx, g)
-		if archive.Lasts(err) {
+		if archive.IsPermanent(err) {
 			l.u.noteDamage(g.Generation, l.c.at, err)
 		} else if err != nil {
 			return err

@@ -302,20 +302,20 @@ func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repa
 	}
 	w.reads++
 	l, stable := w.logs[tp], w.stable(tp)
-	s := repair.Stretch{Start: l.start, End: l.end.Offset, Holes: w.compacted(tp.Topic)}
+	s := repair.Stretch{Start: l.start, End: l.end.Offset, Gaps: w.compacted(tp.Topic)}
 	left := 2 + w.rng.IntN(20)
 	for _, it := range l.items {
 		if from < l.start || it.End() <= from || it.cleaned[node] == 2 {
 			continue
 		}
 		if s.Batches == nil {
-			s.Fates = broker.Fates{Stable: stable, Decided: it.Base < stable}
+			s.TxnStatuses = broker.TxnStatuses{Stable: stable, Decided: it.Base < stable}
 		}
-		if left--; left < 0 || s.Fates.Decided && it.Base >= stable {
+		if left--; left < 0 || s.TxnStatuses.Decided && it.Base >= stable {
 			break
 		}
-		if s.Batches = append(s.Batches, it.Batch...); s.Fates.Decided && it.records != nil && it.of != nil && it.of.outcome == partlog.Abort {
-			s.Fates.Aborted = append(s.Fates.Aborted, it.Base)
+		if s.Batches = append(s.Batches, it.Batch...); s.TxnStatuses.Decided && it.records != nil && it.of != nil && it.of.outcome == partlog.Abort {
+			s.TxnStatuses.Aborted = append(s.TxnStatuses.Aborted, it.Base)
 		}
 	}
 	if w.lie != nil {

@@ -171,7 +171,7 @@ func TestAppendAnswerWithoutPartition(t *testing.T) {
 	_, addr := brokertest.New(t)
 	r := brokertest.NewRelay(t, addr)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr()}))
-	r.EditAnswers(func(frame []byte) []byte {
+	r.EditResponses(func(frame []byte) []byte {
 		resp := kmsg.NewPtrProduceResponse()
 		resp.Version = s.produceVersion
 		out := append([]byte(nil), frame[:8]...)
@@ -192,7 +192,7 @@ func TestAppendWrongCorrelationEndsTheSession(t *testing.T) {
 	_, addr := brokertest.New(t)
 	r := brokertest.NewRelay(t, addr)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr()}))
-	r.EditAnswers(func(frame []byte) []byte { frame[7]++; return frame })
+	r.EditResponses(func(frame []byte) []byte { frame[7]++; return frame })
 	if got := mustAppend(t, s, 0, makeBatch(0, 1, 10)); !errors.Is(got.Err, ErrConnLost) {
 		t.Fatalf("append: %+v", got)
 	}

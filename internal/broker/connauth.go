@@ -9,14 +9,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Standing is who a connection is to the broker's authorizer.
-type Standing struct {
+// ConnAuth is who a connection is to the broker's authorizer.
+type ConnAuth struct {
 	Principal     string // such as User:alice; "" if the broker does not tell
 	AltersCluster bool   // it may set ACLs, and so give itself every permission
 }
 
-// Standing asks the broker about this client's own connection, and changes nothing.
-func (a *Admin) Standing(ctx context.Context) (s Standing, err error) {
+// ConnAuth asks the broker about this client's own connection, and changes nothing.
+func (a *Admin) ConnAuth(ctx context.Context) (s ConnAuth, err error) {
 	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, a.caller)
 	if err != nil || len(resp.Brokers) == 0 {
 		return s, cmp.Or(err, ErrMalformed)

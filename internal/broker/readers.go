@@ -36,10 +36,10 @@ func (r *Readers) Range(ctx context.Context, topic string, partition int32, from
 	return batches, start, err
 }
 
-// RangeWithFates is Reader.RangeWithTxnStatus, once a reader is free.
-func (r *Readers) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f Fates, err error) {
+// RangeWithTxnStatus is Reader.RangeWithTxnStatus, once a reader is free.
+func (r *Readers) RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f TxnStatuses, err error) {
 	err = r.with(ctx, func(one *Reader) error {
-		batches, start, f, err = one.RangeWithFates(ctx, topic, partition, from, to, maxBytes)
+		batches, start, f, err = one.RangeWithTxnStatus(ctx, topic, partition, from, to, maxBytes)
 		return err
 	})
 	return batches, start, f, err

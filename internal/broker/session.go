@@ -221,7 +221,7 @@ func (s *Session) handleResponse(body []byte) error {
 	if len(r.batch) == 0 {
 		return nil
 	}
-	failpoint.Hit(failpoint.AppendAnswered)
+	failpoint.Hit(failpoint.AppendResponded)
 	results, err := s.results(r, body)
 	if err != nil {
 		r.abandon(err)

@@ -107,7 +107,7 @@ func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 			s.apart = true
 			s.mu.Unlock()
 		}
-		if r.id.role == transactional && Verifies(res.Code) || MissingRight(res.Code) != "" {
+		if r.id.role == transactional && Verifies(res.Code) || MissingPermission(res.Code) != "" {
 			watch.Signal(s.doubts)
 		}
 	}
@@ -117,8 +117,8 @@ func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 // permission. examine.Transactions then mends it, or says what to do. Only one goroutine may receive.
 func (a *Appender) Doubts() <-chan struct{} { return a.doubts }
 
-// MissingRight names the permission whose lack causes a code for a transactional batch or marker, if any.
-func MissingRight(code int16) string {
+// MissingPermission names the permission whose lack causes a code for a transactional batch or marker, if any.
+func MissingPermission(code int16) string {
 	switch code {
 	case kerr.TransactionalIDAuthorizationFailed.Code:
 		return "WRITE on the transactional id " + kafkawire.ApplierTransactionalID

@@ -19,7 +19,7 @@ import (
 // inTransaction returns the first batch of a transaction.
 func inTransaction(partition int32, producer int64, epoch int16) Append {
 	b := makeBatch(0, 1, 10)
-	kafkawire.StampInPlace(b, producer, epoch, 0)
+	kafkawire.SetProducer(b, producer, epoch, 0)
 	kafkawire.MarkTransactional(b)
 	return appendOf(brokertest.Topic, partition, b)
 }

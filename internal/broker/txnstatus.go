@@ -11,40 +11,40 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Fate is the transaction status of a batch, as a read_committed consumer sees it.
-type Fate string
+// TxnStatus is the transaction status of a batch, as a read_committed consumer sees it.
+type TxnStatus string
 
 // Batches outside transactions, and markers, count as committed.
 const (
-	Kept      Fate = ""
-	Aborted   Fate = "aborted"
-	Undecided Fate = "undecided" // at or above the last stable offset
+	Committed TxnStatus = ""
+	Aborted   TxnStatus = "aborted"
+	Open      TxnStatus = "undecided" // at or above the last stable offset
 )
 
-// Fates has the transaction status of the batches of one read. The zero value knows of none.
-type Fates struct {
+// TxnStatuses has the transaction status of the batches of one read. The zero value knows of none.
+type TxnStatuses struct {
 	Stable  int64   // the broker's stable offset
 	Decided bool    // the batches lie below it; otherwise nothing is known of them
 	Aborted []int64 // base offsets, ascending
 }
 
 // Of returns the status of one of the batches.
-func (f *Fates) Of(b kafkawire.Batch) Fate {
+func (f *TxnStatuses) Of(b kafkawire.Batch) TxnStatus {
 	if !b.IsTransactional() || b.IsControl() {
-		return Kept
+		return Committed
 	}
 	if !f.Decided {
-		return Undecided
+		return Open
 	}
 	if _, found := slices.BinarySearch(f.Aborted, b.BaseOffset()); found {
 		return Aborted
 	}
-	return Kept
+	return Committed
 }
 
-// RangeWithFates is Range for a log with transactions. A read that begins below the last stable offset ends there.
+// RangeWithTxnStatus is Range for a log with transactions. A read that begins below the last stable offset ends there.
 // Batches and statuses come in one response, so the broker's log cleaner cannot run between them.
-func (r *Reader) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f Fates, err error) {
+func (r *Reader) RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f TxnStatuses, err error) {
 	got, err := r.readOrLocate(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: maxBytes, committed: true})
 	if err != nil {
 		return nil, got.LogStartOffset, f, err
@@ -84,10 +84,10 @@ func abortedBatches(batches []byte, named []kmsg.FetchResponseTopicPartitionAbor
 	}
 }
 
-// BatchesWithFates is Batches for a log with transactions.
-func (r *Reader) BatchesWithFates(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f Fate) error) error {
+// BatchesWithTxnStatus is Batches for a log with transactions.
+func (r *Reader) BatchesWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f TxnStatus) error) error {
 	for from < to {
-		raw, _, statuses, err := r.RangeWithFates(ctx, topic, partition, from, to, streamFetch)
+		raw, _, statuses, err := r.RangeWithTxnStatus(ctx, topic, partition, from, to, streamFetch)
 		if err != nil || len(raw) == 0 { // compaction removed the rest
 			return err
 		}

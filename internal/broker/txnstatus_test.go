@@ -38,17 +38,17 @@ func TestFatesAndOpenTransactions(t *testing.T) {
 	must(clients[0].EndTransaction(ctx, kgo.TryCommit))
 	must(clients[1].EndTransaction(ctx, kgo.TryCommit))
 	begin(clients[1])
-	statusesAre := func(want ...Fate) {
+	statusesAre := func(want ...TxnStatus) {
 		t.Helper()
 		for from := range int64(len(want)) {
-			var got []Fate
-			must(r.BatchesWithFates(ctx, "paid", 0, from, 99, func(_ []byte, f Fate) error { got = append(got, f); return nil }))
+			var got []TxnStatus
+			must(r.BatchesWithTxnStatus(ctx, "paid", 0, from, 99, func(_ []byte, f TxnStatus) error { got = append(got, f); return nil }))
 			if !slices.Equal(got, want[from:]) {
 				t.Errorf("from offset %d: %q, want %q", from, got, want[from:])
 			}
 		}
 	}
-	statusesAre(Aborted, Kept, Kept, Kept, Kept, Kept, Undecided)
+	statusesAre(Aborted, Committed, Committed, Committed, Committed, Committed, Open)
 	producers, err := a.Producers(ctx, "paid", 1)
 	if err != nil || !slices.ContainsFunc(producers, func(p Producer) bool { return p.OpenFrom == 6 }) {
 		t.Errorf("producers: %+v, %v", producers, err)
@@ -57,5 +57,5 @@ func TestFatesAndOpenTransactions(t *testing.T) {
 		t.Errorf("the coordinator's transactions: %+v, %v", open, err)
 	}
 	must(a.AbortOpen(ctx, "paid", 1))
-	statusesAre(Aborted, Kept, Kept, Kept, Kept, Kept, Aborted, Kept)
+	statusesAre(Aborted, Committed, Committed, Committed, Committed, Committed, Aborted, Committed)
 }

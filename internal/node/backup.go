@@ -38,7 +38,7 @@ type safeguards struct {
 func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
 	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
-		Defaults: n.topicDefaults, Stretch: n.applier.Read, Queues: n.parts.Queues}}
+		Defaults: n.topicDefaults, Stretch: n.applier.Read, SharePartitions: n.parts.SharePartitions}}
 	s.live.Serve()
 	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("a request for a backup point", s.nowHere))
 	if cfg.Backup.To != "" {
@@ -147,7 +147,7 @@ func (s *safeguards) List(ctx context.Context, topic, cluster string) (*archive.
 }
 
 // Plan says what a restore would do.
-func (s *safeguards) Plan(ctx context.Context, o restore.Order) (*restore.Plan, error) {
+func (s *safeguards) Plan(ctx context.Context, o restore.Request) (*restore.Plan, error) {
 	if err := s.hasStore(); err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ type restoredAccess struct {
 	n *Node
 }
 
-func (a restoredAccess) Opens(u fsm.SealedUser) error { return a.n.access.Opens(u) }
+func (a restoredAccess) Opens(u fsm.EncryptedUser) error { return a.n.access.Opens(u) }
 
 func (a restoredAccess) OnBrokers(ctx context.Context) (aclsync.OnBrokers, error) {
 	return a.n.access.OnBrokers(ctx)

@@ -19,7 +19,7 @@ type logConnections struct {
 }
 
 func newLogConnections(cfg broker.Config) *logConnections {
-	c := &logConnections{copyReaders: broker.NewReaders(cfg, repair.AnswersAtOnce)}
+	c := &logConnections{copyReaders: broker.NewReaders(cfg, repair.RequestsAtOnce)}
 	for range apply.CopySessions + 1 {
 		c.appenders = append(c.appenders, broker.NewAppender(cfg))
 	}
@@ -63,8 +63,8 @@ func (b copiedBroker) Range(ctx context.Context, topic string, partition int32, 
 	return b.copyReaders.Range(ctx, topic, partition, from, to, maxBytes)
 }
 
-func (b copiedBroker) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.Fates, error) {
-	return b.copyReaders.RangeWithFates(ctx, topic, partition, from, to, maxBytes)
+func (b copiedBroker) RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.TxnStatuses, error) {
+	return b.copyReaders.RangeWithTxnStatus(ctx, topic, partition, from, to, maxBytes)
 }
 
 // throttleReports returns what the other nodes with a broker announce about their clients.

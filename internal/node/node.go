@@ -113,7 +113,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(),
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, HolesKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, GapsKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
 		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,
 		KeepsLost: func() bool { return n.raft.FeatureLevel() >= fsm.LostRangesLevel }})
@@ -157,8 +157,8 @@ func (n *Node) newProxy() (*server.Server, error) {
 	forClients := struct {
 		*monitor.Monitor
 		*requests.Requests
-		*sharepartition.Queues
-	}{n.parts.Monitor, n.parts.Requests, n.parts.Queues}
+		*sharepartition.Manager
+	}{n.parts.Monitor, n.parts.Requests, n.parts.SharePartitions}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {
 		return nil, fmt.Errorf("kafka listeners: %w", err)
@@ -171,12 +171,12 @@ func (n *Node) newAdmin(output LogOutput) (*admin.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Holes, n.applier.CompareKeys, n.broker.keepsDeletedRecords
+	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Gaps, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	n.exchange = n.newExchange()
 	cfg.Exchange = n.exchange
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
-	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.Queues, n.parts.StateSize)
+	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize)
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
 	}
@@ -237,7 +237,7 @@ func (n *Node) recovery() monitor.RecoveryReport {
 func logReport(raft *raftnode.Node) (l monitor.LogReport) {
 	for _, g := range raft.Groups() {
 		s := g.LogStatus()
-		l.Bytes, l.Held, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Held+s.HeldBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
+		l.Bytes, l.Retained, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Retained+s.RetainedBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
 		if s.Throttled {
 			l.Throttled = append(l.Throttled, g.ID)
 		}

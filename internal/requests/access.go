@@ -84,11 +84,11 @@ func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChang
 	if !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
 		return nil, errOlderNodes("SCRAM users")
 	}
-	encrypted, refusals, err := c.cfg.SealUsers(ctx, changes)
+	encrypted, refusals, err := c.cfg.EncryptUsers(ctx, changes)
 	if err != nil {
 		return nil, proxy.Errorf(kerr.NotController, "%v", err)
 	}
-	return refusals, changeAccess(ctx, c, encrypted, func(part []fsm.SealedUser) (fsm.Kind, any) {
+	return refusals, changeAccess(ctx, c, encrypted, func(part []fsm.EncryptedUser) (fsm.Kind, any) {
 		return fsm.KindAlterUsers, fsm.AlterUsers{Changes: part}
 	})
 }

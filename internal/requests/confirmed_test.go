@@ -104,7 +104,7 @@ func TestAnswersOnTheirWayConfirmNoLeader(t *testing.T) {
 		r := clustertest.Linked(t, nil)
 		topic := r.Create(r.Members[1], "t", 1)
 		leader := r.LeaderOf(clustertest.TopicGroup(topic, 0))
-		r.DelayAnswers(leader.ID, 250*time.Millisecond)
+		r.DelayResponses(leader.ID, 250*time.Millisecond)
 		watch.Pause(r.Ctx(), 125*time.Millisecond) // a heartbeat leaves at least every 100 ms
 		r.Cut(leader.ID, leader.ID%3+1, (leader.ID+1)%3+1)
 		if leader.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{{Topic: topic.ID}})[0] {

@@ -74,12 +74,12 @@ func (c forClients) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, fro
 	return resp, missing
 }
 
-func (c forClients) AlterQueues(group string, starts map[proxy.TopicPartition]int64, deleted []uint64) *proxy.KafkaError {
-	a := consumers.AlterQueues{Group: []byte(group), Deleted: deleted}
+func (c forClients) AlterShareOffsets(group string, starts map[proxy.TopicPartition]int64, deleted []uint64) *proxy.KafkaError {
+	a := consumers.AlterShareOffsets{Group: []byte(group), Deleted: deleted}
 	for tp, offset := range starts {
-		a.Starts = append(a.Starts, consumers.QueueStart{TP: fsm.TP(tp), Offset: offset})
+		a.Starts = append(a.Starts, consumers.StartOffset{TP: fsm.TP(tp), Offset: offset})
 	}
 	done := make(chan *proxy.KafkaError, 1)
-	c.Coordinator.AlterQueues(a, func(code int16, message string) { done <- proxy.ReadError(code, &message) })
+	c.Coordinator.AlterShareOffsets(a, func(code int16, message string) { done <- proxy.ReadError(code, &message) })
 	return <-done // the coordinator also responds when it ends
 }

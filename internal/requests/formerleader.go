@@ -179,7 +179,7 @@ func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committe
 	defer cancel()
 	visible, err = peercall.Ask[[]bool](ctx, c.node, node, transport.MethodVisible, batches)
 	if err == nil && len(visible) != len(batches) {
-		err = fmt.Errorf("%d responses to %d questions", len(visible), len(batches))
+		err = fmt.Errorf("%d results for %d batches", len(visible), len(batches))
 	}
 	return visible, err
 }

@@ -39,8 +39,8 @@ type Config struct {
 	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
 	// nil: changes do not wait for it.
 	AccessApplied *watch.Index
-	// SealUsers encrypts SCRAM credentials: see aclsync.Enforcer.
-	SealUsers func(context.Context, []kafkawire.UserChange) ([]fsm.SealedUser, []*aclsync.Refusal, error)
+	// EncryptUsers encrypts SCRAM credentials: see aclsync.Enforcer.
+	EncryptUsers func(context.Context, []kafkawire.UserChange) ([]fsm.EncryptedUser, []*aclsync.Refusal, error)
 
 	// Acknowledged tells the replication throttle how long producers waited. It may be nil.
 	Acknowledged func(waited time.Duration, responses int, cost int64)
@@ -120,7 +120,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
 	n.Handle(transport.MethodAccessRevision, c.handleAccessRevision)
-	n.Handle(transport.MethodVisible, peercall.Handler("a question about committed batches", c.handleVisible))
+	n.Handle(transport.MethodVisible, peercall.Handler("a request about committed batches", c.handleVisible))
 	return c
 }
 

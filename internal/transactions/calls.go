@@ -88,7 +88,7 @@ func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return response, fmt.Errorf("node %d has not answered earlier questions yet", leader)
+		return response, fmt.Errorf("node %d has not responded to earlier requests yet", leader)
 	}
 	if leader == c.cfg.Self {
 		return l.here(ctx, l.newRequest())

@@ -22,16 +22,16 @@ func stateOf(t *txnids.TransactionalID, partitions bool) proxy.TransactionState 
 		s.State = "Empty"
 	case t.State == txnids.TransactionOpen:
 		s.State = "Ongoing"
-	case t.State == txnids.TransactionEnding && commit:
+	case t.State == txnids.TransactionPrepared && commit:
 		s.State = "PrepareCommit"
-	case t.State == txnids.TransactionEnding:
+	case t.State == txnids.TransactionPrepared:
 		s.State = "PrepareAbort"
 	case commit:
 		s.State = "CompleteCommit"
 	default:
 		s.State = "CompleteAbort"
 	}
-	if t.Unended() {
+	if t.Uncompleted() {
 		s.Began = time.UnixMilli(t.BeganMs)
 	}
 	if partitions {
@@ -118,7 +118,7 @@ func (c *Transactions) OpenTransactions(ctx context.Context) (open []proxy.Trans
 		return nil, fmt.Errorf("read the open transactions: %w", err)
 	}
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
-		for t := range ts.Unended() {
+		for t := range ts.Uncompleted() {
 			open = append(open, stateOf(t, true))
 		}
 	})
@@ -133,7 +133,7 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 	}
 	var numbers []uint64
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
-		for t := range ts.Unended() {
+		for t := range ts.Uncompleted() {
 			numbers = append(numbers, t.Current.Number)
 		}
 	})
@@ -145,7 +145,7 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 	for len(numbers) > 0 {
 		_, applied := c.node.Catalog().Log().Applied().Changed()
 		var completedBelow uint64
-		c.read(func(g *fsm.Group, _ *txnids.Transactions) { completedBelow = g.EndedBelow() })
+		c.read(func(g *fsm.Group, _ *txnids.Transactions) { completedBelow = g.CompletedBelow() })
 		if completedBelow > numbers[len(numbers)-1] {
 			break
 		}

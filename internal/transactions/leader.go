@@ -64,7 +64,7 @@ func (c *Transactions) followAll() {
 	defer c.mu.Unlock()
 	if c.leading != nil {
 		c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
-			for t := range ts.Unended() {
+			for t := range ts.Uncompleted() {
 				c.track(t.Name)
 			}
 		})
@@ -80,7 +80,7 @@ func (c *Transactions) follow(t *tracked) {
 	var now txnids.TransactionalID // stays zero without an uncompleted transaction
 	if c.leading != nil {
 		c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
-			if known := ts.Named(t.id); known != nil && known.Unended() {
+			if known := ts.Named(t.id); known != nil && known.Uncompleted() {
 				now = *known
 			}
 		})
@@ -95,7 +95,7 @@ func (c *Transactions) follow(t *tracked) {
 	switch ctx := c.leading; {
 	case now.State == txnids.TransactionOpen && t.timeout == nil:
 		c.startTimeout(t, time.Duration(now.TimeoutMs)*time.Millisecond)
-	case now.State == txnids.TransactionEnding && t.prepared == nil:
+	case now.State == txnids.TransactionPrepared && t.prepared == nil:
 		e := &prepared{id: t.id, since: time.Now(), decided: fsm.EndTransaction{Transaction: now.Current, Outcome: now.Outcome, Partitions: now.Partitions}}
 		t.prepared = e
 		c.wg.Go(func() { c.end(ctx, e) })

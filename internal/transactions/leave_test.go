@@ -26,10 +26,10 @@ func TestLeaveEndsTransactions(t *testing.T) {
 		})
 		r.producer("pay", time.Hour).write(0, 1)
 		via := r.Members[2].Cluster
-		if got := via.Leave(r.Ctx(), adopt.LeaveOrder{}); !slices.Equal(got[2].Transactions, []string{"pay"}) || got[3].Error != "" || restored[2].Load() {
+		if got := via.Leave(r.Ctx(), adopt.LeaveRequest{}); !slices.Equal(got[2].Transactions, []string{"pay"}) || got[3].Error != "" || restored[2].Load() {
 			t.Errorf("without the order: %+v", got)
 		}
-		got := via.Leave(r.Ctx(), adopt.LeaveOrder{EndTransactions: true})
+		got := via.Leave(r.Ctx(), adopt.LeaveRequest{EndTransactions: true})
 		if len(got[2].Transactions) > 0 || got[1].Error != "" || !restored[1].Load() || !strings.Contains(got[3].Error, "it lacks markers") || restored[3].Load() {
 			t.Errorf("with the order: %+v", got)
 		}

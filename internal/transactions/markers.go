@@ -133,7 +133,7 @@ func (c *Transactions) endHere(ctx context.Context, q endRequest) (response endR
 	key := endKey{leading, q.End.Number}
 	e, first := c.ends.join(key, q.End.Partitions)
 	if first {
-		g.Propose(fsm.Control(fsm.KindEndTransaction, q.End), func(r fsm.Result, err error) { e.committed.Answer(r, failure(r, err)) })
+		g.Propose(fsm.Control(fsm.KindEndTransaction, q.End), func(r fsm.Result, err error) { e.committed.Complete(r, failure(r, err)) })
 	}
 	result, err := e.committed.Wait(ctx)
 	if err != nil {

@@ -78,8 +78,8 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *prepared) end
 	newRequest := func() endRequest {
 		q := endRequest{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
 		c.read(func(g *fsm.Group, ts *txnids.Transactions) {
-			if ts.Settled == g.Recovery { // until then only finishRecovery aborts what is older: it names what it aborts
-				q.End.EndedBelow = min(g.EndedBelow(), q.End.Number)
+			if ts.FinishedRecovery == g.Recovery { // until then only finishRecovery aborts what is older: it names what it aborts
+				q.End.CompletedBelow = min(g.CompletedBelow(), q.End.Number)
 			}
 			for _, tp := range e.decided.Partitions {
 				if in, exists := groupOf(g.Catalog, tp); exists && in == group {
@@ -111,7 +111,7 @@ func (c *Transactions) complete(ctx context.Context, e *prepared, complete txnid
 		if err == nil && r.Transaction != nil && r.Transaction.Changed {
 			c.counts.ended(e.decided.Outcome).Add(1)
 		}
-		completed.Answer(r, err)
+		completed.Complete(r, err)
 	})
 	e.marked = true
 	if t := c.tracked[e.id]; t != nil {

@@ -19,8 +19,8 @@ import (
 
 // endBelowRequest asks a group's leader to end the transactions below a number. It is a peer message.
 type endBelowRequest struct {
-	Group      uint32 `json:"group"`
-	EndedBelow uint64 `json:"floor"`
+	Group          uint32 `json:"group"`
+	CompletedBelow uint64 `json:"floor"`
 }
 
 // leftOpen is a transaction that a recovery aborted in a partition.
@@ -31,11 +31,11 @@ type leftOpen struct {
 
 // finishRecovery has every group end its older transactions, if a recovery has made that necessary.
 func (c *Transactions) finishRecovery(ctx context.Context) {
-	var settle txnids.SettleTransactions
+	var settle txnids.FinishRecovery
 	var completedBelow uint64
 	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
-		if _, unended := ts.Count(); ts.Settled < g.Recovery && unended == 0 {
-			settle.Recovery, completedBelow = g.Recovery, g.EndedBelow()
+		if _, unended := ts.Count(); ts.FinishedRecovery < g.Recovery && unended == 0 {
+			settle.Recovery, completedBelow = g.Recovery, g.CompletedBelow()
 		}
 	})
 	if completedBelow == 0 {
@@ -52,7 +52,7 @@ func (c *Transactions) finishRecovery(ctx context.Context) {
 	}
 	settle.Differences = c.differences(aborted)
 	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
-		if _, err := c.submit(ctx, fsm.KindSettleTransactions, settle); err == nil {
+		if _, err := c.submit(ctx, fsm.KindFinishRecovery, settle); err == nil {
 			c.log.Info("ended the transactions from before the recovery", "left-open", len(aborted), "differences", len(settle.Differences))
 			return
 		}
@@ -95,13 +95,13 @@ func (c *Transactions) endBelowHere(ctx context.Context, q endBelowRequest) (abo
 	g.Read(func(s *fsm.Group) {
 		for _, tp := range slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) {
 			for _, t := range s.Partitions[tp].OpenTransactions() {
-				if t.Number < q.EndedBelow {
+				if t.Number < q.CompletedBelow {
 					aborted = append(aborted, leftOpen{tp, t.Number})
 				}
 			}
 		}
 	})
-	if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.EndedBelow}))); err != nil {
+	if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.CompletedBelow}))); err != nil {
 		return nil, c.inGroup(q.Group, err)
 	}
 	return aborted, nil

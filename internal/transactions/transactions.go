@@ -103,9 +103,9 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 	c := &Transactions{cfg: cfg, log: cfg.Logger.Named("transactions"), node: n, applier: a, view: v, requests: r,
 		tracked: make(map[string]*tracked)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodEndTransaction, peercall.Handler("a question about a transaction", c.endHere))
-	n.Handle(transport.MethodEndTransactionsBelow, peercall.Handler("a question about a transaction", c.endBelowHere))
-	n.Handle(transport.MethodVerifyTransaction, peercall.Handler("a question about a transaction", c.verifyHere))
+	n.Handle(transport.MethodEndTransaction, peercall.Handler("a request about a transaction", c.endHere))
+	n.Handle(transport.MethodEndTransactionsBelow, peercall.Handler("a request about a transaction", c.endBelowHere))
+	n.Handle(transport.MethodVerifyTransaction, peercall.Handler("a request about a transaction", c.verifyHere))
 	return c
 }
 

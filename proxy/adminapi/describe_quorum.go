@@ -55,11 +55,11 @@ func replicaStates(members []proxy.QuorumMember) []kmsg.DescribeQuorumResponseTo
 	for _, m := range members {
 		s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		s.ReplicaID, s.LogEndOffset = m.Node, -1
-		if !m.Heard.IsZero() {
-			s.LogEndOffset, s.LastFetchTimestamp = int64(m.Commit)+1, m.Heard.UnixMilli()
+		if !m.LastAnnouncement.IsZero() {
+			s.LogEndOffset, s.LastFetchTimestamp = int64(m.Commit)+1, m.LastAnnouncement.UnixMilli()
 		}
 		if m.CaughtUp {
-			s.LastCaughtUpTimestamp = m.Heard.UnixMilli()
+			s.LastCaughtUpTimestamp = m.LastAnnouncement.UnixMilli()
 		}
 		all = append(all, s)
 	}

@@ -39,7 +39,7 @@ func describeConsumer(r *client.Request, c proxy.Coordinator, name string, code 
 	if refused.ErrorCode = code; code != 0 {
 		return refused
 	}
-	g, known := c.DescribeEpochs(name)
+	g, known := c.DescribeConsumer(name)
 	if !known {
 		refused.ErrorCode, refused.ErrorMessage = kerr.GroupIDNotFound.Code, kafkawire.Message("Group "+name+" is not a consumer group.")
 		return refused

@@ -61,7 +61,7 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 // awaitsOffsets reports whether a broker may have offsets that are not adopted yet. A consumer that is
 // told of none would begin anew.
 func awaitsOffsets(v *proxy.View, asked []kmsg.OffsetFetchRequestGroupTopic) bool {
-	return v.Adoption.Unsurveyed || slices.ContainsFunc(asked, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Awaits(t.Topic) })
+	return v.Adoption.Unlisted || slices.ContainsFunc(asked, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Awaits(t.Topic) })
 }
 
 // fetchDenied returns for each consumer group why the client may not fetch its offsets here, or 0.

@@ -54,7 +54,7 @@ func alterShareOffsets(r *client.Request, req *kmsg.AlterShareGroupOffsetsReques
 				}
 			}
 		}
-		problem = c.AlterQueues(req.GroupID, starts, nil)
+		problem = c.AlterShareOffsets(req.GroupID, starts, nil)
 	}
 	if resp.ErrorCode, resp.ErrorMessage = problem.Wire(); problem != nil {
 		resp.Topics = nil
@@ -83,7 +83,7 @@ func deleteShareOffsets(r *client.Request, req *kmsg.DeleteShareGroupOffsetsRequ
 			resp.Topics = append(resp.Topics, out)
 		}
 		if len(deleted) > 0 {
-			problem = c.AlterQueues(req.GroupID, nil, deleted)
+			problem = c.AlterShareOffsets(req.GroupID, nil, deleted)
 		}
 	}
 	if resp.ErrorCode, resp.ErrorMessage = problem.Wire(); problem != nil {

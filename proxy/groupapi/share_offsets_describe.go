@@ -44,8 +44,8 @@ func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsets
 
 // describeShareTopics describes the topics that are asked for. If those are null, they are all that the client may see.
 func describeShareTopics(ctx context.Context, r *client.Request, asked requestedShareGroup) (topics []describedShareTopic, code int16) {
-	positions, err := r.Cluster.QueuePositions(ctx, asked.GroupID)
-	all, at := asked.Topics == nil, make(map[partition]proxy.QueuePosition)
+	positions, err := r.Cluster.SharePositions(ctx, asked.GroupID)
+	all, at := asked.Topics == nil, make(map[partition]proxy.SharePosition)
 	for _, p := range positions {
 		if at[partition{p.Topic, p.Partition}] = p; !all {
 			continue

@@ -15,7 +15,7 @@ import (
 
 func TestWhatWaitsForAdoptionIsNotUnknown(t *testing.T) {
 	const name = "orders"
-	for what, adoption := range map[string]proxy.Adoption{"before the survey": {Unsurveyed: true}, "waiting": {Waiting: []string{name}}} {
+	for what, adoption := range map[string]proxy.Adoption{"before the survey": {Unlisted: true}, "waiting": {Waiting: []string{name}}} {
 		f := newFixture(t, noAuthorizer)
 		f.cluster.update(func(v *proxy.View) { v.Adoption = adoption })
 		c := f.dial()

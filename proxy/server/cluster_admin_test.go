@@ -18,8 +18,8 @@ var heardAt = time.UnixMilli(1_700_000_000_000)
 // Quorum has node 2 silent and node 3 behind; without a controller no leader.
 func (c *fakeCluster) Quorum() proxy.Quorum {
 	q := proxy.Quorum{Leader: c.View().Controller, Term: 7, Commit: 41}
-	q.Voters = []proxy.QuorumMember{{Node: 1, Commit: 41, Heard: heardAt, CaughtUp: true}, {Node: 2}}
-	q.Observers = []proxy.QuorumMember{{Node: 3, Commit: 40, Heard: heardAt}}
+	q.Voters = []proxy.QuorumMember{{Node: 1, Commit: 41, LastAnnouncement: heardAt, CaughtUp: true}, {Node: 2}}
+	q.Observers = []proxy.QuorumMember{{Node: 3, Commit: 40, LastAnnouncement: heardAt}}
 	return q
 }
 

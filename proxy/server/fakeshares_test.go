@@ -60,8 +60,8 @@ func (fakeSession) Forget(proxy.TopicPartition) {}
 func (fakeSession) LockDuration() time.Duration { return time.Second }
 func (s fakeSession) Close()                    { s.note("closed") }
 
-func (c *fakeCluster) QueuePositions(context.Context, string) ([]proxy.QueuePosition, error) {
-	return []proxy.QueuePosition{{Topic: secretTopic, Start: 4, Lag: 2}}, nil
+func (c *fakeCluster) SharePositions(context.Context, string) ([]proxy.SharePosition, error) {
+	return []proxy.SharePosition{{Topic: secretTopic, Start: 4, Lag: 2}}, nil
 }
 
 // Read implements coordinator.Log.

@@ -194,7 +194,7 @@ func producersOf(topic string, partitions ...int32) *kmsg.DescribeProducersReque
 func transactionalBatch(producer int64, epoch int16, values ...string) []byte {
 	b := batchOf(values...)
 	binary.BigEndian.PutUint16(b[21:], 0x10)
-	return kafkawire.Stamp(nil, sealBatch(b), producer, epoch, 0)
+	return kafkawire.AppendWithProducer(nil, sealBatch(b), producer, epoch, 0)
 }
 
 func produceIn(id, topic string, partitions ...int32) *kmsg.ProduceRequest {

@@ -169,7 +169,7 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 
 // showCleaned restores the timestamp type LogAppendTime, in place, in batches that lost it to compaction.
 func (f *fetchState) showCleaned(p *fetchPart, records []byte) {
-	if len(records) > 0 && f.mayHaveFillers(p) && f.r.Settings.LeaderStamps(p.topic) {
+	if len(records) > 0 && f.mayHaveFillers(p) && f.r.Settings.HasLogAppendTime(p.topic) {
 		kafkawire.ShowLostAppendTime(records)
 	}
 }

@@ -221,9 +221,9 @@ func (p *produceState) partitionDone() {
 		return
 	}
 	if p.acks != 0 {
-		failpoint.Hit(failpoint.AnswerBefore)
+		failpoint.Hit(failpoint.ResponseBefore)
 		p.r.Reply(p.resp)
-		failpoint.Hit(failpoint.AnswerAfter)
+		failpoint.Hit(failpoint.ResponseAfter)
 		return
 	}
 	for _, t := range p.resp.Topics {

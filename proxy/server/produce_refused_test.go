@@ -33,7 +33,7 @@ func (p *fakeProducer) takeRefused() (all []proxy.RefusedBatch) {
 
 func batchOfProducer(sequence int32, values ...string) []byte {
 	b := batchOf(values...)
-	kafkawire.StampInPlace(b, 7, 0, sequence)
+	kafkawire.SetProducer(b, 7, 0, sequence)
 	return b
 }
 

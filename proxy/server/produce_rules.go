@@ -65,7 +65,7 @@ func readRules(s *topicsettings.Effective, t *proxy.Topic) *topicRules {
 			lim.Compression.Level = int(s.Number(t, c.level))
 		}
 	}
-	return &topicRules{topic: t, limits: lim, logAppendTime: s.LeaderStamps(t), minInSync: int(min(s.Number(t, kafkaconfig.MinInSyncReplicas), math.MaxInt32))}
+	return &topicRules{topic: t, limits: lim, logAppendTime: s.HasLogAppendTime(t), minInSync: int(min(s.Number(t, kafkaconfig.MinInSyncReplicas), math.MaxInt32))}
 }
 
 // limitsAt returns the limits for a batch of a partition.

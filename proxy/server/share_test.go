@@ -140,7 +140,7 @@ func TestProduceByTopicID(t *testing.T) {
 	f.cluster.update(func(v *proxy.View) { // it is another topic now, and a third may be adopted
 		again := *v.Topics["jobs"]
 		again.KafkaID = [16]byte{9}
-		v.Topics, v.Adoption.Unsurveyed = map[string]*proxy.Topic{"jobs": &again}, true
+		v.Topics, v.Adoption.Unlisted = map[string]*proxy.Topic{"jobs": &again}, true
 	})
 	answers(map[[16]byte]int16{firstTopicID: kerr.NotLeaderForPartition.Code, {9}: 0})
 }

@@ -170,7 +170,7 @@ func (f *fetchState) records(p *part) []byte {
 	for _, s := range p.delivery.Batches {
 		records = kafkawire.AppendSelected(records, s.Batch, s.Wanted)
 	}
-	if len(records) > 0 && f.r.Settings.MayHaveFillers(p.topic) && f.r.Settings.LeaderStamps(p.topic) {
+	if len(records) > 0 && f.r.Settings.MayHaveFillers(p.topic) && f.r.Settings.HasLogAppendTime(p.topic) {
 		kafkawire.ShowLostAppendTime(records)
 	}
 	kafkawire.ShowAppendTime(records)

@@ -84,9 +84,9 @@ func (s *Session) noteAcknowledged(p partition, code int16, asked time.Duration)
 	for _, row := range s.held[p] {
 		switch d := row.Delivery; code {
 		case 0:
-			d.Outcome, d.Answered, d.Held, d.Expires, renewed = check.OK, now, asked, asked+s.lock, d.Ack == check.Renew
+			d.Outcome, d.Responded, d.Held, d.Expires, renewed = check.OK, now, asked, asked+s.lock, d.Ack == check.Renew
 		case kerr.InvalidRecordState.Code:
-			d.Outcome, d.Answered = check.Fail, now
+			d.Outcome, d.Responded = check.Fail, now
 		}
 	}
 	if !renewed {
@@ -138,7 +138,7 @@ func (s *Session) Fetch(ctx context.Context, most int32, choice Choice) error {
 	response, err := s.ask(ctx, req)
 	if err != nil {
 		for p, topic := range s.partitions {
-			s.g.log.Add(check.Event{Kind: check.Unanswered, By: s.name, Topic: topic, Partition: p.number, Delivery: &check.Delivery{Asked: asked}})
+			s.g.log.Add(check.Event{Kind: check.NoResponse, By: s.name, Topic: topic, Partition: p.number, Delivery: &check.Delivery{Asked: asked}})
 		}
 		return err
 	}

@@ -126,8 +126,8 @@ func (s *Store) Complete() (all []time.Time) {
 	return all
 }
 
-// Stamp writes a time for --at.
-func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+// FormatTime writes a time for --at.
+func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // S3 starts a real S3 server on loopback, with one empty bucket. conda-forge has it.
 func S3(t *testing.T) *Store {

@@ -85,19 +85,19 @@ type Exchange struct {
 // New returns an Exchange. It runs nothing by itself.
 func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
 
-// Answer is the outcome of Begin or Finish. The step was taken if it has neither Refusals nor Waiting.
-type Answer struct {
+// Result is the outcome of Begin or Finish. The step was taken if it has neither Refusals nor Waiting.
+type Result struct {
 	Refusals []string `json:"refusals,omitempty"` // they last until an operator acts
 	Waiting  string   `json:"waiting,omitempty"`  // it may pass by itself
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-func (a *Answer) refuse(format string, args ...any) {
+func (a *Result) refuse(format string, args ...any) {
 	a.Refusals = append(a.Refusals, fmt.Sprintf(format, args...))
 }
 
 // proceed reports whether nothing stands in the way. It records err as a reason to wait.
-func (a *Answer) proceed(err error) bool {
+func (a *Result) proceed(err error) bool {
 	if err != nil {
 		a.Waiting = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
@@ -106,7 +106,7 @@ func (a *Answer) proceed(err error) bool {
 
 // Begin drains the node if its broker has nothing that the others lack, except for the Kinds in leave. It may be
 // repeated until Finish, and checks again each time: a broker that is down may have anything.
-func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error) {
+func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error) {
 	s, err := e.cfg.Cluster.Standing(ctx)
 	if !a.proceed(err) || !a.proceed(a.checkMembers(s)) {
 		return a, nil
@@ -135,16 +135,16 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Answer, _ error
 		}
 	}
 	if !a.proceed(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
-		return Answer{Waiting: a.Waiting}, nil // nothing is left behind yet
+		return Result{Waiting: a.Waiting}, nil // nothing is left behind yet
 	}
 	return a, e.drain(ctx, &a, old)
 }
 
 // checkMembers refuses or delays an exchange that the other members cannot cover.
-func (a *Answer) checkMembers(s controller.Standing) error {
+func (a *Result) checkMembers(s controller.Standing) error {
 	switch {
-	case s.Unsettled != "":
-		return fmt.Errorf("the members change: %s", s.Unsettled)
+	case s.Changing != "":
+		return fmt.Errorf("the members change: %s", s.Changing)
 	case len(s.Brokers) == 0:
 		a.refuse("no other member has a broker, so this one has the only copy of every record: let the other nodes join first (lockstep members set)")
 	case len(s.DrainedOthers) > 0:
@@ -154,7 +154,7 @@ func (a *Answer) checkMembers(s controller.Standing) error {
 }
 
 // checkBroker finds what only the local broker has.
-func (e *Exchange) checkBroker(ctx context.Context, a *Answer, s controller.Standing, leave []string) error {
+func (e *Exchange) checkBroker(ctx context.Context, a *Result, s controller.Standing, leave []string) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	found := func(kind, what, next string) {
@@ -223,7 +223,7 @@ func (e *Exchange) foreignTopics(ctx context.Context) (string, error) {
 }
 
 // drain checks the members again afterwards. Of two nodes that begin at once, at least one sees the other.
-func (e *Exchange) drain(ctx context.Context, a *Answer, old *note) error {
+func (e *Exchange) drain(ctx context.Context, a *Result, old *note) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := writeNote(e.cfg.DataDir, old); err != nil {
@@ -245,7 +245,7 @@ func (e *Exchange) drain(ctx context.Context, a *Answer, old *note) error {
 }
 
 // Finish ends the drain if another broker has taken the old one's place, and has everything.
-func (e *Exchange) Finish(ctx context.Context) (a Answer, _ error) {
+func (e *Exchange) Finish(ctx context.Context) (a Result, _ error) {
 	old, err := readNote(e.cfg.DataDir)
 	if err != nil {
 		return a, err

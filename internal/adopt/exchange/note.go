@@ -40,7 +40,7 @@ func (e *Exchange) describe(ctx context.Context) (*note, error) {
 }
 
 // compare refuses unless the broker is known to differ from the old one.
-func (e *Exchange) compare(ctx context.Context, a *Answer, old *note) error {
+func (e *Exchange) compare(ctx context.Context, a *Result, old *note) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	now, err := e.describe(ctx)

@@ -40,9 +40,9 @@ func New(cfg configs.Backup) (*Archive, error) {
 	return a, nil
 }
 
-// Lasts reports whether an error is about what the store holds. Others may be transient, and are worth a retry.
-func Lasts(err error) bool {
-	return format.Lasts(err) || errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrUnreadable)
+// IsPermanent reports whether an error is about what the store holds. Others may be transient, and are worth a retry.
+func IsPermanent(err error) bool {
+	return format.IsPermanent(err) || errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrUnreadable)
 }
 
 // Point is an object, as a listing has it.
@@ -205,7 +205,7 @@ func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
 	defer cancel()
 	added := make(map[uint64]bool)
 	for o, err := range a.Objects(ctx, g.orphans()) {
-		if err != nil && !Lasts(err) {
+		if err != nil && !IsPermanent(err) {
 			return err
 		} else if err != nil {
 			continue

@@ -83,7 +83,7 @@ type DivergedError struct {
 func (e *DivergedError) Error() string {
 	return fmt.Sprintf("the backup of %s has two histories, because %s: pass --branch %s for the one that ends at %s (generation %d), "+
 		"--branch %s for the one that ends at %s (generation %d), or --at for a time before they parted", e.Last.Generation.Cluster, e.Why,
-		Branch(e.Last), Stamp(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), Stamp(e.Other.Time()), e.Other.Generation.Number)
+		Branch(e.Last), FormatTime(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), FormatTime(e.Other.Time()), e.Other.Generation.Number)
 }
 
 // oneHistory returns a DivergedError unless the latest point continues every other branch. It returns a note for a
@@ -102,7 +102,7 @@ func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at 
 	for _, t := range slices.Backward(tips) {
 		state, err := a.stateAt(ctx, t)
 		switch {
-		case Lasts(err): // the restore names it, if it needs it
+		case IsPermanent(err): // the restore names it, if it needs it
 			continue
 		case err != nil:
 			return "", err
@@ -114,7 +114,7 @@ func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at 
 			return "", &DivergedError{why, last.Name, t.Name}
 		}
 		if state.Cluster.Recovery < last.state.Cluster.Recovery && note == "" {
-			note = fmt.Sprintf("this point follows a lockstep recover: if that was a drill on a copy, pass --branch %s for the point of %s", Branch(t.Name), Stamp(t.Time()))
+			note = fmt.Sprintf("this point follows a lockstep recover: if that was a drill on a copy, pass --branch %s for the point of %s", Branch(t.Name), FormatTime(t.Time()))
 		}
 	}
 	return note, nil

@@ -35,7 +35,7 @@ type Choice struct {
 }
 
 // otherWays ends the errors about damage.
-const otherWays = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are sound, and --at or --branch takes one"
+const otherWays = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
 
 // Choose finds the point. It never silently gives less than the store has.
 func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
@@ -92,16 +92,16 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 	case len(h.Lives) > 1 && w.At.IsZero(): // a client may have created an empty one after the deletion
 		var all []string
 		for _, l := range lives {
-			all = append(all, fmt.Sprintf("--at %s for the one since %s", Stamp(l.Last), Stamp(l.First)))
+			all = append(all, fmt.Sprintf("--at %s for the one since %s", FormatTime(l.Last), FormatTime(l.First)))
 		}
 		return fmt.Errorf("%d topics have had the name %q: pass %s", len(h.Lives), w.Topic, strings.Join(all, ", or "))
 	}
 	l := lives[len(lives)-1]
 	if h.damagedAt.After(l.Last) {
-		return fmt.Errorf("%w; pass --at %s for the last point before it, or --accept-gaps for what is left of later ones", h.damage, Stamp(l.Last))
+		return fmt.Errorf("%w; pass --at %s for the last point before it, or --accept-gaps for what is left of later ones", h.damage, FormatTime(l.Last))
 	}
 	if newest := h.Lives[len(h.Lives)-1]; newest.existsTo.After(l.Last) {
-		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack some of topic %s", Stamp(newest.existsTo), w.Topic))
+		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack some of topic %s", FormatTime(newest.existsTo), w.Topic))
 	}
 	c.Topic = l.Topic
 	return a.setPoint(ctx, c, l.last, w, h.lost)
@@ -118,7 +118,7 @@ func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generati
 		case w.Incomplete:
 			t, found = newer, true
 		case found:
-			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack %s: --incomplete takes the newest without those topics", Stamp(newer.Time()), lacking(state)))
+			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack %s: --incomplete takes the newest without those topics", FormatTime(newer.Time()), lacking(state)))
 		}
 	}
 	if !found {
@@ -155,8 +155,8 @@ func lacking(s *format.State) string {
 func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, doubted bool) (err error) {
 	s := &gapFinder{a: a, topic: c.Topic, batches: w.AcceptGaps}
 	if doubted || w.AcceptGaps {
-		if err := s.run(ctx, t); Lasts(err) {
-			return fmt.Errorf("%w; lockstep backup verify says which points are sound, and --at or --branch takes one", err)
+		if err := s.run(ctx, t); IsPermanent(err) {
+			return fmt.Errorf("%w; lockstep backup verify says which points are intact, and --at or --branch takes one", err)
 		} else if err != nil {
 			return err
 		}
@@ -201,9 +201,9 @@ func (c *Choice) noteNewer(l *Listing, w Wanted) {
 		switch t, _ := latest(generations, time.Time{}, false); {
 		case t.TimeMs <= chosen.TimeMs || format.ClusterID(folder) != format.ClusterID(chosen.Generation.Cluster):
 		case folder != chosen.Generation.Cluster:
-			c.Notes = append(c.Notes, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it", folder, Stamp(t.Time())))
+			c.Notes = append(c.Notes, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it", folder, FormatTime(t.Time())))
 		case w.Branch != "" || !w.At.IsZero() && t.Time().After(w.At):
-			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, as you asked", Stamp(t.Time())))
+			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, as you asked", FormatTime(t.Time())))
 		}
 	}
 }
@@ -212,13 +212,13 @@ func until(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
-	return " up to " + Stamp(at)
+	return " up to " + FormatTime(at)
 }
 
 func extent(generations []*Generation) string {
 	for _, g := range generations {
 		if first, ok := g.FirstComplete(); ok {
-			return "the backup goes back to " + Stamp(first.Time())
+			return "the backup goes back to " + FormatTime(first.Time())
 		}
 	}
 	return "the first full copy is not finished, and restore --all --incomplete takes the topics that it has"

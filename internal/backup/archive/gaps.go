@@ -37,9 +37,9 @@ func (g Gap) Costs() bool { return g.Topic == "" || len(g.Ranges) > 0 }
 
 func (g Gap) String() string {
 	if g.Topic == "" {
-		since := "before " + Stamp(g.Until)
+		since := "before " + FormatTime(g.Until)
 		if !g.Since.IsZero() {
-			since = fmt.Sprintf("between %s and %s", Stamp(g.Since), Stamp(g.Until))
+			since = fmt.Sprintf("between %s and %s", FormatTime(g.Since), FormatTime(g.Until))
 		}
 		return fmt.Sprintf("any topic may lack records, offsets and configs that were stored %s, and topics, ACLs and users that were deleted then may return, because object %s cannot be read", since, g.Object)
 	}
@@ -123,7 +123,7 @@ func (s *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, 
 		n := 0
 		for o, err := range s.a.Objects(ctx, chain) {
 			c := Checked{Point: chain[min(n, len(chain)-1)], Object: o}
-			if n++; Lasts(err) {
+			if n++; IsPermanent(err) {
 				c.Damage, err = err, nil
 			}
 			for i := 0; o != nil && o.Lost != nil && i < len(o.Frames); i++ {

@@ -59,7 +59,7 @@ func (a *Archive) History(ctx context.Context, generations []*Generation, name s
 	for _, g := range generations {
 		for _, p := range g.Tips(at, false) {
 			err := w.branch(ctx, tip{g, p})
-			if err != nil && !Lasts(err) {
+			if err != nil && !IsPermanent(err) {
 				return nil, err
 			}
 			if err != nil && p.Time().After(w.h.damagedAt) {
@@ -101,7 +101,7 @@ func (w *walk) branch(ctx context.Context, t tip) error {
 		}
 	}()
 	for o, err := range w.a.Objects(ctx, chain) {
-		if n++; w.acrossGaps && Lasts(err) && n < len(chain)-1 {
+		if n++; w.acrossGaps && IsPermanent(err) && n < len(chain)-1 {
 			continue
 		} else if err != nil {
 			return err
@@ -177,5 +177,5 @@ func configChanges(old, now map[string]string) string {
 	return strings.Join(all, ", ")
 }
 
-// Stamp writes a point's time so that --at finds that point again.
-func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+// FormatTime writes a point's time so that --at finds that point again.
+func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -47,9 +47,9 @@ func (a *Archive) openFrom(ctx context.Context, p Point, read reader) (o *format
 	if err = store.ErrNotFound; !p.Missing {
 		o, err = format.Open(p.Name, p.Size, a.Keys, read)
 	}
-	if Lasts(err) && p.child != nil {
+	if IsPermanent(err) && p.child != nil {
 		child, failed := format.Open(p.child.Name, p.child.Size, a.Keys, a.reader(ctx, *p.child))
-		if failed != nil && !Lasts(failed) {
+		if failed != nil && !IsPermanent(failed) {
 			return nil, &ObjectError{p.child.String(), failed}
 		} else if failed == nil {
 			o = child.Parent(&ObjectError{p.String(), err})
@@ -122,7 +122,7 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 
 func (a *Archive) frame(ctx context.Context, p Point, o *format.Object, i int) (Frame, error) {
 	f, err := readFrame(o, i, a.reader(ctx, p))
-	if Lasts(err) && slices.Contains(p.givenUp, f.Topic) {
+	if IsPermanent(err) && slices.Contains(p.givenUp, f.Topic) {
 		return f, nil
 	}
 	return f, err
@@ -173,7 +173,7 @@ func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
 		}
 	}
 	c.Point = p
-	if c.Object, err = a.openFrom(ctx, p, read); Lasts(err) {
+	if c.Object, err = a.openFrom(ctx, p, read); IsPermanent(err) {
 		c.Damage = err
 		return c, nil
 	} else if err != nil {
@@ -181,7 +181,7 @@ func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
 	}
 	c.Damage = c.Object.Lost
 	for i := range c.Object.Frames {
-		if f, err := readFrame(c.Object, i, read); Lasts(err) {
+		if f, err := readFrame(c.Object, i, read); IsPermanent(err) {
 			c.Damage, c.Topics = cmp.Or(c.Damage, err), append(c.Topics, f.Topic)
 		} else if err != nil {
 			return c, err

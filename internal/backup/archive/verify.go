@@ -201,7 +201,7 @@ func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 		}
 	}
 	if errs == nil && slices.ContainsFunc(r.Generations, func(g Summary) bool { return len(g.Problems) > 0 }) {
-		r.Warnings = append(r.Warnings, "the newest complete point is sound, but older points need objects that cannot be read; they expire with backup.keep")
+		r.Warnings = append(r.Warnings, "the newest complete point is intact, but older points need objects that cannot be read; they expire with backup.keep")
 	}
 	return errors.Join(errs...)
 }
@@ -213,9 +213,9 @@ func (s Summary) verdict(now time.Time, maxAge time.Duration) error {
 	case !s.Last.Equal(s.newest):
 		return errors.New("the newest complete point needs objects that cannot be read: unless the key is wrong, run lockstep backup now --full")
 	case maxAge > 0 && age < -time.Hour:
-		return fmt.Errorf("the newest complete point is of %s, which is in the future, so its age is unknown: check the clocks", Stamp(s.newest))
+		return fmt.Errorf("the newest complete point is of %s, which is in the future, so its age is unknown: check the clocks", FormatTime(s.newest))
 	case maxAge > 0 && age > maxAge:
-		return fmt.Errorf("the newest complete point is of %s, and so older than --max-age %s: see lockstep status, or pass --max-age 0 if the cluster is gone", Stamp(s.newest), maxAge)
+		return fmt.Errorf("the newest complete point is of %s, and so older than --max-age %s: see lockstep status, or pass --max-age 0 if the cluster is gone", FormatTime(s.newest), maxAge)
 	}
 	return nil
 }

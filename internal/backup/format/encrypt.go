@@ -19,8 +19,8 @@ var (
 	ErrVersion = errors.New("this build does not know its format")
 )
 
-// Lasts reports whether an error is one of those above.
-func Lasts(err error) bool {
+// IsPermanent reports whether an error is one of those above.
+func IsPermanent(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrKey) || errors.Is(err, ErrVersion)
 }
 

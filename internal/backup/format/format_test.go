@@ -147,7 +147,7 @@ func FuzzOpen(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header, frame []byte) {
 		for _, data := range [][]byte{header, plainObject(header, nil)} {
 			o, err := open(testName, nil, data)
-			if err != nil && !Lasts(err) {
+			if err != nil && !IsPermanent(err) {
 				t.Fatal(err)
 			} else if err == nil {
 				s := new(State)

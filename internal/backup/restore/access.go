@@ -60,7 +60,7 @@ func (r *Restorer) clusterNow(ctx context.Context) (l clusterNow, err error) {
 }
 
 // missing returns the point's rules that the cluster lacks, in the order in which they are entered.
-func (r *Restorer) missing(ctx context.Context, l *clusterNow, o Order, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
+func (r *Restorer) missing(ctx context.Context, l *clusterNow, o Request, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
 	if o.Topic != "" {
 		return all, nil
 	}
@@ -79,10 +79,10 @@ func (r *Restorer) missing(ctx context.Context, l *clusterNow, o Order, s *forma
 	}
 	for user, encrypted := range s.Users {
 		if !o.WithoutUsers && !l.onBrokers.HasUser(user.Name) {
-			all.Users = append(all.Users, fsm.SealedUser{User: user, Sealed: []byte(encrypted)})
+			all.Users = append(all.Users, fsm.EncryptedUser{User: user, Encrypted: []byte(encrypted)})
 		}
 	}
-	slices.SortFunc(all.Users, func(a, b fsm.SealedUser) int { return cmp.Compare(a.User.Name, b.User.Name) })
+	slices.SortFunc(all.Users, func(a, b fsm.EncryptedUser) int { return cmp.Compare(a.User.Name, b.User.Name) })
 	return l.access.Missing(all), nil
 }
 
@@ -90,7 +90,7 @@ func aclLine(acl kafkawire.ACL) string { return "ACL " + acl.String() }
 func quotaLine(c kafkawire.QuotaChange) string {
 	return fmt.Sprintf("quota %s = %s", c.Quota, number(c.Value))
 }
-func userLine(u fsm.SealedUser) string { return "user " + u.User.String() }
+func userLine(u fsm.EncryptedUser) string { return "user " + u.User.String() }
 func configsLine(group format.Bytes) string {
 	return fmt.Sprintf("configs of group %.100q", string(group))
 }
@@ -98,7 +98,7 @@ func number(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
 // planRules says which rules are restored and which stay as they are, or why the cluster cannot take them.
 func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l clusterNow) error {
-	missing, err := r.missing(ctx, &l, p.Order, s, l.access.Revision)
+	missing, err := r.missing(ctx, &l, p.Request, s, l.access.Revision)
 	switch {
 	case err != nil:
 		return err
@@ -122,8 +122,8 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 			p.Warnings = append(p.Warnings, userLine(u)+" was deleted in this cluster, and returns with its old password: --without-users prevents that")
 		}
 	}
-	if p.Order.Topic == "" {
-		rules.Stay = l.differences(s, p.Order, missing)
+	if p.Request.Topic == "" {
+		rules.Stay = l.differences(s, p.Request, missing)
 	}
 	for _, group := range groupsOf(p, s, l.noTopics) {
 		if has := l.groupConfigs[string(group)]; has == nil {
@@ -139,7 +139,7 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 }
 
 // differences names the rules that the cluster keeps, and that the point has otherwise or not at all.
-func (l *clusterNow) differences(s *format.State, o Order, missing fsm.RestoreAccess) (lines []string) {
+func (l *clusterNow) differences(s *format.State, o Request, missing fsm.RestoreAccess) (lines []string) {
 	const onBroker, isNew = ": it was set on a broker directly", ": the point lacks it"
 	for acl, has := range l.access.ACLs {
 		if !has.Deleted && !s.ACLs[acl] {
@@ -173,8 +173,8 @@ func (l *clusterNow) differences(s *format.State, o Order, missing fsm.RestoreAc
 	}
 	for u, was := range s.Users {
 		switch has := l.access.Users[u]; {
-		case returns[u], has.Sealed == string(was):
-		case has.Sealed != "":
+		case returns[u], has.Encrypted == string(was):
+		case has.Encrypted != "":
 			lines = append(lines, "user "+u.String()+": its password was set again since the point")
 		case l.onBrokers.HasUser(u.Name):
 			lines = append(lines, "user "+u.String()+onBroker)
@@ -209,7 +209,7 @@ func groupsOf(p *Plan, s *format.State, all bool) []format.Bytes {
 		return nil
 	}
 	groups := slices.Sorted(maps.Keys(s.GroupConfigs))
-	if all || p.Order.Topic == "" {
+	if all || p.Request.Topic == "" {
 		return groups
 	}
 	reads := readers(s)[p.Topics[0].ID]
@@ -243,13 +243,13 @@ func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) 
 	if err != nil {
 		return err
 	}
-	all, err := r.missing(ctx, &l, p.Order, s, cmp.Or(p.Rules, new(Rules)).Revision)
+	all, err := r.missing(ctx, &l, p.Request, s, cmp.Or(p.Rules, new(Rules)).Revision)
 	if err != nil {
 		return err
 	}
 	all.ACLs = slices.DeleteFunc(all.ACLs, func(acl kafkawire.ACL) bool { return p.Rules.omits(aclLine(acl)) })
 	all.Quotas = slices.DeleteFunc(all.Quotas, func(c kafkawire.QuotaChange) bool { return p.Rules.omits(quotaLine(c)) })
-	all.Users = slices.DeleteFunc(all.Users, func(u fsm.SealedUser) bool { return p.Rules.omits(userLine(u)) })
+	all.Users = slices.DeleteFunc(all.Users, func(u fsm.EncryptedUser) bool { return p.Rules.omits(userLine(u)) })
 	if all.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel) {
 		return errOlderNodes
 	}

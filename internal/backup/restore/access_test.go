@@ -27,7 +27,7 @@ func (c rulesOf) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) error {
 
 func (c rulesOf) AwaitFeatureLevel(_ context.Context, level int) bool  { return c.FeatureLevel >= level }
 func (c rulesOf) OnBrokers(context.Context) (aclsync.OnBrokers, error) { return c.onBrokers, nil }
-func (c rulesOf) Opens(fsm.SealedUser) error                           { return nil }
+func (c rulesOf) Opens(fsm.EncryptedUser) error                        { return nil }
 
 func (c rulesOf) RestoreAccess(_ context.Context, parts []fsm.RestoreAccess) (err error) {
 	for _, part := range parts {

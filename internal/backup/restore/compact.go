@@ -124,7 +124,7 @@ func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], here.Defaults[kafkaconfig.CleanupPolicy]), "compact")
-		if t.Compact = compacted && p.Order.Compact; compacted && !t.Compact {
+		if t.Compact = compacted && p.Request.Compact; compacted && !t.Compact {
 			p.Compactable += t.Bytes
 		}
 	}

@@ -94,7 +94,7 @@ func (p *Plan) count(s *format.State, here Setting) {
 	var reading float64
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		t.Fillers = fillers(s, *t, p.Order.SkipOffsets)
+		t.Fillers = fillers(s, *t, p.Request.SkipOffsets)
 		p.Seconds, offsets, reading = p.Seconds+t.seconds(), offsets+t.Fillers, reading+t.readSeconds()
 	}
 	if p.Space = spaceOf(p.Topics); here.OtherBrokers {

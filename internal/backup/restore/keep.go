@@ -53,7 +53,7 @@ func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTop
 		switch t, exists := adopted[name]; {
 		case !exists:
 			others = append(others, id)
-		case !t.restoredFrom(s, id, p.Order.SkipOffsets):
+		case !t.restoredFrom(s, id, p.Request.SkipOffsets):
 			foreign = append(foreign, name)
 		case t.lost():
 			lost = append(lost, name)

@@ -27,7 +27,7 @@ func TestOnlyRestoredTopicsAreKept(t *testing.T) {
 	} {
 		has := adoptedTopic{id: 9, logs: &fsm.Adopted{Transactions: true, Partitions: []fsm.AdoptedPartition{{End: 15}, {End: 25}}}, whole: func(tp fsm.TP) bool { return tp.Topic == 9 }}
 		c.edit(&has)
-		p := &Plan{Order: Order{SkipOffsets: 5}}
+		p := &Plan{Request: Request{SkipOffsets: 5}}
 		others, err := p.keep(s, []uint64{1, 2}, map[string]adoptedTopic{"orders": has})
 		if got := fmt.Sprint(p.Kept, others, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", name, got, c.want)

@@ -45,7 +45,7 @@ func TestRulesGoInSmallParts(t *testing.T) {
 		all.ACLs = append(all.ACLs, kafkawire.ACL{Name: fmt.Sprint(long, n)})
 		all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: kafkawire.Quota{User: fmt.Sprint(long, n)}})
 		for mechanism := range int8(2) {
-			all.Users = append(all.Users, fsm.SealedUser{User: kafkawire.User{Name: fmt.Sprint(long, long, n), Mechanism: mechanism + 1}})
+			all.Users = append(all.Users, fsm.EncryptedUser{User: kafkawire.User{Name: fmt.Sprint(long, long, n), Mechanism: mechanism + 1}})
 		}
 	}
 	rules := 0

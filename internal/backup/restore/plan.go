@@ -21,13 +21,13 @@ import (
 
 // Plan is what a restore will do. The node keeps it in data_dir until it is done.
 type Plan struct {
-	ID     string    `json:"id"`
-	Node   int32     `json:"node"`
-	Order  Order     `json:"order"`
-	Point  string    `json:"point"` // the name of its object
-	Time   time.Time `json:"time"`
-	Topics []Topic   `json:"topics"`
-	Bytes  int64     `json:"bytes"` // of the records
+	ID      string    `json:"id"`
+	Node    int32     `json:"node"`
+	Request Request   `json:"order"`
+	Point   string    `json:"point"` // the name of its object
+	Time    time.Time `json:"time"`
+	Topics  []Topic   `json:"topics"`
+	Bytes   int64     `json:"bytes"` // of the records
 	// Kept are the point's topics that an earlier restore has brought.
 	Kept []string `json:"kept_topics,omitempty"`
 	// Served are the topics that are done. One that a client deletes afterwards does not come again. Only the
@@ -113,14 +113,14 @@ type Setting struct {
 }
 
 // MakePlan reads the store, and changes nothing.
-func MakePlan(ctx context.Context, a *archive.Archive, o Order, here Setting) (*Plan, *format.State, error) {
+func MakePlan(ctx context.Context, a *archive.Archive, o Request, here Setting) (*Plan, *format.State, error) {
 	chosen, err := choose(ctx, a, o, here.Folder)
 	if err != nil {
 		return nil, nil, err
 	}
 	chain, state, id := chosen.Chain, chosen.State, chosen.Topic
 	last := chain[len(chain)-1]
-	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Order: o, Point: last.String(), Time: last.Time(), Cost: Cost{Room: here.Room}}
+	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Request: o, Point: last.String(), Time: last.Time(), Cost: Cost{Room: here.Room}}
 	p.Gaps, p.Warnings = chosen.Gaps, chosen.Notes
 	ids := []uint64{id}
 	if o.Topic == "" {
@@ -146,7 +146,7 @@ func MakePlan(ctx context.Context, a *archive.Archive, o Order, here Setting) (*
 
 // intoEmpty reports whether the plan needs a cluster without topics.
 func (p *Plan) intoEmpty() bool {
-	return p.Order.Topic == "" && (len(p.Kept) == 0 || len(p.Topics) == 0)
+	return p.Request.Topic == "" && (len(p.Kept) == 0 || len(p.Topics) == 0)
 }
 
 // readers returns the groups of each topic.
@@ -174,9 +174,9 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 		}
 		config := maps.Clone(differ)
 		maps.Copy(config, was.Config)
-		maps.Copy(config, p.Order.Config)
+		maps.Copy(config, p.Request.Config)
 		config, dropped := topicsettings.Adoptable(config)
-		t := Topic{ID: id, Name: cmp.Or(p.Order.As, was.Name), Partitions: was.Partitions, Groups: len(groups[id]), Config: config}
+		t := Topic{ID: id, Name: cmp.Or(p.Request.As, was.Name), Partitions: was.Partitions, Groups: len(groups[id]), Config: config}
 		if len(dropped) > 0 {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s loses configs that this cluster cannot keep: %s", t.Name, strings.Join(dropped, ", ")))
 		}
@@ -237,7 +237,7 @@ func (p *Plan) warn(here Setting) {
 	if p.Bytes > here.LogLimit {
 		p.Warnings = append(p.Warnings, "while the other brokers copy this much, their Raft logs grow, and at raft.log_limit_bytes they slow all producers")
 	}
-	if p.Order.As == "" && p.Order.SkipOffsets == 0 {
+	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
 		p.Warnings = append(p.Warnings, "offsets beyond the point are given out again: restart the clients, and pass --skip-offsets if one keeps its position outside Kafka")
 	}
 }

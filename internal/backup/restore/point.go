@@ -17,8 +17,8 @@ import (
 // MaxSkipOffsets is a limit: skipping that many takes each broker about half an hour per partition.
 const MaxSkipOffsets = 10_000_000_000
 
-// Order is what an operator asks for.
-type Order struct {
+// Request is what an operator asks for.
+type Request struct {
 	Topic   string    `json:"topic,omitempty"` // empty: all, with the access rules
 	As      string    `json:"as,omitempty"`
 	At      time.Time `json:"at,omitzero"`
@@ -37,7 +37,7 @@ type Order struct {
 }
 
 // Check returns what is wrong with a request, whatever the store holds.
-func (o Order) Check() error {
+func (o Request) Check() error {
 	for _, name := range []string{o.Topic, o.As} {
 		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
 			return fmt.Errorf("%.300q is no topic's name: %s", name, why)
@@ -61,7 +61,7 @@ func (o Order) Check() error {
 	return nil
 }
 
-func choose(ctx context.Context, a *archive.Archive, o Order, own string) (*archive.Choice, error) {
+func choose(ctx context.Context, a *archive.Archive, o Request, own string) (*archive.Choice, error) {
 	if o.Topic == "" { // a full restore does not prefer this cluster's own backup
 		own = ""
 	}

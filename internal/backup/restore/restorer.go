@@ -75,7 +75,7 @@ type Access interface {
 	// RestoreAccess returns when the local broker has the rules.
 	RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error
 	// Opens returns an error unless scram.key_file decrypts the user.
-	Opens(user fsm.SealedUser) error
+	Opens(user fsm.EncryptedUser) error
 }
 
 // Progress is how far the node's last restore is.
@@ -87,8 +87,8 @@ type Progress struct {
 	Total int64  `json:"total"`
 	Step  string `json:"step,omitempty"`
 	// Problem is why it stands still. It is retried, but a permanent one needs an operator.
-	Problem string `json:"problem,omitempty"`
-	Lasts   bool   `json:"lasts,omitempty"`
+	Problem   string `json:"problem,omitempty"`
+	Permanent bool   `json:"lasts,omitempty"`
 }
 
 // Restorer carries out one restore at a time. Any goroutine may call its methods.
@@ -152,7 +152,7 @@ func (r *Restorer) Close() {
 var errBusy = errors.New("this node has not finished another restore: lockstep status shows it, and lockstep restore --cancel removes it")
 
 // Plan says what a request would do, and changes nothing.
-func (r *Restorer) Plan(ctx context.Context, o Order) (*Plan, error) {
+func (r *Restorer) Plan(ctx context.Context, o Request) (*Plan, error) {
 	if r.plan.Load() != nil {
 		return nil, errBusy
 	}
@@ -244,12 +244,12 @@ func (r *Restorer) Cancel(ctx context.Context) error {
 	}
 	for _, t := range p.pending() {
 		if err := r.remove(ctx, t.Name); err != nil {
-			r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: "it is being cancelled: " + err.Error(), Lasts: true})
+			r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: "it is being cancelled: " + err.Error(), Permanent: true})
 			return fmt.Errorf("remove topic %s from the broker: %w; run the command again", t.Name, err)
 		}
 	}
 	r.log.Info("cancelled the restore", "point", p.Point)
-	return r.end(ctx, p, Progress{Plan: p.ID, Problem: "it was cancelled", Lasts: true})
+	return r.end(ctx, p, Progress{Plan: p.ID, Problem: "it was cancelled", Permanent: true})
 }
 
 func (r *Restorer) end(ctx context.Context, p *Plan, last Progress) error {
@@ -281,7 +281,7 @@ func (r *Restorer) Report() *monitor.RestoreReport {
 	}
 	p := r.Progress()
 	report := &monitor.RestoreReport{Topics: len(plan.Topics), PointMs: plan.Time.UnixMilli(), Bytes: p.Bytes, Total: p.Total, Problem: p.Problem}
-	if plan.Order.Topic != "" {
+	if plan.Request.Topic != "" {
 		report.Topic = plan.Topics[0].Name
 	}
 	return report

@@ -48,7 +48,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 		if err == nil || errors.Is(err, errTaken) {
 			last := Progress{Plan: p.ID, Total: p.total(), Done: err == nil}
 			if err != nil {
-				last.Problem, last.Lasts = err.Error(), true
+				last.Problem, last.Permanent = err.Error(), true
 			}
 			if err = r.end(ctx, p, last); err == nil {
 				r.log.Info("the restore has ended", "point", p.Point, "topics", len(p.Topics), "problem", last.Problem)
@@ -62,7 +62,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 			logged = err.Error()
 			r.log.Warn("the restore stands still, and is tried again", "error", err)
 		}
-		r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: err.Error(), Lasts: archive.Lasts(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
+		r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: err.Error(), Permanent: archive.IsPermanent(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
 		if !watch.Pause(ctx, pause) {
 			return
 		}
@@ -90,7 +90,7 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	}
 	a := &attempt{Restorer: r, plan: p, chain: chain, state: state, offsets: committedOffsets(state)}
 	if len(p.Served) == 0 {
-		if a.configs = groupConfigs(p, state); p.Order.Topic == "" {
+		if a.configs = groupConfigs(p, state); p.Request.Topic == "" {
 			err = r.restoreAccess(ctx, p, state)
 		}
 		if err != nil {
@@ -99,7 +99,7 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	}
 	r.bytes.Store(max(0, p.total()-spaceOf(todo)))
 	for i, t := range todo { // a plan of an older build has not counted them
-		todo[i].Fillers = fillers(state, t, p.Order.SkipOffsets)
+		todo[i].Fillers = fillers(state, t, p.Request.SkipOffsets)
 	}
 	for _, topics := range quickestFirst(todo) { // a topic that fails holds up no later pass
 		err = cmp.Or(err, a.pass(ctx, topics))
@@ -252,7 +252,7 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 		}
 	}
 	a.show("")
-	if err := Replay(ctx, a.cfg.Archive, a.chain, s, logs, a.plan.Order.SkipOffsets, func(n int64) { a.bytes.Add(n) }); err != nil {
+	if err := Replay(ctx, a.cfg.Archive, a.chain, s, logs, a.plan.Request.SkipOffsets, func(n int64) { a.bytes.Add(n) }); err != nil {
 		return err
 	}
 	return out.drain(ctx)
@@ -291,7 +291,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	}
 	for n := range t.Partitions {
 		part := s.Partitions[format.Place{Topic: t.ID, Partition: n}]
-		restored.Ends = append(restored.Ends, part.End+p.Order.SkipOffsets)
+		restored.Ends = append(restored.Ends, part.End+p.Request.SkipOffsets)
 		if part.Start == 0 {
 			continue
 		}

@@ -273,8 +273,8 @@ func (x *transactionTest) send(a broker.Append) (broker.Result, error) {
 	case r := <-answer:
 		code := &broker.CodeError{Code: r.Code, Message: r.Message}
 		switch {
-		case broker.MissingRight(r.Code) != "":
-			return r, obstacle{fmt.Errorf("lockstep's user lacks %s; make it one of the broker's super.users, or grant that", broker.MissingRight(r.Code))}
+		case broker.MissingPermission(r.Code) != "":
+			return r, obstacle{fmt.Errorf("lockstep's user lacks %s; make it one of the broker's super.users, or grant that", broker.MissingPermission(r.Code))}
 		case r.Code != 0 && code.Retriable() && (a.Marker != nil || !broker.Verifies(r.Code)):
 			return r, code
 		}

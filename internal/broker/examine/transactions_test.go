@@ -153,7 +153,7 @@ func TestExamineTransactionsInVain(t *testing.T) {
 // falsify edits a broker's responses of one kind.
 func falsify[R kmsg.Response](t *testing.T, addr string, kind func() R, edit func(R) bool) string {
 	r := brokertest.NewRelay(t, addr)
-	r.EditAnswers(func(frame []byte) []byte {
+	r.EditResponses(func(frame []byte) []byte {
 		resp := kind()
 		correlation, body, err := kafkawire.ParseResponseHeader(resp.Key(), resp.GetVersion(), frame[4:])
 		if err != nil || resp.ReadFrom(body) != nil || len(kafkawire.AppendResponse(nil, resp.Key(), resp.GetVersion(), 0, resp)) != len(frame) || !edit(resp) {

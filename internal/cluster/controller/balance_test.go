@@ -124,7 +124,7 @@ func TestTransferTarget(t *testing.T) {
 		quarantines := lacking(1)
 		copies := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Incomplete++ }
 		attaches := func(_ *monitor.Announcement, rep *monitor.GroupReport) {
-			rep.Troubled = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateAttaching)}}
+			rep.Offline = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateConnecting)}}
 		}
 		lags := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.BrokerIndex = 0 }
 		long := time.Now().Add(-time.Hour)

@@ -77,7 +77,7 @@ type Applier interface {
 	Refusals() []apply.Refusal
 	QuarantineRefused(b apply.Batch, reason string) bool
 	BatchStatus(b apply.Batch, pledge int32) string
-	Unpledge(tp fsm.TP, to int32)
+	ReleaseVote(tp fsm.TP, to int32)
 }
 
 // links are the dependencies that all parts of the controller share.
@@ -126,7 +126,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 	for method, h := range c.peerHandlers() {
 		n.Handle(method, h)
 	}
-	n.HandleStrangers(transport.MethodReplace, c.handleReplace)
+	n.HandleNonMembers(transport.MethodReplace, c.handleReplace)
 	return c
 }
 

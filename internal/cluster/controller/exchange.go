@@ -32,8 +32,8 @@ type Standing struct {
 	Brokers, DrainedOthers []int32
 	// Quarantined names topics of which this node's broker has a replica that is not served.
 	Quarantined string
-	// Unsettled says why the members are about to change, or why this node is no member.
-	Unsettled string
+	// Changing says why the members are about to change, or why this node is no member.
+	Changing string
 }
 
 // Standing asks the catalog's leader first, so it is not out of date. Any goroutine.
@@ -54,8 +54,8 @@ func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 			}
 		}
 	}
-	if s.Unsettled = strings.Join(pendingChanges(nodes), ", "); nodes[c.cfg.Self] == nil || !c.node.Member() {
-		s.Unsettled = fmt.Sprintf("node %d is not a member yet", c.cfg.Self)
+	if s.Changing = strings.Join(pendingChanges(nodes), ", "); nodes[c.cfg.Self] == nil || !c.node.Member() {
+		s.Changing = fmt.Sprintf("node %d is not a member yet", c.cfg.Self)
 	}
 	var names []string
 	for _, d := range c.applier.Damaged() {
@@ -153,7 +153,7 @@ func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
 		for i := 0; own != nil && i < len(own.Groups); i++ {
-			for _, p := range own.Groups[i].Troubled {
+			for _, p := range own.Groups[i].Offline {
 				if apply.State(p.State) != apply.StateOpening { // new topics come at any time
 					return errors.New(strings.TrimSuffix(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self)+": "+p.Reason, ": "))
 				}

@@ -45,13 +45,13 @@ func TestProducersWaitAtTheSmallestLimit(t *testing.T) {
 				lose(r)
 				r.write(floorLimit / 4)
 				r.flush(1)
-				r.Until("there is time left", func() bool { f := r.floor(1); return f.SecondsLeft > 0 && f.HeldBytes >= floorLimit/4 })
+				r.Until("there is time left", func() bool { f := r.floor(1); return f.SecondsLeft > 0 && f.RetainedBytes >= floorLimit/4 })
 				offered := r.fill()
 				for _, id := range []int32{1, 3} {
 					r.floorIs(id, func(f *monitor.FloorReport) bool {
 						return f.WaitsFor == 2 && f.SecondsLeft == 0 && f.LimitBytes == floorLimit
 					})
-					if held := r.group(id).LogStatus().HeldBytes; held > floorLimit*3/2 {
+					if held := r.group(id).LogStatus().RetainedBytes; held > floorLimit*3/2 {
 						t.Errorf("node %d holds %d bytes", id, held)
 					}
 				}

@@ -17,7 +17,7 @@ func TestHasEverything(t *testing.T) {
 		"before the excuse":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.AppliedIndex = 89 },
 		"it lags":             func(_ *monitor.Announcement, g *monitor.GroupReport) { g.BrokerIndex = 79 },
 		"it is not on disk":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.DurableIndex = 0 },
-		"it attaches":         func(_ *monitor.Announcement, g *monitor.GroupReport) { g.Troubled = []apply.PartitionStatus{{}} },
+		"it attaches":         func(_ *monitor.Announcement, g *monitor.GroupReport) { g.Offline = []apply.PartitionStatus{{}} },
 	} {
 		a := &monitor.Announcement{Incarnation: "b", Broker: monitor.BrokerReport{Up: true},
 			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}

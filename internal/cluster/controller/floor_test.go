@@ -176,7 +176,7 @@ func TestWitnessFillsTheNodeThatWasAway(t *testing.T) {
 				r.trim()
 				between(r)
 				r.floorIs(3, func(f *monitor.FloorReport) bool {
-					return f.Index == checkpoint && f.WaitsFor == 2 && f.HeldBytes >= 512<<10
+					return f.Index == checkpoint && f.WaitsFor == 2 && f.RetainedBytes >= 512<<10
 				})
 				r.Stop(1)
 				if r.Members[2] == nil {

@@ -91,7 +91,7 @@ func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
 	if !has && err == nil {
 		return nil
 	}
-	if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, errGivenUp.Error()) {
+	if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errGivenUp.Error()) {
 		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errGivenUp)
 	}
 	return errors.Join(errGivenUp, err)
@@ -134,7 +134,7 @@ func (c *Controller) needsNobody(id int32, a *monitor.Announcement) bool {
 	}
 	// Such partitions keep an excuse from ending, so the others are looked at here.
 	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool {
-		return len(rep.Troubled) > rep.WrittenOff || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
+		return len(rep.Offline) > rep.WrittenOff || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
 	})
 }
 

@@ -119,7 +119,7 @@ func (c *Controller) refusedPartitions(id int32) []string {
 	var out []string
 	for _, a := range announced {
 		for i := range a.Groups {
-			for _, p := range a.Groups[i].Troubled {
+			for _, p := range a.Groups[i].Offline {
 				if apply.State(p.State) == apply.StateRefused {
 					out = append(out, p.Topic+"/"+itoa(p.Partition))
 				}

@@ -19,7 +19,7 @@ func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting }) // it does not say on which broker
 	if a := c.view.LastKnown(id); a != nil {
 		for i := range a.Groups {
-			for _, p := range a.Groups[i].Troubled {
+			for _, p := range a.Groups[i].Offline {
 				if repair.CauseOf(p.Reason) == repair.CauseForeign {
 					aside = append(aside, p.Topic)
 				}

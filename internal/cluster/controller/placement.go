@@ -26,10 +26,10 @@ type GroupPlacement struct {
 	Group  uint32  `json:"group"`
 	Votes  []int32 `json:"votes"`            // voters
 	Learns []int32 `json:"learns,omitempty"` // learners
-	// Ordered are the nodes that an operator placed the group on; empty if every node holds it.
-	Ordered []int32 `json:"ordered,omitempty"`
-	Since   uint64  `json:"since,omitempty"` // the catalog index of that placement
-	Moving  bool    `json:"moving,omitempty"`
+	// Placed are the nodes that an operator placed the group on; empty if every node holds it.
+	Placed []int32 `json:"ordered,omitempty"`
+	Since  uint64  `json:"since,omitempty"` // the catalog index of that placement
+	Moving bool    `json:"moving,omitempty"`
 	// Target is where a rebalance would place it.
 	Target []int32 `json:"target"`
 	// Again: a rebalance would place the group, because it has no placement or another one.
@@ -56,7 +56,7 @@ func (c *Controller) Placement() PlacementReport {
 			continue
 		}
 		r := c.placementOf(g, places[g.ID], announced)
-		if now[g.ID] = r.Ordered; places[g.ID] == nil {
+		if now[g.ID] = r.Placed; places[g.ID] == nil {
 			now[g.ID] = members
 		}
 		out.Groups = append(out.Groups, r)
@@ -84,7 +84,7 @@ func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced 
 		}
 	}
 	if p != nil {
-		r.Ordered, r.Since = p.Nodes, p.ChangeIndex
+		r.Placed, r.Since = p.Nodes, p.ChangeIndex
 		r.Moving = report == nil || report.ReconciledIndex < p.ChangeIndex || len(r.Learns) > 0 || !slices.Equal(r.Votes, p.Nodes)
 	}
 	return r

@@ -181,8 +181,8 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 			rep := &announced[id].Groups[g.ID]
 			switch {
 			case rep.Role == monitor.RoleAway, announced[id].Replica(g.ID).Has(r.requiredIndexes[g.ID]):
-			case len(rep.Troubled) > 0:
-				p := &rep.Troubled[0]
+			case len(rep.Offline) > 0:
+				p := &rep.Offline[0]
 				return partitionIs(p.Topic, p.Partition, p.State, id)
 			default:
 				return fmt.Sprintf("the broker of node %d does not have everything of Raft group %d yet", id, g.ID)

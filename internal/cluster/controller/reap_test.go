@@ -112,7 +112,7 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 		"another one is attaching": {
 			func(r *clustertest.Rig) {
 				r.Members[2].Applier.Edit(func() {
-					r.Members[2].Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 4, State: string(apply.StateAttaching)}}
+					r.Members[2].Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 4, State: string(apply.StateConnecting)}}
 				})
 			},
 			func(r *clustertest.Rig) { r.Members[2].Applier.Edit(func() { clear(r.Members[2].Applier.Trouble) }) },

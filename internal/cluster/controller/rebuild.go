@@ -268,7 +268,7 @@ func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force, due bool) {
 	force, requested := c.rebuilds.request(d.Topic)
 	if !c.cfg.AutoRebuild && !requested && !d.Begun {
-		if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, "recovery.rebuild is manual") {
+		if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
 			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
 		return false, false

@@ -211,7 +211,7 @@ func TestRebuildByOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := damagedRig(t, nil, nil)
 		m := r.Members[3]
-		awaitStage(r, m, monitor.StageOrder)
+		awaitStage(r, m, monitor.StageRequest)
 		if err := r.Members[1].Cluster.Rebuild("t", false); !errors.Is(err, controller.ErrNoDamage) {
 			t.Errorf("a node with nothing to rebuild: %v", err)
 		}
@@ -338,7 +338,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.Running(t, nil)
-			r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Refused.NoPledge = true })
+			r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Refused.NoTruncationVote = true })
 			tp, group, _ := refusedBatch(t, r, all)
 			lead := r.LeaderOf(group).Applier
 			r.Reports(r.LeaderOf(group), "pledges given back", func(status.Cluster) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Refused.Released > 1 })

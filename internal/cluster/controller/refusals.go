@@ -176,7 +176,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 		if !errors.Is(err, proposer.ErrUnknownOutcome) {
 			c.refusals.truncationResolved(r.Batch())
 		}
-		truncated.Answer(res, err)
+		truncated.Complete(res, err)
 	})
 	_, err := truncated.Wait(ctx)
 	return err
@@ -211,7 +211,7 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 
 func (c *refusalResolver) batchStatus(asks int32, q batchQuery) string {
 	if q.Release {
-		c.applier.Unpledge(q.TP, asks)
+		c.applier.ReleaseVote(q.TP, asks)
 	}
 	if !q.Vote {
 		asks = 0

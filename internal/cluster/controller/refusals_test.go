@@ -66,7 +66,7 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 		b := apply.Batch{TP: tp, Index: index}
 		lead := r.LeaderOf(group)
 		waverer := r.Members[lead.ID%3+1].Applier
-		waverer.Edit(func() { waverer.Refused.NoPledge = true })
+		waverer.Edit(func() { waverer.Refused.NoTruncationVote = true })
 		rs := lead.Cluster
 		rs.NoteTruncation(b)
 		for _, m := range r.Members {

@@ -61,7 +61,7 @@ func TestEmptyNodeReplacesItsMember(t *testing.T) {
 		for _, m := range []*clustertest.Member{r.Members[1], two} {
 			r.Until("node 2 announces it", func() bool {
 				a := m.Cluster.Announcements()[2]
-				return a != nil && !a.Broker.Up && len(a.Groups[1].Troubled) > 0
+				return a != nil && !a.Broker.Up && len(a.Groups[1].Offline) > 0
 			})
 		}
 		topics.Store(0)

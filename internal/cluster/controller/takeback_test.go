@@ -71,7 +71,7 @@ func TestRemovalIsTakenBack(t *testing.T) {
 		in := func(s raftnode.Server) bool { return s.Node == 3 }
 		r.Until("group 1 gives node 3 up", func() bool { return !slices.ContainsFunc(r.Members[2].Node.Group(1).Servers(), in) })
 		three.Edit(func() {
-			three.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateAttaching)}}
+			three.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateConnecting)}}
 		})
 		if err := one.Cluster.AddNode(r.Ctx(), 3, ""); err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 
 // adoption returns what the catalog says of the brokers' own topics.
 func (c *Monitor) adoption(catalog *fsm.Catalog) proxy.Adoption {
-	return proxy.Adoption{Unsurveyed: c.cfg.Surveys && catalog.AwaitsBrokerTopics(), Waiting: catalog.Adoption.Waiting, Transactional: catalog.Adoption.Transactional}
+	return proxy.Adoption{Unlisted: c.cfg.ListsTopics && catalog.AwaitsBrokerTopics(), Waiting: catalog.Adoption.Waiting, Transactional: catalog.Adoption.Transactional}
 }
 
 // withOpening adds the adopted topics that clients cannot see yet.

@@ -39,7 +39,7 @@ const maxRebuilds = 8
 // ownAnnouncement describes the present state of this node.
 func (c *Monitor) ownAnnouncement() *Announcement {
 	a := &Announcement{Node: c.cfg.Self, Process: c.own.process, Number: c.own.number.Add(1), Incarnation: c.node.Incarnation(), Version: c.cfg.Version,
-		Stopping: c.own.stopping.Load(), Problem: c.node.Problem(), Strangers: c.node.Strangers(), Broker: c.cfg.Broker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
+		Stopping: c.own.stopping.Load(), Problem: c.node.Problem(), RejectedPeers: c.node.RejectedPeers(), Broker: c.cfg.Broker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
 	for _, g := range c.node.Groups() {
 		a.Groups = append(a.Groups, c.ownGroupReport(g))
 	}
@@ -87,8 +87,8 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	// Not the checkpoint's index: a leader's snapshot moves that beyond what the broker has.
 	rep.BrokerIndex, rep.DurableIndex = st.BrokerApplied, st.DurableIndex
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
-	rep.addOffline(st.Troubled, c.cfg.Broker())
-	rep.WrittenOff = c.countWrittenOff(g, st.Troubled)
+	rep.addOffline(st.Offline, c.cfg.Broker())
+	rep.WrittenOff = c.countWrittenOff(g, st.Offline)
 	l := g.Leading.Get()
 	if delay := g.BrokerDelay(); l != nil && delay >= fitness.Late {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
@@ -99,7 +99,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 		return rep
 	}
 	rep.Leading, rep.Term = true, l.Term
-	rep.Log.FullFollowers = g.HeldFor()
+	rep.Log.FullFollowers = g.FullFollowers()
 	rep.NotReady = c.ownNotReady(g, l)
 	rep.ReconciledIndex = c.changes.ReconciledIndex(g.ID)
 	rep.Servers = make(map[int32]bool)

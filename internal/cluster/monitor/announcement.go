@@ -70,8 +70,8 @@ type GroupReport struct {
 	// Servers are the nodes in the group's configuration, as its leader reports them: true for
 	// a voter.
 	Servers map[int32]bool `json:"servers,omitempty"`
-	// Troubled are partitions that the node's broker cannot serve now, at most maxOffline.
-	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+	// Offline are partitions that the node's broker cannot serve now, at most maxOffline.
+	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
 }
@@ -112,7 +112,7 @@ func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
 	if state == apply.StateOpening && p.Reason == "" {
 		return b.Up && waited > maxCreating
 	}
-	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxConnecting)
+	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateConnecting && waited > maxConnecting)
 }
 
 // Announcement is the report on its state that a node sends to all others, four times a second.
@@ -120,20 +120,20 @@ type Announcement struct {
 	Node int32 `json:"node"`
 	// Process is random for each process; Number counts its announcements. Of two announcements
 	// from one process the higher number is the newer one.
-	Process     string           `json:"boot"`
-	Host        string           `json:"host,omitempty"`
-	Number      uint64           `json:"number"`
-	Incarnation string           `json:"incarnation"`
-	Place       string           `json:"place,omitempty"` // see raftnode.Node.Place
-	Moved       bool             `json:"moved,omitempty"`
-	Version     string           `json:"version"`
-	Stopping    bool             `json:"stopping,omitempty"`
-	Problem     string           `json:"problem,omitempty"`
-	Strangers   map[int32]string `json:"strangers,omitempty"`
-	Broker      BrokerReport     `json:"broker"`
-	Groups      []GroupReport    `json:"groups"`
-	Recovery    *RecoveryReport  `json:"recovery,omitempty"`
-	Rebuilds    []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
+	Process       string           `json:"boot"`
+	Host          string           `json:"host,omitempty"`
+	Number        uint64           `json:"number"`
+	Incarnation   string           `json:"incarnation"`
+	Place         string           `json:"place,omitempty"` // see raftnode.Node.Place
+	Moved         bool             `json:"moved,omitempty"`
+	Version       string           `json:"version"`
+	Stopping      bool             `json:"stopping,omitempty"`
+	Problem       string           `json:"problem,omitempty"`
+	RejectedPeers map[int32]string `json:"strangers,omitempty"`
+	Broker        BrokerReport     `json:"broker"`
+	Groups        []GroupReport    `json:"groups"`
+	Recovery      *RecoveryReport  `json:"recovery,omitempty"`
+	Rebuilds      []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
 	// Hears are the nodes with an unexpired announcement at this node. The node itself is
 	// always one of them.
 	Hears []int32 `json:"hears,omitempty"`
@@ -217,10 +217,10 @@ func (rep *GroupReport) addOffline(all []apply.PartitionStatus, b BrokerReport) 
 		if quarantined {
 			rep.QuarantinedCount++
 		}
-		if len(rep.Troubled) == maxOffline {
+		if len(rep.Offline) == maxOffline {
 			continue
 		}
-		rep.Troubled = append(rep.Troubled, *p)
+		rep.Offline = append(rep.Offline, *p)
 		if quarantined {
 			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
 		}
@@ -229,5 +229,5 @@ func (rep *GroupReport) addOffline(all []apply.PartitionStatus, b BrokerReport) 
 
 // offline says whether the report lists a partition as offline.
 func (rep *GroupReport) offline(tp fsm.TP) bool {
-	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
+	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
 }

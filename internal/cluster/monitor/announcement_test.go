@@ -16,7 +16,7 @@ func TestBrokerWithoutTopicIsIncomplete(t *testing.T) {
 		since, opened time.Time
 		want          int
 	}{{true, long, long, 1}, {true, short, long, 0}, {true, long, short, 0}, {false, long, long, 0}} {
-		for _, state := range []apply.State{apply.StateOpening, apply.StateAttaching} {
+		for _, state := range []apply.State{apply.StateOpening, apply.StateConnecting} {
 			var rep GroupReport
 			rep.addOffline([]apply.PartitionStatus{{Topic: "orders_eu", State: string(state), Reason: "why", Since: tt.opened}}, BrokerReport{Up: tt.up, Since: tt.since})
 			if rep.Incomplete != tt.want || (rep.Stuck == "orders_eu/0: why") != (tt.want > 0) {
@@ -28,10 +28,10 @@ func TestBrokerWithoutTopicIsIncomplete(t *testing.T) {
 
 // Only a partition that lacks a complete copy for long counts as incomplete.
 func TestIncompleteStates(t *testing.T) {
-	for state, want := range map[apply.State]int{apply.StateQuarantined: 1, apply.StateRebuilding: 1, apply.StateCopying: 1, apply.StateAttaching: 0} {
+	for state, want := range map[apply.State]int{apply.StateQuarantined: 1, apply.StateRebuilding: 1, apply.StateCopying: 1, apply.StateConnecting: 0} {
 		var rep GroupReport
 		rep.addOffline([]apply.PartitionStatus{{Topic: "t", State: string(state), Reason: "other bytes", Since: time.Now()}}, BrokerReport{Up: true})
-		if rep.Incomplete != want || len(rep.Troubled) != 1 {
+		if rep.Incomplete != want || len(rep.Offline) != 1 {
 			t.Errorf("%s: %+v", state, rep)
 		}
 	}

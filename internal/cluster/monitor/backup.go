@@ -27,15 +27,15 @@ type BackupReport struct {
 	Turn      int64  `json:"turn,omitempty"`
 	Unreached string `json:"unreached,omitempty"`
 	// Point is the last complete one. Incomplete says that the store has since lost some of it.
-	Point   string `json:"point,omitempty"`
-	Unsound bool   `json:"unsound,omitempty"`
-	// ProvenMs is when the newest point was last read back. Unverified says why verification makes no progress.
-	ProvenMs int64    `json:"proven_ms,omitempty"`
-	Unproven string   `json:"unproven,omitempty"`
-	Damage   []string `json:"damage,omitempty"`   // of each damaged generation
-	Others   []string `json:"others,omitempty"`   // generations of another cluster in this one's folder
-	OfStore  []string `json:"of_store,omitempty"` // see store.Inspect
-	Forked   string   `json:"forked,omitempty"`   // for a while after it has taken another folder
+	Point      string `json:"point,omitempty"`
+	Incomplete bool   `json:"unsound,omitempty"`
+	// VerifiedMs is when the newest point was last read back. Unverified says why verification makes no progress.
+	VerifiedMs int64    `json:"proven_ms,omitempty"`
+	Unverified string   `json:"unproven,omitempty"`
+	Damage     []string `json:"damage,omitempty"`   // of each damaged generation
+	Others     []string `json:"others,omitempty"`   // generations of another cluster in this one's folder
+	OfStore    []string `json:"of_store,omitempty"` // see store.Inspect
+	Forked     string   `json:"forked,omitempty"`   // for a while after it has taken another folder
 }
 
 // RestoreReport is a node's unfinished restore.

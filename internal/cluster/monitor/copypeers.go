@@ -44,8 +44,8 @@ func (c *Monitor) BeingCopied(tp fsm.TP) bool {
 
 // mayCopy counts any copy if the report cannot name all offline partitions.
 func (rep *GroupReport) mayCopy(tp fsm.TP) bool {
-	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
-		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Troubled) == maxOffline)
+	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool {
+		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Offline) == maxOffline)
 	})
 }
 

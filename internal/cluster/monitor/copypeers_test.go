@@ -20,7 +20,7 @@ func TestReportSaysWhatMayBeCopied(t *testing.T) {
 		"another one":      {[]apply.PartitionStatus{other}, false},
 		"too many to name": {slices.Repeat([]apply.PartitionStatus{other}, maxOffline), true},
 	} {
-		if rep := (GroupReport{Troubled: c.offline}); rep.mayCopy(tp) != c.want {
+		if rep := (GroupReport{Offline: c.offline}); rep.mayCopy(tp) != c.want {
 			t.Errorf("%s: want %t", name, c.want)
 		}
 	}

@@ -33,7 +33,7 @@ func (a *Announcement) Replica(group uint32) fitness.Replica {
 	rep := &a.Groups[group]
 	r := fitness.Replica{Group: group, Role: rep.Role, Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Durable: rep.DurableIndex,
 		Lag: seconds(rep.LagSeconds), RecentLag: rep.RecentLag(), Slow: rep.Pace.Slow, BackingOff: rep.Pace.BackingOff,
-		Offline: len(rep.Troubled), Incomplete: rep.Incomplete}
+		Offline: len(rep.Offline), Incomplete: rep.Incomplete}
 	if f := rep.Log.Floor; f != nil {
 		r.Checkpoint = f.Checkpoint
 	}

@@ -26,9 +26,9 @@ type FloorReport struct {
 	Index       uint64           `json:"index"`
 	WaitsFor    int32            `json:"waits_for,omitempty"`
 
-	HeldBytes  int64 `json:"held_bytes"`  // that cannot be trimmed
-	LimitBytes int64 `json:"limit_bytes"` // the smallest of the voters
-	Full       bool  `json:"full,omitempty"`
+	RetainedBytes int64 `json:"held_bytes"`  // that cannot be trimmed
+	LimitBytes    int64 `json:"limit_bytes"` // the smallest of the voters
+	Full          bool  `json:"full,omitempty"`
 	// SecondsLeft is the time until the log is full, if the floor stays and the log grows as in the
 	// last minute; -1 if it did not grow.
 	SecondsLeft float64 `json:"seconds_left"`
@@ -77,7 +77,7 @@ func (c *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
 	}
 	log := g.LogStatus()
 	rep := &FloorReport{Checkpoint: log.CheckpointIndex, OwnLimitBytes: g.OwnLogLimit(), Checkpoints: f.Checkpoints, Index: f.Index(),
-		HeldBytes: log.HeldBytes, LimitBytes: log.LimitBytes, Full: log.Throttled}
+		RetainedBytes: log.RetainedBytes, LimitBytes: log.LimitBytes, Full: log.Throttled}
 	announced := c.Known()
 	for _, id := range slices.Sorted(maps.Keys(f.Checkpoints)) {
 		// Of two nodes at the floor, the one that is away will stay there.
@@ -97,7 +97,7 @@ func (f *FloorReport) secondsLeft(bytesPerSecond float64) float64 {
 	case bytesPerSecond <= 0:
 		return -1
 	}
-	return float64(max(f.LimitBytes-f.HeldBytes, 0)) / bytesPerSecond
+	return float64(max(f.LimitBytes-f.RetainedBytes, 0)) / bytesPerSecond
 }
 
 // growth notes the end of a log. It returns where the log ended growthWindow ago, or when it was first

@@ -36,7 +36,7 @@ func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
 		return false
 	}
 	rep := &a.Groups[group]
-	if len(rep.Troubled) >= maxOffline {
+	if len(rep.Offline) >= maxOffline {
 		return false // the list is full, so the partition may be missing from it
 	}
 	return rep.Role != RoleAway && !rep.offline(fsm.TP{Topic: p.Topic, Partition: p.Partition})

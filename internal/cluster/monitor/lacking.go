@@ -29,7 +29,7 @@ func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 			var found []lack
 			listed := 0
 			rep := &last[id].Groups[g]
-			for _, p := range rep.Troubled {
+			for _, p := range rep.Offline {
 				state := apply.State(p.State)
 				if incomplete(state) {
 					listed++

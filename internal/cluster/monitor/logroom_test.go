@@ -78,7 +78,7 @@ func TestLeaderHoldsForTheFollowerThatItNeeds(t *testing.T) {
 			f.Submit(f.Members[1].Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
 		}
 		const inFlight = 8 * 256 << 10 // the rig's MaxInFlightEntries and EntryBytes
-		if held := f.Members[2].Node.Group(0).LogStatus().HeldBytes; held > roomLimit+inFlight || f.acked.Load() == offered {
+		if held := f.Members[2].Node.Group(0).LogStatus().RetainedBytes; held > roomLimit+inFlight || f.acked.Load() == offered {
 			t.Errorf("the follower holds %d bytes at a limit of %d; %d of %d batches are acknowledged", held, roomLimit, f.acked.Load(), offered)
 		}
 		f.Start(3)

@@ -47,8 +47,8 @@ type Config struct {
 	Keeping  Keeping
 	Settings string
 
-	// Surveys says that a new cluster lists the topics that its brokers had before Lockstep.
-	Surveys bool
+	// ListsTopics says that a new cluster lists the topics that its brokers had before Lockstep.
+	ListsTopics bool
 
 	// Lease is raft.leader_lease_timeout. If this process was suspended for half of it, its leaderships must be
 	// confirmed before it serves them.

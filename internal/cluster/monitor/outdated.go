@@ -15,7 +15,7 @@ import (
 
 // upgradeWays are the ways from such a build to this one.
 const upgradeWays = "either stop all nodes and start them all with the new build, " +
-	"or upgrade node by node to release 0.1.0 (build 5ecf3f4) first, and then to the new build"
+	"or upgrade node by node to release 0.2.0 (build 5ecf3f4) first, and then to the new build"
 
 // outdatedNodes remembers which processes of such builds were sent the reason.
 type outdatedNodes struct {

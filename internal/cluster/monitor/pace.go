@@ -93,7 +93,7 @@ func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 // waitsForAPartition reports whether an offline partition may be the cause of a lag. One in quarantine gets no
 // batches.
 func (rep *GroupReport) waitsForAPartition() bool {
-	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
+	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool {
 		return apply.State(p.State) != apply.StateQuarantined && apply.State(p.State) != apply.StateRebuilding
 	})
 }

@@ -87,7 +87,7 @@ func TestBackoffGrows(t *testing.T) {
 // A quarantine may last for days, and must not hide a slow broker.
 func TestOnlyPartitionsThatGetBatchesExplainALag(t *testing.T) {
 	for state, explains := range map[apply.State]bool{apply.StateQuarantined: false, apply.StateRebuilding: false, apply.StateCopying: true, apply.StateOpening: true} {
-		if rep := (GroupReport{Troubled: []apply.PartitionStatus{{State: string(state)}}}); rep.waitsForAPartition() != explains {
+		if rep := (GroupReport{Offline: []apply.PartitionStatus{{State: string(state)}}}); rep.waitsForAPartition() != explains {
 			t.Errorf("%s: explains a lag is not %t", state, explains)
 		}
 	}

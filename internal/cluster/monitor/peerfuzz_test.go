@@ -24,7 +24,7 @@ func FuzzAnnouncements(f *testing.F) {
 		f.Add(raw)
 	}
 	groups := []monitor.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
-		{Group: 1, Role: "follower", Troubled: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Incomplete: 1},
+		{Group: 1, Role: "follower", Offline: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Incomplete: 1},
 		{Group: 2, Role: monitor.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
 	seed(monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups, Recovery: &monitor.RecoveryReport{}})
 	seed(monitor.Announcement{Node: 3, Groups: groups})

@@ -21,7 +21,7 @@ func (c *Monitor) Quorum() proxy.Quorum {
 	for _, id := range slices.Sorted(maps.Keys(report.Servers)) {
 		m := proxy.QuorumMember{Node: id}
 		if a := last[id]; a != nil && int(fsm.CatalogGroup) < len(a.Groups) {
-			m.Commit, m.Heard = a.Groups[fsm.CatalogGroup].CommitIndex, a.receivedAt
+			m.Commit, m.LastAnnouncement = a.Groups[fsm.CatalogGroup].CommitIndex, a.receivedAt
 			m.CaughtUp = m.Commit >= report.CommitIndex
 		}
 		if report.Servers[id] {

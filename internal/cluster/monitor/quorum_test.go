@@ -27,7 +27,7 @@ func TestQuorumIsTheCatalogsGroup(t *testing.T) {
 		r.Create(lead, "u", 3)
 		r.Reports(lead, "one voter behind", func(status.Cluster) bool {
 			q := lead.Cluster.Quorum()
-			return len(q.Voters) == 3 && votersCaughtUp(q) == 2 && !q.Voters[dead.ID-1].CaughtUp && !q.Voters[dead.ID-1].Heard.IsZero()
+			return len(q.Voters) == 3 && votersCaughtUp(q) == 2 && !q.Voters[dead.ID-1].CaughtUp && !q.Voters[dead.ID-1].LastAnnouncement.IsZero()
 		})
 	})
 }

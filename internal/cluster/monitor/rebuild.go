@@ -6,7 +6,7 @@ import (
 
 // The stages of a rebuild, as the JSON of the status has them.
 const (
-	StageOrder     = "waits for an order"
+	StageRequest   = "waits for an order"
 	StageLock      = "waits for the lease"
 	StageVerifying = "waits for the others' copies to be verified"
 	StageFrozen    = "frozen"

@@ -28,10 +28,10 @@ type RecoveryReport struct {
 
 // LogReport is the size of all Raft logs of a node together, in bytes.
 type LogReport struct {
-	Bytes int64 `json:"bytes"` // readable
-	Held  int64 `json:"held"`  // of those, entries that the broker does not hold on disk yet
-	Limit int64 `json:"limit"` // of Retained
-	Disk  int64 `json:"disk"`  // used on disk
+	Bytes    int64 `json:"bytes"` // readable
+	Retained int64 `json:"held"`  // of those, entries that the broker does not hold on disk yet
+	Limit    int64 `json:"limit"` // of Retained
+	Disk     int64 `json:"disk"`  // used on disk
 	// Throttled are the groups whose logs are over their part of the limit.
 	Throttled []uint32 `json:"throttled,omitempty"`
 }

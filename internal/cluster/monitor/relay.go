@@ -51,7 +51,7 @@ func (c *Monitor) relay(to *Announcement) ([]byte, error) {
 // takeRelayed stores the announcements in a peer's response. Their age counts from the time of
 // asking, so that none outlives the original.
 func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
-	rejectedPeers := c.node.Strangers()
+	rejectedPeers := c.node.RejectedPeers()
 	if len(response) == 0 || rejectedPeers[from] != "" {
 		return nil
 	}

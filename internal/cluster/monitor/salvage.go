@@ -22,7 +22,7 @@ type LastReplica struct {
 func (c *Monitor) LastReplicas() (all []LastReplica) {
 	for _, g := range c.node.Groups() {
 		if !c.Away(g) {
-			all = append(all, c.lastReplicas(g, c.applier.Status(g.ID).Troubled)...)
+			all = append(all, c.lastReplicas(g, c.applier.Status(g.ID).Offline)...)
 		}
 	}
 	return all
@@ -81,7 +81,7 @@ func (a *Announcement) OnlyWrittenOff() bool {
 // Lacks says whether a node announces that it has no complete replica of a partition of a group.
 func (a *Announcement) Lacks(group uint32, tp fsm.TP) bool {
 	rep := &a.Groups[group]
-	for _, p := range rep.Troubled {
+	for _, p := range rep.Offline {
 		if p.TopicID == tp.Topic && p.Partition == tp.Partition {
 			return incomplete(apply.State(p.State))
 		}

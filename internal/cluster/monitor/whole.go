@@ -23,7 +23,7 @@ func hasWhole(announced map[int32]*Announcement, group uint32, tp fsm.TP) bool {
 	for _, a := range announced {
 		switch rep := &a.Groups[group]; {
 		case !leader.Leading, !a.Broker.Up, rep.Role == RoleAway, rep.offline(tp), slices.Contains(rep.NotReady, tp):
-		case rep.Leading && rep.Term == leader.Term, rep.BrokerIndex >= leader.AppliedIndex && len(rep.Troubled) < maxOffline:
+		case rep.Leading && rep.Term == leader.Term, rep.BrokerIndex >= leader.AppliedIndex && len(rep.Offline) < maxOffline:
 			return true
 		}
 	}

@@ -13,17 +13,17 @@ func TestWholeNeedsARunningBroker(t *testing.T) {
 		return &Announcement{Broker: BrokerReport{Up: up}, Groups: []GroupReport{g}}
 	}
 	copies := []apply.PartitionStatus{{TopicID: 7, State: string(apply.StateCopying)}}
-	leader := node(true, GroupReport{Leading: true, Term: 2, AppliedIndex: 9, Troubled: copies, NotReady: []fsm.TP{tp}})
+	leader := node(true, GroupReport{Leading: true, Term: 2, AppliedIndex: 9, Offline: copies, NotReady: []fsm.TP{tp}})
 	for name, c := range map[string]struct {
 		other *Announcement
 		want  bool
 	}{
 		"has it":             {node(true, GroupReport{BrokerIndex: 9}), true},
 		"leads now":          {node(true, GroupReport{Leading: true, Term: 3, AppliedIndex: 12}), true},
-		"copies too":         {node(true, GroupReport{BrokerIndex: 9, Troubled: copies}), false},
+		"copies too":         {node(true, GroupReport{BrokerIndex: 9, Offline: copies}), false},
 		"has no broker":      {node(false, GroupReport{BrokerIndex: 9}), false},
 		"is behind":          {node(true, GroupReport{BrokerIndex: 3}), false},
-		"cannot list it all": {node(true, GroupReport{BrokerIndex: 9, Troubled: make([]apply.PartitionStatus, maxOffline)}), false},
+		"cannot list it all": {node(true, GroupReport{BrokerIndex: 9, Offline: make([]apply.PartitionStatus, maxOffline)}), false},
 	} {
 		if got := hasWhole(map[int32]*Announcement{1: leader, 2: c.other}, 0, tp); got != c.want {
 			t.Errorf("the other node %s: %v", name, got)

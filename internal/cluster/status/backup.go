@@ -29,9 +29,9 @@ type Backup struct {
 	Oldest  time.Time `json:"oldest,omitzero"`   // of the complete points
 	Copying bool      `json:"copying,omitempty"` // a full copy is under way
 	Problem string    `json:"problem,omitempty"`
-	// Proven is the time since all that the newest point needed was read back, in seconds. It is absent if that
+	// Verified is the time since all that the newest point needed was read back, in seconds. It is absent if that
 	// never happened, as it is in an older node's response.
-	Proven *float64 `json:"proven_seconds,omitempty"`
+	Verified *float64 `json:"proven_seconds,omitempty"`
 	// Damaged says that the store has lost some of the last complete point.
 	Damaged bool `json:"damaged,omitempty"`
 	// ReadOnly says that no node that is up has an interval.
@@ -48,10 +48,10 @@ func (b *Backup) String() string {
 	case b.Age >= 0:
 		text = "complete " + about(b.Age) + " ago"
 	}
-	if b.Proven != nil {
-		text += ", proven " + about(*b.Proven) + " ago"
+	if b.Verified != nil {
+		text += ", verified " + about(*b.Verified) + " ago"
 	} else if !b.Oldest.IsZero() && !b.Damaged {
-		text += ", not proven yet"
+		text += ", not verified yet"
 	}
 	if !b.Oldest.IsZero() {
 		text += ", back to " + b.Oldest.UTC().Format("2 Jan 15:04 MST")
@@ -95,14 +95,14 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		return
 	}
 	age := func(ms int64) float64 {
-		if ms == 0 || newest.Unsound {
+		if ms == 0 || newest.Incomplete {
 			return -1
 		}
 		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
 	}
-	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Unsound
-	if proven := age(newest.ProvenMs); proven >= 0 {
-		b.Proven = &proven
+	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Incomplete
+	if proven := age(newest.VerifiedMs); proven >= 0 {
+		b.Verified = &proven
 	}
 	if b.Age = age(newest.CompleteMs); newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
@@ -121,12 +121,12 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 		all = append(all, "has no new complete point: "+b.Problem)
 	}
 	for _, damage := range r.Damage {
-		all = append(all, "is damaged in "+damage+"; a newer full copy replaces it, and lockstep backup verify says which earlier points are sound")
+		all = append(all, "is damaged in "+damage+"; a newer full copy replaces it, and lockstep backup verify says which earlier points are intact")
 	}
 	switch {
-	case r.Unproven != "":
-		all = append(all, "cannot be read back: "+r.Unproven)
-	case b.Proven != nil && *b.Proven > unverifiedAfter.Seconds():
+	case r.Unverified != "":
+		all = append(all, "cannot be read back: "+r.Unverified)
+	case b.Verified != nil && *b.Verified > unverifiedAfter.Seconds():
 		all = append(all, "has not been read back for two days: raise backup.bytes_per_second, or run lockstep backup verify")
 	}
 	if r.Undeleted != "" {

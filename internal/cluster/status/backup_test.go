@@ -16,18 +16,18 @@ func TestBackup(t *testing.T) {
 		change        func(uploader, other *monitor.BackupReport)
 		line, warning string
 	}{
-		{func(_, _ *monitor.BackupReport) {}, "complete 4 s ago, proven 3 h ago, back to 14 Jan 08:00 UTC (node 1)", ""},
-		{func(u, _ *monitor.BackupReport) { u.ProvenMs = 0 }, "complete 4 s ago, not proven yet", ""},
-		{func(u, _ *monitor.BackupReport) { u.ProvenMs = ago(49 * time.Hour) }, "complete", "has not been read back for two days"},
-		{func(u, _ *monitor.BackupReport) { u.Unproven = "denied" }, "complete", "cannot be read back: denied"},
-		{func(u, _ *monitor.BackupReport) { u.Unsound, u.Damage = true, []string{"generation 1: x"} }, "its last point is damaged or gone, back", "is damaged in generation 1: x"},
+		{func(_, _ *monitor.BackupReport) {}, "complete 4 s ago, verified 3 h ago, back to 14 Jan 08:00 UTC (node 1)", ""},
+		{func(u, _ *monitor.BackupReport) { u.VerifiedMs = 0 }, "complete 4 s ago, not verified yet", ""},
+		{func(u, _ *monitor.BackupReport) { u.VerifiedMs = ago(49 * time.Hour) }, "complete", "has not been read back for two days"},
+		{func(u, _ *monitor.BackupReport) { u.Unverified = "denied" }, "complete", "cannot be read back: denied"},
+		{func(u, _ *monitor.BackupReport) { u.Incomplete, u.Damage = true, []string{"generation 1: x"} }, "its last point is damaged or gone, back", "is damaged in generation 1: x"},
 		{func(u, _ *monitor.BackupReport) { u.OfStore = []string{"is in a bucket"} }, "complete", "the backup is in a bucket"},
 		{func(_, o *monitor.BackupReport) { o.Key = "b" }, "complete", "different keys (node 1 has a, node 2 has b)"},
 		{func(_, o *monitor.BackupReport) { o.Key = "" }, "complete", ""}, // an older build
 		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "out of the reach of node 2, which could not take it over: denied"},
 		{func(u, o *monitor.BackupReport) { u.Problem, o.Unreached = "away", "away" }, "complete", "has no new complete point: away"},
 	} {
-		uploader := monitor.BackupReport{IntervalMs: 10_000, Key: "a", CompleteMs: ago(4 * time.Second), ProvenMs: ago(3 * time.Hour), OldestMs: ago(24 * time.Hour)}
+		uploader := monitor.BackupReport{IntervalMs: 10_000, Key: "a", CompleteMs: ago(4 * time.Second), VerifiedMs: ago(3 * time.Hour), OldestMs: ago(24 * time.Hour)}
 		other, s := uploader, new(Cluster)
 		c.change(&uploader, &other)
 		s.addBackup(map[int32]*monitor.Announcement{1: {Backup: &uploader}, 2: {Backup: &other}}, 1, now)

@@ -61,7 +61,7 @@ func (s *Cluster) addGroupProblems(g *Group) {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
 		}
 		if m.stuck != "" {
-			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" cannot open or attach "+m.stuck)
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" cannot open or connect "+m.stuck)
 		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow Raft group "+itoa(int32(g.Group))+": its role is "+m.Role)
@@ -179,7 +179,7 @@ func commonTopic(a, b []topics.Bound) (name string) {
 
 // stageWords are for people. The stages themselves are read by programs, and stay.
 var stageWords = map[string]string{
-	monitor.StageOrder:     "waiting for lockstep rebuild",
+	monitor.StageRequest:   "waiting for lockstep rebuild",
 	monitor.StageLock:      "waiting for the rebuild lock",
 	monitor.StageVerifying: "waiting for the other replicas to be verified",
 	monitor.StageRemaking:  "recreating the topic",

@@ -52,8 +52,8 @@ func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 		default:
 			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
 		}
-		if len(rep.Troubled) > 0 {
-			p := &rep.Troubled[0]
+		if len(rep.Offline) > 0 {
+			p := &rep.Offline[0]
 			note(&s.Replicas, fmt.Errorf("partition %s/%d is %s", p.Topic, p.Partition, p.State))
 		}
 	}

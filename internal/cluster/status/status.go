@@ -131,9 +131,9 @@ type Replica struct {
 	Quarantined       []string `json:"quarantined,omitempty"`
 	// QuarantinedCount includes those that Quarantined has no room for. A node knows only its own.
 	QuarantinedCount int `json:"-"`
-	// Troubled are partitions that the node's broker cannot serve, the worst first. If there
+	// Offline are partitions that the node's broker cannot serve, the worst first. If there
 	// are many, some are missing.
-	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 
 	stuck     string        // as in monitor.GroupReport
 	recentLag time.Duration // as in monitor.GroupReport
@@ -196,9 +196,9 @@ func (c *Reporter) Status() Cluster {
 func (c *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]string {
 	out := make(map[int32]string)
 	for _, a := range announced {
-		maps.Copy(out, a.Strangers)
+		maps.Copy(out, a.RejectedPeers)
 	}
-	maps.Copy(out, c.node.Strangers())
+	maps.Copy(out, c.node.RejectedPeers())
 	return out
 }
 
@@ -240,7 +240,7 @@ func groupStatus(id uint32, leader int32, announced map[int32]*monitor.Announcem
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, Replica{Node: node, Role: rep.Role, Witness: announced[node].IsWitness(), Term: rep.Term, Commit: rep.CommitIndex,
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
-			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Troubled: rep.Troubled, stuck: rep.Stuck})
+			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Offline: rep.Offline, stuck: rep.Stuck})
 	}
 	for i := range out.Members {
 		m := &out.Members[i]

@@ -135,7 +135,7 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 			if f == nil || f.WaitsFor == 0 {
 				continue
 			}
-			w := LogWait{Node: f.WaitsFor, Group: rep.Group, Percent: 100 * float64(f.HeldBytes) / float64(max(f.LimitBytes, 1)), Seconds: -1}
+			w := LogWait{Node: f.WaitsFor, Group: rep.Group, Percent: 100 * float64(f.RetainedBytes) / float64(max(f.LimitBytes, 1)), Seconds: -1}
 			switch a := announced[f.WaitsFor]; {
 			case f.Full:
 				w.Seconds = 0

@@ -35,13 +35,13 @@ func TestOneCopy(t *testing.T) {
 
 func TestLogWait(t *testing.T) {
 	filling := func(percent int64, seconds float64) *monitor.FloorReport {
-		return &monitor.FloorReport{WaitsFor: 2, HeldBytes: percent, LimitBytes: 100, SecondsLeft: seconds}
+		return &monitor.FloorReport{WaitsFor: 2, RetainedBytes: percent, LimitBytes: 100, SecondsLeft: seconds}
 	}
 	at := func(index uint64, lag float64) *monitor.Announcement {
 		rep := monitor.GroupReport{AppliedIndex: index, LagReport: monitor.LagReport{LagSeconds: lag}}
 		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{rep, rep}}
 	}
-	full := &monitor.FloorReport{WaitsFor: 2, HeldBytes: 101, LimitBytes: 100, Full: true, SecondsLeft: -1}
+	full := &monitor.FloorReport{WaitsFor: 2, RetainedBytes: 101, LimitBytes: 100, Full: true, SecondsLeft: -1}
 	for name, c := range map[string]struct {
 		floors [2]*monitor.FloorReport
 		two    *monitor.Announcement

@@ -61,7 +61,7 @@ func (c *cluster) apply(kind fsm.Kind, body any) (r fsm.Result) {
 		if err != nil {
 			panic(err)
 		}
-		r = applied.Answers[0]
+		r = applied.Results[0]
 	})
 	return r
 }

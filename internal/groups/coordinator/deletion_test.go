@@ -23,7 +23,7 @@ func TestStaticMemberNamedManyTimes(t *testing.T) {
 		if r := <-answers; r.ErrorCode != codeNone || len(r.Members) != len(req.Members) {
 			t.Errorf("code %d, %d members", r.ErrorCode, len(r.Members))
 		}
-		if d, _ := w.coordinator().DescribeEpochs("g"); d.State != "Empty" {
+		if d, _ := w.coordinator().DescribeConsumer("g"); d.State != "Empty" {
 			t.Errorf("the consumer group is %s", d.State)
 		}
 	})

@@ -147,7 +147,7 @@ func TestEpochs(t *testing.T) {
 		if w.entries != before {
 			t.Errorf("%d entries for heartbeats that change nothing", w.entries-before)
 		}
-		if d, ok := w.coordinator().DescribeEpochs("g"); !ok || d.State != "Stable" || len(d.Members) != 2 || d.AssignorName != uniformAssignor {
+		if d, ok := w.coordinator().DescribeConsumer("g"); !ok || d.State != "Stable" || len(d.Members) != 2 || d.AssignorName != uniformAssignor {
 			t.Errorf("%+v", d)
 		}
 		classic := w.consumer("")
@@ -224,7 +224,7 @@ func TestPattern(t *testing.T) {
 		w.mu.Unlock()
 		a.beat(false)
 		expectEpochs(t, "another", "a@3:5", a)
-		described, _ := w.coordinator().DescribeEpochs("g")
+		described, _ := w.coordinator().DescribeConsumer("g")
 		a.pattern = "ord.*"
 		a.beat(true)
 		if was := *described.Members[0].SubscribedTopicRegex; was != "ord.*|bills" {

@@ -12,9 +12,9 @@ const (
 	consumerMember = 1
 )
 
-// DescribeEpochs returns a consumer group that uses the consumer protocol. It returns false
+// DescribeConsumer returns a consumer group that uses the consumer protocol. It returns false
 // for any other.
-func (c *Coordinator) DescribeEpochs(name string) (kmsg.ConsumerGroupDescribeResponseGroup, bool) {
+func (c *Coordinator) DescribeConsumer(name string) (kmsg.ConsumerGroupDescribeResponseGroup, bool) {
 	return c.describeEpochs(name, consumerProtocol)
 }
 

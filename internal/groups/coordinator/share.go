@@ -90,17 +90,17 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from 
 // tooManySharePartitions refuses topics, each named once, that the catalog has no room for.
 func (c *Coordinator) tooManySharePartitions(name string, topics []uint64) (r *refusal) {
 	c.log.Read(func(s *fsm.Group) {
-		if !s.Catalog.Consumers.QueuesFit(s.Catalog, name, topics) {
-			r = refused(kerr.GroupMaxSizeReached, "Share groups would read more than %d partitions together: delete unused share groups.", consumers.MaxQueues)
+		if !s.Catalog.Consumers.SharePartitionsFit(s.Catalog, name, topics) {
+			r = refused(kerr.GroupMaxSizeReached, "Share groups would read more than %d partitions together: delete unused share groups.", consumers.MaxSharePartitions)
 		}
 	})
 	return r
 }
 
-// AlterQueues sets or deletes start offsets of a share group without members.
-func (c *Coordinator) AlterQueues(a consumers.AlterQueues, done func(code int16, message string)) {
+// AlterShareOffsets sets or deletes start offsets of a share group without members.
+func (c *Coordinator) AlterShareOffsets(a consumers.AlterShareOffsets, done func(code int16, message string)) {
 	a.Term = c.term
-	name, cmd, topics := string(a.Group), fsm.Control(fsm.KindAlterQueues, a), make(map[uint64]bool)
+	name, cmd, topics := string(a.Group), fsm.Control(fsm.KindAlterShareOffsets, a), make(map[uint64]bool)
 	for _, at := range a.Starts {
 		topics[at.TP.Topic] = true
 	}

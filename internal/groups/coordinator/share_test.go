@@ -45,7 +45,7 @@ func (w *world) shareBeat(id string, epoch int32, want string) {
 
 func (w *world) resetSharePartition() int16 {
 	done := make(chan int16, 1)
-	w.coordinator().AlterQueues(consumers.AlterQueues{Group: []byte("g"), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 1}, Offset: 7}}},
+	w.coordinator().AlterShareOffsets(consumers.AlterShareOffsets{Group: []byte("g"), Starts: []consumers.StartOffset{{TP: fsm.TP{Topic: 1}, Offset: 7}}},
 		func(code int16, _ string) { done <- code })
 	return <-done
 }
@@ -105,11 +105,11 @@ func TestLimitOfQueues(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.upgrade()
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "wide", Partitions: fsm.MaxPartitions, Groups: 1}))
-		if w.catalog.Catalog.Consumers.QueuesFit(w.catalog.Catalog, longestText, []uint64{2}) {
+		if w.catalog.Catalog.Consumers.SharePartitionsFit(w.catalog.Catalog, longestText, []uint64{2}) {
 			t.Error("the longest name fits 10,000 times")
 		}
-		for i := range consumers.MaxQueues / fsm.MaxPartitions {
-			w.apply(fsm.Control(fsm.KindAlterQueues, consumers.AlterQueues{Term: w.term, Group: fmt.Append(nil, i), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 2}}}}))
+		for i := range consumers.MaxSharePartitions / fsm.MaxPartitions {
+			w.apply(fsm.Control(fsm.KindAlterShareOffsets, consumers.AlterShareOffsets{Term: w.term, Group: fmt.Append(nil, i), Starts: []consumers.StartOffset{{TP: fsm.TP{Topic: 2}}}}))
 		}
 		w.shareBeat("a", 0, "GROUP_MAX_SIZE_REACHED")
 		if code := w.resetSharePartition(); code != kerr.GroupMaxSizeReached.Code {

@@ -31,7 +31,7 @@ func groupHash(name string) uint32 {
 
 // backlogs returns the share-partitions in which a request would get a record. If there are too many, each call has
 // others.
-func (m *Queues) backlogs() (all []monitor.Backlog) {
+func (m *Manager) backlogs() (all []monitor.Backlog) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.eachServed(func(q *served) {
@@ -80,7 +80,7 @@ func (s *session) patience() (time.Duration, bool) {
 	for _, tp := range partitions {
 		if g := s.m.view.GroupOf(tp.Topic, tp.Partition); g != nil {
 			g.Read(func(state *fsm.Group) {
-				if q := state.Queues.Get(sharestate.Key{Group: s.group, TP: tp}); q != nil {
+				if q := state.SharePartitions.Get(sharestate.Key{Group: s.group, TP: tp}); q != nil {
 					log, _ := state.LogOf(tp)
 					progress += q.Start + q.DoneBelow(log.End)
 				}

@@ -40,7 +40,7 @@ type Config struct {
 // Broker reads the local broker's logs, as broker.Reader does.
 type Broker interface {
 	timesearch.Broker
-	RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.Fates, error)
+	RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.TxnStatuses, error)
 }
 
 // Applier says what the local broker has of the committed logs, as apply.Applier does.
@@ -68,8 +68,8 @@ type Requests interface {
 	GroupConfig(group string) groupconfig.Config
 }
 
-// Queues serves the share-partitions whose partitions this node leads. It is safe for concurrent use.
-type Queues struct {
+// Manager serves the share-partitions whose partitions this node leads. It is safe for concurrent use.
+type Manager struct {
 	cfg      Config
 	log      hclog.Logger
 	node     *raftnode.Node
@@ -97,16 +97,16 @@ type Queues struct {
 const askTimeout = 4 * time.Second
 
 // New returns a Manager that serves nothing until Open. It registers its peer call, so the node must not be open yet.
-func New(cfg Config, n *raftnode.Node, v View, r Requests) *Queues {
-	m := &Queues{cfg: cfg, log: cfg.Logger.Named("queues"), node: n, view: v, requests: r, metrics: newMetrics(),
+func New(cfg Config, n *raftnode.Node, v View, r Requests) *Manager {
+	m := &Manager{cfg: cfg, log: cfg.Logger.Named("queues"), node: n, view: v, requests: r, metrics: newMetrics(),
 		partitions: make(map[fsm.TP]*partition), losses: make(map[sharestate.Key]*losses)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodQueuePositions, peercall.Handler("a question about queues", m.handlePositions))
+	n.Handle(transport.MethodSharePositions, peercall.Handler("a request for share-partitions", m.handlePositions))
 	return m
 }
 
 // Open starts to follow the leaderships.
-func (m *Queues) Open() {
+func (m *Manager) Open() {
 	for _, g := range m.node.Groups() {
 		m.wg.Go(func() { m.followLeadership(g) })
 	}
@@ -114,7 +114,7 @@ func (m *Queues) Open() {
 }
 
 // Close ends what waits, and returns when all goroutines have ended.
-func (m *Queues) Close() {
+func (m *Manager) Close() {
 	m.mu.Lock()
 	m.cancel()
 	m.eachServed((*served).end)
@@ -123,7 +123,7 @@ func (m *Queues) Close() {
 }
 
 // followLeadership unloads the share-partitions of a term that is over.
-func (m *Queues) followLeadership(g *raftnode.Group) {
+func (m *Manager) followLeadership(g *raftnode.Group) {
 	for {
 		_, changed := g.Leading.Changed()
 		m.mu.Lock()
@@ -141,7 +141,7 @@ func (m *Queues) followLeadership(g *raftnode.Group) {
 	}
 }
 
-func (m *Queues) eachServed(f func(*served)) {
+func (m *Manager) eachServed(f func(*served)) {
 	for _, p := range m.partitions {
 		for _, q := range p.shares {
 			f(q)
@@ -158,6 +158,6 @@ func termOf(g *raftnode.Group) uint64 {
 }
 
 // stillLeads reports whether no other node can have led a group before the call.
-func (m *Queues) stillLeads(ctx context.Context, g *raftnode.Group) bool {
+func (m *Manager) stillLeads(ctx context.Context, g *raftnode.Group) bool {
 	return !m.cfg.Linearizable && g.HoldsLease() && m.view.LeadershipConfirmed() || m.requests.ConfirmLeader(ctx, g.ID) == nil
 }

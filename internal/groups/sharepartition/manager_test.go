@@ -209,7 +209,7 @@ func TestWhereAQueueBegins(t *testing.T) {
 
 		w.alter(nil, w.topic.ID)
 		w.member().gets(1, "code 3")
-		w.Holds(w.Members[3], 1, "no queue", func(g *fsm.Group) bool { return len(g.Queues) == 0 })
+		w.Holds(w.Members[3], 1, "no queue", func(g *fsm.Group) bool { return len(g.SharePartitions) == 0 })
 	})
 }
 
@@ -218,11 +218,11 @@ func TestWhereAQueueBegins(t *testing.T) {
 func TestLaggingCatalogDropsNoQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g, key := w.Members[2].Node.Group(1), sharestate.Key{Group: "new", TP: fsm.TP(w.topic.At(1))}
-		if _, err := g.ProposeAndWait(w.Ctx(), fsm.Binary(&sharestate.Open{Head: sharestate.Head{Key: key, Stamp: sharestate.Stamp{Index: 1 << 20}, Term: g.Leading.Get().Term}})); err != nil {
+		if _, err := g.ProposeAndWait(w.Ctx(), fsm.Binary(&sharestate.Open{Head: sharestate.Head{Key: key, StateEpoch: sharestate.StateEpoch{Index: 1 << 20}, Term: g.Leading.Get().Term}})); err != nil {
 			t.Fatal(err)
 		}
 		w.pass(5 * time.Second)
-		w.Holds(w.Members[2], 1, "the queue", func(g *fsm.Group) bool { return g.Queues.Get(key) != nil })
+		w.Holds(w.Members[2], 1, "the queue", func(g *fsm.Group) bool { return g.SharePartitions.Get(key) != nil })
 	})
 }
 

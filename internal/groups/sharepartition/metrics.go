@@ -47,7 +47,7 @@ func (m *metrics) noteAcknowledged(acks []proxy.Acknowledgement) {
 }
 
 // Describe implements prometheus.Collector.
-func (m *Queues) Describe(ch chan<- *prometheus.Desc) {
+func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descSessions, descLag, descLocks} {
 		ch <- d
 	}
@@ -57,7 +57,7 @@ func (m *Queues) Describe(ch chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (m *Queues) Collect(ch chan<- prometheus.Metric) {
+func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
 	sessions := m.sessions
 	m.mu.Unlock()

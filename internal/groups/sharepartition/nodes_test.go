@@ -67,7 +67,7 @@ func TestMemberDoesNotWaitAtAnIdleNode(t *testing.T) {
 		c.ShareHeartbeat(&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", SubscribedTopicNames: []string{"jobs"}}, coordinator.Client{},
 			func(r *kmsg.ShareGroupHeartbeatResponse) { joined <- r })
 		<-joined
-		m, node := w.member(), w.LeaderOf(0).Cluster.Queues
+		m, node := w.member(), w.LeaderOf(0).Cluster.SharePartitions
 		idle, stranger := node.OpenShareSession("g", "m"), node.OpenShareSession("g", "without partitions")
 		waits := func(s proxy.ShareSession, oneNode bool) time.Duration {
 			began := time.Now()
@@ -93,7 +93,7 @@ func TestMemberDoesNotWaitAtAnIdleNode(t *testing.T) {
 		if waits(stranger, true) < time.Second || waits(idle, false) < time.Second {
 			t.Error("a member without the partition, or one that asks all nodes, is sent on")
 		}
-		w.Holds(w.LeaderOf(0), 1, "the acknowledgements", func(g *fsm.Group) bool { return len(g.Queues) > 0 })
+		w.Holds(w.LeaderOf(0), 1, "the acknowledgements", func(g *fsm.Group) bool { return len(g.SharePartitions) > 0 })
 		rounds := 0
 		for began := time.Now(); time.Since(began) < 5*time.Second; rounds++ {
 			waits(idle, true)

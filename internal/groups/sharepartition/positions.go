@@ -27,10 +27,10 @@ type catalogEntry struct {
 
 // catalogEntries returns the share-partitions of a share group, or of all if the name is nil, and the catalog's position
 // as a state epoch.
-func (m *Queues) catalogEntries(name *string) (all map[sharestate.Key]catalogEntry, at sharestate.Stamp) {
+func (m *Manager) catalogEntries(name *string) (all map[sharestate.Key]catalogEntry, at sharestate.StateEpoch) {
 	all = make(map[sharestate.Key]catalogEntry)
 	m.node.Catalog().Read(func(s *fsm.Group) {
-		at = s.Stamp()
+		at = s.StateEpoch()
 		add := func(name string, topics consumers.SharedTopics) {
 			for id, shared := range topics {
 				t := s.Catalog.Topics[id]
@@ -51,16 +51,16 @@ func (m *Queues) catalogEntries(name *string) (all map[sharestate.Key]catalogEnt
 }
 
 // positionsIn returns the positions of those share-partitions that are in a Raft group.
-func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map[sharestate.Key]proxy.QueuePosition {
-	all := make(map[sharestate.Key]proxy.QueuePosition)
+func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map[sharestate.Key]proxy.SharePosition {
+	all := make(map[sharestate.Key]proxy.SharePosition)
 	g.Read(func(s *fsm.Group) {
 		for k, o := range entries {
 			log, open := s.LogOf(k.TP)
 			if !open {
 				continue
 			}
-			p := proxy.QueuePosition{Topic: o.topic, Partition: k.TP.Partition, Start: o.start.Offset, Lag: -1}
-			if q := s.Queues.Get(k); q != nil && !q.Stamp.Before(o.start.Stamp) {
+			p := proxy.SharePosition{Topic: o.topic, Partition: k.TP.Partition, Start: o.start.Offset, Lag: -1}
+			if q := s.SharePartitions.Get(k); q != nil && !q.StateEpoch.Before(o.start.StateEpoch) {
 				p.Start, p.Done = q.Start, q.DoneBelow(log.End)
 			}
 			if p.Start != consumers.Undecided {
@@ -75,7 +75,7 @@ func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map
 
 // LedPositions returns the positions in a Raft group that this node leads: those of one share group, or of all
 // if the name is nil. They have all that was acknowledged before the call.
-func (m *Queues) LedPositions(ctx context.Context, group uint32, name *string) (map[sharestate.Key]proxy.QueuePosition, error) {
+func (m *Manager) LedPositions(ctx context.Context, group uint32, name *string) (map[sharestate.Key]proxy.SharePosition, error) {
 	if err := m.requests.ConfirmLeader(ctx, group); err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ type position struct {
 	Done      int64  `json:"d"`
 }
 
-func (m *Queues) handlePositions(ctx context.Context, q positionsRequest) (response []position, err error) {
+func (m *Manager) handlePositions(ctx context.Context, q positionsRequest) (response []position, err error) {
 	all, err := m.LedPositions(ctx, q.RaftGroup, new(string(q.ShareGroup)))
 	for _, p := range all {
 		response = append(response, position(p))
@@ -109,8 +109,8 @@ func (m *Queues) handlePositions(ctx context.Context, q positionsRequest) (respo
 	return response, err
 }
 
-// QueuePositions implements proxy.ShareGroups. It asks each Raft group's leader once.
-func (m *Queues) QueuePositions(ctx context.Context, name string) (all []proxy.QueuePosition, err error) {
+// SharePositions implements proxy.ShareGroups. It asks each Raft group's leader once.
+func (m *Manager) SharePositions(ctx context.Context, name string) (all []proxy.SharePosition, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	entries, _ := m.catalogEntries(&name)
@@ -130,18 +130,18 @@ func (m *Queues) QueuePositions(ctx context.Context, name string) (all []proxy.Q
 		case leader == m.cfg.Self:
 			a.positions, a.err = m.handlePositions(ctx, q)
 		default:
-			a.positions, a.err = peercall.Ask[[]position](ctx, m.node, leader, transport.MethodQueuePositions, q)
+			a.positions, a.err = peercall.Ask[[]position](ctx, m.node, leader, transport.MethodSharePositions, q)
 		}
 		return a
 	}) {
 		if a.err != nil {
-			return nil, fmt.Errorf("ask Raft group %d for its queues: %w", group, a.err)
+			return nil, fmt.Errorf("ask Raft group %d for its share-partitions: %w", group, a.err)
 		}
 		for _, p := range a.positions {
-			all = append(all, proxy.QueuePosition(p))
+			all = append(all, proxy.SharePosition(p))
 		}
 	}
-	slices.SortFunc(all, func(a, b proxy.QueuePosition) int {
+	slices.SortFunc(all, func(a, b proxy.SharePosition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all, nil

@@ -97,9 +97,9 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 	}
 	var raw []byte
 	var start int64
-	statuses := broker.Fates{Decided: true}
+	statuses := broker.TxnStatuses{Decided: true}
 	if had, _ := applier.Transactions(p.tp); had { // a broker without transactions may name no stable offset
-		raw, start, statuses, err = p.m.cfg.Broker.RangeWithFates(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
+		raw, start, statuses, err = p.m.cfg.Broker.RangeWithTxnStatus(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
 	} else {
 		raw, start, err = p.m.cfg.Broker.Range(p.ctx, log.topic, p.tp.Partition, w.from, end, bytes)
 	}
@@ -112,7 +112,7 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 		return nil, 0, errUndecided
 	}
 	gaps := applier.Compacted(p.tp.Topic) && start <= w.from && applier.Changes().Get() == changes
-	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gaps); err == nil && mutant.On(mutant.ShortReadIsHole) {
+	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gaps); err == nil && mutant.On(mutant.ShortReadIsGap) {
 		c.End = end
 	}
 	return c, end, err
@@ -122,7 +122,7 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 const pieceBytes = 64
 
 // chunkOf reads batches up to the first that cannot be trusted.
-func chunkOf(raw []byte, asked offsets, statuses *broker.Fates, gaps bool) (*chunk, error) {
+func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gaps bool) (*chunk, error) {
 	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: cap(raw)}
 	for {
 		b, rest, err := kafkawire.ParseBatch(raw)

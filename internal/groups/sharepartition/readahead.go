@@ -15,7 +15,7 @@ import (
 
 // partition has what was read ahead in one partition. Its share-partitions share it.
 type partition struct {
-	m      *Queues
+	m      *Manager
 	tp     fsm.TP
 	group  *raftnode.Group
 	ctx    context.Context // ends with its last share-partition
@@ -68,7 +68,7 @@ const (
 	retryPause = 100 * time.Millisecond
 )
 
-func (m *Queues) partition(tp fsm.TP, g *raftnode.Group) *partition {
+func (m *Manager) partition(tp fsm.TP, g *raftnode.Group) *partition {
 	if m.partitions[tp] == nil {
 		p := &partition{m: m, tp: tp, group: g, shares: make(map[string]*served), reading: make(map[wanted]bool)}
 		p.ctx, p.cancel = context.WithCancel(m.ctx)

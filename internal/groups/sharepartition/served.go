@@ -38,7 +38,7 @@ func rulesOf(c groupconfig.Config) rules {
 // served is a share-partition in the leader's memory, for one Raft term and state epoch.
 type served struct {
 	sharestate.Head
-	m      *Queues
+	m      *Manager
 	of     *partition
 	rules  rules
 	loaded chan struct{} // closed when undone is set, or cannot be
@@ -55,10 +55,10 @@ type served struct {
 }
 
 // serve returns a share-partition, and begins to load it if necessary. It returns nil if this node cannot serve it now.
-func (m *Queues) serve(k sharestate.Key, start consumers.Start, r rules) *served {
+func (m *Manager) serve(k sharestate.Key, start consumers.Start, r rules) *served {
 	if p := m.partitions[k.TP]; p != nil && p.shares[k.Group] != nil {
 		q := p.shares[k.Group]
-		if !q.ended && q.inTerm() && !q.Stamp.Before(start.Stamp) {
+		if !q.ended && q.inTerm() && !q.StateEpoch.Before(start.StateEpoch) {
 			q.rules = r
 			return q
 		}
@@ -70,7 +70,7 @@ func (m *Queues) serve(k sharestate.Key, start consumers.Start, r rules) *served
 	if g == nil || termOf(g) == 0 || m.ctx.Err() != nil || m.cfg.Broker == nil {
 		return nil
 	}
-	q := &served{Head: sharestate.Head{Key: k, Stamp: start.Stamp, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
+	q := &served{Head: sharestate.Head{Key: k, StateEpoch: start.StateEpoch, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
 	q.of.shares[k.Group] = q
 	open := &sharestate.Open{Head: q.Head, Start: start.Offset}
 	m.wg.Go(func() { q.load(open, r.reset) })
@@ -85,7 +85,7 @@ func (q *served) load(open *sharestate.Open, reset string) {
 	var r fsm.Result
 	var err error
 	if open.Start == consumers.Undecided {
-		open.Start, err = q.firstOffset(ctx, open.Stamp, reset)
+		open.Start, err = q.firstOffset(ctx, open.StateEpoch, reset)
 	}
 	if err == nil {
 		r, err = q.of.group.ProposeAndWait(ctx, fsm.Binary(open))
@@ -93,19 +93,19 @@ func (q *served) load(open *sharestate.Open, reset string) {
 	q.m.mu.Lock()
 	defer q.m.mu.Unlock()
 	q.of.group.Read(func(s *fsm.Group) {
-		if stored := s.Queues.Get(q.Key); stored != nil && err == nil && r.Verdict == fsm.Done && !q.ended {
-			q.Stamp, q.start, q.undone = stored.Stamp, stored.Start, undoneOf(stored)
+		if stored := s.SharePartitions.Get(q.Key); stored != nil && err == nil && r.Verdict == fsm.Done && !q.ended {
+			q.StateEpoch, q.start, q.undone = stored.StateEpoch, stored.Start, undoneOf(stored)
 			q.m.lossesOf(q.Key, stored)
 		}
 	})
 	if q.undone == nil {
-		q.m.log.Debug("cannot open a queue now", "partition", q.TP, "error", err, "reason", r.Message)
+		q.m.log.Debug("cannot open a share-partition now", "partition", q.TP, "error", err, "reason", r.Message)
 		q.end()
 	}
 }
 
 // firstOffset obeys share.auto.offset.reset.
-func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.Stamp, reset string) (int64, error) {
+func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.StateEpoch, reset string) (int64, error) {
 	back, byTime := groupconfig.Lookback(reset)
 	if reset == "earliest" {
 		return 0, nil
@@ -114,7 +114,7 @@ func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.Stamp, r
 	}
 	var log timesearch.Log
 	q.of.group.Read(func(s *fsm.Group) {
-		if p, stored := s.Partitions[q.TP], s.Queues.Get(q.Key); p != nil && (stored == nil || stored.Stamp.Before(stateEpoch)) {
+		if p, stored := s.Partitions[q.TP], s.SharePartitions.Get(q.Key); p != nil && (stored == nil || stored.StateEpoch.Before(stateEpoch)) {
 			log = timesearch.LogOf(p.Name, p, false)
 		}
 	})
@@ -158,7 +158,7 @@ func (q *served) searchAll(ctx context.Context, log timesearch.Log, ms int64) (i
 }
 
 func (q *served) inTerm() bool {
-	if mutant.On(mutant.SettleWithoutTerm) {
+	if mutant.On(mutant.ShareStateWithoutTerm) {
 		q.Term = termOf(q.of.group)
 	}
 	return q.Term == termOf(q.of.group)
@@ -171,8 +171,8 @@ func (q *served) current() bool {
 	}
 	same := q.inTerm()
 	q.of.group.Read(func(s *fsm.Group) {
-		stored := s.Queues.Get(q.Key)
-		if same = same && stored != nil && stored.Stamp == q.Stamp && stored.Start >= q.start; same { // a truncation lowers it
+		stored := s.SharePartitions.Get(q.Key)
+		if same = same && stored != nil && stored.StateEpoch == q.StateEpoch && stored.Start >= q.start; same { // a truncation lowers it
 			q.start = stored.Start
 			q.undone.dropBelow(q.start)
 		}

@@ -18,7 +18,7 @@ import (
 
 // session implements proxy.ShareSession.
 type session struct {
-	m       *Queues
+	m       *Manager
 	group   string
 	member  string
 	shares  map[fsm.TP]*served // in which it may hold locks; nil once it is closed
@@ -31,7 +31,7 @@ type session struct {
 }
 
 // OpenShareSession implements proxy.ShareGroups.
-func (m *Queues) OpenShareSession(group, member string) proxy.ShareSession {
+func (m *Manager) OpenShareSession(group, member string) proxy.ShareSession {
 	most := m.requests.GroupConfig(group).MaxSessions()
 	m.mu.Lock()
 	defer m.mu.Unlock()

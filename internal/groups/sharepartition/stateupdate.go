@@ -44,7 +44,7 @@ func (q *served) writeState(s stateUpdate, respond func(code int16)) {
 	}
 	q.commands++
 	began := time.Now()
-	q.of.group.Propose(fsm.Binary(&sharestate.Settle{Head: q.Head, Runs: s.runs}), func(r fsm.Result, err error) {
+	q.of.group.Propose(fsm.Binary(&sharestate.Update{Head: q.Head, Runs: s.runs}), func(r fsm.Result, err error) {
 		q.m.mu.Lock()
 		defer q.m.mu.Unlock()
 		q.commands--

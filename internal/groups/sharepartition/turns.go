@@ -16,7 +16,7 @@ const (
 )
 
 // untilTurn returns how long it is until this node's turn, and false if no other node leads.
-func (m *Queues) untilTurn() (time.Duration, bool) {
+func (m *Manager) untilTurn() (time.Duration, bool) {
 	published, _ := m.view.Published()
 	nodes := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(published.Leaders))), func(id int32) bool { return id <= 0 })
 	place := slices.Index(nodes, m.cfg.Self)

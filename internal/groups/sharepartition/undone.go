@@ -34,7 +34,7 @@ func size(o offsets) int64 { return o.End - o.First }
 // undone are all offsets of a share-partition that are not done, in order. The last stretch has no end.
 type undone []stretch
 
-func undoneOf(q *sharestate.Queue) undone {
+func undoneOf(q *sharestate.SharePartition) undone {
 	u := undone{{offsets: offsets{First: q.Start, End: math.MaxInt64}}}
 	u.commit(q.Runs)
 	return u

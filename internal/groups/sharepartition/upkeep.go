@@ -29,19 +29,19 @@ type report struct {
 
 // losses are a share-partition's records that no member has acknowledged, and that are never delivered again.
 type losses struct {
-	stateEpoch sharestate.Stamp
+	stateEpoch sharestate.StateEpoch
 	deleted    int64 // SharePartition.Deleted, as far as it is counted
 	dropped    int64 // at the delivery limit, and not logged yet
 }
 
-func (m *Queues) lossesOf(k sharestate.Key, q *sharestate.Queue) *losses {
-	if l := m.losses[k]; l == nil || l.stateEpoch != q.Stamp {
-		m.losses[k] = &losses{stateEpoch: q.Stamp, deleted: q.Deleted}
+func (m *Manager) lossesOf(k sharestate.Key, q *sharestate.SharePartition) *losses {
+	if l := m.losses[k]; l == nil || l.stateEpoch != q.StateEpoch {
+		m.losses[k] = &losses{stateEpoch: q.StateEpoch, deleted: q.Deleted}
 	}
 	return m.losses[k]
 }
 
-func (m *Queues) noteDropped(k sharestate.Key, n int64) {
+func (m *Manager) noteDropped(k sharestate.Key, n int64) {
 	m.metrics.atLimit.Add(float64(n))
 	if l := m.losses[k]; l != nil {
 		l.dropped += n
@@ -49,7 +49,7 @@ func (m *Queues) noteDropped(k sharestate.Key, n int64) {
 }
 
 // upkeep drops the share-partitions that the catalog no longer has, and reports on the others.
-func (m *Queues) upkeep() {
+func (m *Manager) upkeep() {
 	for watch.Pause(m.ctx, upkeepEvery); m.ctx.Err() == nil; watch.Pause(m.ctx, upkeepEvery) {
 		entries, at := m.catalogEntries(nil)
 		lag := make(map[string]int64)
@@ -72,18 +72,18 @@ func (m *Queues) upkeep() {
 
 // dropOutdated drops a share-partition only if this node's catalog had reached its state epoch at some time before the
 // call. A catalog that lags knows nothing of a new share group.
-func (m *Queues) dropOutdated(g *raftnode.Group, reached sharestate.Stamp) {
+func (m *Manager) dropOutdated(g *raftnode.Group, reached sharestate.StateEpoch) {
 	var heads []sharestate.Head
 	term := termOf(g)
 	g.Read(func(s *fsm.Group) {
-		for k, q := range s.Queues.All() {
-			heads = append(heads, sharestate.Head{Key: k, Stamp: q.Stamp, Term: term})
+		for k, q := range s.SharePartitions.All() {
+			heads = append(heads, sharestate.Head{Key: k, StateEpoch: q.StateEpoch, Term: term})
 		}
 	})
 	m.node.Catalog().Read(func(s *fsm.Group) {
 		heads = slices.DeleteFunc(heads, func(h sharestate.Head) bool {
 			start, known := s.Catalog.Consumers.StartOf(h.Key)
-			return reached.Before(h.Stamp) || known && !h.Stamp.Before(start.Stamp)
+			return reached.Before(h.StateEpoch) || known && !h.StateEpoch.Before(start.StateEpoch)
 		})
 	})
 	for _, h := range heads {
@@ -92,11 +92,11 @@ func (m *Queues) dropOutdated(g *raftnode.Group, reached sharestate.Stamp) {
 }
 
 // logLosses follows the deletions on every node, so that a new leader does not report old ones.
-func (m *Queues) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) {
+func (m *Manager) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) {
 	news, leads := make(map[sharestate.Key]losses), termOf(g) != 0
 	m.mu.Lock()
 	g.Read(func(s *fsm.Group) {
-		for k, q := range s.Queues.All() {
+		for k, q := range s.SharePartitions.All() {
 			if l := m.lossesOf(k, q); l.dropped > 0 || q.Deleted > l.deleted {
 				news[k] = losses{deleted: q.Deleted - l.deleted, dropped: l.dropped}
 				l.deleted, l.dropped = q.Deleted, 0
@@ -118,7 +118,7 @@ func (m *Queues) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalog
 	}
 }
 
-func (m *Queues) newReport(lag map[string]int64) (r report) {
+func (m *Manager) newReport(lag map[string]int64) (r report) {
 	locks := make(map[string]int64)
 	m.eachServed(func(q *served) {
 		name := monitor.ShownGroup(q.Group)
@@ -141,11 +141,11 @@ func (m *Queues) newReport(lag map[string]int64) (r report) {
 }
 
 // Announce adds the first share groups and the backlogs to this node's announcement.
-func (m *Queues) Announce(a *monitor.Announcement) {
+func (m *Manager) Announce(a *monitor.Announcement) {
 	groups := m.report.Get().groups
 	a.ShareGroups = groups[:min(len(groups), monitor.MaxShareGroups)]
 	a.Backlogs = m.backlogs()
 }
 
 // Findings returns what status shall say.
-func (m *Queues) Findings() (problems, warnings []string) { return m.report.Get().problems, nil }
+func (m *Manager) Findings() (problems, warnings []string) { return m.report.Get().problems, nil }

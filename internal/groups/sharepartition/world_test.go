@@ -43,7 +43,7 @@ func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{reading: func() {}}
 		w.Rig = clustertest.Linked(t, func(c *clustertest.Config) {
-			c.Offsets.Queues = sharepartition.Config{Broker: w, Applier: w, ReadAheadBytes: 64 << 10}
+			c.Offsets.SharePartitions = sharepartition.Config{Broker: w, Applier: w, ReadAheadBytes: 64 << 10}
 		})
 		w.LevelIs(w.Members[1], fsm.FeatureLevel)
 		w.topic = w.Create(w.Members[2], "jobs", 2)
@@ -85,9 +85,9 @@ func (w *world) Range(_ context.Context, _ string, _ int32, from, to int64, maxB
 	return raw, 0, nil
 }
 
-func (w *world) RangeWithFates(ctx context.Context, topic string, p int32, from, to int64, maxBytes int32) (raw []byte, start int64, f broker.Fates, err error) {
+func (w *world) RangeWithTxnStatus(ctx context.Context, topic string, p int32, from, to int64, maxBytes int32) (raw []byte, start int64, f broker.TxnStatuses, err error) {
 	raw, start, err = w.Range(ctx, topic, p, from, to, maxBytes)
-	w.edit(func() { f = broker.Fates{Decided: true, Aborted: w.aborted} })
+	w.edit(func() { f = broker.TxnStatuses{Decided: true, Aborted: w.aborted} })
 	return raw, start, f, err
 }
 
@@ -118,7 +118,7 @@ func (w *world) produce(n int, changes ...func(kafkawire.Batch) []byte) {
 func (w *world) alter(starts map[proxy.TopicPartition]int64, deleted ...uint64) {
 	w.T.Helper()
 	_, c := w.Coordinator()
-	if p := requests.ForClients(c).AlterQueues("g", starts, deleted); p != nil {
+	if p := requests.ForClients(c).AlterShareOffsets("g", starts, deleted); p != nil {
 		w.T.Fatal(p)
 	}
 }
@@ -135,7 +135,7 @@ func (w *world) set(name, value string) {
 func (w *world) stands(start, lag int64) {
 	w.T.Helper()
 	w.pass(time.Second) // for what the leader settles by itself
-	if all, err := w.Members[1].Cluster.Queues.QueuePositions(w.Ctx(), "g"); err != nil || all[1].Start != start || all[1].Lag != lag {
+	if all, err := w.Members[1].Cluster.SharePartitions.SharePositions(w.Ctx(), "g"); err != nil || all[1].Start != start || all[1].Lag != lag {
 		w.T.Fatalf("%+v, %v; want start %d and lag %d", all, err, start, lag)
 	}
 }
@@ -148,7 +148,7 @@ func (w *world) counted(name string, want float64) {
 	sum := 0.0
 	for _, m := range w.Members {
 		r := prometheus.NewPedanticRegistry()
-		r.MustRegister(m.Cluster.Queues)
+		r.MustRegister(m.Cluster.SharePartitions)
 		families, err := r.Gather()
 		if err != nil {
 			w.T.Fatal(err)
@@ -174,7 +174,7 @@ type member struct {
 }
 
 func (w *world) member() *member {
-	return &member{w.LeaderOf(1).Cluster.Queues.OpenShareSession("g", "m"), w, 1 << 20, true}
+	return &member{w.LeaderOf(1).Cluster.SharePartitions.OpenShareSession("g", "m"), w, 1 << 20, true}
 }
 
 // fetch returns ranges such as 0-9#1, with their delivery counts, or an error code.

@@ -85,8 +85,8 @@ func (e *Effective) MayHaveFillers(t *proxy.Topic) bool {
 	return e.Compacts(t) || e.Brokers.Compacted(t.ID)
 }
 
-// LeaderStamps reports whether the topic has LogAppendTime, which the leader sets.
-func (e *Effective) LeaderStamps(t *proxy.Topic) bool {
+// HasLogAppendTime reports whether the topic has LogAppendTime, which the leader sets.
+func (e *Effective) HasLogAppendTime(t *proxy.Topic) bool {
 	return e.Get(t, kafkaconfig.TimestampType) == "LogAppendTime"
 }
 

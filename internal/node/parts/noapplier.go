@@ -50,4 +50,4 @@ func (*noApplier) ReleaseEmpty(context.Context, uint64) error               { re
 func (*noApplier) Refusals() []apply.Refusal                  { return nil }
 func (*noApplier) QuarantineRefused(apply.Batch, string) bool { return false }
 func (*noApplier) BatchStatus(apply.Batch, int32) string      { return apply.BatchUnknown }
-func (*noApplier) Unpledge(fsm.TP, int32)                     {}
+func (*noApplier) ReleaseVote(fsm.TP, int32)                  {}

@@ -25,9 +25,9 @@ type Parts struct {
 	*adopt.Adopter         // takes over topics from before Lockstep
 	*status.Reporter       // reports the cluster's status
 
-	Transactions *transactions.Transactions
-	Queues       *sharepartition.Queues
-	StateSize    *statesize.Meter
+	Transactions    *transactions.Transactions
+	SharePartitions *sharepartition.Manager
+	StateSize       *statesize.Meter
 }
 
 // Config has the settings of each part.
@@ -37,9 +37,9 @@ type Config struct {
 	Controller controller.Config
 	Adopter    adopt.Config
 
-	Transactions transactions.Config
-	Queues       sharepartition.Config // without Self and Logger
-	StateLimits  statesize.Limits      // lower in tests; zero: statesize.Default
+	Transactions    transactions.Config
+	SharePartitions sharepartition.Config // without Self and Logger
+	StateLimits     statesize.Limits      // lower in tests; zero: statesize.Default
 }
 
 // Applier is what the parts need of the applier.
@@ -62,14 +62,14 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
 		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings,
-		func() (problems, warnings []string) { return p.Queues.Findings() })
+		func() (problems, warnings []string) { return p.SharePartitions.Findings() })
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
-		if p.Queues.Announce(a); ofNode != nil {
+		if p.SharePartitions.Announce(a); ofNode != nil {
 			ofNode(a)
 		}
 	}
-	cfg.Monitor.Surveys = foreign != nil
+	cfg.Monitor.ListsTopics = foreign != nil
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
 	var brokers *adopt.BrokerTopics
 	var topics requests.TopicChecker
@@ -79,9 +79,9 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
 	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
-	cfg.Queues.Self, cfg.Queues.Logger = cfg.Requests.Self, cfg.Requests.Logger
-	p.Queues = sharepartition.New(cfg.Queues, n, p.Monitor, p.Requests)
-	cfg.Adopter.QueuePositions = p.Queues.QueuePositions
+	cfg.SharePartitions.Self, cfg.SharePartitions.Logger = cfg.Requests.Self, cfg.Requests.Logger
+	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, p.Monitor, p.Requests)
+	cfg.Adopter.SharePositions = p.SharePartitions.SharePositions
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds)
@@ -93,7 +93,7 @@ func (p *Parts) Open() {
 	p.Monitor.Open(p.Controller)
 	p.Requests.Open()
 	p.Transactions.Open()
-	p.Queues.Open()
+	p.SharePartitions.Open()
 	p.Controller.Open()
 	p.Adopter.Open()
 	p.StateSize.Open()
@@ -104,7 +104,7 @@ func (p *Parts) Close() {
 	p.StateSize.Close()
 	p.Adopter.Close()
 	p.Controller.Close()
-	p.Queues.Close()
+	p.SharePartitions.Close()
 	p.Transactions.Close()
 	p.Requests.Close()
 	p.Monitor.Close()

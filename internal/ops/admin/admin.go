@@ -50,7 +50,7 @@ type Config struct {
 	Log func() []byte
 
 	// Gaps says where the local broker's log of a partition may have offset gaps.
-	Gaps func(tp fsm.TP) repair.Holes
+	Gaps func(tp fsm.TP) repair.Gaps
 
 	// Transactions reports whether a partition's log has had transactions, and up to which offset the local
 	// broker has a flat copy: committed records as plain ones, without markers.
@@ -79,7 +79,7 @@ type Config struct {
 type Broker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
-	BatchesWithFates(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f broker.Fate) error) error
+	BatchesWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f broker.TxnStatus) error) error
 	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
 }
@@ -244,7 +244,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	// Both fail if the client is gone.
 	_ = http.NewResponseController(w).Flush()
 	q := r.URL.Query()
-	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveOrder{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}))
+	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveRequest{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}))
 }
 
 // rebuild requests the rebuild of a topic on this node's broker.

@@ -31,8 +31,8 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	handleLong(func(ctx context.Context, _ url.Values) (*adopt.AdoptResult, error) { return s.cluster.Adopt(ctx, o) })(w, r)
 }
 
-func adoptRequest(q url.Values) (adopt.AdoptOrder, error) {
-	o := adopt.AdoptOrder{Topic: q.Get("topic"), AbortOpen: q.Get("abort_open") == "true"}
+func adoptRequest(q url.Values) (adopt.AdoptRequest, error) {
+	o := adopt.AdoptRequest{Topic: q.Get("topic"), AbortOpen: q.Get("abort_open") == "true"}
 	if o.Topic == "" {
 		return o, errors.New("adopt needs ?topic=")
 	}
@@ -71,7 +71,7 @@ func (c *Client) Foreign(ctx context.Context, addr string) (*adopt.ForeignReport
 }
 
 // Adopt adopts a topic and returns when the catalog has it.
-func (c *Client) Adopt(ctx context.Context, addr string, o adopt.AdoptOrder) (*adopt.AdoptResult, error) {
+func (c *Client) Adopt(ctx context.Context, addr string, o adopt.AdoptRequest) (*adopt.AdoptResult, error) {
 	q := url.Values{"topic": {o.Topic}}
 	if o.From != 0 {
 		q.Set("from", strconv.Itoa(int(o.From)))

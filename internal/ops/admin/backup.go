@@ -18,7 +18,7 @@ import (
 type Backups interface {
 	Now(ctx context.Context, full bool) (backup.Taken, error)
 	List(ctx context.Context, topic, cluster string) (*archive.Report, error)
-	Plan(ctx context.Context, o restore.Order) (*restore.Plan, error)
+	Plan(ctx context.Context, o restore.Request) (*restore.Plan, error)
 	Start(ctx context.Context, plan string) error
 	Cancel(ctx context.Context) error
 	Progress() restore.Progress
@@ -36,7 +36,7 @@ func (s *Server) handleBackups(mux *http.ServeMux) {
 		return b.List(ctx, q.Get("topic"), q.Get("cluster"))
 	}))
 	route("POST /restore/plan", handleLong(func(ctx context.Context, q url.Values) (*restore.Plan, error) {
-		var o restore.Order
+		var o restore.Request
 		if err := json.Unmarshal([]byte(q.Get("order")), &o); err != nil {
 			return nil, errors.New("a plan needs ?order= with JSON")
 		}
@@ -58,7 +58,7 @@ func (c *Client) ListBackup(ctx context.Context, addr, topic, cluster string) (*
 }
 
 // PlanRestore returns what a node would do for a restore request.
-func (c *Client) PlanRestore(ctx context.Context, addr string, o restore.Order) (*restore.Plan, error) {
+func (c *Client) PlanRestore(ctx context.Context, addr string, o restore.Request) (*restore.Plan, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)

@@ -113,7 +113,7 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) er
 }
 
 // Leave writes the committed offsets of consumer groups to every broker.
-func (c *Client) Leave(ctx context.Context, addr string, o adopt.LeaveOrder) (map[int32]adopt.LeaveReport, error) {
+func (c *Client) Leave(ctx context.Context, addr string, o adopt.LeaveRequest) (map[int32]adopt.LeaveReport, error) {
 	out := make(map[int32]adopt.LeaveReport)
 	q := url.Values{"end_transactions": {strconv.FormatBool(o.EndTransactions)}, "backup": {strconv.FormatBool(o.Backup)}}
 	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave", q); err != nil {

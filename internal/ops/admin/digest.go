@@ -61,7 +61,7 @@ type BatchDigest struct {
 	// time differs between brokers (KIP-534).
 	Horizon bool `json:"horizon,omitempty"`
 	// TxnStatus says whether the records were aborted, or their transaction is still open.
-	TxnStatus broker.Fate `json:"fate,omitempty"`
+	TxnStatus broker.TxnStatus `json:"fate,omitempty"`
 	// Records are the offsets and hashes of the batch's records, if requested; see EachRecord.
 	// More means that the next line has further records of the same batch.
 	Records string `json:"records,omitempty"`
@@ -187,7 +187,7 @@ func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool,
 // batches emits the other lines.
 func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, records bool, emit func(BatchDigest) error) error {
 	var at partlog.Position
-	one := func(raw []byte, txnStatus broker.Fate) error {
+	one := func(raw []byte, txnStatus broker.TxnStatus) error {
 		b, rest, err := kafkawire.ParseBatch(partlog.AsCommitted(l.tp.Topic, l.adoptedEnd, raw))
 		if err != nil {
 			return fmt.Errorf("unreadable batch: %w", err)
@@ -208,7 +208,7 @@ func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, re
 		return emit(d)
 	}
 	if head.Transactions {
-		return l.broker.BatchesWithFates(ctx, l.topic, l.tp.Partition, head.Start, head.End, one)
+		return l.broker.BatchesWithTxnStatus(ctx, l.topic, l.tp.Partition, head.Start, head.End, one)
 	}
-	return l.broker.Batches(ctx, l.topic, l.tp.Partition, head.Start, head.End, func(raw []byte) error { return one(raw, broker.Kept) })
+	return l.broker.Batches(ctx, l.topic, l.tp.Partition, head.Start, head.End, func(raw []byte) error { return one(raw, broker.Committed) })
 }

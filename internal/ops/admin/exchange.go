@@ -17,22 +17,22 @@ const (
 	ExchangeFinish = "finish"
 )
 
-func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Answer, error) {
+func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Result, error) {
 	switch q.Get("step") {
 	case ExchangeBegin:
 		return s.cfg.Exchange.Begin(ctx, q["leave_behind"])
 	case ExchangeFinish:
 		return s.cfg.Exchange.Finish(ctx)
 	}
-	return exchange.Answer{}, fmt.Errorf("%w: ?step= is %s or %s", errBadRequest, ExchangeBegin, ExchangeFinish)
+	return exchange.Result{}, fmt.Errorf("%w: ?step= is %s or %s", errBadRequest, ExchangeBegin, ExchangeFinish)
 }
 
 // ErrNoExchange is returned for a node whose release lacks the route.
 var ErrNoExchange = errors.New("the node is of a release without lockstep exchange: upgrade it first")
 
 // Exchange has the node check once, and take the step if it can.
-func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Answer, error) {
-	a, err := askLong[exchange.Answer](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
+func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Result, error) {
+	a, err := askLong[exchange.Result](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
 	if err != nil && strings.Contains(err.Error(), fmt.Sprint("HTTP ", http.StatusNotFound)) {
 		err = ErrNoExchange
 	}

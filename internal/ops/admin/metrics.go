@@ -39,7 +39,7 @@ var metrics = []struct {
 
 	{"raft_log_bytes", "Entries in this node's Raft logs, all Raft groups.", nil},
 	{"raft_log_held_bytes", "Of those, the entries that are not yet durable on this node's broker.", nil},
-	{"raft_log_limit_bytes", "How much may be held before producers are slowed.", nil},
+	{"raft_log_limit_bytes", "How much may be retained before producers are slowed.", nil},
 	{"raft_disk_bytes", "What the Raft directories take on the disk.", nil},
 	{"raft_groups_throttled", "Raft groups whose log is over its limit. Producers wait if this node leads, or if there is no majority without it.", nil},
 	{"one_copy", "With a witness: 1 if acknowledged records may be on one disk only.", nil},
@@ -173,7 +173,7 @@ func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 		return
 	}
 	emit("raft_log_bytes", float64(r.Log.Bytes))
-	emit("raft_log_held_bytes", float64(r.Log.Held))
+	emit("raft_log_held_bytes", float64(r.Log.Retained))
 	emit("raft_log_limit_bytes", float64(r.Log.Limit))
 	emit("raft_disk_bytes", float64(r.Log.Disk))
 	emit("raft_groups_throttled", float64(len(r.Log.Throttled)))

@@ -284,7 +284,7 @@ func newPageNode(n *status.Node, leads int, asked bool) pageNode {
 	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
 		out.Disk = progress.Bytes(r.Log.Disk)
-		out.Retained = progress.Bytes(r.Log.Held) + " of " + progress.Bytes(r.Log.Limit) + " retained"
+		out.Retained = progress.Bytes(r.Log.Retained) + " of " + progress.Bytes(r.Log.Limit) + " retained"
 	}
 	return out
 }
@@ -379,8 +379,8 @@ func (p *page) addOffline(st *status.Cluster, now time.Time) {
 	}
 	for _, g := range st.Groups {
 		for _, m := range g.Members {
-			for i := range m.Troubled {
-				t := &m.Troubled[i]
+			for i := range m.Offline {
+				t := &m.Offline[i]
 				if apply.State(t.State) == apply.StateCopying && copying[m.Node] {
 					continue
 				}

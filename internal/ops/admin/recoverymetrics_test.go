@@ -49,7 +49,7 @@ func TestRecoveryMetrics(t *testing.T) {
 		t.Errorf("a node that copies nothing: %v", idle)
 	}
 	got := gather(&monitor.RecoveryReport{
-		Log:         monitor.LogReport{Bytes: 1, Held: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
+		Log:         monitor.LogReport{Bytes: 1, Retained: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
 		Copy:        &monitor.CopyReport{Partitions: 5, Percent: 41, Seconds: -1, Throttled: true},
 		Copied:      6,
 		Scrub:       repair.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9},

@@ -28,7 +28,7 @@ func offlineStatus() status.Cluster {
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
 				Broker:   status.Broker{State: "up"},
 				Rebuilds: []monitor.RebuildStatus{{Topic: "old", Stage: monitor.StageFrozen, Reason: "no majority of copies is complete"}},
-				Recovery: &monitor.RecoveryReport{Log: monitor.LogReport{Disk: 3 << 30, Held: 5 << 20, Limit: 4 << 30}}},
+				Recovery: &monitor.RecoveryReport{Log: monitor.LogReport{Disk: 3 << 30, Retained: 5 << 20, Limit: 4 << 30}}},
 			{ID: 2, Alive: true, State: status.NodeStopping, Version: "v1", Raft: "node-2:7400", Silent: time.Second,
 				Broker: status.Broker{State: "down", Error: "connection refused"},
 				Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 9, Percent: 42.5, BytesPerSecond: 3 << 20, Seconds: 75,
@@ -40,7 +40,7 @@ func offlineStatus() status.Cluster {
 		Groups: []status.Group{
 			{Group: 0, Leader: 2, Term: 8, Members: []status.Replica{
 				{Node: 1, Role: "follower", Commit: 1234567, Applied: 1234560, Broker: 1234000, Lag: 560, LagReport: monitor.LagReport{LagBytes: 7 << 20, LagSeconds: 12.3},
-					Troubled: []apply.PartitionStatus{{Topic: "pay", Partition: 2, State: "quarantined", Reason: "checksum differs", Since: pageNow.Add(-time.Hour)}}},
+					Offline: []apply.PartitionStatus{{Topic: "pay", Partition: 2, State: "quarantined", Reason: "checksum differs", Since: pageNow.Add(-time.Hour)}}},
 				{Node: 2, Role: "leader", Commit: 1234567}}},
 			{Group: 1},
 		},
@@ -114,7 +114,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 		{"well", func(*status.Cluster) {}, "● Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
 		{"copying", func(s *status.Cluster) {
 			s.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
-			s.Groups[0].Members = []status.Replica{{Node: 2, Troubled: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
+			s.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
 		}, "▲ Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more; clients are served, and not every broker has everything yet"},
 		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; one more failure can stop writes"},
 		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
@@ -178,7 +178,7 @@ func TestStatusPageEscapes(t *testing.T) {
 		}
 	}
 	m := &st.Groups[0].Members[0]
-	m.Role, m.Troubled[0].Topic, m.Troubled[0].Reason, m.Troubled[0].State = evil, evil, evil, evil
+	m.Role, m.Offline[0].Topic, m.Offline[0].Reason, m.Offline[0].State = evil, evil, evil, evil
 	r := &st.Nodes[0].Rebuilds[0]
 	r.Topic, r.Reason, r.Stage = evil, evil, evil
 	st.LeaderChanges[0].Why = evil

@@ -78,7 +78,7 @@ func locksOut(acl kafkawire.ACL, all []kafkawire.ACL) bool {
 
 // anonymousCheck reports what a client of a listener may do that has neither a login nor a
 // certificate. connect asks the broker as such a client.
-func anonymousCheck(b Authorizer, listener string, connect func(context.Context) (broker.Standing, error)) Check {
+func anonymousCheck(b Authorizer, listener string, connect func(context.Context) (broker.ConnAuth, error)) Check {
 	return Check{"clients without a login", func(ctx context.Context) []Finding {
 		class, err := b.Authorizer(ctx)
 		if err != nil {
@@ -103,7 +103,7 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 
 // clientCertificateCheck reports whether the broker knows clients by the certificates that the node
 // issues. connect asks the broker with one.
-func clientCertificateCheck(connect func(context.Context) (broker.Standing, error)) Check {
+func clientCertificateCheck(connect func(context.Context) (broker.ConnAuth, error)) Check {
 	return Check{"clients with a certificate", func(ctx context.Context) []Finding {
 		const next = "give the broker's listener at broker.client_certificates.server ssl.client.auth=required, and ca_cert_file as its truststore"
 		switch s, err := connect(ctx); {

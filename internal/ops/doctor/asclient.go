@@ -21,17 +21,17 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 		checks = append(checks, hostACLCheck(l.own.Admin, false))
 	}
 	if open := mostOpen(cfg); open != "" {
-		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {
+		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.ConnAuth, error) {
 			addr := cmp.Or(b.ClientServer, b.BootstrapServer)
 			secure, err := node.UpstreamTLS(b, addr)
 			if err != nil {
-				return broker.Standing{}, err
+				return broker.ConnAuth{}, err
 			}
 			return standing(ctx, addr, secure)
 		})))
 	}
 	if b.ClientCertificates.Enabled() {
-		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.Standing, error) { return certifiedStanding(ctx, b) }))
+		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.ConnAuth, error) { return certifiedStanding(ctx, b) }))
 	}
 	if b.AuthenticatesClients() {
 		brokers := map[int32]UserLister{l.self: l.own.Admin}
@@ -57,21 +57,21 @@ func withoutLogin(cfg configs.Config) string {
 }
 
 // standing connects to the broker as a client would, and returns what that client may do.
-func standing(ctx context.Context, addr string, secure *tls.Config) (broker.Standing, error) {
+func standing(ctx context.Context, addr string, secure *tls.Config) (broker.ConnAuth, error) {
 	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, RequestTimeout: requestTimeout})
-	s, err := a.Standing(ctx)
+	s, err := a.ConnAuth(ctx)
 	return s, errors.Join(err, a.Close())
 }
 
 // certifiedStanding is standing for a client with a certificate.
-func certifiedStanding(ctx context.Context, b configs.Broker) (broker.Standing, error) {
+func certifiedStanding(ctx context.Context, b configs.Broker) (broker.ConnAuth, error) {
 	certified, err := node.Certified(b)
 	if err != nil {
-		return broker.Standing{}, err
+		return broker.ConnAuth{}, err
 	}
 	subject, err := asn1.Marshal(pkix.Name{CommonName: "lockstep-doctor"}.ToRDNSequence())
 	if err != nil {
-		return broker.Standing{}, err
+		return broker.ConnAuth{}, err
 	}
 	addr, secure := certified(&x509.Certificate{RawSubject: subject})
 	return standing(ctx, addr, secure)

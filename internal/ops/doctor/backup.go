@@ -59,7 +59,7 @@ func storeFindings(ctx context.Context, a *archive.Archive, to string) []Finding
 			return []Finding{{Severity: Warning, What: err.Error(), Why: "this node could not restore the newest point", Next: "run lockstep backup verify"}}
 		}
 	}
-	return ok("%s has a point of %s", to, archive.Stamp(newest.Time()))
+	return ok("%s has a point of %s", to, archive.FormatTime(newest.Time()))
 }
 
 func sameDisk(a, b string) bool {

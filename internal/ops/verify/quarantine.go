@@ -22,8 +22,8 @@ func (r *run) noteQuarantines(ctx context.Context) error {
 				if m.Node != n.id {
 					continue
 				}
-				for i := range m.Troubled {
-					r.noteQuarantine(n.id, &m.Troubled[i])
+				for i := range m.Offline {
+					r.noteQuarantine(n.id, &m.Offline[i])
 				}
 			}
 		}

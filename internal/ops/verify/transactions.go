@@ -22,10 +22,10 @@ func (c *comparison) byRecords() bool { return c.gaps.some || c.flat }
 
 // compareTxnStatus compares the transaction status of the logs' current batch, where it is decided.
 func (p *Partition) compareTxnStatus(offset int64, logs []*log) {
-	with := func(f broker.Fate) int {
+	with := func(f broker.TxnStatus) int {
 		return slices.IndexFunc(logs, func(l *log) bool { return l.cur.TxnStatus == f })
 	}
-	if aborted, kept := with(broker.Aborted), with(broker.Kept); aborted >= 0 && kept >= 0 {
+	if aborted, kept := with(broker.Aborted), with(broker.Committed); aborted >= 0 && kept >= 0 {
 		p.differ(offset, "the record there is aborted on node %d, and committed on node %d", logs[aborted].node, logs[kept].node)
 	}
 }

@@ -23,14 +23,14 @@ func TestTransactionsAreCompared(t *testing.T) {
 	}{
 		"the same":             {func([]*fakeNode) {}, ""},
 		"decided on one first": {func(n []*fakeNode) { n[0].batches[3].TxnStatus = broker.Aborted }, ""},
-		"published":            {func(n []*fakeNode) { n[1].batches[1].TxnStatus = broker.Kept }, "offset 3: the record there is aborted on node 1, and committed on node 2"},
+		"published":            {func(n []*fakeNode) { n[1].batches[1].TxnStatus = broker.Committed }, "offset 3: the record there is aborted on node 1, and committed on node 2"},
 		"published in a flat copy": {func(n []*fakeNode) {
 			byRecords(n)
-			n[1].batches[1].TxnStatus = broker.Kept
+			n[1].batches[1].TxnStatus = broker.Committed
 		}, "offset 3: the record there is aborted on node 1, and committed on node 2"},
 		"a flat copy": {func(n []*fakeNode) {
 			byRecords(n)
-			n[1].batches[1].TxnStatus, n[1].batches[1].CRC = broker.Kept, 5
+			n[1].batches[1].TxnStatus, n[1].batches[1].CRC = broker.Committed, 5
 			withRecords(&n[1].batches[1], 3)
 		}, ""},
 		"a flat copy that lacks a record": {func(n []*fakeNode) {
@@ -44,7 +44,7 @@ func TestTransactionsAreCompared(t *testing.T) {
 		nodes := three(t)
 		for _, n := range nodes {
 			n.head.Transactions, n.head.Stable, n.info.Unstable = true, 8, 2
-			n.batches[1].TxnStatus, n.batches[3].TxnStatus = broker.Aborted, broker.Undecided
+			n.batches[1].TxnStatus, n.batches[3].TxnStatus = broker.Aborted, broker.Open
 		}
 		c.edit(nodes)
 		r := check(t, nodes, nil)

@@ -292,7 +292,7 @@ func TestWhileRecordsArrive(t *testing.T) {
 // differs; what a node says of others does not count.
 func TestQuarantinedPartitions(t *testing.T) {
 	trouble := func(id int32, state apply.State) status.Group {
-		return status.Group{Members: []status.Replica{{Node: id, Troubled: []apply.PartitionStatus{
+		return status.Group{Members: []status.Replica{{Node: id, Offline: []apply.PartitionStatus{
 			{Topic: "t", TopicID: 7, State: string(state), Reason: "corrupt: offset 3: a flipped bit"}}}}}
 	}
 	nodes := three(t)
@@ -306,7 +306,7 @@ func TestQuarantinedPartitions(t *testing.T) {
 	if p := check(t, nodes, nil).Partitions[0]; p.Result != Differs || p.FirstDiff.Offset != 3 || len(p.Quarantined) != 1 {
 		t.Errorf("partition %+v", p)
 	}
-	for _, g := range []status.Group{trouble(3, apply.StateQuarantined), trouble(2, apply.StateAttaching)} {
+	for _, g := range []status.Group{trouble(3, apply.StateQuarantined), trouble(2, apply.StateConnecting)} {
 		nodes = three(t)
 		nodes[1].st.Groups = []status.Group{g}
 		if r := check(t, nodes, nil); !r.Identical {

@@ -18,8 +18,8 @@ type Future struct {
 // NewFuture returns a future without an outcome.
 func NewFuture() *Future { return &Future{done: make(chan struct{})} }
 
-// Answer is the proposal's done function. It is called once.
-func (f *Future) Answer(r fsm.Result, err error) {
+// Complete is the proposal's done function. It is called once.
+func (f *Future) Complete(r fsm.Result, err error) {
 	f.result, f.err = r, err
 	close(f.done)
 }

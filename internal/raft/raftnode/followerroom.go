@@ -105,8 +105,8 @@ func (g *Group) overflows(room *LogRoom) bool {
 	return room != nil && g.limiter.disk.sizes.BytesAfter(room.After) > room.Bytes
 }
 
-// HeldFor returns the followers whose full logs make this leader delay new records. Any goroutine.
-func (g *Group) HeldFor() []int32 {
+// FullFollowers returns the followers whose full logs make this leader delay new records. Any goroutine.
+func (g *Group) FullFollowers() []int32 {
 	fs := &g.limiter.followers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()

@@ -187,7 +187,7 @@ func TestWipedNodeStaysOut(t *testing.T) {
 		c.waitProblem(c.nodes[3], "members replace")
 		for _, named := range []int32{1, 2} {
 			c.eventually("node 3 is named", func() (bool, string) {
-				why := c.nodes[named].Strangers()[3]
+				why := c.nodes[named].RejectedPeers()[3]
 				return strings.Contains(why, "neither votes nor counts"), why
 			})
 		}

@@ -16,7 +16,7 @@ type LogStatus struct {
 	LogBytes   int64  `json:"log_bytes"` // readable entries, without the store's overhead
 
 	CheckpointIndex uint64 `json:"tail_index"`  // the broker's durable index as of the last checkpoint
-	HeldBytes       int64  `json:"held_bytes"`  // entries after the checkpoint or the floor
+	RetainedBytes   int64  `json:"held_bytes"`  // entries after the checkpoint or the floor
 	LimitBytes      int64  `json:"limit_bytes"` // above it leaders accept no new records
 	Throttled       bool   `json:"throttled"`
 
@@ -71,7 +71,7 @@ func (g *Group) LogStatus() LogStatus {
 	s := i.stores
 	st := LogStatus{LogBytes: s.disk.sizes.TotalBytes(), CheckpointIndex: g.CheckpointIndex(), Throttled: g.limiter.full.Get(),
 		DiskBytes: g.disk.of(s.dir)}
-	st.HeldBytes, st.LimitBytes = g.machine.retained()
+	st.RetainedBytes, st.LimitBytes = g.machine.retained()
 	st.FirstIndex, st.LastIndex = s.disk.sizes.Span()
 	st.SnapshotIndex = s.snaps.Last().Index
 	return st

@@ -279,12 +279,12 @@ func TestWaitingNodeIsNoStranger(t *testing.T) {
 			return a
 		}
 		req := joinRequest{Enter: true, Served: true, Node: fsm.CatalogNode{ID: 4, Incarnation: "later"}}
-		if a := ask(req); !strings.Contains(a.Problem, "move it aside") || !strings.Contains(one.Strangers()[4], "move it aside") {
-			t.Errorf("the node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
+		if a := ask(req); !strings.Contains(a.Problem, "move it aside") || !strings.Contains(one.RejectedPeers()[4], "move it aside") {
+			t.Errorf("the node gets the answer %q, and the strangers are %v", a.Problem, one.RejectedPeers())
 		}
 		req.Served = false
-		if a := ask(req); a.Admitted || !strings.Contains(a.Problem, "node 3 is leaving: this one is let in after that") || len(one.Strangers()) > 0 {
-			t.Errorf("the waiting node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
+		if a := ask(req); a.Admitted || !strings.Contains(a.Problem, "node 3 is leaving: this one is let in after that") || len(one.RejectedPeers()) > 0 {
+			t.Errorf("the waiting node gets the answer %q, and the strangers are %v", a.Problem, one.RejectedPeers())
 		}
 	})
 }

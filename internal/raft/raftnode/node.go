@@ -127,8 +127,8 @@ func (n *Node) Handle(method uint8, h transport.Handler) {
 	})
 }
 
-// HandleStrangers is Handle for a call that nodes make before they are members.
-func (n *Node) HandleStrangers(method uint8, h transport.Handler) { n.transport.Handle(method, h) }
+// HandleNonMembers is Handle for a call that nodes make before they are members.
+func (n *Node) HandleNonMembers(method uint8, h transport.Handler) { n.transport.Handle(method, h) }
 
 // Call calls a peer; see transport.Transport.Call for its errors.
 func (n *Node) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {

@@ -21,7 +21,7 @@ func (c *testCluster) wantStopAfterRecovery(old, recovered *Node) {
 		c.t.Error(err)
 	}
 	c.eventually("the old node is named", func() (bool, string) {
-		why := recovered.Strangers()[old.cfg.NodeID]
+		why := recovered.RejectedPeers()[old.cfg.NodeID]
 		return strings.Contains(why, "recovery 1"), why
 	})
 }
@@ -69,7 +69,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 				t.Fatalf("the first batch after the recovery: %+v", r)
 			}
 			g.Read(func(s *fsm.Group) {
-				if last := s.Partitions[loadTP].LastBatch; last.Base != end || last.Stamp() != partlog.EpochStart(1) {
+				if last := s.Partitions[loadTP].LastBatch; last.Base != end || last.EpochSequence() != partlog.EpochStart(1) {
 					t.Errorf("it is stored as %+v", last)
 				}
 			})

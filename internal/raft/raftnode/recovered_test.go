@@ -99,7 +99,7 @@ func TestRecoveredCopyIsRefused(t *testing.T) {
 		c.eventually("the copy knocks", func() (bool, string) { _, w := c.nodes[2].Findings(); return len(w) > 0, "" })
 		c.start(1, 3)
 		c.refusesRecovered(2)
-		if rejectedPeers := c.nodes[2].Strangers(); len(rejectedPeers) > 0 {
+		if rejectedPeers := c.nodes[2].RejectedPeers(); len(rejectedPeers) > 0 {
 			t.Errorf("the real node 1 is blamed: %v", rejectedPeers)
 		}
 	})

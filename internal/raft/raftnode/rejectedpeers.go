@@ -29,8 +29,8 @@ type rejection struct {
 
 func (s rejection) expired() bool { return time.Since(s.seen) >= rejectionTimeout }
 
-// Strangers returns the peers that get no Raft stream, with the reason.
-func (n *Node) Strangers() map[int32]string {
+// RejectedPeers returns the peers that get no Raft stream, with the reason.
+func (n *Node) RejectedPeers() map[int32]string {
 	n.rejectedPeers.mu.Lock()
 	defer n.rejectedPeers.mu.Unlock()
 	out := make(map[int32]string, len(n.rejectedPeers.seen))

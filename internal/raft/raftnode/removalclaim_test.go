@@ -89,7 +89,7 @@ func TestNodeKeptOut(t *testing.T) {
 		}
 		c.load(64<<10, 8<<10)
 		leader := c.leader(1)
-		if got := leader.Strangers()[other]; got != "it runs twice" {
+		if got := leader.RejectedPeers()[other]; got != "it runs twice" {
 			t.Errorf("node %d is listed as %q", other, got)
 		}
 		if ends := c.loadEnds(); ends[0] == ends[2] {

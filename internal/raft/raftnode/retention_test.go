@@ -40,7 +40,7 @@ func TestLogIsTrimmedToCheckpoint(t *testing.T) {
 			early := newLogReader(t, g)
 			c.load(2<<20, 8<<10)
 			c.eventually("a snapshot is taken", func() (bool, string) { return g.LogStatus().SnapshotIndex > 0, "none" })
-			if st := g.LogStatus(); st.FirstIndex != 1 || st.HeldBytes < 2<<20 || st.CheckpointIndex != 0 {
+			if st := g.LogStatus(); st.FirstIndex != 1 || st.RetainedBytes < 2<<20 || st.CheckpointIndex != 0 {
 				t.Fatalf("without a checkpoint the log is %+v", st)
 			}
 			half := g.Log().Applied().Get() / 2

@@ -101,7 +101,7 @@ func (l *simLedger) replayed(node int32, entry fsm.Applied, state *fsm.Group) {
 		return
 	}
 	did := fmt.Sprint(p.End(), p.StableOffset(), p.OpenTransactions())
-	for _, r := range entry.Answers {
+	for _, r := range entry.Results {
 		did += fmt.Sprint(" ", r.Verdict, r.Code, r.BaseOffset, r.Transaction)
 	}
 	l.mu.Lock()
@@ -113,7 +113,7 @@ func (l *simLedger) replayed(node int32, entry fsm.Applied, state *fsm.Group) {
 		return
 	}
 	l.index, l.entries[state.Index] = state.Index, did
-	for _, r := range entry.Answers {
+	for _, r := range entry.Results {
 		if r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done {
 			l.truncate(r.BaseOffset)
 		}

@@ -267,7 +267,7 @@ func (c *simCatalog) end(p *simWriter) fsm.Command {
 			endedBelow = min(endedBelow, other.Number)
 		}
 	}
-	return fsm.Control(fsm.KindEndTransaction, fsm.EndTransaction{Transaction: p.Transaction, Outcome: p.outcome, Partitions: []fsm.TP{simTransactionsTP}, EndedBelow: endedBelow})
+	return fsm.Control(fsm.KindEndTransaction, fsm.EndTransaction{Transaction: p.Transaction, Outcome: p.outcome, Partitions: []fsm.TP{simTransactionsTP}, CompletedBelow: endedBelow})
 }
 
 // refuse lets the brokers refuse a batch that they do not have yet, if there is one.

@@ -113,7 +113,7 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 // proposer.ErrUnknownOutcome the command may have been committed.
 func (g *Group) ProposeAndWait(ctx context.Context, cmd fsm.Command) (fsm.Result, error) {
 	f := proposer.NewFuture()
-	g.Propose(cmd, f.Answer)
+	g.Propose(cmd, f.Complete)
 	return f.Wait(ctx)
 }
 

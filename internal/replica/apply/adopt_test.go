@@ -38,7 +38,7 @@ func (w *world) foreignRecords(name string, records int) {
 	}
 	defer cl.Close()
 	// The embedded broker's producer ids are random. A copy producer's would make the log pass for a flat copy.
-	if id, _, err := cl.ProducerID(w.t.Context()); err == nil && (partlog.Header{Producer: id}).ByCopier() {
+	if id, _, err := cl.ProducerID(w.t.Context()); err == nil && (partlog.Header{Producer: id}).ByCopyProducer() {
 		w.foreignRecords(name, records)
 		return
 	}
@@ -106,7 +106,7 @@ func bindUnchanged(t *testing.T, w *world) {
 	if f, err := surveyor.Foreign(t.Context()); err != nil || len(f) != 1 || f[0].Name != "old" || f[0].CopyID != s.CopyID || f[0].Empty() {
 		t.Errorf("foreign topics: %+v, %v", f, err)
 	}
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: []string{s.CopyID}, Partitions: s.Partitions})
 	if err := w.visible(adoptedTP, 7); err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func bindUnchanged(t *testing.T, w *world) {
 	w.level++
 	w.groups[second] = 1
 	w.commit(1, fsm.Control(fsm.KindOpenAdopted, fsm.Open{CatalogIndex: w.level, Topic: 1, Name: "old", Total: 2,
-		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions}}))
+		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Sources: []string{s.CopyID}, Partitions: s.Partitions}}))
 	w.send(second, 2)
 	if err := w.visible(second, w.end(second)); err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func quarantineGrownSource(t *testing.T, w *world) {
 	w.foreignTopic("old", 3)
 	s := w.survey("old")
 	w.foreignRecords("old", 1)
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: []string{s.CopyID}, Partitions: s.Partitions})
 	w.wantQuarantine(adoptedTP, "directly while it was adopted")
 	// Deleting the topic leaves the broker's own copy, which can be adopted again.
 	w.closeTopic(1, 1)
@@ -179,7 +179,7 @@ func TestOtherCopyOfAnAdoptedTopicIsKeptUntilARebuild(t *testing.T) {
 func keepOtherCopy(t *testing.T, w *world) {
 	w.foreignTopic("old", 4)
 	s := w.survey("old")
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{strings.Repeat("ab", 16)}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: []string{strings.Repeat("ab", 16)}, Partitions: s.Partitions})
 	w.wantQuarantine(adoptedTP, "lockstep rebuild old --force")
 	if err := w.applier.Rebuild(t.Context(), 1, false); err == nil {
 		t.Error("a copy kept aside was given up without force")
@@ -200,7 +200,7 @@ func TestDiscardedCopyIsReplaced(t *testing.T) { withAndWithoutIDs(t, replaceDis
 func replaceDiscarded(t *testing.T, w *world) {
 	w.foreignTopic("old", 4)
 	s := w.survey("old")
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{"another"}, Discard: []string{s.CopyID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: []string{"another"}, Discard: []string{s.CopyID}, Partitions: s.Partitions})
 	w.awaitCopying()
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 0 {
 		t.Errorf("the broker holds %d batches of what was given up", n)
@@ -223,7 +223,7 @@ func replaceEmptied(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	w.foreignTopic("old", 0)
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: []string{s.CopyID}, Partitions: s.Partitions})
 	w.awaitCopying()
 }
 
@@ -232,7 +232,7 @@ func replaceEmptied(t *testing.T, w *world) {
 func (w *world) awaitCopying() {
 	w.t.Helper()
 	w.await("the partition copies", func() bool {
-		for _, p := range w.applier.Status(1).Troubled {
+		for _, p := range w.applier.Status(1).Offline {
 			if p.State == string(StateCopying) {
 				return true
 			}
@@ -272,7 +272,7 @@ func TestTopicWithTransactionsIsAdopted(t *testing.T) {
 	if s.Problem != "" || s.Open != "" || !s.Transactions || s.Partitions[0].Last.Count != 0 || len(s.Partitions[0].HashPoints) != 1 {
 		t.Fatalf("after its commit: %+v", s)
 	}
-	w.openAdopted("tx", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions, Transactions: true})
+	w.openAdopted("tx", &fsm.Adopted{Sources: []string{s.CopyID}, Partitions: s.Partitions, Transactions: true})
 	w.send(adoptedTP, 2)
 	w.restart()
 	if err := w.visible(adoptedTP, w.end(adoptedTP)); err != nil || !w.applier.MayHaveFillers(1) || w.applier.Compacted(1) {

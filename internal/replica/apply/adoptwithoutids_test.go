@@ -18,9 +18,9 @@ func ofNode(node int32, end int64) []string {
 // A copy that was given up must also be as it was then.
 func TestCopiesWithoutIDsAreToldApart(t *testing.T) {
 	for name, a := range map[string]fsm.Adopted{
-		"another node holds as many records": {Holders: ofNode(2, 4)},
-		"another node's copy was given up":   {Holders: ofNode(2, 4), Discard: ofNode(3, 4)},
-		"it has grown since it was given up": {Holders: ofNode(2, 4), Discard: ofNode(1, 3)},
+		"another node holds as many records": {Sources: ofNode(2, 4)},
+		"another node's copy was given up":   {Sources: ofNode(2, 4), Discard: ofNode(3, 4)},
+		"it has grown since it was given up": {Sources: ofNode(2, 4), Discard: ofNode(1, 3)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorldWithoutIDs(t)
@@ -44,13 +44,13 @@ func TestCopyKeptAsideComesBack(t *testing.T) {
 	if err := w.local.DeleteTopic(t.Context(), "old"); err != nil {
 		t.Fatal(err)
 	}
-	w.openAdopted("old", &fsm.Adopted{Holders: ofNode(2, 4), Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: ofNode(2, 4), Partitions: s.Partitions})
 	w.awaitCopying()
 	second := fsm.TP{Topic: 1, Partition: 1} // the old copy has no such partition, and must not get it
 	w.level++
 	w.groups[second] = 1
 	w.commit(1, fsm.Control(fsm.KindOpenAdopted, fsm.Open{CatalogIndex: w.level, Topic: 1, Name: "old", Total: 2,
-		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Holders: ofNode(2, 4), Partitions: s.Partitions}}))
+		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Sources: ofNode(2, 4), Partitions: s.Partitions}}))
 	w.broker.stop()
 	restore()
 	w.broker.start()
@@ -73,7 +73,7 @@ func TestCopyThatReplacedADiscardedOneIsKept(t *testing.T) {
 	w.cfg.DataDir = t.TempDir()
 	w.group(1)
 	w.start()
-	w.openAdopted("old", &fsm.Adopted{Holders: ofNode(2, end), Discard: ofNode(1, end), Partitions: w.survey("old").Partitions})
+	w.openAdopted("old", &fsm.Adopted{Sources: ofNode(2, end), Discard: ofNode(1, end), Partitions: w.survey("old").Partitions})
 	w.wantQuarantine(adoptedTP, "aside")
 }
 

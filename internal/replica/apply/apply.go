@@ -298,7 +298,7 @@ type PartitionStatus struct {
 type GroupStatus struct {
 	BrokerApplied   uint64            // the broker has every entry up to it, except quarantined partitions
 	Partitions      int               // lanes of the group
-	Troubled        []PartitionStatus // the partitions that are not ready
+	Offline         []PartitionStatus // the partitions that are not ready
 	QueuedBytes     int64             // in memory on the way to the broker
 	QueuedBatches   int64
 	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on

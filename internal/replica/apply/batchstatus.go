@@ -116,8 +116,8 @@ func (l batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 	return true
 }
 
-// Unpledge releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.
-func (a *Applier) Unpledge(tp fsm.TP, to int32) {
+// ReleaseVote releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.
+func (a *Applier) ReleaseVote(tp fsm.TP, to int32) {
 	if l := a.lane(tp); l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -123,7 +123,7 @@ func (c catchUp) readOn(ctx context.Context, r *resume) error {
 			return err
 		}
 		for _, item := range applied.Items {
-			if item.TP != l.tp || truncatedInEntry(applied.Answers[item.Command.Nth+1:], &item) {
+			if item.TP != l.tp || truncatedInEntry(applied.Results[item.Command.Nth+1:], &item) {
 				continue
 			}
 			it := backlog.Committed(&item)

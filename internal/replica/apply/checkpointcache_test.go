@@ -10,7 +10,7 @@ func TestLaneIsTroubledUntilItComparedANewCheckpoint(t *testing.T) {
 	w.open(1, 1, "a", 0)
 	w.send(tpA, 3)
 	w.settled()
-	if s := w.applier.Status(1); len(s.Troubled) > 0 {
+	if s := w.applier.Status(1); len(s.Offline) > 0 {
 		t.Fatalf("at rest: %+v", s)
 	}
 	looks, release := make(chan struct{}, 10), make(chan struct{})
@@ -24,7 +24,7 @@ func TestLaneIsTroubledUntilItComparedANewCheckpoint(t *testing.T) {
 	w.logs[1].install(w.heads[1])
 	<-looks
 	s := w.applier.Status(1)
-	if len(s.Troubled) != 1 || s.Troubled[0].State != string(StateAttaching) {
+	if len(s.Offline) != 1 || s.Offline[0].State != string(StateConnecting) {
 		t.Errorf("while it looks: %+v", s)
 	}
 	close(release)

@@ -41,7 +41,7 @@ type connection struct {
 func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection, error) {
 	l := p.l
 	if l.shown.state == StateOpening { // only this goroutine changes it
-		l.setState(StateAttaching, "")
+		l.setState(StateConnecting, "")
 	}
 	sess, err := l.a.cfg.Broker.Session(ctx)
 	if err != nil {
@@ -53,12 +53,12 @@ func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection
 		}
 	}
 	p.noLateAppends, p.markers.inFlight = true, false
-	failpoint.Hit(failpoint.AttachBefore)
+	failpoint.Hit(failpoint.ConnectBefore)
 	conn := &connection{p: p, sess: sess, revoked: revoked}
 	if err := conn.readBroker(ctx); err != nil {
 		return nil, err
 	}
-	failpoint.Hit(failpoint.AttachAfter)
+	failpoint.Hit(failpoint.ConnectAfter)
 	return conn, nil
 }
 

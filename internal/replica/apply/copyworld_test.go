@@ -221,7 +221,7 @@ func TestCopiesOfCompactedLogsSaySo(t *testing.T) {
 	var known atomic.Bool
 	w.edit = func(a *Applier) {
 		quickly(a)
-		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17, HolesKnown: known.Load})
+		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17, GapsKnown: known.Load})
 	}
 	w.restart()
 	w.open(1, 1, "a", 0)

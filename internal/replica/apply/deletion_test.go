@@ -105,7 +105,7 @@ func TestBrokerThatDeletedByItself(t *testing.T) {
 			w.applier.NoteLeaderApplied(1, w.heads[1].Index)
 			return maps.Equal(w.applier.StartsAhead(), map[fsm.TP]int64{tpA: start})
 		})
-		if troubled := w.applier.Status(1).Troubled; w.applier.Ready(tpA, 0) != ready || ready != (len(troubled) == 0) {
+		if troubled := w.applier.Status(1).Offline; w.applier.Ready(tpA, 0) != ready || ready != (len(troubled) == 0) {
 			t.Fatalf("ready is not %t: %+v", ready, troubled)
 		}
 	}
@@ -163,7 +163,7 @@ func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 		}
 		w.restart()
 		<-c.asked
-		if troubled := w.applier.Status(1).Troubled; w.applier.Ready(tpA, 0) || len(troubled) != 1 || !strings.Contains(troubled[0].Reason, "keys") {
+		if troubled := w.applier.Status(1).Offline; w.applier.Ready(tpA, 0) || len(troubled) != 1 || !strings.Contains(troubled[0].Reason, "keys") {
 			t.Fatalf("during the comparison: %+v", troubled)
 		}
 		if c.verdicts <- verdict; verdict != nil {

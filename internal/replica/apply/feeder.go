@@ -215,8 +215,8 @@ func (f *feeder) dropOverfull() {
 // (close) partitions. f.mu is held.
 func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 	items := a.Items
-	for i := range a.Answers {
-		r := &a.Answers[i]
+	for i := range a.Results {
+		r := &a.Results[i]
 		f.dispatchCommand(r.At.Index, r)
 		for ; len(items) > 0 && items[0].Command == r.At; items = items[1:] {
 			if l := f.lanes[items[0].TP]; l.push(backlog.Committed(&items[0]), entryBytes) {
@@ -302,7 +302,7 @@ func (f *feeder) status() GroupStatus {
 			s.BrokerApplied = oldest - 1
 		}
 		if offline != nil {
-			s.Troubled = append(s.Troubled, *offline)
+			s.Offline = append(s.Offline, *offline)
 			if st := State(offline.State); st == StateQuarantined || st == StateRebuilding {
 				s.DurableIndex = 0
 			}

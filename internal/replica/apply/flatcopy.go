@@ -23,7 +23,7 @@ import (
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
 	end := l.copying.flatEnd // only this goroutine changes it
-	switch fetcher := it.ByCopier(); {
+	switch fetcher := it.ByCopyProducer(); {
 	case fetcher && it.End() > end:
 		l.mu.Lock()
 		end = max(it.End(), l.copying.target) // one write for the whole part

@@ -71,7 +71,7 @@ func TestFlatCopyOfATransactionThatIsOpenHere(t *testing.T) {
 	w.send(tpA, 2)
 	w.servesAll()
 	log := w.played.batches("a", 0)
-	if _, flatEnd := w.applier.Transactions(tpA); flatEnd != 9 || !partlog.Of(log[2]).ByCopier() || log[2].IsTransactional() || !log[3].IsTransactional() {
+	if _, flatEnd := w.applier.Transactions(tpA); flatEnd != 9 || !partlog.Of(log[2]).ByCopyProducer() || log[2].IsTransactional() || !log[3].IsTransactional() {
 		t.Errorf("the flat part ends at %d", flatEnd)
 	}
 }

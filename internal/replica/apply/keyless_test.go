@@ -53,14 +53,14 @@ func TestSplitByKeys(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, at, next := "", it.Base, it.Stamp()
+			got, at, next := "", it.Base, it.EpochSequence()
 			for _, part := range parts {
 				filler := ""
 				if part.Batch.IsFiller() {
 					filler = "f"
 				}
 				got += fmt.Sprintf("%d+%d%s ", part.Base, part.Count, filler)
-				if part.Base != at || part.Stamp() != next || part.Index != it.Index || !part.Batch.ChecksumOK() || partlog.Foreign(5, part.Batch) != "" {
+				if part.Base != at || part.EpochSequence() != next || part.Index != it.Index || !part.Batch.ChecksumOK() || partlog.Foreign(5, part.Batch) != "" {
 					t.Errorf("%q: %+v at offset %d, want %+v", tc.keys, part, at, next)
 				}
 				at, next = part.End(), part.After().Next

@@ -28,7 +28,7 @@ type State string
 //	closed       the topic was deleted, or the node stops
 const (
 	StateOpening     State = "opening"
-	StateAttaching   State = "attaching"
+	StateConnecting  State = "attaching"
 	StateCopying     State = "copying"
 	StateReady       State = "ready"
 	StateRefused     State = "refused"
@@ -218,7 +218,7 @@ func (l *lane) showOffline(reason string) (refused bool) {
 	l.mu.Lock()
 	s := l.shown.state
 	if s == StateReady || s == StateCopying {
-		s = StateAttaching
+		s = StateConnecting
 	}
 	if refused = l.refusal.current != nil; refused {
 		s, reason = StateRefused, l.refusal.current.String()
@@ -233,7 +233,7 @@ func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 	defer l.mu.Unlock()
 	state, reason, since := l.shown.state, l.shown.reason, l.shown.since
 	if state == StateReady && l.start.inDoubt() {
-		state, since = StateAttaching, l.start.aheadAt.At
+		state, since = StateConnecting, l.start.aheadAt.At
 		reason = fmt.Sprintf("the broker's log starts at offset %d, and the committed one at %d", l.start.ahead, l.start.want)
 	}
 	if state == StateReady {
@@ -241,7 +241,7 @@ func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 		if l.progress.compared && !l.requests.restart {
 			return l.progress.oldest, nil
 		}
-		state, reason, since = StateAttaching, "compares its broker with a newer checkpoint", time.Now()
+		state, reason, since = StateConnecting, "compares its broker with a newer checkpoint", time.Now()
 	}
 	return l.progress.oldest, l.addSalvage(&PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
 		State: string(state), Reason: reason, Since: since})

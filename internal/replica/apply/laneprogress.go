@@ -57,7 +57,7 @@ type laneCopy struct {
 func (c *laneCopy) reason(acked int64) string {
 	s := fmt.Sprintf("the broker holds offsets up to %d, and the raft log begins at %d", acked, c.target)
 	if acked >= c.target {
-		s = "the copy has holes, so its keys are compared with another broker's"
+		s = "the copy has offset gaps, so its keys are compared with another broker's"
 	}
 	if c.err != "" {
 		s += "; " + c.err

@@ -123,7 +123,7 @@ func TestLogStartMoved(t *testing.T) {
 
 func TestForeignRecords(t *testing.T) {
 	stamped := func(topic uint64, seq int32) kafkawire.Batch {
-		return kafkawire.Stamp(nil, makeBatch(1, 9, 200), partlog.ProducerID(topic), 0, seq)
+		return kafkawire.AppendWithProducer(nil, makeBatch(1, 9, 200), partlog.ProducerID(topic), 0, seq)
 	}
 	t.Run("while the proxy is down", func(t *testing.T) {
 		w := newWorld(t, 1, nil)
@@ -206,12 +206,12 @@ func TestBrokerLogLongerThanTheCommittedLog(t *testing.T) {
 		w.send(tpA, 3)
 		w.settled()
 		w.stop()
-		w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, extra, partlog.ProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
+		w.local.rawAppend(t, "a", 0, kafkawire.AppendWithProducer(nil, extra, partlog.ProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
 		w.start()
 		w.applier.excessAfter = patience
 		w.dealt(1)
 		w.await("the lane waits", func() bool {
-			tr := w.applier.Status(1).Troubled
+			tr := w.applier.Status(1).Offline
 			return len(tr) == 1 && strings.Contains(tr[0].Reason, "not read that far")
 		})
 		return w

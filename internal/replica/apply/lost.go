@@ -46,17 +46,17 @@ func (a *Applier) ReadLost(read func() fsm.LostRanges) {
 	}
 }
 
-// Holes says where the local broker's log of a partition may have offset gaps. Any goroutine may call it after Open.
-func (a *Applier) Holes(tp fsm.TP) repair.Holes {
-	h := repair.Holes{Some: a.topics.Compacted(tp.Topic), Lost: a.lost.get().Of(tp)}
+// Gaps says where the local broker's log of a partition may have offset gaps. Any goroutine may call it after Open.
+func (a *Applier) Gaps(tp fsm.TP) repair.Gaps {
+	h := repair.Gaps{Some: a.topics.Compacted(tp.Topic), Lost: a.lost.get().Of(tp)}
 	if h.Anywhere = h.Some && !a.topics.OnlyLost(tp.Topic); h.Anywhere {
 		h.Growing, _ = a.topics.CompactsNow(tp.Topic)
 	}
 	return h
 }
 
-func (r repairLane) Holes() repair.Holes {
-	h := r.l.a.Holes(r.l.tp)
+func (r repairLane) Gaps() repair.Gaps {
+	h := r.l.a.Gaps(r.l.tp)
 	h.AdoptedEnd = r.l.adopted.end
 	return h
 }

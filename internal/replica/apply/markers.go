@@ -107,7 +107,7 @@ func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	}
 	next := storedAttempt{m.Writer, m.Attempt + 1}
 	if next.Attempt >= partlog.MarkerAttempts {
-		return 0, repair.CauseRefused.Errorf("the marker for offset %d had no answer in all %d attempts, and another could be written twice: check the broker's own log",
+		return 0, repair.CauseRefused.Errorf("the marker for offset %d got no response in all %d attempts, and another could be written twice: check the broker's own log",
 			it.Base, partlog.MarkerAttempts)
 	}
 	failpoint.Hit(failpoint.AttemptBefore)
@@ -122,7 +122,7 @@ func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 // handleMarkerResponse handles the broker's response to a marker. No error leads to a truncation, as a refused batch
 // may: the transaction is already decided.
 func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
-	failpoint.Hit(failpoint.MarkerAnswered)
+	failpoint.Hit(failpoint.MarkerResponded)
 	m := &p.markers
 	if r.Code != 0 {
 		err := fmt.Errorf("the marker for offset %d: %w", p.pending[0].Base, &broker.CodeError{Code: r.Code, Message: r.Message})

@@ -49,7 +49,7 @@ func (w *world) wantAttempts(want ...int) {
 func (w *world) offlineFor(words string) {
 	w.t.Helper()
 	w.await("trouble with "+words, func() bool {
-		return slices.ContainsFunc(w.applier.Status(1).Troubled, func(p PartitionStatus) bool {
+		return slices.ContainsFunc(w.applier.Status(1).Offline, func(p PartitionStatus) bool {
 			return p.Partition == tpA.Partition && strings.Contains(p.Reason, words)
 		})
 	})
@@ -144,7 +144,7 @@ func TestAttemptsAreUsedUp(t *testing.T) {
 	w := openTransaction(t, nil)
 	w.played.markersMeet(slices.Repeat([]outcome{lostBefore}, partlog.MarkerAttempts)...)
 	w.endTransaction(1)
-	w.wantQuarantine(tpA, "no answer in all 7 attempts")
+	w.wantQuarantine(tpA, "no response in all 7 attempts")
 	w.wantAttempts(0, 1, 2, 3, 4, 5, 6)
 	if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
 		t.Fatal(err)

@@ -73,7 +73,7 @@ func TestSkippedBatchIsReportedMissing(t *testing.T) {
 			}
 			p.everywhere(tpA) // as if another broker accepted it now
 			w.await("it keeps the batch back", func() bool {
-				tr := w.applier.Status(1).Troubled
+				tr := w.applier.Status(1).Offline
 				return len(tr) == 1 && strings.Contains(tr[0].Reason, errVotedToTruncate.Error())
 			})
 			if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchMissing {
@@ -108,7 +108,7 @@ func TestPledgeForAMissingBatchEnds(t *testing.T) {
 	w.stands(r.Batch(), BatchMissing)
 	w.applier.BatchStatus(r.Batch(), 2)
 	w.applier.BatchStatus(r.Batch(), 3)
-	w.applier.Unpledge(tpA, 2)
+	w.applier.ReleaseVote(tpA, 2)
 	if s := w.applier.BatchStatus(Batch{TP: tpA, Offset: r.Offset, Index: r.Index - 1}, 0); s != BatchUnknown {
 		t.Errorf("of an entry that it had it says %s", s)
 	}
@@ -116,7 +116,7 @@ func TestPledgeForAMissingBatchEnds(t *testing.T) {
 		t.Errorf("of an entry without a name it says %s", s)
 	}
 	p.everywhere(tpA)
-	w.applier.Unpledge(tpA, 3)
+	w.applier.ReleaseVote(tpA, 3)
 	w.settled()
 	if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchPresent {
 		t.Errorf("holding it, it says %s", s)
@@ -135,7 +135,7 @@ func TestPledgeForAMissingBatchEnds(t *testing.T) {
 	l.mu.Unlock()
 	w.start()
 	w.await("its copy has come as far as it can", func() bool {
-		tr := w.applier.Status(1).Troubled
+		tr := w.applier.Status(1).Offline
 		return len(tr) == 1 && strings.Contains(tr[0].Reason, "its log ends at")
 	})
 	if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchUnknown {
@@ -175,7 +175,7 @@ func TestQuarantinedCopyLacksLaterBatches(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.await("it keeps away", func() bool {
-			tr := w.applier.Status(1).Troubled
+			tr := w.applier.Status(1).Offline
 			return len(tr) == 1 && strings.Contains(tr[0].Reason, errVotedToTruncate.Error())
 		})
 		w.cutAt(r)
@@ -268,7 +268,7 @@ func TestRefusalOutlivesASnapshot(t *testing.T) {
 	if s := w.applier.BatchStatus(r.Batch(), 2); s != BatchMissing {
 		t.Errorf("asked for a vote while it copies it says %s", s)
 	}
-	w.applier.Unpledge(tpA, 2)
+	w.applier.ReleaseVote(tpA, 2)
 	w.restart()
 	w.stands(r.Batch(), BatchMissing)
 	// It keeps reporting the refusal. If every log has trimmed the entry, only this report
@@ -301,7 +301,7 @@ func TestRefusalOutlivesASnapshot(t *testing.T) {
 	log.mu.Unlock()
 	w.start()
 	w.await("its copy has come as far as it can", func() bool {
-		tr := w.applier.Status(1).Troubled
+		tr := w.applier.Status(1).Offline
 		return len(tr) == 1 && strings.Contains(tr[0].Reason, "its log ends at")
 	})
 	if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchUnknown {

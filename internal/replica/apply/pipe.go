@@ -155,7 +155,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 	state, reason := StateReady, ""
 	switch {
 	case barred != "":
-		state, reason = StateAttaching, barred
+		state, reason = StateConnecting, barred
 	case l.refusal.current != nil:
 		state, reason = StateRefused, l.refusal.current.String()
 	case l.progress.acked < l.copying.target || l.copying.keys.due:

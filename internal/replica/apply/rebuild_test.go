@@ -275,7 +275,7 @@ func TestBatchStatus(t *testing.T) {
 		t.Fatal("it tried the batch again after it had pledged not to")
 	default:
 	}
-	w.applier.Unpledge(tpA, 2)
+	w.applier.ReleaseVote(tpA, 2)
 	w.await("it tries again", func() bool { watch.Signal(l.requests.retryNow); return w.applier.Ready(tpA, w.end(tpA)) })
 	if at(r.Offset, true) != BatchPresent {
 		t.Error("it holds the batch now")
@@ -305,7 +305,7 @@ func TestNoPledgeWhileTrying(t *testing.T) {
 	if a.BatchStatus(five, 3) != BatchRefused || !l.refusal.votes.Pause() {
 		t.Error("it did not vote at rest")
 	}
-	if a.Unpledge(tpA, 3); l.refusal.votes.Pause() {
+	if a.ReleaseVote(tpA, 3); l.refusal.votes.Pause() {
 		t.Error("the vote was not given back")
 	}
 }
@@ -346,11 +346,11 @@ func TestPledgesHaveOwners(t *testing.T) {
 	for _, id := range []int32{1, 2} {
 		a.BatchStatus(l.refusal.current.Batch(), id)
 	}
-	a.Unpledge(tpA, 3)
-	if a.Unpledge(tpA, 1); !l.refusal.votes.Pause() {
+	a.ReleaseVote(tpA, 3)
+	if a.ReleaseVote(tpA, 1); !l.refusal.votes.Pause() {
 		t.Error("node 2's vote was given back by others")
 	}
-	if a.Unpledge(tpA, 2); l.refusal.votes.Pause() {
+	if a.ReleaseVote(tpA, 2); l.refusal.votes.Pause() {
 		t.Error("a vote without an owner")
 	}
 }

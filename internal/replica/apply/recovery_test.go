@@ -197,7 +197,7 @@ func TestOtherBatchAtTheCheckpoint(t *testing.T) {
 			w.broker.stop()
 			restore()
 			w.broker.start()
-			w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 1))
+			w.local.rawAppend(t, "a", 0, kafkawire.AppendWithProducer(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 1))
 			w.start()
 			w.wantQuarantine(tpA, "has another CRC")
 			w.paths(map[Path]uint64{PathQuarantine: 1})
@@ -234,7 +234,7 @@ func TestCopyIsInterrupted(t *testing.T) {
 			t.Error("an incomplete partition is served")
 		}
 		w.await("it says that it copies", func() bool {
-			tr := w.applier.Status(1).Troubled
+			tr := w.applier.Status(1).Offline
 			return len(tr) == 1 && tr[0].State == string(StateCopying)
 		})
 	}
@@ -286,7 +286,7 @@ func TestCopyWithoutPeers(t *testing.T) {
 	w.broker.start()
 	w.start()
 	w.await("it says so", func() bool {
-		tr := w.applier.Status(1).Troubled
+		tr := w.applier.Status(1).Offline
 		return len(tr) == 1 && tr[0].State == string(StateCopying) && strings.Contains(tr[0].Reason, "nobody to copy it from") ||
 			len(tr) == 1 && strings.Contains(tr[0].Reason, "no peer's broker to copy it from")
 	})

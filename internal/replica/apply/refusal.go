@@ -12,7 +12,7 @@ import (
 
 var (
 	// errReconnect makes the lane reconnect, and so compare the broker's log again.
-	errReconnect = errors.New("attach again")
+	errReconnect = errors.New("reconnect")
 	// errConnectionLost is a lost connection. The broker may come back without the batches that
 	// it had not flushed.
 	errConnectionLost = errors.New("connection to the broker lost")

@@ -290,7 +290,7 @@ func TestServes(t *testing.T) {
 		want  bool
 	}{
 		"ready":       {StateReady, "", nil, true},
-		"attaching":   {StateAttaching, "", nil, false},
+		"attaching":   {StateConnecting, "", nil, false},
 		"copying":     {StateCopying, "", nil, false},
 		"to be ended": {StateReady, "why", nil, false},
 		"refused":     {StateReady, "", &Refusal{}, false},

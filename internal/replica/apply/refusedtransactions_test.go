@@ -121,7 +121,7 @@ func TestKeylessRecordsInATransaction(t *testing.T) {
 		w.played.do(func() { w.played.crash(lost) })
 		w.start()
 		if err := w.visible(tpA, w.end(tpA)); err != nil {
-			t.Fatal(err, w.applier.Status(1).Troubled)
+			t.Fatal(err, w.applier.Status(1).Offline)
 		}
 		var kinds []partlog.Kind
 		for _, b := range w.played.batches("a", 0) {

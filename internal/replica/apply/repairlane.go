@@ -36,7 +36,7 @@ func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason)
 func (r repairLane) settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
 
 func (r repairLane) AllowGaps(anywhere bool) error {
-	if r.l.compacted.Load() && (!anywhere || r.Holes().Anywhere) {
+	if r.l.compacted.Load() && (!anywhere || r.Gaps().Anywhere) {
 		return nil
 	}
 	switch open := r.settings(); {
@@ -150,7 +150,7 @@ func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
 	if now, _, serves := (repairLane{l}).View(); !served || !serves || now != before {
 		return
 	}
-	h.a.log.Named("scrub").Warn("the broker's topic is not the one that this node made: its partitions attach again", "topic", l.name)
+	h.a.log.Named("scrub").Warn("the broker's topic is not the one that this node made: its partitions reconnect", "topic", l.name)
 	for _, o := range h.a.lanesOf(tp.Topic) {
 		repairLane{o}.Reconnect("the broker's topic is another one")
 	}

@@ -119,7 +119,7 @@ func TestWeakBrokers(t *testing.T) {
 			}
 			if c.unserved {
 				w.await("it is not served", func() bool {
-					tr := w.applier.Status(1).Troubled
+					tr := w.applier.Status(1).Offline
 					return len(tr) == 1 && tr[0].Topic == "a" && strings.Contains(tr[0].Reason, c.words) && !w.applier.Ready(tpA, 0)
 				})
 				return

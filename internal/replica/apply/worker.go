@@ -70,7 +70,7 @@ func (w *worker) afterAttempt(err error) bool {
 	// later, so a timeout warns at once.
 	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	if w.warned || w.backoff < maxBackoff && !timedOut {
-		l.a.log.Debug("attaching again", "topic", l.name, "partition", l.tp.Partition, "reason", err)
+		l.a.log.Debug("reconnecting", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 	} else {
 		w.warned = true
 		l.a.log.Warn("cannot append to the local broker and keeps trying: check the broker's own log",

@@ -148,7 +148,7 @@ func (w *world) commitSilently(group uint32, cmds ...fsm.Command) []fsm.Result {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, r := range applied.Answers {
+	for _, r := range applied.Results {
 		for _, it := range applied.Items {
 			if it.Command == r.At {
 				w.want[it.TP] = append(w.want[it.TP], backlog.Committed(&it))
@@ -158,7 +158,7 @@ func (w *world) commitSilently(group uint32, cmds ...fsm.Command) []fsm.Result {
 			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it backlog.Item) bool { return it.Base >= r.BaseOffset })
 		}
 	}
-	return applied.Answers
+	return applied.Results
 }
 
 // open opens partitions of a topic in a group.
@@ -258,7 +258,7 @@ func (w *world) settled() {
 	w.t.Helper()
 	for _, tp := range w.partitions() {
 		if err := w.visible(tp, w.end(tp)); err != nil {
-			w.t.Fatalf("%s: %v: %+v", tp, err, w.applier.Status(w.groups[tp]).Troubled)
+			w.t.Fatalf("%s: %v: %+v", tp, err, w.applier.Status(w.groups[tp]).Offline)
 		}
 	}
 	for _, tp := range w.partitions() {
@@ -268,7 +268,7 @@ func (w *world) settled() {
 	for id := range w.logs {
 		w.await("nothing is held any more", func() bool {
 			s := w.applier.Status(id)
-			return s.QueuedBytes == 0 && s.QueuedBatches == 0 && len(s.Troubled) == 0 && s.BrokerApplied == w.logs[id].applied.Get()
+			return s.QueuedBytes == 0 && s.QueuedBatches == 0 && len(s.Offline) == 0 && s.BrokerApplied == w.logs[id].applied.Get()
 		})
 	}
 }
@@ -319,7 +319,7 @@ func (w *world) quarantined(tp fsm.TP) string {
 	var reason string
 	w.await(tp.String()+" is quarantined", func() bool {
 		w.applier.NoteLeaderApplied(w.groups[tp], w.logs[w.groups[tp]].applied.Get()) // some findings wait for it
-		for _, p := range w.applier.Status(w.groups[tp]).Troubled {
+		for _, p := range w.applier.Status(w.groups[tp]).Offline {
 			if p.TopicID == tp.Topic && p.Partition == tp.Partition && p.State == string(StateQuarantined) {
 				reason = p.Reason
 				return true

@@ -24,8 +24,8 @@ type Content struct {
 	Offsets      []fsm.AdoptedOffset     `json:"offsets,omitempty"`       // committed offsets of consumer groups
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
 	ShareDoubts  []broker.ShareDoubt     `json:"share_doubts,omitempty"`
-	// Stamped says that some records have the broker's time (LogAppendTime).
-	Stamped bool `json:"stamped,omitempty"`
+	// LogAppendTime says that some records have the broker's time (LogAppendTime).
+	LogAppendTime bool `json:"stamped,omitempty"`
 	// Transactions says that it has transactions or fillers, so copies get only its committed records; see fsm.Adopted.
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
@@ -145,7 +145,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 		return nil, err
 	}
 	for n, r := range read {
-		out.Partitions, out.Stamped, out.Bytes = append(out.Partitions, r.p), out.Stamped || r.logAppendTime, out.Bytes+r.total
+		out.Partitions, out.LogAppendTime, out.Bytes = append(out.Partitions, r.p), out.LogAppendTime || r.logAppendTime, out.Bytes+r.total
 		out.Batches, out.Fillers = out.Batches+r.batches, out.Fillers+r.p.End-r.records
 		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
 		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
@@ -239,7 +239,7 @@ func (r *partitionScan) take(raw []byte) string {
 	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
 		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), r.p.End)
 	case !r.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
-		return fmt.Sprintf("has holes at offset %d, though it is not compacted", r.pos)
+		return fmt.Sprintf("has an offset gap at offset %d, though it is not compacted", r.pos)
 	}
 	if !r.compacted && r.spacing == 0 { // the first batch
 		r.spacing = fsm.HashPointBytes

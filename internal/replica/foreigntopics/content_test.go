@@ -73,7 +73,7 @@ func TestScanHashPointsAreFewAndCoverTheLog(t *testing.T) {
 	m := fsm.NewGroup(1)
 	o := fsm.Open{CatalogIndex: 1, Topic: 1, Name: "t", Total: 1, Partitions: []int32{0}, Adopted: &fsm.Adopted{Partitions: []fsm.AdoptedPartition{r.p}}}
 	results, err := m.Apply(1, fsm.EncodeEntry(0, []fsm.Command{fsm.Control(fsm.KindOpenAdopted, o)}))
-	if err != nil || results.Answers[0].Verdict != fsm.Done {
+	if err != nil || results.Results[0].Verdict != fsm.Done {
 		t.Errorf("the state machine does not take it: %+v, %v", results, err)
 	}
 }

@@ -37,10 +37,10 @@ func OfNode(node int32) string { return fmt.Sprint(nodePrefix, node) }
 // NamesNode reports whether an id is of a copy without a topic id.
 func NamesNode(id string) bool { return strings.HasPrefix(id, nodePrefix) }
 
-// IsHolder reports whether the copy with that id was adopted. It may have grown since.
-func IsHolder(a *fsm.Adopted, id string) bool {
+// IsSource reports whether the copy with that id was adopted. It may have grown since.
+func IsSource(a *fsm.Adopted, id string) bool {
 	id, _, _ = strings.Cut(id, "/")
-	return slices.ContainsFunc(a.Holders, func(source string) bool { return source == id || strings.HasPrefix(source, id+"/") })
+	return slices.ContainsFunc(a.Sources, func(source string) bool { return source == id || strings.HasPrefix(source, id+"/") })
 }
 
 // HasRecords reports whether partitions with these log end offsets ever had a record.

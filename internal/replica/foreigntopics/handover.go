@@ -72,9 +72,9 @@ func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch
 	return raised, nil
 }
 
-// Settle aborts the open transactions, and reads all committed offsets. Scans use these until done is
+// AbortAndReadOffsets aborts the open transactions, and reads all committed offsets. Scans use these until done is
 // called: asking each consumer group about each topic would take long.
-func (h Handover) Settle(ctx context.Context) (done func(), err error) {
+func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err error) {
 	if err := h.Coordinators.AbortCoordinated(ctx); err != nil && !errors.Is(err, broker.ErrUnsupported) {
 		return nil, err
 	}

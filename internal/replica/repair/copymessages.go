@@ -89,8 +89,8 @@ type copyResponse struct {
 	start, end int64
 	batches    []byte
 
-	transactions bool         // the log has had some
-	txnStatuses  broker.Fates // only then
+	transactions bool               // the log has had some
+	txnStatuses  broker.TxnStatuses // only then
 }
 
 func (a copyResponse) encode() []byte {
@@ -105,7 +105,7 @@ func (a copyResponse) encode() []byte {
 	return bytes.Join([][]byte{b, a.batches}, nil) // it does not clear the memory first
 }
 
-func appendTxnStatuses(b []byte, f *broker.Fates) []byte {
+func appendTxnStatuses(b []byte, f *broker.TxnStatuses) []byte {
 	var decided byte
 	if f.Decided {
 		decided = 1
@@ -118,7 +118,7 @@ func appendTxnStatuses(b []byte, f *broker.Fates) []byte {
 	return b
 }
 
-func decodeTxnStatuses(b []byte) (f broker.Fates, rest []byte, ok bool) {
+func decodeTxnStatuses(b []byte) (f broker.TxnStatuses, rest []byte, ok bool) {
 	if len(b) < txnStatusesLen || b[8] > 1 {
 		return f, nil, false
 	}

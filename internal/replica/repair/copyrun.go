@@ -198,7 +198,7 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
 	}
 	a, b := partlog.Of(theirs), partlog.Of(r.last)
-	if a.Header == b.Header && a.Length == b.Length || a.ByCopier() { // a flat part has nothing to compare
+	if a.Header == b.Header && a.Length == b.Length || a.ByCopyProducer() { // a flat part has nothing to compare
 		return nil
 	}
 	if a.IsRestOf(b.Header) || b.IsRestOf(a.Header) { // one of the logs starts inside the batch

@@ -72,10 +72,10 @@ func (c *Fetcher) responseStatus(p CopySource) copyStatus {
 	if !p.Compacted() {
 		return copyOK
 	}
-	if !p.Holes().Anywhere {
+	if !p.Gaps().Anywhere {
 		return copyLost
 	}
-	if c.cfg.HolesKnown != nil && c.cfg.HolesKnown() {
+	if c.cfg.GapsKnown != nil && c.cfg.GapsKnown() {
 		return copyGaps
 	}
 	if p.SettingsAllowGaps() {

@@ -72,7 +72,7 @@ func TestLogStartIsFoundAfterManyFillers(t *testing.T) {
 			next.Sequence += 100
 		}
 		for i := range 7 {
-			b := slices.Clone([]byte(kafkawire.Stamp(nil, w.full.batches[0], pid, 0, next.Sequence)))
+			b := slices.Clone([]byte(kafkawire.AppendWithProducer(nil, w.full.batches[0], pid, 0, next.Sequence)))
 			if err := w.local.append(b); err != nil {
 				t.Fatalf("%d fillers, batch %d: %v", n, i, err)
 			}
@@ -264,7 +264,7 @@ func TestCopyKeepsTheAppendTimeThatCompactionTook(t *testing.T) {
 		stamped := 0
 		for _, b := range w.local.batches {
 			if err := kafkawire.VisitRecords(b, 1<<20, func(r kafkawire.Record) bool {
-				if r.Stamped {
+				if r.LogAppendTime {
 					stamped++
 				}
 				return true

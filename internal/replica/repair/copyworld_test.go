@@ -75,8 +75,8 @@ func (p *memPartition) AllowGaps(anywhere bool) error {
 	return nil
 }
 
-func (p *memPartition) Holes() Holes {
-	return Holes{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost}
+func (p *memPartition) Gaps() Gaps {
+	return Gaps{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost}
 }
 func (p *memPartition) UsesLogAppendTime() bool { return p.stamps }
 func (p *memPartition) ShowCopyError(string)    {}
@@ -147,8 +147,8 @@ func (w *copyWorld) commit(count int32, size int) {
 func (w *copyWorld) store(cmd fsm.Command) {
 	w.t.Helper()
 	a := w.apply(cmd)
-	if a.Answers[0].Verdict == fsm.Rejected {
-		w.t.Fatalf("rejected: %+v", a.Answers[0])
+	if a.Results[0].Verdict == fsm.Rejected {
+		w.t.Fatalf("rejected: %+v", a.Results[0])
 	}
 	for _, it := range a.Items {
 		if err := w.full.append(sent(it.Item)); err != nil {
@@ -189,7 +189,7 @@ func (w *copyWorld) fill(ctx context.Context) error {
 		if err := w.local.append(produced(b)); err != nil {
 			w.t.Fatal(err)
 		}
-		if partlog.Of(b).ByCopier() {
+		if partlog.Of(b).ByCopyProducer() {
 			w.p.flatEnd = w.local.end
 		}
 		return nil

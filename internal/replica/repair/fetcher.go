@@ -29,7 +29,7 @@ type Peers interface {
 type CopyBroker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
-	RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f broker.Fates, err error)
+	RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f broker.TxnStatuses, err error)
 	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error)
 }
@@ -47,8 +47,8 @@ type CopyConfig struct {
 	// Room returns when the broker's disk may get that many bytes. It tells show why it waits, and "" afterwards.
 	// nil: there is always room. Any goroutine may call it.
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
-	// HolesKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
-	HolesKnown func() bool
+	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
+	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
 	// Loss returns the accepted loss of a partition. nil: none is ever accepted. Any goroutine may call it.
@@ -62,8 +62,8 @@ type CopyConfig struct {
 }
 
 const (
-	// AnswersAtOnce is how many requests of other nodes are served at the same time.
-	AnswersAtOnce = 4
+	// RequestsAtOnce is how many requests of other nodes are served at the same time.
+	RequestsAtOnce = 4
 
 	// maxBufferedBytes may wait in memory for the next hash point (an offset with the committed hash of the log below
 	// it), which verifies them. In a large partition, hash points are further apart. Then batches are appended
@@ -101,7 +101,7 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	limiter.gate = cfg.Reads
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
 		slots: make(chan struct{}, cfg.lanes()), large: make(chan struct{}, largeLanes),
-		serving: make(chan struct{}, AnswersAtOnce), comparing: make(chan struct{}, 1),
+		serving: make(chan struct{}, RequestsAtOnce), comparing: make(chan struct{}, 1),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 
@@ -122,7 +122,7 @@ func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafka
 }
 
 func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
-	flat := last != nil && partlog.Of(last).ByCopier()
+	flat := last != nil && partlog.Of(last).ByCopyProducer()
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // a batch made here
 	}

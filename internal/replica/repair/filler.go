@@ -36,7 +36,7 @@ func (s *peerCopy) checkGap(to int64) error {
 	if to <= s.at.Offset || s.at.Offset == 0 || s.at.Flat || !s.r.p.Compacted() {
 		return nil
 	}
-	gaps := s.r.p.Holes()
+	gaps := s.r.p.Gaps()
 	if at := gaps.Lost.Skip(max(s.at.Offset, s.start, s.r.want.LogStart, gaps.AdoptedEnd)); at < to && !gaps.Anywhere {
 		return badPeerLogf("there is no record at offset %d, and no loss of it was accepted", at)
 	}
@@ -45,7 +45,7 @@ func (s *peerCopy) checkGap(to int64) error {
 
 // noteGap notes that the copy goes on with offsets that no record has.
 func (s *peerCopy) noteGap() error {
-	if s.at.Offset == 0 || !s.r.p.Holes().Anywhere || mutant.On(mutant.ContinueCopy) {
+	if s.at.Offset == 0 || !s.r.p.Gaps().Anywhere || mutant.On(mutant.ContinueCopy) {
 		return nil
 	}
 	if err := s.r.p.NoteGap(); err != nil {

@@ -59,7 +59,7 @@ func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, 
 }
 
 // takeItem takes the peer's next item in the way that its part of the log allows.
-func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.Fate) error {
+func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
 	compacted, unhashed := s.r.p.Compacted(), s.r.p.Unhashed()
 	switch adopted := it.Base < unhashed; {
 	case !compacted && it.Base > s.nextAsk && !s.gapBelow:
@@ -68,30 +68,30 @@ func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus brok
 		return nil
 	case s.at.Flat && (compacted || adopted):
 		return s.flatten(ctx, it, txnStatus)
-	case adopted, compacted && it.ByCopier():
+	case adopted, compacted && it.ByCopyProducer():
 		return errGap
 	case compacted && s.r.hasTransactions():
 		return s.replay(ctx, it)
 	case compacted:
 		return s.takeSurvivors(ctx, it)
-	case it.ByCopier() && it.Kind == partlog.Filler: // the peer has not deleted it yet
+	case it.ByCopyProducer() && it.Kind == partlog.Filler: // the peer has not deleted it yet
 		return nil
-	case it.ByCopier():
+	case it.ByCopyProducer():
 		return badPeerLogf("the batch at offset %d is a flat copy, of a log that is not compacted", it.Base)
 	}
 	return s.take(ctx, it)
 }
 
 // flatten takes an item into the flat part, or ends that part with it.
-func (s *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus broker.Fate) error {
+func (s *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
 	s.at.anchored = false
 	begins := partlog.Position{Offset: it.Base}
 	switch {
 	case txnStatus == broker.Aborted, it.Kind == partlog.Marker, it.Batch.Count() == 0:
 		return nil
-	case txnStatus == broker.Undecided && it.Base < max(s.at.Offset, s.r.p.Unhashed()):
+	case txnStatus == broker.Open && it.Base < max(s.at.Offset, s.r.p.Unhashed()):
 		return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
-	case txnStatus == broker.Undecided:
+	case txnStatus == broker.Open:
 		if err := s.gap(ctx, begins); err != nil {
 			return err
 		}

@@ -13,8 +13,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Holes says where a partition's log may have offsets without a record.
-type Holes struct {
+// Gaps says where a partition's log may have offsets without a record.
+type Gaps struct {
 	// Some is Partition.Compacted. A copy of such a log with transactions is flat; see flat.go.
 	Some bool
 	// Anywhere: the topic is or was compacted, or lost offsets that the catalog does not have.
@@ -77,7 +77,7 @@ func (s *Scrubber) RunGaps(ctx context.Context, c *Fetcher) {
 		before := asked
 		asked = make(map[ScrubTarget]askedPeers)
 		for _, p := range s.host.Partitions() {
-			if gaps := p.Holes(); !gaps.Anywhere || gaps.Growing {
+			if gaps := p.Gaps(); !gaps.Anywhere || gaps.Growing {
 				continue
 			}
 			peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
@@ -108,7 +108,7 @@ func (s *Scrubber) scrubGap(ctx context.Context, c *Fetcher, p ScrubTarget, peer
 		if response.status == copyGaps || err != nil || b.IsFiller() {
 			continue
 		}
-		if now, _, still := p.View(); !still || now != view || p.Holes().Growing {
+		if now, _, still := p.View(); !still || now != view || p.Gaps().Growing {
 			return false
 		}
 		s.report(p, newFinding(CauseOutdated, *got.gap, "this broker has no record there, and that of node %d has one and never compacted the topic", node))

@@ -148,7 +148,7 @@ func TestScrubLeavesAdoptedFillersAlone(t *testing.T) {
 		w.mustFill()
 		r, got := newReading(0, 0, w.want()), ""
 		for _, b := range w.local.batches {
-			if f := r.checkBatch(w.p.TP(), b, w.want(), 60, adoptedLog{w.p, end}.Holes()); f != nil {
+			if f := r.checkBatch(w.p.TP(), b, w.want(), 60, adoptedLog{w.p, end}.Gaps()); f != nil {
 				got = f.reason()
 				break
 			}
@@ -166,4 +166,4 @@ type adoptedLog struct {
 }
 
 func (adoptedLog) Compacted() bool { return false }
-func (p adoptedLog) Holes() Holes  { return Holes{AdoptedEnd: p.end} }
+func (p adoptedLog) Gaps() Gaps    { return Gaps{AdoptedEnd: p.end} }

@@ -146,7 +146,7 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 		before := compared
 		compared = make(map[ScrubTarget]time.Time)
 		for _, p := range s.host.Partitions() {
-			if !p.Holes().Anywhere {
+			if !p.Gaps().Anywhere {
 				continue
 			}
 			if compared[p] = before[p]; time.Since(before[p])/keysEvery >= s.cfg.Interval && s.scrubKeys(ctx, c, p) {

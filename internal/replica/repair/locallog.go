@@ -17,7 +17,7 @@ func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, 
 			a.txnStatuses.Stable, err = b.StableOffset(ctx, topic, partition)
 		}
 	case a.transactions:
-		a.batches, a.start, a.txnStatuses, err = b.RangeWithFates(ctx, topic, partition, from, end, maxBytes)
+		a.batches, a.start, a.txnStatuses, err = b.RangeWithTxnStatus(ctx, topic, partition, from, end, maxBytes)
 	default:
 		a.batches, a.start, err = b.Range(ctx, topic, partition, from, end, maxBytes)
 	}

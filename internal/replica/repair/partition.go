@@ -11,8 +11,8 @@ type Partition interface {
 	Topic() string // name on the broker
 	// Compacted reports whether the log may have gaps where records were removed.
 	Compacted() bool
-	// Holes says which gaps those may be.
-	Holes() Holes
+	// Gaps says which gaps those may be.
+	Gaps() Gaps
 	// Unhashed returns the end of the part that was adopted with transactions, 0 if there is none.
 	// Brokers differ in its batches, and may have fillers there.
 	Unhashed() int64

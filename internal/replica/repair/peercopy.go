@@ -42,7 +42,7 @@ func (s *peerCopy) run(ctx context.Context) error {
 			return err
 		}
 		s.beginFlat(&response)
-		s.start, s.lost = max(s.start, response.start), s.r.p.Holes().Lost
+		s.start, s.lost = max(s.start, response.start), s.r.p.Gaps().Lost
 		if response.status == copyBelowStart {
 			if s.r.anotherStartsBelow(ctx, s.node, min(response.start, end)) {
 				return errStartsLater

@@ -105,7 +105,7 @@ func TestCopyMessagesRoundTrip(t *testing.T) {
 func FuzzCopyMessages(f *testing.F) {
 	f.Add(copyRequest{tp: copyTP, from: 9, max: 5}.encode())
 	f.Add(copyResponse{end: 9, batches: []byte{1, 2, 3}}.encode())
-	f.Add(copyResponse{end: 9, batches: []byte{1}, transactions: true, txnStatuses: broker.Fates{Stable: 7, Decided: true, Aborted: []int64{2, 5}}}.encode())
+	f.Add(copyResponse{end: 9, batches: []byte{1}, transactions: true, txnStatuses: broker.TxnStatuses{Stable: 7, Decided: true, Aborted: []int64{2, 5}}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if req, err := decodeCopyRequest(b); err == nil && !bytes.Equal(req.encode(), b) {
 			t.Errorf("request %x became %x", b, req.encode())
@@ -188,7 +188,7 @@ func TestMeterLooksBackTenSeconds(t *testing.T) {
 // A response with the largest batch fits into a message between nodes.
 func TestLargestBatchFitsAMessage(t *testing.T) {
 	const largestBatch = int(configs.MaxEntryBytesCeiling)
-	if n := copyResponseLen + largestBatch; n > transport.MaxAnswer {
-		t.Errorf("%d bytes do not fit %d", n, transport.MaxAnswer)
+	if n := copyResponseLen + largestBatch; n > transport.MaxResponse {
+		t.Errorf("%d bytes do not fit %d", n, transport.MaxResponse)
 	}
 }

@@ -12,9 +12,9 @@ type Stretch struct {
 	// Start and End are those of the log, as far as it was compared with the committed one.
 	Start, End int64
 	// Batches are empty if the offset lies outside the log, or if compaction has removed the rest.
-	Batches []byte
-	Holes   bool // the log may have some
-	Fates   broker.Fates
+	Batches     []byte
+	Gaps        bool // the log may have some
+	TxnStatuses broker.TxnStatuses
 }
 
 // Read returns what a copy would get of a node's log, from an offset on. The node may be this one: find is

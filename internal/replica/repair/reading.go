@@ -79,7 +79,7 @@ func (r *reading) missing(format string, args ...any) *finding {
 
 // checkBatch checks the broker's batch at the position, and moves behind it. Batches at or above
 // offset to are not checked yet.
-func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, gaps Holes) *finding {
+func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, gaps Gaps) *finding {
 	base, next, compacted := b.BaseOffset(), partlog.LastOffset(b)+1, gaps.Anywhere
 	switch {
 	case b.LastOffsetDelta() < 0 || next <= r.Offset:
@@ -118,9 +118,9 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 // gapUpTo returns the first offset from the position to the end of an item that has no record, if no loss
 // explains that. A copy also has fillers in a flat or an adopted part, and those below its first record
 // are no proof of a fault.
-func (r *reading) gapUpTo(it partlog.Item, gaps Holes) (offset int64, unexplained bool) {
+func (r *reading) gapUpTo(it partlog.Item, gaps Gaps) (offset int64, unexplained bool) {
 	end := it.Base
-	if it.Kind == partlog.Filler && !it.ByCopier() && (r.records || gaps.Anywhere) {
+	if it.Kind == partlog.Filler && !it.ByCopyProducer() && (r.records || gaps.Anywhere) {
 		end = it.End()
 	}
 	from := max(r.Offset, r.unhashed)
@@ -133,12 +133,12 @@ func (r *reading) gapUpTo(it partlog.Item, gaps Holes) (offset int64, unexplaine
 
 // checkOrder checks the sequence and the hash, which only logs without compaction have.
 func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat bool) *finding {
-	if !it.Kind.Committed() || it.Base < r.unhashed || mayBeFlat && it.ByCopier() {
+	if !it.Kind.Committed() || it.Base < r.unhashed || mayBeFlat && it.ByCopyProducer() {
 		// A copy filled offsets that its source lacked, or has batches of its own. They may pass hash points.
-		r.chained, r.Next = false, partlog.Stamp{}
+		r.chained, r.Next = false, partlog.EpochSequence{}
 		return r.compareHash(want, it.End()-1, it.End())
 	}
-	if err := r.Admits(it.Stamp()); err != nil && !r.first {
+	if err := r.Admits(it.EpochSequence()); err != nil && !r.first {
 		return newFinding(CauseDivergent, it.Base, "the batch there %v", err)
 	}
 	after := r.Advance(it)

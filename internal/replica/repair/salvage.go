@@ -147,7 +147,7 @@ func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 			return r.Offset, nil
 		case err != nil:
 			return 0, err
-		case len(raw) == 0 && p.Holes().Anywhere:
+		case len(raw) == 0 && p.Gaps().Anywhere:
 			return to, nil
 		case len(raw) == 0:
 			return r.Offset, nil
@@ -155,7 +155,7 @@ func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 		if err := c.limiter.take(ctx, int64(len(raw))); err != nil {
 			return 0, err
 		}
-		gaps := p.Holes()
+		gaps := p.Gaps()
 		for raw = p.AsCommitted(raw); len(raw) > 0; {
 			b, rest, malformed := kafkawire.ParseBatch(raw)
 			if malformed != nil {
@@ -240,7 +240,7 @@ func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySo
 	}
 	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
 	a.status, a.end = copyGaps, max(l.To, a.start)
-	if c.cfg.KeepsLost() && !p.Holes().Anywhere {
+	if c.cfg.KeepsLost() && !p.Gaps().Anywhere {
 		a.status = copyLost
 	}
 	if errors.Is(err, broker.ErrNoBatch) && a.start > req.from {

@@ -42,7 +42,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	}
 	if end < to {
 		if now, _, still := p.View(); still && now == view {
-			s.log.Warn("the broker's log ends before what it acknowledged: the partition attaches again",
+			s.log.Warn("the broker's log ends before what it acknowledged: the partition reconnects",
 				"topic", p.Topic(), "partition", p.TP().Partition, "log-end-offset", end, "acknowledged", to)
 			p.Reconnect(fmt.Sprintf("the broker's log ends at offset %d, it acknowledged up to %d", end, to))
 		}
@@ -171,7 +171,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 			f := r.missing("there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
 			f.confirmations = unreadable
 			return f, nil
-		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Holes().Anywhere:
+		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Gaps().Anywhere:
 			return r.missing("there is no batch, though the broker's log starts at %d and ends above", logStart), nil
 		case errors.Is(err, broker.ErrMalformed), errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code:
 			return newFinding(CauseCorrupt, r.Offset, "the batch there cannot be read: %v", err), nil
@@ -192,7 +192,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		if len(raw) == 0 {
 			r.Offset = to // compaction removed everything
 		}
-		for gaps := p.Holes(); len(raw) > 0; {
+		for gaps := p.Gaps(); len(raw) > 0; {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err != nil {
 				return newFinding(CauseCorrupt, r.Offset, "the bytes there are no batch: %v", err), nil

@@ -102,7 +102,7 @@ func (p *partLog) isAborted(b kafkawire.Batch) bool {
 	})
 }
 
-func (p *partLog) RangeWithFates(ctx context.Context, _ string, _ int32, from, to int64, maxBytes int32) (raw []byte, start int64, f broker.Fates, err error) {
+func (p *partLog) RangeWithTxnStatus(ctx context.Context, _ string, _ int32, from, to int64, maxBytes int32) (raw []byte, start int64, f broker.TxnStatuses, err error) {
 	if f.Stable = p.stable(); from < f.Stable {
 		raw, start, _ = p.Range(ctx, "", 0, from, min(to, f.Stable), maxBytes) // the read below fails alike
 	}

@@ -36,8 +36,8 @@ func newTxnWorld(t *testing.T, compacted bool, seed uint64) *txnWorld {
 func (w *txnWorld) do(cmd fsm.Command) {
 	w.t.Helper()
 	a := w.apply(cmd)
-	if a.Answers[0].Verdict == fsm.Rejected {
-		w.t.Fatalf("rejected: %+v", a.Answers[0])
+	if a.Results[0].Verdict == fsm.Rejected {
+		w.t.Fatalf("rejected: %+v", a.Results[0])
 	}
 	for _, it := range a.Items {
 		w.items = append(w.items, it.Item)

@@ -71,7 +71,7 @@ func newWorld(t *testing.T, keepSpans bool) *world {
 
 func (w *world) apply(elapsedMs uint32, cmd fsm.Command) {
 	w.t.Helper()
-	if a, err := w.Apply(w.Index+1, fsm.EncodeEntry(elapsedMs, []fsm.Command{cmd})); err != nil || a.Answers[0].Verdict == fsm.Rejected {
+	if a, err := w.Apply(w.Index+1, fsm.EncodeEntry(elapsedMs, []fsm.Command{cmd})); err != nil || a.Results[0].Verdict == fsm.Rejected {
 		w.t.Fatalf("%+v, %v", a, err)
 	}
 }

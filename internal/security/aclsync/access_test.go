@@ -41,11 +41,11 @@ func (c *accessCatalog) commit(kind fsm.Kind, body any) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r, err := c.g.Apply(c.g.Index+1, fsm.EncodeEntry(0, []fsm.Command{fsm.Control(kind, body)}))
-	if err != nil || r.Answers[0].Verdict != fsm.Done {
+	if err != nil || r.Results[0].Verdict != fsm.Done {
 		c.t.Fatalf("%+v, %v", r, err)
 	}
 	c.version.Set(c.g.Catalog.Version)
-	return r.Answers[0].Revision
+	return r.Results[0].Revision
 }
 
 func readACL(topics ...string) (acls []kafkawire.ACL) {

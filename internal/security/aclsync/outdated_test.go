@@ -45,7 +45,7 @@ func TestUsersThatTheBrokerDidNotTakeAreOutdated(t *testing.T) {
 				}
 			}
 			want("in the first move", nil, true)
-			catalog.commit(fsm.KindAlterUsers, fsm.AlterUsers{Changes: []fsm.SealedUser{{User: user("alice")}}})
+			catalog.commit(fsm.KindAlterUsers, fsm.AlterUsers{Changes: []fsm.EncryptedUser{{User: user("alice")}}})
 			want("alice is deleted", map[kafkawire.User]bool{user("alice"): true}, true)
 			b.setUp(false)
 			want("another broker may come up", nil, false)

@@ -92,7 +92,7 @@ func (a *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (change
 		c := kafkawire.UserChange{User: u, Delete: rule.Deleted}
 		if !c.Delete {
 			var err error
-			if c.Credential, err = a.cfg.Keys.decrypt(u, []byte(rule.Sealed)); err != nil {
+			if c.Credential, err = a.cfg.Keys.decrypt(u, []byte(rule.Encrypted)); err != nil {
 				c.Delete, undecryptable = true, append(undecryptable, u.String())
 			}
 		}
@@ -109,9 +109,9 @@ type Refusal struct {
 	Message string
 }
 
-// Seal encrypts changes for the catalog, and returns for each why it is refused, or nil. This node's catalog must be up
+// Encrypt encrypts changes for the catalog, and returns for each why it is refused, or nil. This node's catalog must be up
 // to date.
-func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.SealedUser, []*Refusal, error) {
+func (a *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.EncryptedUser, []*Refusal, error) {
 	peers := a.askPeers(ctx)
 	exists, err := a.existingUsers(ctx, peers)
 	if err != nil {
@@ -122,7 +122,7 @@ func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]
 		own[h.User] = true
 	}
 	keyless := a.keyProblem(peers)
-	var encrypted []fsm.SealedUser
+	var encrypted []fsm.EncryptedUser
 	refusals := make([]*Refusal, len(changes))
 	for i, c := range changes {
 		switch {
@@ -131,11 +131,11 @@ func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]
 		case c.Delete && !exists(c.User):
 			refusals[i] = &Refusal{kerr.ResourceNotFound.Code, "Attempt to delete a user credential that does not exist"}
 		case c.Delete:
-			encrypted = append(encrypted, fsm.SealedUser{User: c.User})
+			encrypted = append(encrypted, fsm.EncryptedUser{User: c.User})
 		case keyless != "":
 			refusals[i] = &Refusal{kerr.InvalidRequest.Code, keyless}
 		default:
-			encrypted = append(encrypted, fsm.SealedUser{User: c.User, Sealed: a.cfg.Keys.encrypt(c.User, c.Credential)})
+			encrypted = append(encrypted, fsm.EncryptedUser{User: c.User, Encrypted: a.cfg.Keys.encrypt(c.User, c.Credential)})
 		}
 	}
 	return encrypted, refusals, nil

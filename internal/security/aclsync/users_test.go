@@ -80,7 +80,7 @@ func newUserWorld(t *testing.T, keys Keys, peers map[int32]*Enforcer) *accessWor
 // alter returns the code of each change when the broker has them.
 func (w *accessWorld) alter(changes ...kafkawire.UserChange) (codes []int16) {
 	w.t.Helper()
-	encrypted, refusals, err := w.access.Seal(w.t.Context(), changes)
+	encrypted, refusals, err := w.access.Encrypt(w.t.Context(), changes)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -28,11 +28,11 @@ const (
 	DispatchAfter   Point = "deal-after"       // the partitions' append queues (lanes) have its batches
 	AppendBefore    Point = "append-before"    // before batches are sent to the broker
 	AppendAfter     Point = "append-after"     // they were sent
-	AppendAnswered  Point = "append-answered"  // the broker's response arrived and was not processed
+	AppendResponded Point = "append-answered"  // the broker's response arrived and was not processed
 	AppendProcessed Point = "append-noted"     // it was processed, and waiting requests were told
-	AnswerBefore    Point = "answer-before"    // before the client's response is queued
-	AnswerAfter     Point = "answer-after"     // it is queued
-	AnswerWritten   Point = "answer-written"   // it was written to the client's connection
+	ResponseBefore  Point = "answer-before"    // before the client's response is queued
+	ResponseAfter   Point = "answer-after"     // it is queued
+	ResponseWritten Point = "answer-written"   // it was written to the client's connection
 )
 
 // The places that the coordinator passes when a transaction completes.
@@ -46,8 +46,8 @@ const (
 const (
 	VoteBefore          Point = "vote-before" // before a term or vote is written
 	VoteAfter           Point = "vote-after"
-	AttachBefore        Point = "attach-before" // before the broker's log end is read
-	AttachAfter         Point = "attach-after"  // it was read, nothing was sent
+	ConnectBefore       Point = "attach-before" // before the broker's log end is read
+	ConnectAfter        Point = "attach-after"  // it was read, nothing was sent
 	TopicCreateBefore   Point = "topic-create-before"
 	TopicCreateAfter    Point = "topic-create-after" // the broker has the topic, the node has not saved its id
 	TopicBindAfter      Point = "topic-bind-after"
@@ -79,10 +79,10 @@ const (
 
 // The places of a marker in a lane. Only a marker that may be under way already passes the first two.
 const (
-	AttemptBefore  Point = "attempt-before"  // before the marker's next attempt is stored
-	AttemptAfter   Point = "attempt-after"   // it is stored, and not sent
-	MarkerSent     Point = "marker-sent"     // the session has the marker
-	MarkerAnswered Point = "marker-answered" // the broker's response arrived and was not processed
+	AttemptBefore   Point = "attempt-before"  // before the marker's next attempt is stored
+	AttemptAfter    Point = "attempt-after"   // it is stored, and not sent
+	MarkerSent      Point = "marker-sent"     // the session has the marker
+	MarkerResponded Point = "marker-answered" // the broker's response arrived and was not processed
 )
 
 // When says which event makes a process pass a place.
@@ -91,7 +91,7 @@ type When string
 const (
 	WhenProducing  When = "producing"  // any load
 	WhenElecting   When = "electing"   // a leader is lost
-	WhenAttaching  When = "attaching"  // the broker's connection is lost and opened again
+	WhenConnecting When = "attaching"  // the broker's connection is lost and opened again
 	WhenCreating   When = "creating"   // a topic is created
 	WhenDeleting   When = "deleting"   // a topic is deleted
 	WhenInstalling When = "installing" // a node returns after the log it needs was trimmed
@@ -99,7 +99,7 @@ const (
 	WhenServing    When = "serving"    // another node needs such a copy
 	WhenRebuilding When = "rebuilding" // a broker holds records that were never committed
 
-	WhenEnding        When = "ending"          // a transaction commits or aborts
+	WhenCompleting    When = "ending"          // a transaction commits or aborts
 	WhenMarkerInDoubt When = "marker-in-doubt" // the broker's connection is lost with a marker
 )
 
@@ -124,10 +124,10 @@ func List() []Place {
 	out = append(out, on(WhenProducing, true, false, ProduceReceived, ProduceChecked, MergeAfter, ProposeBefore, ProposeAfter)...)
 	out = append(out, on(WhenProducing, true, true, StoreBefore, StoreAfter, ApplyBefore, MergedApplied, ApplyAfter)...)
 	out = append(out, on(WhenProducing, true, false, ResultAfter)...)
-	out = append(out, on(WhenProducing, true, true, DispatchBefore, DispatchAfter, AppendBefore, AppendAfter, AppendAnswered, AppendProcessed)...)
-	out = append(out, on(WhenProducing, true, false, AnswerBefore, AnswerAfter, AnswerWritten)...)
+	out = append(out, on(WhenProducing, true, true, DispatchBefore, DispatchAfter, AppendBefore, AppendAfter, AppendResponded, AppendProcessed)...)
+	out = append(out, on(WhenProducing, true, false, ResponseBefore, ResponseAfter, ResponseWritten)...)
 	out = append(out, on(WhenElecting, false, true, VoteBefore, VoteAfter)...)
-	out = append(out, on(WhenAttaching, true, true, AttachBefore, AttachAfter)...)
+	out = append(out, on(WhenConnecting, true, true, ConnectBefore, ConnectAfter)...)
 	out = append(out, on(WhenCreating, true, true, TopicCreateBefore, TopicCreateAfter, TopicBindAfter)...)
 	out = append(out, on(WhenDeleting, true, true, TopicDeleteBefore, TopicDeleteAfter)...)
 	out = append(out, on(WhenProducing, true, true, FlushBefore, FlushAfter, CheckpointBefore, CheckpointAfter,
@@ -136,8 +136,8 @@ func List() []Place {
 	out = append(out, on(WhenCopying, false, true, CopyBefore, CopyPushed, CopyAfter)...)
 	out = append(out, on(WhenServing, false, true, CopyServed)...)
 	out = append(out, on(WhenRebuilding, false, true, RebuildLockTaken, RebuildLockReleased, RebuildBefore, RebuildMarked, RebuildDeleted, RebuildCreated, RebuildAfter)...)
-	out = append(out, on(WhenEnding, true, false, TransactionDecided, TransactionGroupEnded, TransactionMarked)...)
-	out = append(out, on(WhenEnding, true, true, MarkerSent, MarkerAnswered)...)
+	out = append(out, on(WhenCompleting, true, false, TransactionDecided, TransactionGroupEnded, TransactionMarked)...)
+	out = append(out, on(WhenCompleting, true, true, MarkerSent, MarkerResponded)...)
 	out = append(out, on(WhenMarkerInDoubt, true, true, AttemptBefore, AttemptAfter)...)
 	return out
 }

@@ -40,8 +40,8 @@ const (
 	// MarkerTwice gives all attempts of a marker the same epochs, and sends a marker that is in doubt
 	// again although the broker has it.
 	MarkerTwice Mutant = "marker-twice"
-	// NoRuleOfConnections accepts a delayed EndTxn on a connection that its client has abandoned.
-	NoRuleOfConnections Mutant = "no-rule-of-connections"
+	// AcceptAbandonedConnection accepts a delayed EndTxn on a connection that its client has abandoned.
+	AcceptAbandonedConnection Mutant = "no-rule-of-connections"
 	// IgnoreFloor trims the Raft logs of a cluster with a witness although a broker still needs them. The simulator must
 	// find it too.
 	IgnoreFloor Mutant = "ignore-floor"
@@ -49,10 +49,10 @@ const (
 	TrustOwnClock Mutant = "trust-own-clock"
 	// AcceptBeforeCommit confirms a share consumer's acknowledgement as soon as it is proposed.
 	AcceptBeforeCommit Mutant = "accept-before-commit"
-	// SettleWithoutTerm lets a share-partition's locks, and their acknowledgements, outlive their leader's term.
-	SettleWithoutTerm Mutant = "settle-without-term"
-	// ShortReadIsHole mistakes the offsets that a read did not reach for an offset gap.
-	ShortReadIsHole Mutant = "short-read-is-hole"
+	// ShareStateWithoutTerm lets a share-partition's locks, and their acknowledgements, outlive their leader's term.
+	ShareStateWithoutTerm Mutant = "settle-without-term"
+	// ShortReadIsGap mistakes the offsets that a read did not reach for an offset gap.
+	ShortReadIsGap Mutant = "short-read-is-hole"
 )
 
 // Bugs that the simulator must find (internal/raft/raftnode).
@@ -102,5 +102,5 @@ func Simulated() []Mutant {
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
 		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ForgetDefaults, ContinueCopy, KeepRepeatedPart,
-		MarkerTwice, NoRuleOfConnections, IgnoreFloor, TrustOwnClock, AcceptBeforeCommit, SettleWithoutTerm, ShortReadIsHole}
+		MarkerTwice, AcceptAbandonedConnection, IgnoreFloor, TrustOwnClock, AcceptBeforeCommit, ShareStateWithoutTerm, ShortReadIsGap}
 }

@@ -120,7 +120,7 @@ func (r *Relay) Release() {
 	}
 }
 
-func (r *Relay) EditAnswers(edit func([]byte) []byte) {
+func (r *Relay) EditResponses(edit func([]byte) []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.edit = edit

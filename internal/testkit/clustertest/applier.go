@@ -51,12 +51,12 @@ type FakeReplica struct {
 
 // FakeRefusals is what a FakeApplier knows of batches that its broker refuses.
 type FakeRefusals struct {
-	Refused  []apply.Refusal
-	BatchIs  string
-	NoPledge bool // it gives no truncation votes
-	Pledges  int
-	Released int
-	Guilty   []string // reasons of QuarantineRefused
+	Refused          []apply.Refusal
+	BatchIs          string
+	NoTruncationVote bool // it gives no truncation votes
+	Pledges          int
+	Released         int
+	Guilty           []string // reasons of QuarantineRefused
 }
 
 // NewApplier returns a FakeApplier of a node.
@@ -129,7 +129,7 @@ func (a *FakeApplier) BoundTopics(int) []topics.Bound {
 func (a *FakeApplier) Status(group uint32) apply.GroupStatus {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	s := apply.GroupStatus{BrokerApplied: a.node.Group(group).Log().Applied().Get(), Troubled: a.Trouble[group], DurableIndex: a.Durable}
+	s := apply.GroupStatus{BrokerApplied: a.node.Group(group).Log().Applied().Get(), Offline: a.Trouble[group], DurableIndex: a.Durable}
 	s.BrokerApplied -= min(s.BrokerApplied, a.Behind)
 	if at, ok := a.Stuck[group]; ok {
 		s.BrokerApplied = at
@@ -209,14 +209,14 @@ func (a *FakeApplier) BatchStatus(_ apply.Batch, pledge int32) string {
 	defer a.Mu.Unlock()
 	if pledge != 0 {
 		a.Refused.Pledges++
-		if a.Refused.NoPledge {
+		if a.Refused.NoTruncationVote {
 			return apply.BatchUnknown
 		}
 	}
 	return a.Refused.BatchIs
 }
 
-func (a *FakeApplier) Unpledge(fsm.TP, int32) {
+func (a *FakeApplier) ReleaseVote(fsm.TP, int32) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	a.Refused.Released++

@@ -67,9 +67,9 @@ func (r *Rig) CutFrom(from int32, to ...int32) {
 	}
 }
 
-// DelayAnswers holds up what comes back on the connections that a node makes. What is held up
+// DelayResponses holds up what comes back on the connections that a node makes. What is held up
 // arrives even after a cut.
-func (r *Rig) DelayAnswers(from int32, d time.Duration) {
+func (r *Rig) DelayResponses(from int32, d time.Duration) {
 	for way, l := range r.links {
 		if way[0] == from {
 			l.mu.Lock()

@@ -53,7 +53,7 @@ type Config struct {
 // Offsets is about the progress of groups.
 type Offsets struct {
 	Retention, IdleAfter time.Duration
-	Queues               sharepartition.Config // without Self and Logger
+	SharePartitions      sharepartition.Config // without Self and Logger
 }
 
 // Automation is what a cluster changes without an operator.
@@ -84,7 +84,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 	}
 	cfg.Transactions.Self, cfg.Transactions.Logger = cfg.Self, cfg.Logger
 	return parts.Connect(parts.Config{
-		Transactions: cfg.Transactions, Queues: cfg.Offsets.Queues, StateLimits: cfg.StateLimits,
+		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},

@@ -40,8 +40,8 @@ const (
 	WaitsEach Weakness = "waits-each"
 	// NoTimeSearch: a search by timestamp finds offset 500, whatever the log has.
 	NoTimeSearch Weakness = "no-time-search"
-	// ShortAnswers: some responses end before the protocol's schema does.
-	ShortAnswers Weakness = "short-answers"
+	// ShortResponses: some responses end before the protocol's schema does.
+	ShortResponses Weakness = "short-answers"
 
 	// Chronik: the broker has Chronik's cluster id and placeholders. With All it is the model of that broker.
 	Chronik Weakness = "chronik"
@@ -50,7 +50,7 @@ const (
 )
 
 // All are the weaknesses that one existing broker has or had.
-var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortAnswers}
+var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortResponses}
 
 // notInAll are the others.
 var notInAll = []Weakness{Forgets, Chronik, Redpanda}

@@ -60,7 +60,7 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	case *kmsg.IncrementalAlterConfigsRequest:
 		return f.alterConfigs
 	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClientQuotasRequest:
-		if f.weak[ShortAnswers] {
+		if f.weak[ShortResponses] {
 			return func(kmsg.Response) {}
 		}
 	}
@@ -79,7 +79,7 @@ func onlyUnsupported(correlation int32) []byte {
 
 // shorten removes the last byte of some responses.
 func (f *Front) shorten(answer []byte, key int16) []byte {
-	if f.weak[ShortAnswers] && (key == int16(kmsg.FindCoordinator) || key == int16(kmsg.DescribeClientQuotas)) {
+	if f.weak[ShortResponses] && (key == int16(kmsg.FindCoordinator) || key == int16(kmsg.DescribeClientQuotas)) {
 		answer = answer[:len(answer)-1]
 		binary.BigEndian.PutUint32(answer, uint32(len(answer)-4))
 	}
@@ -134,7 +134,7 @@ func (f *Front) produce(req *kmsg.ProduceRequest) func(kmsg.Response) {
 			if code != 0 {
 				refused[partitionOf{t.Topic, p.Partition}] = code
 			}
-			kafkawire.StampInPlace(b, -1, -1, -1)
+			kafkawire.SetProducer(b, -1, -1, -1)
 		}
 	}
 	return func(resp kmsg.Response) {

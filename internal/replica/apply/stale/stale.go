@@ -94,12 +94,12 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 // writtenLater reports whether a batch's producer fields show that the applier wrote it after a partition's state. A
 // recovery from a lost quorum discards batches of earlier epochs on purpose.
 func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
-	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).Stamp())
+	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).EpochSequence())
 }
 
 // namesNoTopic reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
 func namesNoTopic(topic uint64, b kafkawire.Batch) bool {
-	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).Stamp().Known
+	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).EpochSequence().Known
 }
 
 // goesOn reports whether a broker's longer log continues a partition's. Its last batch shows neither the topic nor the
@@ -119,7 +119,7 @@ func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (b
 	if err != nil {
 		return false, err
 	}
-	if own == nil || partlog.Of(own).ByCopier() || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
+	if own == nil || partlog.Of(own).ByCopyProducer() || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
 		return !o.Recreated && p.Epoch == 0, nil // there is nothing to compare, and no other explanation
 	}
 	want, got := p.LastBatch.Item(), partlog.Of(own)

@@ -40,7 +40,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 		discard = last == nil || partlog.Foreign(id, last) != ""
 	}
 	switch {
-	case foreigntopics.IsHolder(want.Adopted, here):
+	case foreigntopics.IsSource(want.Adopted, here):
 		return true, k.bindExisting(ctx, id, want, info, ends)
 	case discard:
 		k.log.Warn("deleting the broker's own topic of that name: the operator discarded it in favor of another broker's", "topic", want.Name, "topic-id", id)
@@ -90,7 +90,7 @@ const keptAside = "the broker keeps a copy of its own of topic %q aside, with ot
 // was not a source of the adoption also checks that an applier wrote the last batch. It looks at partition first, or at
 // the next one that has a batch.
 func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
-	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)) {
+	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || foreigntopics.IsSource(want.Adopted, foreigntopics.OfNode(k.self)) {
 		return b.UUID == info.UUID, nil
 	}
 	last, err := k.someLastBatch(ctx, info, first)
@@ -105,7 +105,7 @@ func (k *Keeper) isEarlierReplica(ctx context.Context, b Binding, want *fsm.Open
 		return k.IsBound(info), nil
 	case !b.wasBoundTo(info):
 		return false, nil
-	case want.Adopted != nil && foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)):
+	case want.Adopted != nil && foreigntopics.IsSource(want.Adopted, foreigntopics.OfNode(k.self)):
 		return true, nil
 	}
 	last, err := k.someLastBatch(ctx, info, 0)
