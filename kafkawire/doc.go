@@ -3,7 +3,7 @@
 // record batch, the checks before a batch is replicated, and changes of Fetch in place.
 //
 // Every length from a client or a broker is checked before memory is allocated for it, and
-// no input causes a panic. The functions have no state and may be called from any
+// no input causes a panic. The functions may be called from any
 // goroutine. The caller may not change a slice during the call. If a result aliases an
 // argument, the function's comment says so.
 package kafkawire

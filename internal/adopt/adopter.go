@@ -1,5 +1,3 @@
-// Package adopt connects a cluster with brokers that lived without it: it takes over the topics that they
-// held before Lockstep, and prepares them for the time after it.
 package adopt
 
 import (

@@ -1,13 +1,14 @@
-// Package broker talks to the local broker: it appends committed batches, reads the
-// broker's log, administers its topics and watches its health.
-//
-// Every connection goes to Config.BootstrapServer, because a broker may advertise any
-// address, often the proxy's own.
-//
-// This package uses franz-go's encoding of requests, but not its client. The client gives
-// concurrent raw requests no defined order. It also redials silently, while the applier must see
-// that its connection was lost.
-//
+package broker
+
+import (
+	"cmp"
+	"crypto/tls"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/sasl"
+)
+
 // Facts about Apache Kafka 4.2.0 (KRaft, one node) that this package relies on:
 //
 //   - A producer id without state may start with any sequence, up to and across the wrap at
@@ -26,16 +27,6 @@
 //     the same way, so Admin waits for it.
 //   - Kafka accepts max.message.bytes=2147483647, and then a 16 MiB batch.
 //   - Fetch with a small limit returns the whole first batch, and cuts off the next one.
-package broker
-
-import (
-	"cmp"
-	"crypto/tls"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
-	"github.com/twmb/franz-go/pkg/sasl"
-)
 
 // Config says how to reach the local broker. Only BootstrapServer is required.
 type Config struct {

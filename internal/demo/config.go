@@ -1,4 +1,3 @@
-// Package demo runs three nodes with embedded brokers as child processes, and kills one on request.
 package demo
 
 import (

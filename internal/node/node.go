@@ -1,5 +1,3 @@
-// Package node is the running node: it makes the parts from the configuration, connects them, and
-// starts and stops them in order.
 package node
 
 import (

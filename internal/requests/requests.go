@@ -1,5 +1,3 @@
-// Package requests carries out the requests of clients. It proposes them to Raft, waits until they are committed and
-// visible (the local broker has them), and reads what is committed. For a Produce, see produce.go.
 package requests
 
 import (

@@ -1,0 +1,7 @@
+// Package testkit holds what only tests use: clustertest and simnet run a cluster in simulated time, brokertest and
+// weakbroker play brokers, treetest checks the tree and the manual, and nightly runs the long checks. The product never
+// imports it.
+//
+// This folder may import adopt, broker, cluster, demo, fsm, groups, kafkawire, node, proxy, raft, replica, requests,
+// sys, transactions.
+package testkit
