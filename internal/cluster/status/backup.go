@@ -101,8 +101,8 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
 	}
 	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Incomplete
-	if proven := age(newest.VerifiedMs); proven >= 0 {
-		b.Verified = &proven
+	if verified := age(newest.VerifiedMs); verified >= 0 {
+		b.Verified = &verified
 	}
 	if b.Age = age(newest.CompleteMs); newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
