@@ -47,6 +47,18 @@ func (q *served) hasBacklog() bool {
 	return slices.ContainsFunc(q.undone, func(s stretch) bool { return s.available() && s.First < readable && (s.count > 0 || room) })
 }
 
+// assignment returns the session's member as the catalog has it; without partitions if it has none.
+func (s *session) assignment() consumers.EpochMember {
+	var members *consumers.EpochMembers
+	s.m.node.Catalog().Read(func(g *fsm.Group) {
+		if group := g.Catalog.Consumers.Groups[s.group]; group != nil {
+			members = group.Members
+		}
+	})
+	member, _ := members.Member(s.member)
+	return member
+}
+
 // elsewhere returns those of the member's partitions in which another node has a backlog.
 func (s *session) elsewhere() (all []fsm.TP) {
 	hash := groupHash(s.group)
@@ -60,13 +72,7 @@ func (s *session) elsewhere() (all []fsm.TP) {
 	if all == nil {
 		return nil
 	}
-	var members *consumers.EpochMembers
-	s.m.node.Catalog().Read(func(g *fsm.Group) {
-		if group := g.Catalog.Consumers.Groups[s.group]; group != nil {
-			members = group.Members
-		}
-	})
-	member, _ := members.Member(s.member)
+	member := s.assignment()
 	return slices.DeleteFunc(all, func(tp fsm.TP) bool {
 		_, has := member.Holds(tp)
 		return !has

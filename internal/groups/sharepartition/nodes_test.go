@@ -1,6 +1,9 @@
 package sharepartition_test
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,6 +39,33 @@ func TestNodesTakeTurnsWithLastAttempts(t *testing.T) {
 		}
 		if first < 500*time.Millisecond || last >= 750*time.Millisecond {
 			t.Errorf("the second of three nodes delivers from %s to %s of a round", first, last)
+		}
+	})
+}
+
+// Of four members, two have only partition 1.
+func TestMemberOfOneNodeNeedsNoTurn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.set(groupconfig.DeliveryLimit, "2")
+		_, c := w.Coordinator()
+		id, epochs := "", make(map[string]int32)
+		for _, name := range strings.Fields("a b c d a b c d a b c d") {
+			done := make(chan *kmsg.ShareGroupHeartbeatResponse, 1)
+			c.ShareHeartbeat(&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: name, MemberEpoch: epochs[name], SubscribedTopicNames: []string{"jobs"}},
+				coordinator.Client{}, func(r *kmsg.ShareGroupHeartbeatResponse) { done <- r })
+			r := <-done
+			if epochs[name] = r.MemberEpoch; r.Assignment != nil && len(r.Assignment.TopicPartitions) > 0 && slices.Equal(r.Assignment.TopicPartitions[0].Partitions, []int32{1}) {
+				id = name
+			}
+			w.pass(time.Second)
+		}
+		w.produce(10)
+		m := &member{w.LeaderOf(1).Cluster.SharePartitions.OpenShareSession("g", id), w, 1 << 20, false}
+		m.gets(10, "0-9#1")
+		m.acks(0, ack(release, 0, 9))
+		for at := range 10 {
+			m.gets(10, fmt.Sprintf("%d-%d#2", at, at))
+			w.pass(250 * time.Millisecond)
 		}
 	})
 }

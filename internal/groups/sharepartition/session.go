@@ -97,6 +97,7 @@ type fetch struct {
 	timer   *time.Timer
 	due     time.Time // when it fires; zero: it is not set
 
+	takesTurns bool // with last attempts; see turns.go
 	deliveries []proxy.Delivery
 	from       []*served // of each delivery
 	failures   []proxy.Delivery
@@ -134,6 +135,7 @@ func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Deliv
 	f := &fetch{session: s, records: req.MaxRecords, bytes: req.MaxBytes, oneNode: req.OneNode, done: make(chan struct{}), timer: time.NewTimer(math.MaxInt64)}
 	defer f.timer.Stop()
 	s.enter(ctx, f, req.Partitions)
+	f.takesTurns = s.asksOtherNodes(f)
 	for _, q := range f.shares { // the start offset is committed before the first response
 		select {
 		case <-q.loaded:

@@ -3,6 +3,8 @@ package sharepartition
 import (
 	"slices"
 	"time"
+
+	"lockstep/fsm"
 )
 
 // Java's consumer asks all nodes at once, and asks no more when one has responded with records. If each node gave it a
@@ -14,6 +16,17 @@ const (
 	// turnOpen leaves the rest of a turn for clocks that differ, and for requests on their way.
 	turnOpen = 250 * time.Millisecond
 )
+
+// asksOtherNodes says whether the member of a request may have one at another node at the same time.
+func (s *session) asksOtherNodes(f *fetch) bool {
+	if f.oneNode {
+		return false
+	}
+	assigned := s.assignment().Assigned
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	return assigned == nil || slices.ContainsFunc(assigned, func(tp fsm.TP) bool { return !s.entered[tp] })
+}
 
 // untilTurn returns how long it is until this node's turn, and false if no other node leads.
 func (m *Manager) untilTurn() (time.Duration, bool) {
@@ -52,7 +65,7 @@ func (a *acquisition) hasTurn() bool {
 	}
 	m := &a.q.missed
 	wait, turns := a.q.m.untilTurn()
-	if a.f.oneNode || !turns || wait == 0 && a.f.session.waiting != a.f || m.count >= mostMisses && time.Since(m.since) > longestMiss {
+	if !a.f.takesTurns || !turns || wait == 0 && a.f.session.waiting != a.f || m.count >= mostMisses && time.Since(m.since) > longestMiss {
 		return true
 	}
 	if m.count++; m.count == 1 {
