@@ -1,15 +1,20 @@
 package adopt_test
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -55,6 +60,42 @@ func TestLeave(t *testing.T) {
 		})
 		if got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveRequest{}); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
 			t.Errorf("with node 3 away: %+v", got)
+		}
+	})
+}
+
+// configBroker has configs of the groups app and other.
+type configBroker struct {
+	adopt.ShareBroker
+	replaced chan string
+}
+
+func (configBroker) GroupConfigs(context.Context) (map[string]map[string]string, error) {
+	return map[string]map[string]string{"app": {"streams.num.standby.replicas": "1"}, "other": {"a": "b"}}, nil
+}
+
+func (b configBroker) ReplaceGroupConfig(_ context.Context, group string, config map[string]string) error {
+	b.replaced <- fmt.Sprint(group, config)
+	return nil
+}
+
+func TestLeaveDeletesTheConfigsThatAStreamsGroupHasLost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := configBroker{replaced: make(chan string, 6)}
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker, c.Auto.Shares = new(clustertest.FakeGroupBroker), b })
+		r.LevelIs(r.Members[1], fsm.FeatureLevel)
+		_, c := r.Coordinator()
+		none, joined := []kmsg.TaskIDs{}, make(chan int16, 1)
+		c.StreamsHeartbeat(&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", RebalanceTimeoutMillis: 1000, ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+			Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SourceTopics: []string{"t"}}}}},
+			coordinator.Client{}, func(r *kmsg.StreamsGroupHeartbeatResponse, _ []kmsg.CreateTopicsRequestTopic) { joined <- r.ErrorCode })
+		if code := <-joined; code != 0 {
+			t.Fatal("the member is refused with code ", code)
+		}
+		r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveRequest{Backup: true})
+		if n := len(b.replaced); n != 3 || <-b.replaced != "appmap[]" {
+			t.Errorf("three brokers were given %d configs, or not an empty one for app", n)
 		}
 	})
 }

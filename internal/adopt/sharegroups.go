@@ -26,19 +26,24 @@ type ShareBroker interface {
 // handBackShares gives the local broker the group configs and the share groups. The catalog is current.
 func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveReport) error {
 	var configs map[string]map[string]string
-	occupied := make(map[string]bool)
+	occupied, ours := make(map[string]bool), make(map[string]bool)
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		configs = maps.Clone(g.Catalog.Consumers.Configs)
-		for name := range g.Catalog.Consumers.ShareGroups() {
-			occupied[name] = g.Catalog.Consumers.Groups[name].HasMembers() && !backup
+		for name, group := range g.Catalog.Consumers.Groups {
+			if group.Of() != consumers.OfConsumerGroup { // the configs of a consumer group may be from before they were adopted
+				ours[name] = true
+			}
+			if group.Of() == consumers.OfShareGroup {
+				occupied[name] = group.HasMembers() && !backup
+			}
 		}
 	})
-	if len(configs)+len(occupied) == 0 {
+	if len(configs)+len(ours) == 0 {
 		return nil
 	}
 	before, err := c.cfg.Shares.GroupConfigs(ctx)
 	for name := range before {
-		if _, ours := occupied[name]; ours && configs[name] == nil { // they were deleted since the adoption
+		if ours[name] && configs[name] == nil { // they were deleted since the adoption
 			configs[name] = map[string]string{}
 		}
 	}

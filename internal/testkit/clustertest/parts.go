@@ -66,6 +66,7 @@ type Automation struct {
 	BrokerTopics      func(context.Context) (int, error)
 
 	Foreign    adopt.ForeignTopics
+	Shares     adopt.ShareBroker
 	AutoAdopt  bool
 	TakeOver   *adopt.TakeOver
 	AdoptEvery time.Duration
@@ -94,7 +95,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
 			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			AutoReplace: cfg.Auto.AutoReplace, BrokerTopics: cfg.Auto.BrokerTopics, Logger: cfg.Logger},
-		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, TakeOver: cfg.Auto.TakeOver, Broker: cfg.Broker,
+		Adopter: adopt.Config{Shares: cfg.Auto.Shares, Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, TakeOver: cfg.Auto.TakeOver, Broker: cfg.Broker,
 			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery,
 			AwaitMarkers: cfg.Auto.AwaitMarkers, RestoreVerification: cfg.Auto.RestoreVerification},
 	}, n, a, cfg.Auto.Foreign)
