@@ -8,7 +8,6 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -135,20 +134,4 @@ func (l *Log) Flush() error {
 	defer l.mu.Unlock()
 	l.err = errors.Join(l.err, l.w.Flush())
 	return l.err
-}
-
-// ReadAll passes the rows of a file to a checker.
-func ReadAll(r io.Reader, c *Checker) error {
-	dec := json.NewDecoder(bufio.NewReaderSize(r, 1<<16))
-	for n := 1; ; n++ {
-		var e Event
-		err := dec.Decode(&e)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("read row %d of the history: %w", n, err)
-		}
-		c.Add(e)
-	}
 }

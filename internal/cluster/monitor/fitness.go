@@ -61,10 +61,7 @@ func CanVote(a *Announcement) bool { return a.Fitness().Is(fitness.Votes) }
 // HasBroker says whether a node can vote, and has its broker. Copies count these nodes.
 func HasBroker(a *Announcement) bool { return a.Fitness().Is(fitness.HasBroker) }
 
-// Healthy says whether a node can take over anything.
-func Healthy(a *Announcement) bool { return a.Fitness().Is(fitness.Healthy) }
-
-// UnhealthyReason returns why a node is not Healthy, empty if it is.
+// UnhealthyReason returns why a node cannot take over anything, empty if it can.
 func UnhealthyReason(a *Announcement) string {
 	_, why := fitness.Judge(a.Fitness())
 	return why

@@ -70,14 +70,6 @@ func (l *lane) endKeyProof(gaps uint64, proved bool) error {
 	return l.a.notes.unproved.Delete(l.tp)
 }
 
-// waiveKeyProof lets a quarantined copy be served without the comparison.
-func (l *lane) waiveKeyProof() error {
-	l.mu.Lock()
-	gaps := l.copying.keys.gaps
-	l.mu.Unlock()
-	return l.endKeyProof(gaps, true)
-}
-
 // CompareKeys returns how the last values of a partition's keys differ between the local broker and
 // another node's, nil if they do not. Any goroutine may call it after Open.
 func (a *Applier) CompareKeys(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error) {

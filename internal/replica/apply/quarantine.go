@@ -4,12 +4,11 @@ import (
 	"errors"
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
 
-// ErrNotQuarantined is returned when a partition that is not quarantined is released or rebuilt.
+// ErrNotQuarantined is returned when a partition that is not quarantined is rebuilt.
 var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 
 // laneQuarantine is the quarantine of a lane. The lane's mu guards it, but not the channel.
@@ -59,32 +58,6 @@ func (a *Applier) Quarantines() map[repair.Cause]uint64 {
 		}
 	}
 	return out
-}
-
-// Release ends the quarantine of a partition without a rebuild, for an operator who knows that
-// the broker's copy is right. The lane compares only the log end and the last batch. Any
-// goroutine may call it after Open.
-func (a *Applier) Release(tp fsm.TP) error {
-	l := a.lane(tp)
-	if l == nil {
-		return ErrNotOpen
-	}
-	if !l.isQuarantined() {
-		return ErrNotQuarantined
-	}
-	switch found, err := a.notes.quarantines.End(tp); {
-	case err != nil:
-		return err
-	case !found:
-		return ErrNotQuarantined
-	}
-	if err := l.waiveKeyProof(); err != nil {
-		return err
-	}
-	a.log.Warn("an operator released a quarantined partition: only the end of its log is compared now, the rest by the next scrub",
-		"topic", l.name, "partition", tp.Partition)
-	l.endQuarantine()
-	return nil
 }
 
 // isQuarantined reports whether the lane waits in quarantine.

@@ -21,10 +21,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-const (
-	minBackoff = 20 * time.Millisecond
-	maxBackoff = time.Second
-)
+const minBackoff = 20 * time.Millisecond
 
 // compareAgain is how often the broker is compared with the catalog although nothing changed. An
 // operator may have changed it directly, or it may have executed an earlier process's change late.

@@ -1,0 +1,37 @@
+package apply
+
+import "lockstep/fsm"
+
+// Release ends the quarantine of a partition without a rebuild, for a test that knows that
+// the broker's copy is right. The lane compares only the log end and the last batch. Any
+// goroutine may call it after Open.
+func (a *Applier) Release(tp fsm.TP) error {
+	l := a.lane(tp)
+	if l == nil {
+		return ErrNotOpen
+	}
+	if !l.isQuarantined() {
+		return ErrNotQuarantined
+	}
+	switch found, err := a.notes.quarantines.End(tp); {
+	case err != nil:
+		return err
+	case !found:
+		return ErrNotQuarantined
+	}
+	if err := l.waiveKeyProof(); err != nil {
+		return err
+	}
+	a.log.Warn("an operator released a quarantined partition: only the end of its log is compared now, the rest by the next scrub",
+		"topic", l.name, "partition", tp.Partition)
+	l.endQuarantine()
+	return nil
+}
+
+// waiveKeyProof lets a quarantined copy be served without the comparison.
+func (l *lane) waiveKeyProof() error {
+	l.mu.Lock()
+	gaps := l.copying.keys.gaps
+	l.mu.Unlock()
+	return l.endKeyProof(gaps, true)
+}
