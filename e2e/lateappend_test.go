@@ -19,10 +19,10 @@ import (
 // still comparing.
 func TestLateAppend(t *testing.T) {
 	relays := map[*harness.Broker]*relay{}
-	c := harness.NewClusterVia(t, func(b *harness.Broker) string {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Via: func(b *harness.Broker) string {
 		relays[b] = startRelay(t, b.Addr())
 		return relays[b].addr()
-	})
+	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	const topic, partitions = "late", 6

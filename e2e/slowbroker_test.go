@@ -63,10 +63,10 @@ func startBrake(t *testing.T, broker string, on *atomic.Bool) string {
 // when the broker has caught up. While all brokers are as slow, leaders stay.
 func TestSlowBroker(t *testing.T) {
 	var brakes []*atomic.Bool
-	c := harness.NewClusterVia(t, func(b *harness.Broker) string {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Via: func(b *harness.Broker) string {
 		brakes = append(brakes, new(atomic.Bool))
 		return startBrake(t, b.Addr(), brakes[len(brakes)-1])
-	})
+	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const topic, partitions = "slow", 3

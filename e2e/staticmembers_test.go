@@ -43,7 +43,7 @@ func TestStaticMembers(t *testing.T) {
 	if code := old.Commit(t, topic, 10); code != 0 {
 		t.Fatalf("the first commit: %v", kerr.ErrorForCode(code))
 	}
-	old.HangUp()
+	old.Close()
 	at, again := memberAtCoordinator(t, ctx, c, worker)
 	if at != first || again.Generation != old.Generation || !bytes.Equal(again.Assignment, old.Assignment) || again.ID == old.ID {
 		t.Errorf("back at node %d as %q, generation %d, with %q; was at node %d as %q, generation %d, with %q",
@@ -83,7 +83,7 @@ func fenced(t *testing.T, c *harness.Cluster, before *harness.GroupMember, topic
 		}
 		m := *before
 		m.RawConn = dialRaw(t, c.Node(id).KafkaAddr())
-		defer m.HangUp()
+		defer m.Close()
 		for what, code := range map[string]int16{"heartbeat": m.Heartbeat(t), "commit": m.Commit(t, topic, 5)} {
 			switch code {
 			case kerr.FencedInstanceID.Code, kerr.UnknownMemberID.Code:

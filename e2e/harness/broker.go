@@ -46,14 +46,7 @@ const BrokerReady = 90 * time.Second
 func NewBroker(t *testing.T, dir string, nodeID int) *Broker {
 	t.Helper()
 	b := MakeBroker(t, dir, nodeID)
-	ctx, cancel := context.WithTimeout(t.Context(), BrokerReady)
-	defer cancel()
-	if err := b.Format(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	StartBrokers(t, b)
 	return b
 }
 

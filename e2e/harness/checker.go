@@ -4,6 +4,7 @@ package harness
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -49,11 +50,7 @@ func (h *History) Check(dumps map[int]Dump, partitions int32) Findings {
 			}
 		}
 	}
-	ids := make([]int, 0, len(dumps))
-	for id := range dumps {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
+	ids := slices.Sorted(maps.Keys(dumps))
 	for _, id := range ids {
 		name := fmt.Sprintf("broker of node %d", id)
 		h.checkAcks(&f, name, dumps[id])

@@ -54,13 +54,6 @@ func NewCluster(t *testing.T) *Cluster {
 	return NewClusterWith(t, ClusterOpts{})
 }
 
-// NewClusterVia is NewCluster with proxies that look for their brokers at an
-// address that via gives.
-func NewClusterVia(t *testing.T, via func(*Broker) string) *Cluster {
-	t.Helper()
-	return NewClusterWith(t, ClusterOpts{Via: via})
-}
-
 // kill ends every process of the cluster.
 func (c *Cluster) kill() error {
 	var errs error
@@ -80,13 +73,7 @@ func (c *Cluster) Node(id int) *Node {
 
 // Others returns all nodes but one.
 func (c *Cluster) Others(id int) []*Node {
-	var out []*Node
-	for _, n := range c.Nodes {
-		if n.ID != id {
-			out = append(out, n)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n.ID == id })
 }
 
 // Bootstrap lists the proxies' addresses.

@@ -28,11 +28,7 @@ const SettleWithin = 30 * time.Second
 // RestartBrokerOf starts a broker that was killed and waits until it serves.
 func (c *Cluster) RestartBrokerOf(n *Node) {
 	c.T.Helper()
-	ctx, cancel := context.WithTimeout(c.T.Context(), BrokerReady)
-	defer cancel()
-	if err := n.Broker.Start(ctx); err != nil {
-		c.T.Fatal(err)
-	}
+	n.Broker.Restart(c.T)
 }
 
 // WipeBrokerOf kills a node's broker, and starts it again with nothing.

@@ -4,9 +4,7 @@ package harness
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"testing"
 	"time"
@@ -21,8 +19,6 @@ type RawConn struct {
 	net.Conn
 	T *testing.T
 }
-
-func (r *RawConn) HangUp() { r.Conn.Close() }
 
 // Send writes a request; what it returns waits for the response.
 func (r *RawConn) Send(t *testing.T, req kmsg.Request) func() kmsg.Response {
@@ -44,16 +40,8 @@ func (r *RawConn) Send(t *testing.T, req kmsg.Request) func() kmsg.Response {
 }
 
 func (r *RawConn) Receive(req kmsg.Request) (kmsg.Response, error) {
-	var size [4]byte
-	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return nil, err
-	}
-	n := binary.BigEndian.Uint32(size[:])
-	if n < 4 || n > 1<<20 {
-		return nil, fmt.Errorf("answer claims %d bytes", n)
-	}
-	body := make([]byte, n)
-	if _, err := io.ReadFull(r, body); err != nil {
+	body, err := ReadResponse(r)
+	if err != nil {
 		return nil, err
 	}
 	body = body[4:]

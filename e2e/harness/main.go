@@ -6,6 +6,7 @@
 package harness
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -87,8 +88,5 @@ func EnvInt(t *testing.T, name string, def int) int {
 
 // EnvOr returns the environment variable name, or def when it is empty.
 func EnvOr(name, def string) string {
-	if s := os.Getenv(name); s != "" {
-		return s
-	}
-	return def
+	return cmp.Or(os.Getenv(name), def)
 }

@@ -4,10 +4,7 @@ package harness
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -49,14 +46,7 @@ func (l *Latencies) At(q float64) float64 {
 
 // ResidentBytes is VmRSS of a process, 0 if it is gone.
 func ResidentBytes(pid int) int64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	for line := range strings.Lines(string(b)) {
-		var kib int64
-		if _, err := fmt.Sscanf(line, "VmRSS: %d kB", &kib); err == nil {
-			return kib << 10
-		}
-	}
-	return 0
+	return int64(procField(pid, "status", "VmRSS:")) << 10
 }
 
 func Median(d []time.Duration) time.Duration {

@@ -108,10 +108,7 @@ func (p *Program) build() (err error) {
 	if p.dir, err = os.MkdirTemp("", "lockstep-bin-*"); err != nil {
 		return err
 	}
-	command := p.command
-	if command == "" {
-		command = "cmd/lockstep"
-	}
+	command := cmp.Or(p.command, "cmd/lockstep")
 	p.path = filepath.Join(p.dir, filepath.Base(command))
 	args, cgo := []string{"build", "-trimpath", "-o", p.path, "-tags", p.tags}, "0" // as make build does
 	if os.Getenv("E2E_RACE") == "1" {

@@ -116,11 +116,9 @@ func (n *Node) Status(ctx context.Context) (*Status, error) {
 // output; a non-zero exit is an error that holds standard error.
 func (n *Node) CLI(ctx context.Context, args ...string) (string, error) {
 	stdout, stderr := NewLines(), NewLines()
-	p, err := StartProcess("lockstep-"+args[0], func() *exec.Cmd {
-		cmd := exec.Command(n.Bin, append(args, n.adminFlags()...)...)
-		cmd.Stdout, cmd.Stderr = stdout, stderr
-		return cmd
-	}())
+	cmd := exec.Command(n.Bin, append(args, n.adminFlags()...)...)
+	cmd.Stdout, cmd.Stderr = stdout, stderr
+	p, err := StartProcess("lockstep-"+args[0], cmd)
 	if err != nil {
 		return "", err
 	}

@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,7 +25,6 @@ import (
 // for by one goroutine, so no zombie stays behind.
 type Process struct {
 	Name string
-	cmd  *exec.Cmd
 	PID  int
 	Done chan struct{} // closed when the child has been reaped
 	Err  error         // result of Wait; read only after done is closed
@@ -60,7 +61,7 @@ func StartProcess(name string, cmd *exec.Cmd) (*Process, error) {
 	if err := <-errCh; err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	p := &Process{Name: name, cmd: cmd, PID: cmd.Process.Pid, Done: make(chan struct{})}
+	p := &Process{Name: name, PID: cmd.Process.Pid, Done: make(chan struct{})}
 	started.Lock()
 	started.byPid[p.PID] = p
 	started.Unlock()
@@ -131,10 +132,7 @@ func (p *Process) Wait(ctx context.Context) error {
 // killAllStarted is the last resort at the end of a run.
 func killAllStarted() {
 	started.Lock()
-	left := make([]*Process, 0, len(started.byPid))
-	for _, p := range started.byPid {
-		left = append(left, p)
-	}
+	left := slices.Collect(maps.Values(started.byPid))
 	started.Unlock()
 	for _, p := range left {
 		if err := p.Kill9(); err != nil {

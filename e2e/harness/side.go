@@ -117,14 +117,7 @@ func (s *Side) coordinated(ctx context.Context) error {
 // Served returns when a topic's partitions are led, which is a moment after its
 // creation is acknowledged.
 func (s *Side) Served(ctx context.Context, topic string, partitions int32) error {
-	return WaitUntil(ctx, 20*time.Millisecond, func(ctx context.Context) error {
-		for p := range partitions {
-			if _, err := EndOffset(ctx, s.Addr, topic, p); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return waitServed(ctx, s.Addr, topic, partitions)
 }
 
 // Normal is what must differ between two clusters, and what stands in its place:

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"net"
 	"time"
 
@@ -70,16 +69,8 @@ func RoundTripOn(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	if _, err := conn.Write(f.AppendRequest(nil, req, correlation)); err != nil {
 		return nil, err
 	}
-	var size [4]byte
-	if _, err := io.ReadFull(conn, size[:]); err != nil {
-		return nil, err
-	}
-	n := binary.BigEndian.Uint32(size[:])
-	if n < 4 || n > 64<<20 {
-		return nil, fmt.Errorf("answer claims %d bytes", n)
-	}
-	body := make([]byte, n)
-	if _, err := io.ReadFull(conn, body); err != nil {
+	body, err := ReadResponse(conn)
+	if err != nil {
 		return nil, err
 	}
 	if got := binary.BigEndian.Uint32(body); got != correlation {
@@ -238,6 +229,10 @@ func CreateLocalTopic(ctx context.Context, addr, topic string, partitions int32)
 	if err := CreateTopic(ctx, addr, topic, partitions, 1); err != nil {
 		return err
 	}
+	return waitServed(ctx, addr, topic, partitions)
+}
+
+func waitServed(ctx context.Context, addr, topic string, partitions int32) error {
 	return WaitUntil(ctx, 20*time.Millisecond, func(ctx context.Context) error {
 		for p := range partitions {
 			if _, err := EndOffset(ctx, addr, topic, p); err != nil {
