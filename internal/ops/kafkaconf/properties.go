@@ -65,8 +65,11 @@ func Collect(entries []Entry) Properties {
 func trim(value string) string { return strings.TrimFunc(value, func(r rune) bool { return r <= ' ' }) }
 
 // List returns the items of a value with commas.
-func (p Properties) List(key string) (items []string) {
-	for item := range strings.SplitSeq(p[key], ",") {
+func (p Properties) List(key string) []string { return Split(p[key], ",") }
+
+// Split returns the items of a list, trimmed and without the empty ones.
+func Split(list, separator string) (items []string) {
+	for item := range strings.SplitSeq(list, separator) {
 		if item = strings.TrimSpace(item); item != "" {
 			items = append(items, item)
 		}

@@ -182,16 +182,7 @@ func same(want, got string) bool {
 	if want == hidden {
 		return got != "" && !strings.Contains(got, hidden)
 	}
-	return slices.Equal(split(want, ","), split(got, ","))
-}
-
-func split(list, separator string) (items []string) {
-	for item := range strings.SplitSeq(list, separator) {
-		if item = strings.TrimSpace(item); item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
+	return slices.Equal(kafkaconf.Split(want, ","), kafkaconf.Split(got, ","))
 }
 
 // compareSuperUsers makes sure that with an authorizer each node and broker is a super user, and no client becomes one.
@@ -206,13 +197,13 @@ func (c *comparison) compareSuperUsers() error {
 	if slices.Contains(c.values.Changed, keyAuthorizer) && c.has[keyAuthorizer] == "" {
 		return nil
 	}
-	users := split(cmp.Or(c.has[keySuperUsers], c.old.Set[keySuperUsers]), ";")
+	users := kafkaconf.Split(cmp.Or(c.has[keySuperUsers], c.old.Set[keySuperUsers]), ";")
 	for _, user := range own {
 		if !slices.Contains(users, user) {
 			users = append(users, user)
 		}
 	}
-	if !slices.Equal(users, split(c.has[keySuperUsers], ";")) || slices.Contains(users, hidden) {
+	if !slices.Equal(users, kafkaconf.Split(c.has[keySuperUsers], ";")) || slices.Contains(users, hidden) {
 		c.add(keySuperUsers, strings.Join(users, ";"))
 	}
 	// If node 1 needs no login, these clients are super users already.
