@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/shares"
 )
@@ -88,7 +90,7 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 		t.Fatal(err)
 	}
 	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 5*time.Millisecond, "p1", "p2")
-	drain := shares.Beside(t, c, topic)
+	drain := sharesBeside(t, c, topic)
 	for round := range harness.EnvInt(t, "E2E_POWER_CUTS", 2) {
 		settle, cancelSettle := context.WithTimeout(ctx, harness.SettleWithin)
 		if err := w.H.WaitAcks(settle, partitions, time.Now(), 800); err != nil {
@@ -253,4 +255,20 @@ func command(name string, args ...string) error {
 		return fmt.Errorf("%s: %w: %s", name, err, out)
 	}
 	return nil
+}
+
+// sharesBeside runs a share group with a checker of its own. The test calls finish when its producers have stopped.
+func sharesBeside(t *testing.T, c *harness.Cluster, topics ...string) (finish func(context.Context)) {
+	t.Helper()
+	checker := check.New(check.Need{})
+	g := shares.New(t, c, check.NewLog(io.Discard, checker), topics...)
+	g.Run()
+	return func(ctx context.Context) {
+		t.Helper()
+		err := g.Finish(ctx)
+		r := checker.Finish()
+		if t.Logf("the share group: %s", r.Counts.Queues); err != nil || r.Verdict() == check.Failed || r.Counts.Queues.Accepted == 0 {
+			t.Errorf("the share group: %v\n%s", err, r.String())
+		}
+	}
 }

@@ -89,7 +89,7 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	}
 	waitLevel(c.Node(1), t, newestLevel)
 	offersStreams(t, c, ledger, true)
-	drain := shares.Beside(t, c, ledger, pending, small.w.H.Topic)
+	drain := sharesBeside(t, c, ledger, pending, small.w.H.Topic)
 	open.commit()
 	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)
 	small.finish(ctx)

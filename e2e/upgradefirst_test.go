@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,7 +56,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 		c := newFirstCluster(t, first)
 		restartWith(c.Node(1), t, harness.LockstepBinary(t))
 		for _, n := range c.Nodes {
-			harness.WaitFor(t, fmt.Sprintf("both ways in log and status of node %d", n.ID), time.Minute, n.NamesBothWays)
+			harness.WaitFor(t, fmt.Sprintf("both ways in log and status of node %d", n.ID), time.Minute, func(ctx context.Context) error { return namesBothWays(ctx, n) })
 		}
 		c.hasOffset(t) // the old nodes still coordinate
 		waitLevel(c.Node(1), t, 0)
@@ -134,4 +135,17 @@ func (c firstCluster) isUpgraded(t *testing.T) {
 	c.WaitBrokersHold(c.Nodes, firstTopic, c.h.Ends())
 	c.h.Check(c.ReadBrokers(c.Nodes, firstTopic, firstPartitions), firstPartitions).Report(t)
 	c.Verify()
+}
+
+func namesBothWays(ctx context.Context, n *harness.Node) error {
+	s, err := n.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for where, lines := range map[string][]string{"log": n.LogLines("too old"), "status": s.Problems} {
+		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, harness.SecondRelease[:7]) {
+			return fmt.Errorf("its %s says %q", where, said)
+		}
+	}
+	return nil
 }

@@ -9,14 +9,13 @@ import (
 
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
-	"lockstep/e2e/harness/stores"
 )
 
 // far has the store 50 ms away, and 25 MB/s in each connection. Few cores may not carry the load and the
 // backup at once, so a full copy then shows what the uploader does alone.
 func (b *backupBench) far() {
 	const span, figure = 40 * time.Second, "A store 50 ms away"
-	store := stores.Far(b.t, 50*time.Millisecond, 25e6)
+	store := farStore(b.t, 50*time.Millisecond, 25e6)
 	b.start(harness.ClusterOpts{Settings: store.With("backup.bytes_per_second=0")})
 	ctx, load := b.t.Context(), report.Load{Partitions: 6, Producers: 4, Record: 10_000, Window: 2000, Rate: 5000}
 	p := b.producers(ctx, b.newTopic(ctx, b.side, load.Partitions), load)

@@ -258,7 +258,7 @@ func (k *pointKills) prepare(r killRound, victim *harness.Node) {
 		k.topics++
 		k.c.CreateTopic(victim, fmt.Sprintf("gone-%d", k.topics), 2)
 	case "copying", "serving": // else its own log has everything
-		harness.WaitFor(k.t, "the log to be cut", time.Minute, victim.CutLog)
+		harness.WaitFor(k.t, "the log to be cut", time.Minute, func(context.Context) error { return logWasCut(victim) })
 	}
 }
 
@@ -293,7 +293,7 @@ func (k *pointKills) trigger(ctx context.Context, r killRound, victim, leader *h
 		if err := victim.Proc.Kill9(); err != nil {
 			t.Fatal(err)
 		}
-		leader.WaitCutPast(t)
+		waitCutPast(t, leader)
 		armFailpoint(victim, t, r.Point, 1)
 		victim.StartProxy(t)
 	case "copying":

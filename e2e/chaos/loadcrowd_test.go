@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
@@ -156,7 +158,7 @@ func (c *crowd) batch(m *member, codec kgo.Compressor, sequence int32) *crowdBat
 		batch.Values = append(batch.Values, check.Payload(m.name, m.records, c.to.Topic, c.to.Partition, 60+rand.IntN(80)))
 		m.records++
 	}
-	b.raw = batch.Compressed(codec)
+	b.raw = compressedBatch(batch, codec)
 	return b
 }
 
@@ -215,4 +217,17 @@ func (l *load) watchMerges(every time.Duration) {
 			}
 		})
 	}
+}
+
+// compressedBatch encodes a batch with the present time. A nil compressor leaves it uncompressed.
+func compressedBatch(b harness.Batch, c kgo.Compressor) []byte {
+	if c == nil {
+		return b.Encode()
+	}
+	return b.Fixed(func(rb *kmsg.RecordBatch) {
+		body, codec := c.Compress(new(bytes.Buffer), rb.Records)
+		rb.Attributes, rb.Records = int16(codec), bytes.Clone(body)
+		rb.FirstTimestamp = time.Now().UnixMilli()
+		rb.MaxTimestamp = rb.FirstTimestamp
+	})
 }

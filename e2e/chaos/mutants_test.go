@@ -126,7 +126,7 @@ var mutantCases = []mutantCase{
 		ctx, cancel := context.WithTimeout(m.ctx, 20*time.Second)
 		defer cancel()
 		_ = harness.WaitUntil(ctx, 50*time.Millisecond, func(ctx context.Context) error { // a correct product cuts nothing
-			return errors.Join(m.c.Nodes[0].CutLog(ctx), m.c.Nodes[1].CutLog(ctx), m.c.Nodes[2].CutLog(ctx))
+			return errors.Join(logWasCut(m.c.Nodes[0]), logWasCut(m.c.Nodes[1]), logWasCut(m.c.Nodes[2]))
 		})
 	}, run: func(m *mutantRun) {
 		// All machines lose their power.
@@ -145,7 +145,7 @@ var mutantCases = []mutantCase{
 	}, prepare: func(m *mutantRun) {
 		m.loadEvery(5 * time.Millisecond)
 		for _, n := range m.c.Nodes {
-			harness.WaitFor(m.t, "the log to be cut", 30*time.Second, n.CutLog)
+			harness.WaitFor(m.t, "the log to be cut", 30*time.Second, func(context.Context) error { return logWasCut(n) })
 		}
 	}, run: func(m *mutantRun) {
 		// A follower's broker comes back without its data, of which the log

@@ -62,7 +62,7 @@ var continueCopy = mutantCase{name: "continue-copy", quarantine: true, seed: eag
 		r.conn.Close()
 	}
 	m.loadEvery(5 * time.Millisecond)
-	leader.WaitCutPast(m.t)
+	waitCutPast(m.t, leader)
 }, run: func(m *mutantRun) {
 	for _, n := range m.c.Nodes {
 		if !n.Running() {

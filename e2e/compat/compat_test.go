@@ -5,6 +5,8 @@ package compat
 import (
 	"context"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"os"
 	"regexp"
 	"slices"
@@ -53,7 +55,7 @@ func TestCompat(t *testing.T) {
 	}
 	wanted := func(cl *compatClient, f *compatFeature) bool {
 		id := cl.id() + "/" + f.name
-		return (f.quick || !quick) && only.MatchString(id) && harness.InSlice(t, id)
+		return (f.quick || !quick) && only.MatchString(id) && inSlice(t, id)
 	}
 	// What kills nodes runs alone; the rest waits most of its time, so three
 	// clients share the machine.
@@ -171,4 +173,17 @@ func (r *compatRun) led(ctx context.Context, topic string, partitions int32) err
 		}
 		return nil
 	})
+}
+
+// inSlice says whether the case with that name is to run. E2E_SLICE=2of4 divides the cases of a
+// long test among four runs, and asks for the second.
+func inSlice(t *testing.T, name string) bool {
+	t.Helper()
+	var i, n uint32
+	s := harness.EnvOr("E2E_SLICE", "1of1")
+	if _, err := fmt.Sscanf(s, "%dof%d", &i, &n); err != nil || i < 1 || i > n {
+		t.Errorf("E2E_SLICE=%q: want a slice such as 2of4", s)
+		return false
+	}
+	return crc32.ChecksumIEEE([]byte(name))%n == i-1
 }

@@ -51,10 +51,10 @@ func TestCutOff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !harness.InOwnNetwork(t) {
+	if !inOwnNetwork(t) {
 		return
 	}
-	b := &cutBench{machines: harness.NewMachines(t, 3), dir: harness.RunDir(t), python: python}
+	b := &cutBench{machines: newMachines(t, 3), dir: harness.RunDir(t), python: python}
 	if _, err := harness.RunTool(t.Context(), "javac", "-proc:none", "-d", b.dir, "-cp", dist.Libs+"/*", "compat/java/Steady.java"); err != nil {
 		t.Fatal(err)
 	}
@@ -118,8 +118,8 @@ func (b *cutBench) run(t *testing.T, k *harness.Contestant, c cut) {
 		t.Fatal("node 1 leads nothing, so the cut would show nothing")
 	}
 	earlier := len(leaderChanges(k))
-	b.machines.Drop(t, c.ways...)
-	defer b.machines.Heal(t)
+	dropPackets(t, b.machines, c.ways...)
+	defer endDrops(t, b.machines)
 	from := time.Now()
 	ctx, cancel := context.WithTimeout(t.Context(), c.lasts)
 	defer cancel()

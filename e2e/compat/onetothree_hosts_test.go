@@ -58,9 +58,9 @@ type host struct {
 	stopped   []time.Time                 // when the broker was told to stop
 }
 
-// newHosts makes three machines, and lets the test resolve their names. It needs InOwnNetwork.
+// newHosts makes three machines, and lets the test resolve their names. It needs inOwnNetwork.
 func newHosts(t *testing.T, dir string) map[string]*host {
-	machines := harness.NewMachines(t, 3)
+	machines := newMachines(t, 3)
 	own, _ := os.Hostname() // Java looks it up
 	names := "127.0.0.1 localhost " + own + "\n"
 	for id := 1; id <= 3; id++ {

@@ -4,9 +4,13 @@ package compat
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -96,7 +100,7 @@ func (l *listening) to(name string, use func() error) {
 		maps.DeleteFunc(seen, func(kind harness.APIVersion, _ []byte) bool { return all[kind] != nil })
 		maps.Copy(all, seen)
 	}
-	if err := harness.WriteRequests(name, l.kept[name].With(all)); err != nil {
+	if err := writeRequests(name, l.kept[name].With(all)); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -163,4 +167,18 @@ func recordClient(ctx context.Context, t *testing.T, cl *compatClient, tap *requ
 		}
 	}
 	return errors.Join(err, s.close())
+}
+
+// writeRequests writes a client's file.
+func writeRequests(client string, all harness.RequestFile) error {
+	var b strings.Builder
+	for _, kind := range all.Kinds() {
+		frame := harness.RandomID.ReplaceAll(all[kind], []byte(harness.NoID))
+		binary.BigEndian.PutUint32(frame[4:], 0) // the correlation id
+		fmt.Fprintf(&b, "%s %d %s\n", kmsg.NameForKey(kind.Key), kind.Version, base64.StdEncoding.EncodeToString(frame))
+	}
+	if err := os.MkdirAll(harness.RequestsDir, 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(harness.RequestsDir, client+".txt"), []byte(b.String()), 0o644)
 }

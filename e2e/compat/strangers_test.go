@@ -111,7 +111,7 @@ func (r *strangersRun) suite(t *testing.T, s *strangerSuite) {
 	unrun := 0
 	for _, name := range all {
 		id := s.name + "/" + name
-		if !r.only.MatchString(id) || !harness.InSlice(t, id) || r.quick && !s.quick.MatchString(name) {
+		if !r.only.MatchString(id) || !inSlice(t, id) || r.quick && !s.quick.MatchString(name) {
 			continue
 		}
 		if k := r.known.find(id); k != nil && k.where == "unrun" {

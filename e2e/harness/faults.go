@@ -4,22 +4,9 @@ package harness
 
 import (
 	"context"
-	"fmt"
 	"os"
-	"strings"
 	"time"
 )
-
-// CutLog returns an error unless the node's Raft log was ever trimmed: Raft says
-// where it begins, each time, at log level debug.
-func (n *Node) CutLog(context.Context) error {
-	for _, line := range n.LogLines("compacting logs") {
-		if !strings.Contains(line, "from=1 ") {
-			return nil
-		}
-	}
-	return fmt.Errorf("it still begins at 1")
-}
 
 // SettleWithin bounds the wait for acknowledgements on every partition after a
 // fault that leaves a majority, and after everything runs again.

@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -56,19 +55,6 @@ func enterE2E() error {
 		dir = filepath.Dir(dir)
 	}
 	return errors.Join(os.Chdir(dir), os.Setenv("PWD", dir))
-}
-
-// InSlice says whether the case with that name is to run. E2E_SLICE=2of4 divides the cases of a
-// long test among four runs, and asks for the second.
-func InSlice(t *testing.T, name string) bool {
-	t.Helper()
-	var i, n uint32
-	s := EnvOr("E2E_SLICE", "1of1")
-	if _, err := fmt.Sscanf(s, "%dof%d", &i, &n); err != nil || i < 1 || i > n {
-		t.Errorf("E2E_SLICE=%q: want a slice such as 2of4", s)
-		return false
-	}
-	return crc32.ChecksumIEEE([]byte(name))%n == i-1
 }
 
 // EnvInt returns the positive integer in the environment variable name, or def

@@ -4,7 +4,6 @@ package harness
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -74,19 +72,6 @@ func ProducerID(ctx context.Context, addr string) (int64, error) {
 		return 0, err
 	}
 	return resp.ProducerID, kerr.ErrorForCode(resp.ErrorCode)
-}
-
-// Compressed encodes a batch with the present time. A nil compressor leaves it uncompressed.
-func (b Batch) Compressed(c kgo.Compressor) []byte {
-	if c == nil {
-		return b.Encode()
-	}
-	return b.Fixed(func(rb *kmsg.RecordBatch) {
-		body, codec := c.Compress(new(bytes.Buffer), rb.Records)
-		rb.Attributes, rb.Records = int16(codec), bytes.Clone(body)
-		rb.FirstTimestamp = time.Now().UnixMilli()
-		rb.MaxTimestamp = rb.FirstTimestamp
-	})
 }
 
 // Burst writes a Produce request for each batch, all at once. So the later ones arrive while the

@@ -65,7 +65,7 @@ type (
 
 // Program is a binary of this run.
 type Program struct {
-	variable string // of the environment: a binary to use instead of building one
+	Variable string // of the environment: a binary to use instead of building one
 	tags     string
 	command  string // its folder, in place of cmd/lockstep
 	once     sync.Once
@@ -75,15 +75,15 @@ type Program struct {
 }
 
 var (
-	Built = Program{variable: "LOCKSTEP_BIN"}
+	Built = Program{Variable: "LOCKSTEP_BIN"}
 	// Sabotaged can be killed at named places, be made to make mistakes, and
 	// takes marked batches unchecked.
-	Sabotaged = Program{variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,mutants,poison"}
+	Sabotaged = Program{Variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,mutants,poison"}
 	// BareRaftProgram is a node of hashicorp/raft alone.
-	BareRaftProgram = Program{variable: "BARERAFT_BIN", command: "e2e/bench/bareraft"}
+	BareRaftProgram = Program{Variable: "BARERAFT_BIN", command: "e2e/bench/bareraft"}
 	// BareBytesProgram moves bytes as three proxies must, and does nothing else.
-	BareBytesProgram = Program{variable: "BAREBYTES_BIN", command: "e2e/bench/barebytes"}
-	weakBroker       = Program{variable: "WEAKBROKER_BIN", command: "internal/testkit/weakbroker/run"}
+	BareBytesProgram = Program{Variable: "BAREBYTES_BIN", command: "e2e/bench/barebytes"}
+	weakBroker       = Program{Variable: "WEAKBROKER_BIN", command: "internal/testkit/weakbroker/run"}
 )
 
 // LockstepBinary returns the binary under test; the first call builds it.
@@ -102,7 +102,7 @@ func (p *Program) Get(t *testing.T) string {
 }
 
 func (p *Program) build() (err error) {
-	if p.path = os.Getenv(p.variable); p.path != "" {
+	if p.path = os.Getenv(p.Variable); p.path != "" {
 		return nil
 	}
 	if p.dir, err = os.MkdirTemp("", "lockstep-bin-*"); err != nil {

@@ -5,7 +5,6 @@ package harness
 import (
 	"cmp"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -68,7 +67,7 @@ func (f RequestFile) Missing(others ...RequestFile) string {
 func (f RequestFile) With(more RequestFile) RequestFile {
 	all := RequestFile{}
 	maps.Copy(all, f)
-	for _, kind := range slices.Backward(more.kinds()) {
+	for _, kind := range slices.Backward(more.Kinds()) {
 		if !all.has(kind, more[kind]) {
 			all[kind] = more[kind]
 		}
@@ -76,24 +75,11 @@ func (f RequestFile) With(more RequestFile) RequestFile {
 	return all
 }
 
-func (f RequestFile) kinds() []APIVersion {
+// Kinds returns the file's APIs and versions, in order.
+func (f RequestFile) Kinds() []APIVersion {
 	return slices.SortedFunc(maps.Keys(f), func(a, b APIVersion) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
 	})
-}
-
-// WriteRequests writes a client's file.
-func WriteRequests(client string, all RequestFile) error {
-	var b strings.Builder
-	for _, kind := range all.kinds() {
-		frame := RandomID.ReplaceAll(all[kind], []byte(NoID))
-		binary.BigEndian.PutUint32(frame[4:], 0) // the correlation id
-		fmt.Fprintf(&b, "%s %d %s\n", kmsg.NameForKey(kind.Key), kind.Version, base64.StdEncoding.EncodeToString(frame))
-	}
-	if err := os.MkdirAll(RequestsDir, 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(RequestsDir, client+".txt"), []byte(b.String()), 0o644)
 }
 
 // ReadRequests returns what each client sent, by the name of its file.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -64,22 +63,6 @@ func New(t *testing.T, c *harness.Cluster, log *check.Log, topics ...string) *Gr
 		return errors.Join(err, Configure(ctx, via, Name, "share.isolation.level", "read_committed", "share.delivery.count.limit", fmt.Sprint(deliveryLimit)))
 	})
 	return g
-}
-
-// Beside runs a share group with a checker of its own. The test calls finish when its producers have stopped.
-func Beside(t *testing.T, c *harness.Cluster, topics ...string) (finish func(context.Context)) {
-	t.Helper()
-	checker := check.New(check.Need{})
-	g := New(t, c, check.NewLog(io.Discard, checker), topics...)
-	g.Run()
-	return func(ctx context.Context) {
-		t.Helper()
-		err := g.Finish(ctx)
-		r := checker.Finish()
-		if t.Logf("the share group: %s", r.Counts.Queues); err != nil || r.Verdict() == check.Failed || r.Counts.Queues.Accepted == 0 {
-			t.Errorf("the share group: %v\n%s", err, r.String())
-		}
-	}
 }
 
 // ledAt returns the partitions that a node says it leads.

@@ -46,12 +46,18 @@ func newStore(t *testing.T, dir, to string) *Store {
 // Directory returns an empty directory.
 func Directory(t *testing.T) *Store {
 	to := t.TempDir()
+	return OnFiles(t, to, to)
+}
+
+// OnFiles returns the store that backup.to names as to, and whose objects are the files in dir.
+func OnFiles(t *testing.T, to, dir string) *Store {
 	s := newStore(t, t.TempDir(), to)
-	s.list = func() map[string]int64 { return filesIn(to) }
+	s.list = func() map[string]int64 { return FilesIn(dir) }
 	return s
 }
 
-func filesIn(dir string) map[string]int64 {
+// FilesIn returns the sizes of the files below dir, by name.
+func FilesIn(dir string) map[string]int64 {
 	sizes := map[string]int64{}
 	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error { // files come and go meanwhile
 		if err == nil && !entry.IsDir() {

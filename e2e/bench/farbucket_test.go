@@ -1,6 +1,6 @@
 //go:build e2e
 
-package stores
+package bench
 
 import (
 	"encoding/xml"
@@ -18,11 +18,12 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/stores"
 )
 
-// Far returns a bucket that is a round trip away, and whose connections each carry so many bytes a second. It
+// farStore returns a bucket that is a round trip away, and whose connections each carry so many bytes a second. It
 // models the distance for a benchmark, and leaves the cores to the nodes, as a real server here would not.
-func Far(t *testing.T, roundTrip time.Duration, bytesPerSecond float64) *Store {
+func farStore(t *testing.T, roundTrip time.Duration, bytesPerSecond float64) *stores.Store {
 	t.Helper()
 	dir, to := t.TempDir(), t.TempDir()
 	root, err := os.OpenRoot(to)
@@ -35,9 +36,8 @@ func Far(t *testing.T, roundTrip time.Duration, bytesPerSecond float64) *Store {
 		server.Close()
 		root.Close()
 	})
-	s := newStore(t, dir, "s3://far")
+	s := stores.OnFiles(t, "s3://far", to)
 	s.Settings = append(s.Settings, "backup.s3.endpoint="+server.URL, "backup.s3.credentials_file="+credentials)
-	s.list = func() map[string]int64 { return filesIn(to) }
 	return s
 }
 
@@ -108,7 +108,7 @@ func (b *farBucket) list(w io.Writer, prefix string) error {
 		XMLName  xml.Name `xml:"ListBucketResult"`
 		Contents []object
 	}
-	sizes := filesIn(b.root.Name())
+	sizes := stores.FilesIn(b.root.Name())
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if strings.HasPrefix(name, prefix) && !strings.HasSuffix(name, arriving) {
 			page.Contents = append(page.Contents, object{name, sizes[name]})
