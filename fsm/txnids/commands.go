@@ -192,7 +192,7 @@ func (ts *Transactions) admit(env Env, by *Requester, stages bool) (*Transaction
 	if stages {
 		last = &t.staging
 	}
-	if !last.admits(by.Connection, by.Accepted) && !NoRuleOfConnections {
+	if !last.admits(by.Connection, by.Accepted) && !AcceptAbandonedConnection {
 		return nil, kerr.NotCoordinator
 	}
 	*last = lastRequest{by.Connection, env.Index}

@@ -2,5 +2,5 @@
 
 package txnids
 
-// NoRuleOfConnections is a mistake that only a build with the tag mutants can make.
-const NoRuleOfConnections = false
+// AcceptAbandonedConnection is a mistake that only a build with the tag mutants can make.
+const AcceptAbandonedConnection = false

@@ -15,7 +15,7 @@ import (
 
 func init() {
 	fsm.KeepRepeats = mutant.On(mutant.KeepRepeatedPart)
-	txnids.AcceptAbandonedConnection = mutant.On(mutant.NoRuleOfConnections)
+	txnids.AcceptAbandonedConnection = mutant.On(mutant.AcceptAbandonedConnection)
 }
 
 // laziness is how long entries stay in memory while Raft believes that they are on disk.
