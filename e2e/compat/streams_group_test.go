@@ -33,10 +33,10 @@ func TestStreamsGroupThroughKills(t *testing.T) {
 	const class, of = "org.apache.kafka.tools.streams.StreamsGroupCommand", " --group " + killedApp
 	ctx, r := t.Context(), &compatRun{c: c}
 	s.must(errors.Join(r.prints(ctx, killedApp+` +Stable`, class, "--list --state"),
-		r.prints(ctx, `(?s)ACTIVE: .*STANDBY: `, class, "--describe --members"+of)))
+		r.prints(ctx, `(?s)ACTIVE: .*STANDBY: `, class, "--describe --members"+of),
+		r.prints(ctx, killedApp+`-left +3 +\d+`, class, "--describe --offsets"+of))) // it shows those of active tasks
 	s.finish(sent)
-	s.must(errors.Join(r.prints(ctx, killedApp+`-left +3 +0`, class, "--describe --offsets"+of),
-		r.prints(ctx, killedApp+`-left +3 +0`, class, "--reset-offsets --to-earliest --execute --input-topic "+killedApp+"-left"+of),
+	s.must(errors.Join(r.prints(ctx, killedApp+`-left +3 +0`, class, "--reset-offsets --to-earliest --execute --input-topic "+killedApp+"-left"+of),
 		r.prints(ctx, "Successful", class, "--delete-offsets --input-topic "+killedApp+"-left"+of),
 		r.prints(ctx, `(?s)was successful.*internal topics.*was successful`, class, "--delete --delete-all-internal-topics"+of)))
 	c.Verify()

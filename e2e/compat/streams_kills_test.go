@@ -64,7 +64,7 @@ func (s *killedStreams) throughKills(count int, recovered func()) (sent int) {
 		s.c.WaitHealthy()
 		s.goesOn()
 		recovered()
-		t.Logf("kill %d, %s: all tasks commit again after %s", n+1, what, time.Since(begin).Round(100*time.Millisecond))
+		t.Logf("kill %d, %s: it is back, and all tasks commit, after %s", n+1, what, time.Since(begin).Round(100*time.Millisecond))
 	}
 	sent, err = feed.stop()
 	s.must(err)
