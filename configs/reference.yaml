@@ -1,13 +1,13 @@
 # Every setting of a Lockstep node, each with its default, or with an example if
 # it has none. `lockstep serve --config FILE` reads such a file.
 #
-# A setting's name is its dotted path: raft.heartbeat_timeout. This file sets it
-# first. The environment overrides the file (LOCKSTEP_RAFT_HEARTBEAT_TIMEOUT), and
+# A setting's name is its dotted path: raft.heartbeat_timeout. The configuration file
+# sets it. The environment overrides the file (LOCKSTEP_RAFT_HEARTBEAT_TIMEOUT), and
 # --set raft.heartbeat_timeout=300ms overrides both. There, lists are written with
 # commas, and peers as 1=host:port,2=host:port. Durations have a unit (250ms, 30s,
 # 10m, 7d); sizes are bytes, or a number with KiB, MiB or GiB.
 #
-# An unknown name is an error here and after --set. In the environment it is
+# An unknown name is an error in the file and after --set. In the environment it is
 # ignored, with a warning if it resembles a setting. A key without a value has its
 # default. An empty variable counts as not set.
 #

@@ -37,9 +37,9 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-func TestBackupOfAnOlderNodeIsNotProven(t *testing.T) {
+func TestBackupOfAnOlderNodeIsNotVerified(t *testing.T) {
 	var b Backup
-	if err := json.Unmarshal([]byte(`{"uploader":1,"age_seconds":4,"oldest":"2027-01-14T08:00:00Z"}`), &b); err != nil || !strings.Contains(b.String(), "not proven") {
+	if err := json.Unmarshal([]byte(`{"uploader":1,"age_seconds":4,"oldest":"2027-01-14T08:00:00Z"}`), &b); err != nil || !strings.Contains(b.String(), "not verified") {
 		t.Errorf("%s, %v", &b, err)
 	}
 }

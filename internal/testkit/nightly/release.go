@@ -20,7 +20,7 @@ type releaseStep struct {
 // A step that only prints figures stays nightly.
 var releaseSteps = []releaseStep{
 	{"lint", nil},
-	{"test", []string{"With `reads: linearizable`", "A client may do what"}},
+	{"test", []string{"With `reads: linearizable`", "A client may do what", "Committed offsets never"}},
 	{"rules-and-chart", nil},
 	{"dist-check", []string{"package", "archive"}},
 	{"clone-check", []string{"source"}},
