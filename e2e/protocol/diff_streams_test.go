@@ -140,9 +140,10 @@ func (r *recorder) asStreamer(name string, topology func(*streamer), last func(m
 		defer cancel()
 		m := &streamer{sharer: sharer{ctx: ctx, conn: harness.KeptConn{Addr: s.Addr}, group: group}}
 		defer m.conn.Close()
-		m.err = shares.Configure(ctx, s.Addr, group, "streams.initial.rebalance.delay.ms", "0", "streams.assignment.interval.ms", "0")
 		m.ask(&kmsg.CreateTopicsRequest{Version: 5, TimeoutMillis: 20_000,
 			Topics: []kmsg.CreateTopicsRequestTopic{harness.NewTopic("streams-2", 2), harness.NewTopic("streams-other-2", 2), harness.NewTopic("streams-5", 5)}})
+		// After the topics, so that Kafka's coordinator knows of them once the configs are in force.
+		m.err = errors.Join(m.err, shares.Configure(ctx, s.Addr, group, "streams.initial.rebalance.delay.ms", "0", "streams.assignment.interval.ms", "0"))
 		m.err = errors.Join(m.err, harness.WaitUntil(ctx, 20*time.Millisecond, func(ctx context.Context) error {
 			if interval, err := shares.Config(ctx, s.Addr, group, "streams.assignment.interval.ms"); interval != "0" {
 				return errors.Join(err, errors.New("the configs are not in force"))
