@@ -14,15 +14,15 @@ import (
 
 // Cluster is what the uploader reads. Any goroutine may call its methods.
 type Cluster interface {
-	// Catalog returns a copy that has all that was acknowledged before the call.
+	// Catalog returns a copy of the cluster's metadata that includes every change acknowledged before the call.
 	Catalog(ctx context.Context) (*Catalog, error)
-	// Logs describes the committed logs, as of some moment of the call. It lacks those of a group that has
-	// no leader, and the error then says so.
+	// Logs returns the bounds of the committed logs. It omits those of a Raft group without a leader, and then also returns an
+	// error.
 	Logs(ctx context.Context) (map[fsm.TP]Log, error)
 	// Sources returns the nodes that may serve a partition, the best first.
 	Sources(tp fsm.TP) []int32
 	Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
-	// Note commits the next notes to the catalog. After an error they may be there.
+	// Note commits the backup's bookkeeping to the catalog. It may be committed despite an error.
 	Note(ctx context.Context, notes fsm.BackupNotes) error
 	// Now returns the cluster's time, and whether a majority agrees with it.
 	Now() (time.Time, bool)
@@ -32,37 +32,37 @@ type Cluster interface {
 type Catalog struct {
 	Origin string       // see format.ClusterFolder
 	State  format.State // without Partitions, Skipped and ShareOffsets
-	// Turns has the newest transaction of each producer id that brokers see. NextWriter is the next one to begin.
+	// Turns has the newest transaction of each broker-side producer id. The next transaction gets NextWriter.
 	Turns      map[int64]Turn
 	NextWriter partlog.Writer
 
 	Notes      fsm.BackupNotes
-	KeepsNotes bool             // its feature level allows them
+	KeepsNotes bool             // the feature level allows Notes
 	Places     map[int32]string // identifies each member's data_dir; "" for one that has not announced it
 	Moved      map[int32]bool   // whether data_dir had changed at a member's last start, if announced
 }
 
-// Turn is a transaction, numbered within its producer id, with its outcome if it has one.
+// Turn is a transaction's sequence number within its producer id, and its outcome if decided.
 type Turn struct {
 	Turn    int16
 	Outcome partlog.Outcome
 }
 
-// Log describes a partition's committed log. Its JSON is a peer's response.
+// Log describes a partition's committed log. Peers exchange it as JSON.
 type Log struct {
 	TP       fsm.TP `json:"tp"`
 	Start    int64  `json:"s,omitempty"`
 	End      int64  `json:"e,omitempty"`
 	Hash     uint64 `json:"h,omitempty"`
 	Unhashed int64  `json:"u,omitempty"` // see fsm.Adopted
-	// From is the first offset at which the log's running hash is known: FromHash.
+	// FromHash is the log's running hash at From, the first offset at which it is known.
 	From     int64  `json:"f,omitempty"`
 	FromHash uint64 `json:"fh,omitempty"`
 	// ShareOffsets are the start offsets of its share groups. They were read before End.
 	ShareOffsets []format.Entry[format.Bytes, int64] `json:"q,omitempty"`
 }
 
-// clusterState is the state that was read for a point: the catalog, and the bounds of the logs.
+// clusterState is the input of a point (a restore point): the catalog, and the bounds of the logs.
 type clusterState struct {
 	*Catalog
 	at      time.Time
@@ -138,9 +138,9 @@ func (c *clusterState) shareOffsets(last map[format.GroupPlace]int64) map[format
 	return all
 }
 
-// committed reports whether the copy of the catalog has a transaction's commit. marker is the outcome in a partition. It
-// counts only for a transaction that had completed. Of any other, some markers may lie above the log ends, and the
-// offsets are not in the copy.
+// committed reports whether a transaction counts as committed at this copy of the catalog. marker, its outcome in one partition,
+// is trusted only if the transaction completed before the copy. Otherwise other markers may lie above the log ends, and the copy
+// lacks its consumer offsets.
 func (c *Catalog) committed(w partlog.Writer, marker partlog.Outcome) bool {
 	if newest, known := c.Turns[w.Producer]; known && w.Turn == newest.Turn && !mutant.On(mutant.MarkersDecide) {
 		return newest.Outcome == partlog.Commit

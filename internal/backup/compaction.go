@@ -15,12 +15,11 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A broker's log cleaner may remove a value because of one beyond the point's end, and later the tombstone of a value
-// that is stored. So a compacted partition is whole only if the offsets added since the last point lead to the committed
-// hash. If the cleaner got there first, the partition is read from its start again, from one broker:
+// A broker's log cleaner may remove a value because of a newer one beyond the end of the point (the restore point), and later
+// remove the tombstone of a value that is backed up. So a compacted partition is whole (restorable) only if the batches since the
+// last point match the committed hash. If the cleaner ran first, the partition is reread from one broker:
 //
-//   - Whatever made the cleaner remove a value lies below the end of the next point. The range up to that
-//     must be untouched.
+//   - The record that superseded a removed value lies below the next point's end. The range up to there must be uncompacted.
 //   - No tombstone is missed if the reading took less than delete.retention.ms, because the cleaner keeps it
 //     that long after it removed the value. Otherwise the log is read twice, and must not have shrunk.
 
@@ -33,10 +32,10 @@ type reread struct {
 	touched int // how many ranges the cleaner reached first
 }
 
-// eagerRanges is how often the next point is taken at once, while the newest records are in the active segment.
+// eagerRanges is how many times the next point is taken at once, to read the newest records before they are compacted.
 const eagerRanges = 8
 
-// awaitsRange reports whether a partition is read, and lacks only an untouched range.
+// awaitsRange reports whether a reread has finished, and only needs one more range that the cleaner has not touched.
 func (p *point) awaitsRange() bool {
 	for _, r := range p.rereads {
 		if r.touched > 0 && r.touched <= eagerRanges {
@@ -46,7 +45,7 @@ func (p *point) awaitsRange() bool {
 	return false
 }
 
-// pin ties the run of a compacted partition to a node. It returns false if the run had to begin again.
+// pin makes the reread of a compacted partition use one node. It returns false if it had to restart from the log start.
 func (p *point) pin(at format.Place, part *format.Partition, node int32) bool {
 	switch r := p.rereads[at]; {
 	case part.WasWhole, r.node == node && part.Stored > part.Start:
@@ -94,7 +93,7 @@ func (p *point) tombstonesLast(topic uint64) time.Duration {
 	return time.Duration(shortest) * time.Millisecond
 }
 
-// unshrunk reads a log again. The cleaner only removes, so the same count means the same records.
+// unshrunk reads a log again, and reports whether its record count is unchanged: the cleaner has then removed nothing.
 func (p *point) unshrunk(ctx context.Context, at format.Place, r reread, end int64) (bool, error) {
 	for from := r.from; from < end; {
 		s, err := p.read(ctx, r.node, at, from)

@@ -1,10 +1,10 @@
-// Package backup writes the continuous backup. One node, the uploader, stores a point every few seconds: a copy of the
-// catalog, and the batches since the last point. A generation is a full copy and the points that follow it.
+// Package backup writes the continuous backup. One node, the uploader, stores a point (a restore point) every few seconds: the
+// catalog (cluster metadata), and the batches since the last point. A generation is a full backup and the points after it.
 //
-// Nothing in the cluster waits for it. The records wait on the brokers, so a store that hangs costs no memory and holds
-// up no producer. Two uploaders at once do no harm.
+// The cluster never waits for the backup. Records are read back from the brokers, so a store that hangs uses no memory and blocks
+// no producer. Two concurrent uploaders are harmless.
 //
-// An uploader trusts the store, and the catalog's notes of what should be there; not its own memory.
+// An uploader resumes from the store, checked against the bookkeeping (notes) in the catalog, never from its own memory.
 //
 // This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, raft, replica, security,
 // sys, transport.

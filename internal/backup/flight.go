@@ -7,8 +7,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// flight has the objects that are on their way to the store. One request at a time would leave a store far
-// away idle for most of the time.
+// flight tracks the uploads in progress. They overlap, to hide the latency of a remote store.
 type flight struct {
 	u       *Uploader
 	pending []*upload // the oldest first
@@ -21,7 +20,7 @@ type upload struct {
 	cancel context.CancelFunc
 }
 
-// send begins to store an object. A complete point waits for all before it, so it never appears without them.
+// send starts an upload. A complete restore point waits for all earlier uploads, so it never appears without its ancestors.
 func (f *flight) send(ctx context.Context, name format.Name, object []byte) error {
 	beside := format.InFlight - 1
 	if name.Complete {
@@ -47,7 +46,7 @@ func (f *flight) await(left int) error {
 		<-up.done
 		up.cancel()
 		if f.pending[0], f.pending = nil, f.pending[1:]; up.err != nil {
-			return up.err // the store may still read its bytes
+			return up.err // the buffer is not reused: the store may still read it
 		}
 		f.u.uploaded.Add(int64(len(up.object)))
 		f.u.writer.Reuse(up.object)
@@ -55,7 +54,7 @@ func (f *flight) await(left int) error {
 	return nil
 }
 
-// abandon returns when no request is left.
+// abandon cancels all uploads, and waits for them.
 func (f *flight) abandon() {
 	for _, up := range f.pending {
 		up.cancel()

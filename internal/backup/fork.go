@@ -10,11 +10,11 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// A folder has one history. A cluster that is recovered or copied has the origin's settings, and would go on in its
-// folder with other records. So it forks: it takes a new folder, and never touches the old one again. It cannot know
-// whether it is a rehearsal or the real thing, and a fork loses nothing in either case.
+// A backup folder must hold one history. A recovered or cloned cluster has the original's settings, and would write different
+// records to the same folder. So it forks: it switches to a new folder for good. That is safe whether the recovery is a drill or
+// real, which the cluster cannot know.
 
-// placesWithin is how long a node waits for a member that may still have its old data_dir.
+// placesWithin is how long a node waits for all members to announce whether their data_dir is the original or a copy.
 const placesWithin = 10 * time.Second
 
 var errPlaces = errors.New("this node's data_dir is another directory than before, and it waits to hear whether that is so on all nodes")
@@ -26,7 +26,7 @@ func (p *forkError) Error() string { return p.why }
 
 func copied(why string) *forkError { return &forkError{"copy", why} }
 
-// checkOrigin returns a forkError if the catalog itself shows that the folder is another cluster's.
+// checkOrigin returns a forkError if the cluster was recovered, or if every member runs on a copied data_dir.
 func (u *Uploader) checkOrigin(c *Catalog) error {
 	n, folder := u.book.read()
 	if c.Notes.Number > 0 && c.State.Cluster.Recovery != n.Recovery {
@@ -35,7 +35,7 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 	same, other, unannounced := 0, 0, 0
 	for id, place := range c.Places {
 		moved, announced := c.Moved[id]
-		if len(n.Places) > 0 { // else the nodes' own memory of their last start must do
+		if len(n.Places) > 0 { // otherwise rely on each node's comparison with its last start
 			moved, announced = place != n.Places[id], place != ""
 		}
 		switch {
@@ -62,7 +62,7 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 	return copied("the nodes run on copies of their data_dirs")
 }
 
-// fork takes a new folder. The catalog has it before anything is written there.
+// fork switches to a new folder, and commits that to the catalog before anything is written there.
 func (u *Uploader) fork(ctx context.Context, c *clusterState, p *forkError) error {
 	_, from := u.book.read()
 	if !c.KeepsNotes {
@@ -81,7 +81,7 @@ func (u *Uploader) fork(ctx context.Context, c *clusterState, p *forkError) erro
 	return nil
 }
 
-// behind says why a point cannot be one of this cluster's past, "" if it can. c must be read after the point.
+// behind returns why the restore point s cannot be from this cluster's past, or "". c must have been read after the point.
 func (c *clusterState) behind(s *format.State) string {
 	if c.State.Cluster.Version < s.Cluster.Version {
 		return "its last point has a newer catalog than the cluster"

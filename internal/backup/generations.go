@@ -14,18 +14,18 @@ import (
 // probeTimeout bounds the check whether the store has an object.
 const probeTimeout = 30 * time.Second
 
-// generation is one that this node writes.
+// generation is the upload state of a generation: a full backup and its increments, the points (restore points).
 type generation struct {
 	position
 	first    format.Name // its Number is 0 before the first object
 	end      format.Name // the last complete point
 	complete int64       // the number of its first complete point, 0 if there is none
-	// recent are the earlier positions, kept while the store may lack the objects that follow them.
+	// recent are the earlier positions, to resume from if an upload in progress fails.
 	recent []position
 
 	backlog map[format.Place]int64 // the log ends when this node began its full copy
 	wrong   map[format.Place]wrongLog
-	// unreadTopics are those of which the last point could not read a partition at the first try.
+	// unreadTopics are the topics with a partition whose read failed during the last point.
 	unreadTopics map[uint64]bool
 }
 
@@ -33,7 +33,7 @@ type generation struct {
 type position struct {
 	last     format.Name // its Number is 0 before the first object
 	progress progress
-	copy     *format.Copy // for its child
+	copy     *format.Copy // of its header, for the next object
 	quiet    int64        // see format.Header
 }
 
@@ -48,7 +48,7 @@ func (u *Uploader) choose(s *session, c *clusterState, full bool) {
 			return
 		}
 	}
-	for _, d := range notes.Damage { // the store may have lost it whole
+	for _, d := range notes.Damage { // never reuse the number of a generation that the store has lost
 		s.newest = max(s.newest, d.Number)
 	}
 	s.newest++
@@ -73,7 +73,7 @@ func (u *Uploader) noteDamage(g *format.Generation, at time.Time, err error) {
 	})
 }
 
-// has asks the store for objects. Any goroutine.
+// has returns an error unless the store has all these objects. Any goroutine.
 func (u *Uploader) has(ctx context.Context, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -85,8 +85,8 @@ func (u *Uploader) has(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// lacks asks for the first object of each undamaged generation, which a lifecycle rule deletes first, and with last for
-// the last one too. It reports whether one is gone.
+// lacks reports whether an undamaged generation has lost its first object, which a lifecycle rule would delete first. With last
+// it checks the last object too.
 func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, error) {
 	notes, _ := u.book.read()
 	for _, g := range s.writing {

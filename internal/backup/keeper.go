@@ -20,8 +20,7 @@ import (
 const (
 	// readBackEvery is a day, less the time between two listings of the store.
 	readBackEvery = 23 * time.Hour
-	// readBackRate applies if backup.bytes_per_second sets no limit. An object counts for at least leastBytes, which
-	// bounds the requests too.
+	// readBackRate applies if backup.bytes_per_second is 0. An object counts as at least leastBytes, to limit the request rate.
 	readBackRate = 32 << 20
 	leastBytes   = 128 << 10
 	// stepBytes are read back at once.
@@ -30,15 +29,15 @@ const (
 	deletesAtOnce = 8
 )
 
-// keeper verifies the backup by reading it back, and deletes what has expired. It has its own goroutine, because both
-// take long, and also works while no point can be stored: a full store needs it most.
+// keeper verifies the backup by reading it back, and deletes expired generations (a full backup and its restore points). Both are
+// slow, so it has its own goroutine. It keeps running while uploads fail, because deleting may free a full store.
 type keeper struct {
 	u     *Uploader
 	given watch.Value[*ownListing] // nil while this node is not the uploader
 	// freeing says that a generation has expired, and is deleted once its successor is verified.
 	freeing atomic.Bool
 
-	// These belong to one goroutine.
+	// Only the goroutine of run uses these.
 	successor, daily *reading
 	inspected        time.Time
 }
@@ -52,13 +51,13 @@ type ownListing struct {
 	rechecked   bool // recheckDamage has run
 }
 
-// reading is a pass over all objects of a generation, since the next complete point needs the incomplete ones too. What
-// the listing lacks was noted as damage before the keeper got it.
+// reading is a verification pass over all objects of a generation: a complete point also needs the incomplete ones before it.
+// Missing objects were already recorded as damage when the store was listed.
 type reading struct {
 	of    *archive.Generation
 	at    time.Time // of its listing
 	left  []archive.Point
-	ended time.Time // its last step
+	ended time.Time // when its last step finished
 }
 
 var errSlow = errors.New("the next one must be read back first, and that takes more than half of backup.keep: raise backup.bytes_per_second")
@@ -73,7 +72,7 @@ func (k *keeper) run(ctx context.Context) {
 		} else if k.step(ctx, c) && ctx.Err() == nil {
 			continue
 		} else {
-			c.generations = nil // a week of names is large, and the next listing comes within the hour
+			c.generations = nil // free the large listing; the next one comes within the hour
 		}
 		k.freeing.Store(false)
 		select {
@@ -107,7 +106,7 @@ func text(err error) string {
 	return err.Error()
 }
 
-// inspect asks a bucket whether it frees what is deleted, and keeps what is not.
+// inspect periodically checks the bucket's versioning and lifecycle rules for settings that harm the backup.
 func (k *keeper) inspect(ctx context.Context) {
 	if time.Since(k.inspected) < min(time.Hour, k.u.cfg.Keep/4) {
 		return
@@ -119,7 +118,7 @@ func (k *keeper) inspect(ctx context.Context) {
 	k.u.update(func(r *Report) { r.OfStore = warnings })
 }
 
-// recheckDamage forgets damage whose object can be read again, as after a node's wrong key or a delete marker.
+// recheckDamage clears a damage record if its object is readable again, as after fixing a key or removing a delete marker.
 func (k *keeper) recheckDamage(ctx context.Context, c *ownListing) {
 	if c.rechecked {
 		return
@@ -214,7 +213,7 @@ func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err erro
 		return false, nil
 	}
 	expired, successor := k.expired(c.generations, now)
-	if r := k.successor; r != nil { // it is finished first, or a slow reading would be overtaken for ever
+	if r := k.successor; r != nil { // finish the pass in progress, or a slow one would restart for ever
 		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.of.ID })
 		if before, begun := k.expired(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.of.ID {
 			expired, successor = before, begun
@@ -224,7 +223,7 @@ func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err erro
 		k.successor = nil
 		return false, k.deleteUnfinished(ctx, c, now)
 	}
-	// A store that refuses deletions must not have it read again every hour.
+	// Reuse a recent verification, or a store that rejects deletions would be reread every hour.
 	if r := k.successor; r == nil || r.of.ID != successor.ID || len(r.left) == 0 && c.at.Sub(r.ended) > readBackEvery {
 		k.successor = &reading{of: successor, at: c.at, left: successor.Points}
 		return true, nil
@@ -249,7 +248,7 @@ func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err erro
 	return true, nil
 }
 
-// expired returns the oldest generations, as far as a newer one covers all of backup.keep, and that one.
+// expired returns the deletable generations, and the undamaged newer one that covers all of backup.keep.
 func (k *keeper) expired(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
 	n, _ := k.u.book.read()
 	keep := k.u.longestKeep()
@@ -269,7 +268,7 @@ func (k *keeper) expired(generations []*archive.Generation, now time.Time) ([]*a
 	return nil, nil
 }
 
-// deleteUnfinished waits for backup.keep too: until then, an object may be the rest of a damaged branch.
+// deleteUnfinished deletes the leftovers of failed uploads, but only after backup.keep: they may belong to a damaged chain.
 func (k *keeper) deleteUnfinished(ctx context.Context, c *ownListing, now time.Time) error {
 	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.unfinished
 	c.unfinished = nil

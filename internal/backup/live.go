@@ -21,7 +21,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Requests confirms that what a node reads is current, and changes it.
+// Requests waits until the local catalog (the replicated metadata) is current, and submits Raft commands.
 type Requests interface {
 	CatalogCurrent(ctx context.Context) error
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
@@ -46,11 +46,11 @@ func (l *Live) Serve() {
 	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a request for log ends", l.groupLogs))
 }
 
-// Folder returns the cluster's folder in the store, "" while it has no seed.
+// Folder returns the cluster's folder in the store, or "" before the catalog has its random seed.
 func (l *Live) Folder() (folder string) {
 	var stored fsm.BackupNotes
 	l.Node.Catalog().Read(func(g *fsm.Group) { folder, stored = l.origin(g.Catalog), g.Catalog.Backup })
-	n, _ := readNotes(stored) // the uploader reports that
+	n, _ := readNotes(stored) // the uploader reports this error
 	return folder + n.Fork.Suffix
 }
 

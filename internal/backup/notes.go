@@ -21,26 +21,27 @@ const (
 	maxDamage  = 8
 )
 
-// notes are what a cluster knows of its backup. The catalog keeps them, so they outlast every uploader, and
-// a copy of the cluster has only those from before it was made. Slices and maps are replaced, never modified.
+// notes are the backup's bookkeeping. They are replicated in the catalog, so they survive a change of uploader, and a clone of
+// the cluster has only those from before the cloning. Slices and maps are replaced, never modified.
 type notes struct {
 	Fork     fork  `json:"fork,omitzero"`
 	Recovery int16 `json:"recovery,omitempty"`
-	// Places identify the members' data_dirs. If none is still the same, this cluster runs on copies.
+	// Places identify the members' data_dirs. If all have changed, this cluster is a clone.
 	Places map[int32]string `json:"places,omitempty"`
-	// Writers has the last tag of each uploader. Forgotten is the number of the last one that was dropped.
+	// Writers has each uploader's last tag. Forgotten is the number of the last tag that was evicted from the list.
 	Writers   []format.WriterTag `json:"writers,omitempty"`
 	Forgotten uint64             `json:"forgotten,omitempty"`
-	// Ends are each branch's last complete point, and the first of a full copy. Nothing else would show their loss.
+	// Ends are the objects whose loss no child would reveal: each chain's last complete restore point, and a new full backup's
+	// first.
 	Ends     []end        `json:"ends,omitempty"`
 	Verified verification `json:"proof,omitzero"`
 	Damage   []damage     `json:"damage,omitempty"`
 }
 
-// fork says why a cluster has left the folder of its origin.
+// fork records why a recovered or cloned cluster switched to a new folder.
 type fork struct {
 	Suffix string `json:"suffix"`
-	From   string `json:"from,omitempty"` // the last folder, if it has anything
+	From   string `json:"from,omitempty"` // the previous folder, unless it was empty
 	Why    string `json:"why"`
 	AtMs   int64  `json:"at_ms"`
 }
@@ -61,7 +62,8 @@ type damage struct {
 	Generation uint64 `json:"generation"`
 	Number     int    `json:"number"`
 	AtMs       int64  `json:"at_ms"`
-	// LastMs is the time of its last complete point. If the store has lost it whole, the warning lasts until that has expired.
+	// LastMs is the time of the generation's last complete point. If all its objects are lost, the warning lasts until then
+	// expires.
 	LastMs int64  `json:"last_ms,omitempty"`
 	Object string `json:"object"` // see archive.ObjectError
 	Why    string `json:"why"`
@@ -106,7 +108,7 @@ func without[T any](list []T, gone func(T) bool) []T {
 	return append([]T(nil), slices.DeleteFunc(slices.Clone(list), gone)...)
 }
 
-// notebook has the notes with what this node has added since. Any goroutine.
+// notebook holds the committed notes and this node's uncommitted edits. Any goroutine.
 type notebook struct {
 	mu        sync.Mutex
 	origin    string // the cluster's folder, before any fork
@@ -125,7 +127,7 @@ func readNotes(stored fsm.BackupNotes) (n notes, err error) {
 	return n, err
 }
 
-// follow takes the catalog's notes, and reports whether another node has changed them.
+// follow loads the catalog's notes, keeps uncommitted damage records, and reports whether another node has changed the notes.
 func (b *notebook) follow(c *Catalog) (moved bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -170,8 +172,8 @@ func (b *notebook) ownTag() format.WriterTag {
 	return b.tag
 }
 
-// commit enters what has changed in the catalog, with this node as the last writer. With fresh, those notes
-// replace all others. One goroutine calls it, and follow.
+// commit writes changed notes to the catalog, with this node as the last writer. fresh, if not nil, replaces the current notes.
+// Only one goroutine may call commit and follow.
 func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) error {
 	b.mu.Lock()
 	n, tag := *cmp.Or(fresh, &b.current), format.WriterTag{Writer: b.tag.Writer, Number: b.number + 1}

@@ -21,8 +21,8 @@ type Taken struct {
 	Time  time.Time `json:"time,omitzero"`
 }
 
-// Now returns when a complete point is stored that has all that was acknowledged before the call, and the
-// store has listed every object that it needs. With full, it is the first of a new generation. Any goroutine.
+// Now waits until a complete point (a restore point) covers all writes acknowledged before the call, and the store lists every
+// object that it needs. With full, it starts a new full backup. Any goroutine.
 func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	if full {
 		u.fullDue.Store(true)
@@ -45,7 +45,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 				if taken, err := u.confirm(ctx, o); !archive.IsPermanent(err) || lost {
 					return taken, err
 				}
-				lost = true // the next rounds say why, or make a new copy
+				lost = true // retry once: the next rounds report the loss, or start a full backup
 				u.listingDue.Store(true)
 				watch.Signal(u.wake)
 			case time.Since(read) > unreadFor:
@@ -65,7 +65,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	}
 }
 
-// confirm looks for a point's chain in the store.
+// confirm checks that the store lists every object that the point needs.
 func (u *Uploader) confirm(ctx context.Context, o outcome) (Taken, error) {
 	l, err := u.archive.List(ctx, o.point.Generation.String())
 	if err != nil {

@@ -22,14 +22,14 @@ const readTimeout = 5 * time.Second
 
 var (
 	errBehind = errors.New("its broker does not have the newest records yet")
-	// The point has committed offsets from before the deletion, so a consumer would miss those records.
+	// errOvertaken: the point (restore point) has consumer offsets from before the deletion, so a consumer would miss records.
 	errOvertaken = errors.New("records were deleted before they could be stored")
 	errNoSource  = errors.New("no node that serves it responds")
 )
 
 // wrongLog is a partition whose batches did not lead to the committed hash.
 type wrongLog struct {
-	node  int32 // that gave the last of them
+	node  int32 // that served the last batch
 	times int
 	until time.Time // it is skipped until then, so that it is not uploaded again and again
 }
@@ -54,7 +54,7 @@ func (p *point) beginPartition(at format.Place) int64 {
 	return part.End - part.Stored
 }
 
-// restart begins a new run: a reading from the log start, which supersedes the batches stored so far.
+// restart begins a new run: an upload from the log start, which supersedes the batches stored so far.
 func (p *point) restart(at format.Place, old format.Partition) format.Partition {
 	if old.Run > 0 {
 		maps.DeleteFunc(p.state.Skipped, func(t format.Transaction, _ format.Skipped) bool { return t.Place == at })
@@ -63,7 +63,7 @@ func (p *point) restart(at format.Place, old format.Partition) format.Partition 
 	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, Stored: old.Start, Hashed: old.Start == 0}
 }
 
-// moveStart follows the partition's log start. Retention waits for no backup.
+// moveStart advances the log start, and counts the offsets that retention deleted before they were backed up.
 func (p *point) moveStart(part *format.Partition, start int64) {
 	if part.Start = min(max(part.Start, start), part.End); part.Stored >= part.Start {
 		return
@@ -111,7 +111,7 @@ func (p *point) readPartition(ctx context.Context, at format.Place, lastTry bool
 	return nil, nil
 }
 
-// readAny returns the next stretch of the first node that has one.
+// readAny returns the next batches from the first node that can serve them.
 func (p *point) readAny(ctx context.Context, at format.Place, part format.Partition, lastTry bool) (node int32, s repair.Stretch, err error) {
 	nodes := p.u.cluster.Sources(fsm.TP(at))
 	if i := slices.Index(nodes, p.g.wrong[at].node); i >= 0 {
@@ -183,7 +183,7 @@ func wrongHash(node int32) error {
 	return fmt.Errorf("the batches of node %d are not those that were committed: run lockstep verify", node)
 }
 
-// takeBatches keeps what may be restored: no marker, no filler, and nothing that is known to be aborted.
+// takeBatches adds batches to the object, except transaction markers, fillers (padding for offset gaps) and aborted batches.
 func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.Stretch) (err error) {
 	log := p.c.logs[fsm.TP(at)]
 	kept, newestMs := s.Batches[:0], int64(0) // filters in place

@@ -18,15 +18,14 @@ import (
 )
 
 const (
-	// quietEvery is how often a point is stored although nothing has changed. So the store alone tells a
-	// cluster that is idle from a backup that has stopped.
+	// quietEvery is how often an unchanged point is stored, so that the store shows an idle cluster apart from a stopped backup.
 	quietEvery = time.Hour
 	// A broker gets a batch a moment after its commit, so a partition is tried several times.
 	passes    = 4
 	passEvery = 100 * time.Millisecond
 )
 
-// progress is how far the logs are read. It counts once its object is stored.
+// progress is how far the logs have been read. It takes effect once its object is stored.
 type progress struct {
 	state   *format.State
 	rereads map[format.Place]reread
@@ -45,7 +44,7 @@ func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	return maps.Clone(m)
 }
 
-// point brings one generation up to one clusterState, with as many objects as that takes.
+// point takes one restore point: it uploads objects until a generation (a full backup and its increments) matches c.
 type point struct {
 	u *Uploader
 	g *generation
@@ -53,8 +52,8 @@ type point struct {
 	progress
 	flight flight
 
-	until  time.Time      // it stops reading then, so that other topics get their next point
-	silent map[int32]bool // nodes that have let a read time out
+	until  time.Time      // deadline for reading, so that a large topic does not delay the others
+	silent map[int32]bool // nodes on which a read timed out
 	result
 }
 
@@ -66,7 +65,7 @@ type result struct {
 	unstored   int64 // offsets that retention deleted before they were read
 }
 
-// take returns an error if the store fails.
+// take reads the partitions and uploads their new batches. It returns an error if the store fails.
 func (p *point) take(ctx context.Context) error {
 	defer p.flight.abandon()
 	var overtaken error
@@ -108,8 +107,8 @@ func (p *point) take(ctx context.Context) error {
 	return nil
 }
 
-// begin gives the state the catalog and log ends that were read. It returns the partitions to read, by topic. Topics
-// that lack least come first, so that no large copy holds them up, nor one that hangs.
+// begin loads the catalog and log ends into the state, and returns the partitions to read. Topics with the smallest backlog come
+// first and those that failed last time last, so that neither a large nor a hanging topic delays the others.
 func (p *point) begin() (todo []format.Place) {
 	p.progress = p.g.progress.clone()
 	s := p.c.State
@@ -178,7 +177,7 @@ func (p *point) store(ctx context.Context) error {
 	return w.Reset()
 }
 
-// noteTransaction notes a transaction's batch or marker. stored says that the object has it.
+// noteTransaction updates the uncommitted transactions (Skipped) for a batch or marker. stored means that the batch is uploaded.
 func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, status broker.TxnStatus) {
 	w := it.Writer()
 	key := format.Transaction{Place: at, Producer: w.Producer, Turn: w.Turn}
@@ -211,7 +210,7 @@ func (p *point) resolveSkipped() {
 		case !known, s.End <= part.Start, p.counts(w, s):
 			delete(p.state.Skipped, key)
 		case s.Outcome == 0 && part.Whole && p.c.endedBefore(w):
-			// Its broker has been rebuilt since, and has a filler in place of the marker.
+			// The replica was rebuilt, and padding has replaced the marker. The outcome is unknown, so reread the log.
 			p.state.Partitions[key.Place] = p.restart(key.Place, part)
 		}
 	}

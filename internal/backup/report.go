@@ -11,11 +11,11 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// Report is what a node announces.
+// Report is the backup status that a node announces to its peers.
 type Report = monitor.BackupReport
 
 const (
-	// giveUpAfter is how long the store may fail before another node has its turn.
+	// giveUpAfter is how long the store may fail before another node takes over the upload.
 	giveUpAfter = 20 * time.Second
 	// probeEvery is how often a node that does not upload asks the store for the last complete point.
 	probeEvery = time.Minute
@@ -32,7 +32,7 @@ func (u *Uploader) update(change func(*Report)) {
 	u.report.Set(r)
 }
 
-// announce reports how a round went.
+// announce updates the report with a round's outcome.
 func (u *Uploader) announce(o *outcome) {
 	problem, others := text(cmp.Or(o.failed, o.unread)), []string(nil)
 	if u.session != nil {
@@ -58,7 +58,7 @@ func (u *Uploader) announce(o *outcome) {
 	u.announceNotes(o.at)
 }
 
-// announceNotes reports what the notes say. Any goroutine.
+// announceNotes copies verification, damage and folder changes from the backup's bookkeeping to the report. Any goroutine.
 func (u *Uploader) announceNotes(at time.Time) {
 	u.update(func(r *Report) {
 		if !r.Uploading {
@@ -86,7 +86,7 @@ func inGeneration(point string, generation uint64) bool {
 	return ok && name.Generation.ID == generation
 }
 
-// noteOthers keeps the uploader's last report, so that the age of the last point is known without it.
+// noteOthers caches the uploader's report, so that the age of the last restore point is known while the uploader is down.
 func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 	u.update(func(r *Report) {
 		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
@@ -105,7 +105,7 @@ func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 	})
 }
 
-// giveUp lets another node try the store. If that fails too, each has its turn.
+// giveUp hands the upload to another node. If the store fails there too, the nodes rotate.
 func (u *Uploader) giveUp(why error) {
 	turn, reports := u.Report().Turn, u.cfg.Reports()
 	for _, r := range reports {
@@ -121,7 +121,7 @@ func (u *Uploader) giveUp(why error) {
 	u.update(func(r *Report) { r.Turn, r.Unreached = own.Turn, why.Error() })
 }
 
-// probe finds out whether this node could go on with the backup, before it has to.
+// probe checks that this standby node can reach the store, before it has to take over.
 func (u *Uploader) probe(ctx context.Context) {
 	if r := u.Report(); r.Point != "" && !r.Incomplete {
 		if err := u.has(ctx, r.Point); ctx.Err() == nil {

@@ -12,21 +12,21 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// listingShare keeps the listings of a very large folder from taking more than that part of the time.
+// listingShare limits listing a very large folder to 1/listingShare of the time.
 const listingShare = 20
 
 // outcome is how a round went.
 type outcome struct {
 	round    int64
 	at       time.Time
-	point    format.Name // complete; its Number is 0 if the round has none
+	point    format.Name // the complete restore point; Number is 0 if there is none
 	complete bool        // also without a point, if there are no topics
 	copying  bool        // a full copy is not finished
 	failed   error       // of the store
 	result
 }
 
-// round reads the cluster's state once, and brings the generations up to it.
+// round reads the cluster's state once, and adds a restore point to each generation (a full backup and its increments) in use.
 func (u *Uploader) round(ctx context.Context) outcome {
 	o := outcome{round: u.begun.Add(1)}
 	full := u.fullDue.Swap(false)
@@ -36,7 +36,7 @@ func (u *Uploader) round(ctx context.Context) outcome {
 		u.commitNotes(ctx, c)
 		o.failed = u.takePoints(ctx, c, full, &o)
 		u.commitNotes(ctx, c)
-	} else if full && o.failed == nil { // after a failure, the operator is told
+	} else if full && o.failed == nil { // retry --full, unless the operator gets an error
 		u.fullDue.Store(true)
 	}
 	if c == nil || o.failed != nil {
@@ -51,7 +51,7 @@ func (u *Uploader) round(ctx context.Context) outcome {
 	return o
 }
 
-// commitNotes may fail, as while the Raft log is full. That is no reason to store nothing, and the next round tries again.
+// commitNotes commits the backup's bookkeeping. A failure, as with a full Raft log, stops no upload; the next round retries.
 func (u *Uploader) commitNotes(ctx context.Context, c *clusterState) {
 	if !c.KeepsNotes {
 		return
@@ -63,7 +63,7 @@ func (u *Uploader) commitNotes(ctx context.Context, c *clusterState) {
 	}
 }
 
-// prepare returns the cluster's state when the session matches the store. Otherwise the outcome says why not.
+// prepare reads the cluster's state, and syncs the session with the store. On failure it returns nil, with the error in o.
 func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterState {
 	c, err := u.clusterState(ctx)
 	if o.unread = err; err != nil {
@@ -90,7 +90,7 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterS
 	return c
 }
 
-// refresh lists the store again, unless this node knows that it has not changed. It then reads a new state too.
+// refresh lists the store again if the session is stale, and then rereads the cluster's state.
 func (u *Uploader) refresh(ctx context.Context, c *clusterState, full bool, o *outcome) (*clusterState, error) {
 	noted, folder := u.book.read()
 	s, asked := u.session, u.listingDue.Swap(false)
@@ -121,7 +121,7 @@ func (u *Uploader) refresh(ctx context.Context, c *clusterState, full bool, o *o
 	if err := l.resume(ctx, full); err != nil {
 		return l.c, err
 	}
-	u.session = new(l.session) // alone, so that the listing is not kept
+	u.session = new(l.session) // a copy, so that the listing can be freed
 	// Another node may have stored a point that the listing lacks.
 	u.session.stale = l.c.Notes.Number != c.Notes.Number
 	u.update(func(r *Report) { r.OldestMs = l.oldest() })
@@ -144,7 +144,7 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 	length, before := max(time.Second, min(u.cfg.Interval, longestRound)), u.uploaded.Load()
 	until := time.Now().Add(length)
 	for i, g := range slices.Clone(s.writing) {
-		if least := time.Now().Add(length / 4); until.Before(least) { // a full copy goes on under any load
+		if least := time.Now().Add(length / 4); until.Before(least) { // a full backup makes progress under any load
 			until = least
 		}
 		p := &point{u: u, g: g, c: c, until: until, silent: make(map[int32]bool), flight: flight{u: u}}
@@ -169,7 +169,7 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 	return err
 }
 
-// noteEnd reports whether a generation's last point is complete, and not known to be damaged.
+// noteEnd records a generation's end in the catalog's notes, and reports whether its last point is complete and undamaged.
 func (u *Uploader) noteEnd(g *generation) (intact bool) {
 	if !g.last.Complete {
 		if g.end.Number == 0 && g.first.Number > 0 {
@@ -177,7 +177,7 @@ func (u *Uploader) noteEnd(g *generation) (intact bool) {
 		}
 		return false
 	}
-	if g.end.Number == 0 { // it can be read back now
+	if g.end.Number == 0 { // the first complete point: have the keeper verify it
 		u.listingDue.Store(true)
 	}
 	u.book.edit(g.last.Generation.Cluster, func(n *notes) {

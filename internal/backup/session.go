@@ -13,17 +13,17 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// session is what a node has seen of the store. It lasts until anything fails, another node has written, or a new
-// listing is due.
+// session caches the store's generations (a full backup and its restore points). It goes stale when anything fails, another node
+// writes, or a new listing is due.
 type session struct {
 	folder   string
 	listedAt time.Time
-	took     time.Duration // its listing
+	took     time.Duration // how long the listing took
 	stale    bool
 	newest   int // the highest number of a generation
-	// writing has the newest generation last. While that has no complete point, the one before goes on.
+	// writing are the generations that get new points, newest last. The previous one stays until the newest has a complete point.
 	writing []*generation
-	others  []string // generations with another recovery number, which builds without forks wrote
+	others  []string // generations from across a lockstep recover, which older builds wrote to the same folder
 }
 
 // emptiedError is returned for a directory that has lost the whole backup. That is how a network share looks when it is
@@ -34,13 +34,13 @@ func (e *emptiedError) Error() string {
 	return fmt.Sprintf("the directory backup.to no longer has the points of %s: mount it again, or run lockstep backup now --full if it was emptied", e.folder)
 }
 
-// storeScan is one listing of the folder, and what follows from it.
+// storeScan builds a session from one listing of the folder.
 type storeScan struct {
 	u       *Uploader
 	old     *session
 	listing *archive.Listing
 	c       *clusterState // read after the listing, so it covers all of the cluster's own objects
-	// noted is from before the listing, which may lack what another uploader has noted since.
+	// noted is the catalog's bookkeeping from before the listing. Newer notes could name objects that the listing misses.
 	noted notes
 	own   []*archive.Generation
 	// unreadable has an error of each generation of which a first or last object cannot be read.
@@ -48,7 +48,7 @@ type storeScan struct {
 	session
 }
 
-// resume finds in the store where the backup stands. It returns a forkError if the folder is another cluster's.
+// resume finds the points to continue from. It returns a forkError if the folder is another cluster's.
 func (l *storeScan) resume(ctx context.Context, full bool) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -73,7 +73,7 @@ func (l *storeScan) resume(ctx context.Context, full bool) error {
 	return nil
 }
 
-// sort tells the cluster's own generations from others. One that cannot be read counts as its own.
+// sort adds g to own or others, or returns a forkError if a clone wrote it. An unreadable generation counts as own.
 func (l *storeScan) sort(ctx context.Context, g *archive.Generation) error {
 	n, _ := l.u.book.read()
 	var damage error
@@ -108,7 +108,7 @@ func (l *storeScan) ends() (names []format.Name) {
 	return names
 }
 
-// emptied reports whether all is gone, but for what one round wrote before it noticed.
+// emptied reports whether the backup has vanished, except for what one round wrote before it noticed.
 func (l *storeScan) emptied() bool {
 	for _, g := range l.own {
 		last := g.Points[len(g.Points)-1]
@@ -128,7 +128,7 @@ func (l *storeScan) goneSinceListed(ctx context.Context) bool {
 	return errors.Is(l.u.has(ctx, points[len(points)-1].String()), store.ErrNotFound)
 }
 
-// findGaps notes what the listing lacks, unless it has expired.
+// findGaps records missing and unreadable objects as damage, unless they have expired.
 func (l *storeScan) findGaps() {
 	limit, newest := l.c.at.Add(-l.u.longestKeep()).UnixMilli(), int64(0)
 	for _, g := range l.own {
@@ -155,7 +155,7 @@ func (l *storeScan) continueNewest(ctx context.Context) error {
 	for i, g := range slices.Backward(l.own) {
 		first := slices.IndexFunc(g.Points, func(p archive.Point) bool { return p.Complete })
 		if n, _ := l.u.book.read(); first < 0 && (i < len(l.own)-1 || n.damaged(g.ID)) {
-			continue // it was given up
+			continue // an abandoned full backup
 		}
 		resumed, err := l.continueOne(ctx, g)
 		if archive.IsPermanent(err) {
@@ -177,7 +177,7 @@ func (l *storeScan) continueNewest(ctx context.Context) error {
 	return nil
 }
 
-// continueOne goes on from the store's last point. Memory only saves reading the state of that very point.
+// continueOne resumes a generation from its last stored point. It reuses cached state only if that is of the same point.
 func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
 	last, found := g.Newest(time.Time{}, false)
 	if !found { // all its points have the time of a wrong clock
@@ -208,7 +208,7 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 	return resumed, err
 }
 
-// knows returns the generation to which this node has written a point lately.
+// knows returns the cached generation and position of a point that this node wrote recently, or nil.
 func (s *session) knows(name format.Name) (*generation, position) {
 	for i := 0; s != nil && i < len(s.writing); i++ {
 		for _, at := range append(slices.Clone(s.writing[i].recent), s.writing[i].position) {
@@ -220,7 +220,7 @@ func (s *session) knows(name format.Name) (*generation, position) {
 	return nil, position{}
 }
 
-// noteEnds makes the notes fit the listing, now that all differences are reported.
+// noteEnds updates the catalog's notes to match the listing, after findGaps has recorded the differences.
 func (l *storeScan) noteEnds() {
 	var ends []format.Name
 	listed := make(map[uint64]bool)

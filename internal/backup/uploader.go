@@ -21,10 +21,10 @@ type Config struct {
 	Self           int32
 	Interval, Keep time.Duration
 	BytesPerSecond int64 // of a full copy, and of reading back; 0: no limit for a full copy
-	// Store tells this store from another that the cluster has had. Directory says that it is no bucket.
+	// Store is the store.ID, which changes with backup.to. Directory is false for a bucket.
 	Store     string
 	Directory bool
-	// Reports returns those of the nodes that are up, with a broker.
+	// Reports returns the backup status of each running node that has a broker.
 	Reports func() map[int32]Report
 	Logger  hclog.Logger
 
@@ -44,7 +44,7 @@ const (
 	catchUpEvery = 50 * time.Millisecond
 )
 
-// Uploader takes points while this node is the one that should.
+// Uploader takes restore points while this node is the chosen uploader, and stands by otherwise.
 type Uploader struct {
 	cfg     Config
 	log     hclog.Logger
@@ -57,7 +57,7 @@ type Uploader struct {
 	session *session
 	writer  *format.Writer
 	starts  map[fsm.TP]int64 // the log starts that were last read; without zeros
-	doubted time.Time        // since when no member is known to have its old data_dir
+	doubted time.Time        // since when all members seem to run on copied data_dirs
 
 	wake                chan struct{} // capacity 1
 	begun               atomic.Int64  // counts the rounds
@@ -137,7 +137,7 @@ func (u *Uploader) stepDown() {
 	}
 }
 
-// stillFailing returns since when the store fails. A node stays the uploader while it frees space, which may help.
+// stillFailing returns when the store began to fail, and hands over after giveUpAfter, unless this node is freeing space.
 func (u *Uploader) stillFailing(since, began time.Time, o outcome) time.Time {
 	switch {
 	case o.failed == nil:

@@ -1,5 +1,5 @@
-// Package archive reads a backup: which generations and points a store has, the state at a point, and its
-// batches. It needs no cluster.
+// Package archive reads a backup without a cluster: it lists the generations (a full backup and its increments) and their points
+// (restore points, one object each), and reads the state and the batches of a point.
 package archive
 
 import (
@@ -40,27 +40,27 @@ func New(cfg configs.Backup) (*Archive, error) {
 	return a, nil
 }
 
-// IsPermanent reports whether an error is about what the store holds. Others may be transient, and are worth a retry.
+// IsPermanent reports whether an object is missing, damaged or cannot be decrypted. Other errors are worth a retry.
 func IsPermanent(err error) bool {
 	return format.IsPermanent(err) || errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrUnreadable)
 }
 
-// Point is an object, as a listing has it.
+// Point is a restore point as the listing shows it: the name and size of its object.
 type Point struct {
 	format.Name
 	Size int64
-	// Missing says that the store has lost it. It is known only because its child repeats its header.
+	// Missing means that the store has lost the object. It is known from the copy of its header in the next point.
 	Missing bool
 
-	child   *Point   // any of them
-	givenUp []uint64 // topics whose batches may be unreadable; see Gap
+	child   *Point   // any point that has this one as its parent
+	givenUp []uint64 // topics whose unreadable batches are skipped; see Gap
 }
 
-// Listing is what a store has.
+// Listing is the store's objects, grouped by generation.
 type Listing struct {
 	Generations []*Generation // by cluster, the oldest first
-	Foreign     []string      // some of the objects that are no points
-	// Unfinished are objects that were stored before their parent, which never arrived. Nothing needs them.
+	Foreign     []string      // a sample of the objects whose names are not those of points
+	// Unfinished are objects whose parent's upload never finished. No restore needs them.
 	Unfinished []Point
 }
 
@@ -76,7 +76,7 @@ var errSilent = errors.New("the store does not respond")
 func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 	l, err := a.list(ctx, cluster)
 	for i := 0; err == nil && i < len(l.Generations); i++ {
-		// A listing is no snapshot: of two objects that are written meanwhile, it may have only the later.
+		// A listing is not atomic: it may show an object that was written meanwhile, and miss its parent.
 		if g := l.Generations[i]; g.hasGap() {
 			err = a.listAgain(ctx, g)
 		}
@@ -97,8 +97,8 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 	return l, nil
 }
 
-// markWrongClocks finds the generations that ended while the cluster's clock was ahead: a later one shows
-// that it was set back. Their last points would pass for the newest.
+// markWrongClocks detects that the cluster's clock was set back: a generation's last point is much older than its earlier ones.
+// It caps the times of the preceding generations, whose future-dated points would otherwise look newest.
 func (l *Listing) markWrongClocks() {
 	for i, g := range l.Generations {
 		last := g.Points[len(g.Points)-1].TimeMs
@@ -169,8 +169,8 @@ func (l *Listing) Clusters() (all []string) {
 	return slices.Compact(all)
 }
 
-// Of returns the generations of the cluster that an operator means: the named one, by its folder or its
-// id, or else the one with the folder own, or else the only one.
+// Of returns one cluster's generations: those of named (a folder or cluster id), else of the folder own, else of the only cluster
+// in the store.
 func (l *Listing) Of(named, own string) ([]*Generation, error) {
 	all := l.Clusters()
 	meant := slices.DeleteFunc(slices.Clone(all), func(folder string) bool {
@@ -199,7 +199,7 @@ func (l *Listing) Find(name string) (*Generation, Point, error) {
 	return nil, Point{}, &ObjectError{name, store.ErrNotFound}
 }
 
-// addMissing adds the objects that the store has lost, and whose headers their children repeat.
+// addMissing adds a Missing point for each lost object whose header survives as a copy in its child.
 func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
 	ctx, cancel := context.WithTimeout(ctx, silentFor)
 	defer cancel()

@@ -11,17 +11,23 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// A branch is a line of points, each the child of the one before. Those of one cluster share one history, and the latest
-// point has most of it. But a copy of the cluster may have written to the folder before it knew that it is one.
+// A branch is a chain of points (restore points), each the child of the one before; its last point is its tip. Two uploaders
+// of one cluster leave branches of the same history, so the newest tip is the one to restore. But a clone of the cluster may
+// have written a different history to the folder before it detected that it is a clone. This file detects that.
+//
+//   - Whole, of a partition: all its records up to the log end are stored.
+//   - Complete, of a point: all its partitions are Whole.
+//   - Full, of a point: its header is a snapshot of the metadata, not a delta. That says nothing about records.
 
 const (
-	// sameMoment is how long reading a point's state may take. Of two points so close, each may have longer logs.
+	// sameMoment is how long reading the cluster's state may take. Points closer than this may have their log ends in either
+	// order.
 	sameMoment = 10 * time.Second
-	// sideBySide is longer than two nodes of one cluster ever take complete points in parallel.
+	// sideBySide is longer than two nodes of one cluster ever upload complete points concurrently.
 	sideBySide = 10 * time.Minute
 )
 
-// tip is a point with its generation.
+// tip is a point with its generation (a full backup and its increments).
 type tip struct {
 	of *Generation
 	Point
@@ -30,7 +36,7 @@ type tip struct {
 // Branch names the branch of a point for --branch.
 func Branch(p format.Name) string { return fmt.Sprintf("%012x", p.ID) }
 
-// onBranch returns the generation that has a point, without its other branches.
+// onBranch returns the generation with the point that --branch names, without the points of its other branches.
 func onBranch(generations []*Generation, branch string) ([]*Generation, error) {
 	id, err := strconv.ParseUint(branch, 16, 64)
 	for _, g := range generations {
@@ -64,7 +70,7 @@ func tipsOf(generations []*Generation, at time.Time, complete bool) (tips []tip)
 	return tips
 }
 
-// latest returns the last point. While a full copy is made, the generation before it has more of the same moment.
+// latest returns the newest tip. On a tie a complete one wins: during a full backup, two generations get points of the same time.
 func latest(generations []*Generation, at time.Time, complete bool) (last tip, found bool) {
 	for _, t := range tipsOf(generations, at, complete) {
 		if !found || t.TimeMs > last.TimeMs || t.TimeMs == last.TimeMs && t.Complete {
@@ -74,7 +80,7 @@ func latest(generations []*Generation, at time.Time, complete bool) (last tip, f
 	return last, found
 }
 
-// DivergedError is returned if a folder has two histories, so that no point is the last.
+// DivergedError is returned if a folder has two conflicting histories, so that the operator must choose one.
 type DivergedError struct {
 	Why         string
 	Last, Other format.Name
@@ -86,8 +92,8 @@ func (e *DivergedError) Error() string {
 		Branch(e.Last), FormatTime(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), FormatTime(e.Other.Time()), e.Other.Generation.Number)
 }
 
-// oneHistory returns a DivergedError unless the latest point continues every other branch. It returns a note for a
-// recovery that may have been a rehearsal.
+// oneHistory returns a DivergedError unless the newest point is consistent with the tips of all other branches. note warns if
+// that point follows a lockstep recover, which may have been a drill on a clone.
 func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at time.Time) (note string, err error) {
 	type known struct {
 		tip
@@ -102,7 +108,7 @@ func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at 
 	for _, t := range slices.Backward(tips) {
 		state, err := a.stateAt(ctx, t)
 		switch {
-		case IsPermanent(err): // the restore names it, if it needs it
+		case IsPermanent(err): // the restore reports the damage if it needs this point
 			continue
 		case err != nil:
 			return "", err
@@ -129,7 +135,7 @@ func (a *Archive) stateAt(ctx context.Context, t tip) (*format.State, error) {
 	return a.State(ctx, chain)
 }
 
-// diverges says why a later point does not continue an earlier one, "" if it does.
+// diverges returns why the later point (state now) cannot descend from the earlier one (state was), or "" if it can.
 func diverges(later, earlier tip, now, was *format.State) string {
 	const recovered = "a copy of the cluster was recovered while the cluster went on"
 	switch goesOn, _ := earlier.of.Newest(time.Time{}, false); {
@@ -160,7 +166,7 @@ func diverges(later, earlier tip, now, was *format.State) string {
 	return ""
 }
 
-// interleaved reports whether two branches both have complete points of their own through a long time.
+// interleaved reports whether two branches took complete points alternately for longer than sideBySide: two clusters wrote them.
 func interleaved(a, b tip) bool {
 	var chains [2][]Point
 	for i, t := range []tip{a, b} {
@@ -182,7 +188,7 @@ func interleaved(a, b tip) bool {
 		}
 	}
 	slices.SortStableFunc(marks, func(x, y mark) int { return cmp.Compare(x.ms, y.ms) })
-	// The first and the last stretch are those of a node that was away and came back.
+	// Ignore the first and last alternations, which a node causes by going down and coming back.
 	turns := slices.CompactFunc(marks, func(x, y mark) bool { return x.side == y.side })
 	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > sideBySide.Milliseconds()
 }

@@ -12,32 +12,32 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Wanted says which point an operator means.
+// Wanted selects a point (a restore point), from the flags of lockstep restore.
 type Wanted struct {
 	Topic   string    // empty: all
 	At      time.Time // zero: the last
 	Cluster string    // see Listing.Of
-	Own     string    // likewise
+	Own     string    // this cluster's folder; see Listing.Of
 	Branch  string
-	// Incomplete takes the last point of all, whatever topics it lacks.
+	// Incomplete takes the newest point even if some topics are not fully stored in it.
 	Incomplete bool
 	AcceptGaps bool
 }
 
 // Choice is a point to restore.
 type Choice struct {
-	Chain []Point // for Objects and Frames; the point is the last
+	Chain []Point // the objects to read, ending with the chosen point
 	State *format.State
-	Topic uint64 // the id of the wanted one
+	Topic uint64 // the id of Wanted.Topic
 	Gaps  []Gap  // for Generation.ChainWith
-	// Notes name the gaps, and the newer points that are passed over.
+	// Notes are warnings: data lost to unreadable objects (gaps), and newer points that were skipped.
 	Notes []string
 }
 
-// otherWays ends the errors about damage.
+// otherWays is the advice appended to errors about damaged objects.
 const otherWays = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
 
-// Choose finds the point. It never silently gives less than the store has.
+// Choose finds the point to restore. Skipped newer points and lost data always cause a note or an error.
 func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
 	l, err := a.List(ctx, "")
 	if err != nil {
@@ -107,14 +107,14 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 	return a.setPoint(ctx, c, l.last, w, h.lost)
 }
 
-// forAll takes the last complete point, or the last of all if that is wanted and has anything newer.
+// forAll takes the newest complete point (all partitions fully stored), or with w.Incomplete a later one with newer data.
 func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
 	t, found := latest(generations, w.At, true)
 	newer, _ := latest(generations, w.At, false)
 	if newer.of != nil && (!found || newer.TimeMs > t.TimeMs) {
-		state, _ := a.stateAt(ctx, newer) // without it, the point counts as newer
+		state, _ := a.stateAt(ctx, newer) // if unreadable, assume that it has newer data
 		switch {
-		case found && state != nil && a.sameCluster(ctx, t, state): // a full copy of a quiet cluster
+		case found && state != nil && a.sameCluster(ctx, t, state): // a full backup of an idle cluster is in progress
 		case w.Incomplete:
 			t, found = newer, true
 		case found:
@@ -127,7 +127,7 @@ func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generati
 	return a.setPoint(ctx, c, t, w, true)
 }
 
-// sameCluster reports whether a later state differs from a point's only in how much is stored.
+// sameCluster reports whether a later state differs from a point's only in the progress of the upload.
 func (a *Archive) sameCluster(ctx context.Context, t tip, later *format.State) bool {
 	was, err := a.stateAt(ctx, t)
 	if err != nil || !maps.EqualFunc(was.Partitions, later.Partitions, func(a, b format.Partition) bool { return a.End == b.End }) {
@@ -151,7 +151,7 @@ func lacking(s *format.State) string {
 	return "some of " + some(names, ", ")
 }
 
-// setPoint completes the choice with a point. Unless doubted, all its headers are known to be readable.
+// setPoint fills in the choice for a point. doubted means that some headers may be unreadable, so it searches for gaps.
 func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, doubted bool) (err error) {
 	s := &gapFinder{a: a, topic: c.Topic, batches: w.AcceptGaps}
 	if doubted || w.AcceptGaps {
@@ -190,7 +190,7 @@ type GapError struct{ gaps string }
 
 func (e *GapError) Error() string { return e.gaps + "; " + otherWays }
 
-// Is makes IsPermanent true of it.
+// Is makes IsPermanent return true for a GapError.
 func (e *GapError) Is(target error) bool { return errors.Is(target, format.ErrDamaged) }
 
 // noteNewer names the newer points that the operator's flags have ruled out.

@@ -11,18 +11,18 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Gap is what a restore lacks because one object cannot be read.
+// Gap is the data that a restore loses because one object of the backup cannot be read.
 type Gap struct {
 	Object string `json:"object"`
-	// Topic is empty if nothing is known of the object. Every topic may then lack what changed from Since to Until.
+	// Topic is empty if the header is lost too. Any topic may then lack the changes between Since and Until.
 	Topic   string    `json:"topic,omitempty"`
 	TopicID uint64    `json:"topic_id,omitempty"`
-	Ranges  []Range   `json:"ranges,omitempty"` // none: the point does not need those batches
+	Ranges  []Range   `json:"ranges,omitempty"` // empty if the restore does not need the lost batches
 	Since   time.Time `json:"since,omitzero"`
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// Range is offsets of a partition.
+// Range is the offsets [First, Last] of a partition.
 type Range struct {
 	Partition int32 `json:"partition"`
 	First     int64 `json:"first"`
@@ -50,7 +50,7 @@ func (g Gap) String() string {
 	return fmt.Sprintf("topic %s may lack the offsets %s, because object %s cannot be read", g.Topic, some(ranges, ", "), g.Object)
 }
 
-// some joins the first few.
+// some joins the first namedRanges strings, and counts the rest.
 func some(all []string, separator string) string {
 	text := strings.Join(all[:min(len(all), namedRanges)], separator)
 	if more := len(all) - namedRanges; more > 0 {
@@ -59,7 +59,7 @@ func some(all []string, separator string) string {
 	return text
 }
 
-// ChainWith returns a point's chain without the gaps that an operator has accepted.
+// ChainWith returns the objects that a restore point needs, skipping the gaps that the operator has accepted.
 func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
 	unknown, givenUp := make(map[string]bool), make(map[string][]uint64)
 	for _, gap := range gaps {
@@ -79,19 +79,19 @@ func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
 	return slices.DeleteFunc(chain, func(p Point) bool { return unknown[p.String()] }), nil
 }
 
-// gapFinder finds the gaps of a point, in one topic or in all for 0. It reads every header, and with batches every byte.
+// gapFinder finds a point's gaps in one topic, or in all if topic is 0. It reads every header, and every batch if batches is set.
 type gapFinder struct {
 	a       *Archive
 	topic   uint64
 	batches bool
 
 	gaps   []Gap
-	stored map[format.Place]format.Partition // so far
-	runs   [][]uint64                        // of each gap's ranges
+	stored map[format.Place]format.Partition // as of the last header read
+	runs   [][]uint64                        // the Partition.Run of each range of each gap
 }
 
 func (s *gapFinder) run(ctx context.Context, t tip) error {
-	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // they are named below
+	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // the loop reports the missing objects
 	s.stored = make(map[format.Place]format.Partition)
 	var before Point
 	for c, err := range s.read(ctx, chain) {
@@ -165,7 +165,7 @@ func (s *gapFinder) note(c Checked) {
 	}
 }
 
-// at returns the gaps as they are at the point: without other topics, other runs, and what was deleted.
+// at trims the gaps to what the restore needs: it drops unrestored topics, superseded runs, and offsets below the log start.
 func (s *gapFinder) at(state *format.State) (gaps []Gap) {
 	for i, g := range s.gaps {
 		if g.TopicID != 0 && !state.Whole(g.TopicID) {
@@ -184,7 +184,7 @@ func (s *gapFinder) at(state *format.State) (gaps []Gap) {
 	return gaps
 }
 
-// unknowns returns the gaps that the state depends on.
+// unknowns returns the gaps whose header is lost too, so that metadata changes are missing.
 func (s *gapFinder) unknowns() []Gap {
 	return slices.DeleteFunc(slices.Clone(s.gaps), func(g Gap) bool { return g.TopicID != 0 })
 }

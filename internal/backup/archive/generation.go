@@ -10,13 +10,13 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Generation is a full copy and the points that follow it, by number and then by time. Two uploaders at once leave two
-// branches, each of them valid.
+// Generation is a full backup and its increments: points (restore points), sorted by number, then time. Each point names its
+// parent. Two concurrent uploaders leave two valid branches (chains of points).
 type Generation struct {
 	*format.Generation
 	Points []Point
 
-	untilMs int64 // if not 0, later points have the time of a wrong clock
+	untilMs int64 // if not 0, points after this time were dated by a wrong clock, and are ignored
 }
 
 func (g *Generation) sort() {
@@ -48,11 +48,11 @@ func (g *Generation) orphans() (all []Point) {
 
 func (g *Generation) hasGap() bool { return len(g.orphans()) > 0 }
 
-// dropUnfinished removes and returns the objects whose parent may never have been stored. A parent was stored for
-// certain if a complete point follows it, or more objects than can be in flight.
+// dropUnfinished removes and returns the objects that follow an upload which may never have finished. A missing object was
+// certainly stored, and then lost, if a complete point follows it, or more objects than are ever uploaded concurrently.
 func (g *Generation) dropUnfinished() (dropped []Point) {
-	missing := map[uint64]int64{0: 0} // by point: the number of the last object that it lacks, 0 for none
-	certain := int64(0)               // up to this number, what is missing was lost
+	missing := map[uint64]int64{0: 0} // by point id: the number of its last missing ancestor, or 0
+	certain := int64(0)               // missing objects up to this number were stored, then lost
 	for _, p := range g.Points {
 		gap, there := missing[p.Parent]
 		if !there {
@@ -71,10 +71,10 @@ func (g *Generation) dropUnfinished() (dropped []Point) {
 	return dropped
 }
 
-// Tips returns the last point of each branch, of those that were taken no later than at; of all, if that is
-// zero. Along a branch the numbers decide, so that a clock which was wrong for a while hides no later point.
+// Tips returns each branch's last point up to the time at (zero: any time), and with complete its last complete point. Within a
+// branch, numbers decide the order, so that a clock that was wrong for a while hides no later point.
 func (g *Generation) Tips(at time.Time, complete bool) (tips []Point) {
-	passed := make(map[uint64]bool) // points before one that counts
+	passed := make(map[uint64]bool) // ancestors of a tip
 	for _, p := range slices.Backward(g.Points) {
 		counts := (p.Complete || !complete) && (at.IsZero() || p.TimeMs <= at.UnixMilli()) && (g.untilMs == 0 || p.TimeMs <= g.untilMs)
 		if counts && !passed[p.ID] {
@@ -102,8 +102,7 @@ func (g *Generation) Chain(last Point) ([]Point, error) {
 	return g.chain(last, func(string) bool { return false })
 }
 
-// chain passes over an object of which nothing is known if accepted says so. It then goes on with the
-// nearest point before it.
+// chain is Chain, but skips an absent parent if accepted returns true for it, and continues with the nearest earlier point.
 func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point, error) {
 	chain, rest := []Point{last}, g.Points
 	for at := last; at.Number > 1; chain = append(chain, at) {
@@ -127,12 +126,12 @@ func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point
 	return chain, nil
 }
 
-// parentOf returns as much of the parent's name as a point's own name tells.
+// parentOf returns a glob for the name of a point's parent, whose time is unknown.
 func parentOf(p Point) string {
 	return fmt.Sprintf("%s/%010d-*-%012x-*", p.Generation, p.Number-1, p.Parent)
 }
 
-// Intact returns a point's chain if the listing has all of it.
+// Intact is Chain, but fails if an object is Missing.
 func (g *Generation) Intact(last Point) ([]Point, error) {
 	chain, err := g.Chain(last)
 	if i := slices.IndexFunc(chain, func(p Point) bool { return p.Missing }); i >= 0 {

@@ -12,10 +12,10 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Event is a change in the life of a topic's name. It happened between two points.
+// Event is the creation, change or deletion of a topic, seen between two points (restore points).
 type Event struct {
-	Time   time.Time `json:"time"`            // of the first point that has it
-	Before time.Time `json:"before,omitzero"` // of the last one from which the topic can be restored as it was
+	Time   time.Time `json:"time"`            // of the first point that shows the change
+	Before time.Time `json:"before,omitzero"` // of the last point that restores the topic as it was before
 	Topic  uint64    `json:"topic_id"`
 	What   string    `json:"what"`
 }
@@ -23,15 +23,15 @@ type Event struct {
 // Life is the period in which a name belonged to one topic.
 type Life struct {
 	Topic  uint64    `json:"topic_id"`
-	First  time.Time `json:"first,omitzero"` // of the points from which it can be restored
+	First  time.Time `json:"first,omitzero"` // First and Last bound the points that can restore it
 	Last   time.Time `json:"last,omitzero"`
 	Points int       `json:"points"`
 
-	last     tip       // of those points
-	existsTo time.Time // the last point that has the topic, whole or not
+	last     tip       // the point at Last
+	existsTo time.Time // the last point that lists the topic, even if not fully stored
 }
 
-// History is what a backup knows of a topic's name.
+// History describes all topics that have had one name in the backup.
 type History struct {
 	Lives  []*Life `json:"topics"` // the oldest first
 	Events []Event `json:"events"`
@@ -39,21 +39,20 @@ type History struct {
 	Damage string `json:"damage,omitempty"`
 
 	damage    error
-	damagedAt time.Time // the newest point that it hides
-	lost      bool      // some header came from its child's copy
+	damagedAt time.Time // the newest point that the damage makes unreadable
+	lost      bool      // a header was unreadable, and its copy in the next point was used
 }
 
-// sighting is what one point says of a name.
+// sighting is the state of the topic name at one point.
 type sighting struct {
 	tip
-	order int64         // its time, unless a later point of its branch has an earlier one
+	order int64         // sort key: its time, capped by those of later points of its branch
 	id    uint64        // 0: no topic has the name
 	topic *format.Topic // shared by the points that do not change it
 	whole bool
 }
 
-// History reads every point of a cluster that was taken no later than at; all, if that is zero. With
-// acrossGaps it also reads those behind an object of which nothing is known.
+// History reads a cluster's points up to the time at (zero: all). With acrossGaps it continues past lost headers.
 func (a *Archive) History(ctx context.Context, generations []*Generation, name string, at time.Time, acrossGaps bool) (*History, error) {
 	w := &walk{a: a, h: new(History), name: name, acrossGaps: acrossGaps, seen: make(map[uint64]bool)}
 	for _, g := range generations {
@@ -76,7 +75,7 @@ func (a *Archive) History(ctx context.Context, generations []*Generation, name s
 	return w.h, nil
 }
 
-// walk follows a name through all branches.
+// walk follows a topic name through all branches (chains of points).
 type walk struct {
 	a          *Archive
 	h          *History
@@ -86,7 +85,7 @@ type walk struct {
 	sightings  []sighting
 }
 
-// branch adds the points up to a tip that no other branch has.
+// branch records a sighting for each point up to t that it has not seen yet.
 func (w *walk) branch(ctx context.Context, t tip) error {
 	chain, err := t.of.chain(t.Point, func(string) bool { return w.acrossGaps })
 	fresh := slices.IndexFunc(chain, func(p Point) bool { return !w.seen[p.ID] })

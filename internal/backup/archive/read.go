@@ -13,14 +13,14 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// A store far away takes long for each request, so requests overlap.
+// A remote store has high latency, so reads are prefetched concurrently.
 const (
 	requestsAtOnce = 32
 	bytesAhead     = 16 << 20
 )
 
-// Objects yields the headers of points, in their order. It goes on after an error. Of an object that cannot be
-// read it yields its child's copy, if there is one.
+// Objects yields the headers of points (restore points) in order, and continues after an error. For an unreadable object it
+// yields the copy of its header that the next point holds, if any.
 func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
 	return ahead(ctx, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
@@ -35,7 +35,7 @@ func (a *Archive) open(ctx context.Context, p Point) (*format.Object, error) {
 	return a.openFrom(ctx, p, a.reader(ctx, p))
 }
 
-// reader returns a part of an object, which is shorter if the object ends before.
+// reader reads a byte range of an object. The result is short at the object's end.
 type reader = func(offset, length int64) ([]byte, error)
 
 func (a *Archive) reader(ctx context.Context, p Point) reader {
@@ -73,7 +73,7 @@ func (a *Archive) State(ctx context.Context, chain []Point) (*format.State, erro
 	return s, nil
 }
 
-// lastFull returns where the last point with the whole state is, 0 if a gap has taken them all.
+// lastFull returns the index of the last point whose header is a snapshot and not a delta, or 0 if all those are lost.
 func lastFull(chain []Point) int {
 	i := len(chain) - 1
 	for i > 0 && !chain[i].Full() {
@@ -82,14 +82,13 @@ func lastFull(chain []Point) int {
 	return max(i, 0)
 }
 
-// Frame is a frame that was read.
+// Frame is a decoded frame: the batches of one topic within an object.
 type Frame struct {
 	format.Frame
 	Sections []format.Section
 }
 
-// Frames yields the frames of points, in their order. wanted chooses those of an object by their topics. It
-// is called for one object after the other, by another goroutine.
+// Frames yields the frames of points in order. wanted returns an object's topic filter; another goroutine calls it serially.
 func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*format.Object) func(topic uint64) bool) iter.Seq2[Frame, error] {
 	return func(yield func(Frame, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -113,7 +112,7 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 		}
 		for f, err := range ahead(ctx, requests) {
 			if !yield(f, err) {
-				cancel() // the headers that are asked for must not hold up the end
+				cancel() // do not wait for prefetched headers
 				return
 			}
 		}
@@ -147,7 +146,7 @@ func readFrame(o *format.Object, i int, read reader) (Frame, error) {
 type Checked struct {
 	Point  Point
 	Object *format.Object // nil if not even its header is known
-	Damage error          // the first
+	Damage error          // the first error found
 	Topics []uint64       // whose batches cannot be read
 }
 
@@ -196,8 +195,7 @@ type request[T any] struct {
 	do    func(context.Context) (T, error)
 }
 
-// ahead runs requests before their results are asked for, and yields those in order. If ctx ends, the last
-// result is that error.
+// ahead prefetches: it runs requests concurrently, and yields their results in order. If ctx ends, it yields that error last.
 func ahead[T any](ctx context.Context, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
 	type result struct {
 		value T

@@ -11,18 +11,18 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Summary describes a generation.
+// Summary describes a generation: a full backup and its increments, the points (restore points).
 type Summary struct {
 	Cluster    string    `json:"cluster"`
 	Generation int       `json:"generation"`
 	Points     int       `json:"points"`
 	Bytes      int64     `json:"bytes"`
-	First      time.Time `json:"first,omitzero"` // of the complete points that have all their objects
+	First      time.Time `json:"first,omitzero"` // First and Last bound the complete, undamaged points
 	Last       time.Time `json:"last,omitzero"`
-	Branch     string    `json:"branch,omitempty"`   // of the last
+	Branch     string    `json:"branch,omitempty"`   // of the point at Last
 	Problems   []string  `json:"problems,omitempty"` // the first few
 
-	newest time.Time // of the complete points, readable or not
+	newest time.Time // of the newest complete point, readable or not
 }
 
 // Report describes a store.
@@ -36,8 +36,8 @@ type Report struct {
 
 const maxProblems = 10
 
-// Describe reports on a store by its listing, and the last point of each branch. With a topic it reads the
-// points of one cluster: see Listing.Of.
+// Describe reports on a store from its listing and the last point of each branch. Given a topic, it adds that topic's history in
+// the cluster that Listing.Of selects.
 func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Report, error) {
 	l, r, err := a.report(ctx)
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *Archive) report(ctx context.Context) (*Listing, *Report, error) {
 	}
 	r := &Report{Generations: []Summary{}, Foreign: l.Foreign, Warnings: a.inspect(ctx)}
 	for _, folder := range l.Clusters() {
-		generations, _ := l.Of(folder, "") // it is there
+		generations, _ := l.Of(folder, "") // the folder is from this listing
 		_, err := a.oneHistory(ctx, generations, time.Time{})
 		if diverged, ok := errors.AsType[*DivergedError](err); ok {
 			r.Warnings = append(r.Warnings, diverged.Error())
@@ -83,7 +83,7 @@ func (a *Archive) inspect(ctx context.Context) (warnings []string) {
 	return warnings
 }
 
-// explainEmpty adds what a bucket says of itself: delete markers may hide the backup.
+// explainEmpty adds the bucket's warnings to ErrEmpty, because delete markers may hide the backup.
 func (a *Archive) explainEmpty(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrEmpty) {
 		return err
@@ -154,7 +154,7 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 			done += c.Point.Size
 			progress(done, total, g.String())
 		}
-		if len(bad) > 0 { // the uploader may be deleting it, from its end
+		if len(bad) > 0 { // the uploader may be deleting the generation, newest first
 			if g, err = a.stillThere(ctx, g); err != nil {
 				return nil, err
 			}
@@ -166,7 +166,7 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 	return r, nil
 }
 
-// stillThere returns a generation without the objects that have gone from its end.
+// stillThere lists a generation again, to drop the objects that were deleted meanwhile.
 func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, error) {
 	l, err := a.List(ctx, g.String())
 	left := &Generation{Generation: g.Generation, untilMs: g.untilMs}
@@ -180,7 +180,7 @@ func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, e
 // Verdict returns an error unless the newest complete point of each cluster is intact, and no older than maxAge; 0
 // allows any age. Damage that only older points need gives a warning.
 func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
-	var clusters []Summary // each one's generation with the newest complete point
+	var clusters []Summary // for each cluster, the generation with the newest complete point
 	for _, g := range r.Generations {
 		switch n := len(clusters) - 1; {
 		case n < 0 || clusters[n].Cluster != g.Cluster:

@@ -6,7 +6,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Changes lead from one point's state to the next.
+// Changes are the delta between the states of two consecutive restore points.
 type Changes struct {
 	Cluster    *Cluster                        `json:"cluster,omitempty"`
 	Topics     Edits[uint64, Topic]            `json:"topics,omitzero"`
@@ -77,7 +77,7 @@ func (c *Changes) None() bool {
 		c.ShareOffsets.count()+c.GroupConfigs.count() == 0
 }
 
-// Apply makes the state that of the next object.
+// Apply advances the state by the next object's changes.
 func (s *State) Apply(o *Object) {
 	if o.Name.Full() {
 		*s = State{}

@@ -12,7 +12,7 @@ import (
 	"slices"
 )
 
-// What is wrong with an object. Unlike an error of the store, none of it is transient.
+// Permanent errors of an object, unlike those of the store.
 var (
 	ErrDamaged = errors.New("it is damaged, or was not written under this name")
 	ErrKey     = errors.New("backup.key_file does not fit it")
@@ -70,8 +70,8 @@ func (k Keys) partCipher(id keyID, salt [16]byte) (*partCipher, error) {
 	return s, err
 }
 
-// bound returns a part's nonce and associated data. Only the header, part 0, is bound to the name, which is chosen last.
-// The salt ties the frames to it.
+// bound returns a part's nonce and associated data. The name is chosen last, so only the header (part 0) authenticates it. The
+// salt ties the frames to the header.
 func (s *partCipher) bound(part int) (nonce, context []byte) {
 	nonce = binary.BigEndian.AppendUint64(make([]byte, 4), uint64(part))
 	context = slices.Concat(s.salt[:], nonce)

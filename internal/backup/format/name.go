@@ -1,5 +1,5 @@
-// Package format is the backup's format: the names of objects, what a point holds, and how it is encrypted. It is a
-// promise: every later build reads version 1. docs/reference/backup-format.md describes it.
+// Package format defines the backup's format: object names, the content of a point (a restore point), and encryption. Every later
+// build must read version 1. See docs/reference/backup-format.md.
 package format
 
 import (
@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// FullEvery is the distance between points that hold the whole state. The first of a generation is one.
+// FullEvery is how often a header is a snapshot of the State instead of a delta, starting with a generation's first.
 const FullEvery = 360
 
 const timeLayout = "20060102T150405.000Z"
 
-// Generation is a folder with one full copy, and the points that follow it.
+// Generation is a folder with one full backup and its increments.
 type Generation struct {
 	Cluster string // see ClusterFolder
 	Number  int    // a later generation has a higher one, whatever the clocks said
@@ -25,12 +25,12 @@ type Generation struct {
 	ID      uint64 // random
 }
 
-// ClusterFolder names a cluster's folder. A cluster that is built again has the same id, and another seed.
+// ClusterFolder names a cluster's folder. The random seed tells apart clusters that were created with the same id.
 func ClusterFolder(clusterID string, seed uint64) string {
 	return fmt.Sprintf("%s-%016x", clusterID, seed)
 }
 
-// ForkSuffix ends the folder of a cluster that has forked from another. why is "recovered" or "copy".
+// ForkSuffix returns a new folder suffix for a recovered or cloned cluster. why is "recovered" or "copy".
 func ForkSuffix(why string) string { return fmt.Sprintf(".%s-%016x", why, NewID()) }
 
 var forkPattern = regexp.MustCompile(`\.(recovered|copy)-[0-9a-f]{16}$`)
@@ -55,7 +55,7 @@ type Name struct {
 	Number     int64 // from 1 on; the parent's is one less
 	TimeMs     int64
 	ID, Parent uint64 // random, so that no name is ever used twice
-	Complete   bool   // every partition is whole
+	Complete   bool   // every partition is stored up to its log end, so all topics can be restored
 }
 
 // Next returns the name of an object that follows this one. Number 0 stands before a generation's first.
@@ -70,7 +70,7 @@ func NewID() uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// Full reports whether the object holds the whole state.
+// Full reports whether the header is a snapshot of the State instead of a delta. It says nothing about batches; see Complete.
 func (n Name) Full() bool { return n.Number%FullEvery == 1 }
 
 // Time returns when the point was taken.

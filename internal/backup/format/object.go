@@ -14,7 +14,7 @@ import (
 type Object struct {
 	Name Name
 	Header
-	// Lost says why the object cannot be read, if the header is its child's copy.
+	// Lost is set if the object is unreadable, and Header is the copy that the next object holds.
 	Lost error
 
 	parent     *Copy
@@ -25,13 +25,12 @@ type Object struct {
 // firstRead is how much of an object is asked for to get its header.
 const firstRead = 32 << 10
 
-// maxPartitions is the most of a topic in this version.
+// maxPartitions is the format's limit for one topic.
 const maxPartitions = 1 << 20
 
 var decoder, _ = zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxHeaderBytes)) // these options are valid
 
-// Open reads the header of an object of that size. read returns a part of it, which is shorter if the
-// object ends before.
+// Open reads and checks an object's header. read returns a byte range, which is short at the object's end.
 func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]byte, error)) (*Object, error) {
 	if size < preludeLen {
 		return nil, ErrDamaged
@@ -75,8 +74,7 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 	return o, nil
 }
 
-// Parent returns the object before this one, as far as this one repeats it, and with why as its Lost. It
-// returns nil if there is no copy.
+// Parent returns the previous object from the copy of its header in o, with Lost set to why; nil if there is no valid copy.
 func (o *Object) Parent(why error) *Object {
 	if o.parent == nil {
 		return nil

@@ -8,12 +8,12 @@ import (
 	"lockstep/kafkawire"
 )
 
-// State is what a point says of its cluster. The batches are in the frames of its objects.
+// State is the cluster's metadata at a point (a restore point). The batches are stored separately, in frames.
 type State struct {
 	Cluster    Cluster
 	Topics     map[uint64]Topic // by the catalog's id
 	Partitions map[Place]Partition
-	// Skipped are the transactions that have stored batches, and whose commit the point does not have.
+	// Skipped are the transactions with stored batches that are not committed at this point. A restore omits them.
 	Skipped map[Transaction]Skipped
 	Offsets map[GroupPlace]Offset
 	ACLs    map[kafkawire.ACL]bool
@@ -24,7 +24,7 @@ type State struct {
 	GroupConfigs map[Bytes]map[string]string
 }
 
-// Cluster is what belongs to no topic.
+// Cluster is the cluster-wide metadata.
 type Cluster struct {
 	Recovery     int16             `json:"recovery,omitempty"`
 	Version      uint64            `json:"version"` // of the catalog
@@ -58,16 +58,16 @@ type Place struct {
 type Partition struct {
 	Start int64 `json:"start,omitempty"`
 	End   int64 `json:"end,omitempty"`
-	// Whole says that the stored batches of Run are the log from Start to End.
+	// Whole means that the log is fully stored, from Start to End, so the partition can be restored.
 	Whole bool `json:"whole,omitempty"`
-	// Run counts how often the log was read from its start again. Batches of other runs do not count.
+	// Run increases whenever the upload restarts from the log start. Batches of other runs are ignored.
 	Run    uint64 `json:"run,omitempty"`
 	Stored int64  `json:"stored,omitempty"` // the next offset to read
 
-	// The rest is for the next uploader.
-	Hash     uint64 `json:"hash,omitempty"` // at Stored, if Hashed
+	// The remaining fields let another uploader resume.
+	Hash     uint64 `json:"hash,omitempty"` // the log's running hash at Stored, if Hashed
 	Hashed   bool   `json:"hashed,omitempty"`
-	WasWhole bool   `json:"was_whole,omitempty"` // at some point of this run
+	WasWhole bool   `json:"was_whole,omitempty"` // Whole at an earlier point of this run
 }
 
 // Transaction names a transaction within a partition, as its batches do.
@@ -77,7 +77,7 @@ type Transaction struct {
 	Turn     int16 `json:"turn"`
 }
 
-// Skipped is what the uploader has seen of a transaction that is not committed at the point. No restore needs it.
+// Skipped is the uploader's record of an uncommitted transaction. A restore needs only the map's key.
 type Skipped struct {
 	End     int64 `json:"end"`               // the offset after its last stored batch
 	Outcome byte  `json:"outcome,omitempty"` // as in partlog
@@ -121,7 +121,7 @@ func (s *State) Whole(topic uint64) bool {
 	return known
 }
 
-// Complete reports whether every topic can.
+// Complete reports whether every topic is Whole.
 func (s *State) Complete() bool {
 	for id := range s.Topics {
 		if !s.Whole(id) {

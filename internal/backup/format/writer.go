@@ -24,7 +24,7 @@ const (
 
 	// ObjectBytes is the size at which an object should be finished. Readers take any.
 	ObjectBytes = 4 << 20
-	// InFlight is the most objects that are on their way to the store at once. A complete point goes alone.
+	// InFlight is the maximum of concurrent uploads. A complete restore point waits for all earlier ones.
 	InFlight   = 5
 	frameBytes = 1 << 20
 	// The limits of a reader. A frame may end with a batch of the largest size.
@@ -37,24 +37,24 @@ type Header struct {
 	Changes
 	Frames    []Frame   `json:"frames,omitempty"`
 	WriterTag WriterTag `json:"stamp,omitzero"`
-	// Quiet counts the points in a row, up to this one, that only say that nothing has changed.
+	// Quiet counts the consecutive restore points without changes, up to this one.
 	Quiet int64 `json:"quiet,omitempty"`
 }
 
-// WriterTag lets a cluster tell its own objects from those of its copies. It is zero if the uploader could not enter it
-// in the catalog.
+// WriterTag tells a cluster's own objects from those of its clones. It is zero if the uploader could not commit it to the
+// catalog.
 type WriterTag struct {
 	Writer uint64 `json:"writer"` // random, for each uploader
-	Number uint64 `json:"number"` // of its last note in the catalog
+	Number uint64 `json:"number"` // of the uploader's last fsm.BackupNotes
 }
 
-// Copy is an object's name and header, as its child repeats them. So a lost object costs only its batches.
+// Copy is an object's name and header, repeated in the next object, so that losing an object loses only its batches.
 type Copy struct {
 	Name   string          `json:"name"`
 	Header json.RawMessage `json:"header"`
 }
 
-// Copy returns what the child of an object repeats.
+// Copy returns the header's copy for the next object.
 func (h *Header) Copy(name Name) (*Copy, error) {
 	text, err := json.Marshal(h)
 	if err != nil {
@@ -93,7 +93,7 @@ type Writer struct {
 	open       Frame  // the frame that is being filled
 	plain      []byte // its sections
 	packed     []byte
-	spare      [][]byte // the memory of objects that are stored
+	spare      [][]byte // buffers of finished uploads, for reuse
 }
 
 // NewWriter returns a Writer with an empty object.

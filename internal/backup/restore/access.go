@@ -20,20 +20,20 @@ import (
 	"lockstep/kafkawire"
 )
 
-// rulesBytes is about the size of an entry with rules.
+// rulesBytes is the approximate size of a Raft entry with restored ACLs, quotas and users (rules).
 const rulesBytes = 32 << 10
 
 var errOlderNodes = errors.New("ACLs, quotas and users are restored once every node is upgraded, because an older build would overwrite those that exist; lockstep status names their versions")
 
 // Rules is what a plan does to ACLs, quotas, users and group configs. Names in it are quoted.
 type Rules struct {
-	// Revision is that of the cluster's rules at the plan. What was changed since stays as it is.
+	// Revision is the revision of the cluster's rules when the plan was made. Later changes are not overwritten.
 	Revision uint64   `json:"revision"`
-	Return   []string `json:"return,omitempty"` // the cluster lacks them; no others are entered
-	Stay     []string `json:"stay,omitempty"`   // the cluster has them, and the point has something else
+	Return   []string `json:"return,omitempty"` // rules to restore, because the cluster lacks them
+	Stay     []string `json:"stay,omitempty"`   // rules to keep, although the restore point differs
 }
 
-// clusterNow is what the cluster has now.
+// clusterNow is the target cluster's current metadata.
 type clusterNow struct {
 	access       *fsm.Access
 	onBrokers    aclsync.OnBrokers
@@ -138,7 +138,7 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 	return nil
 }
 
-// differences names the rules that the cluster keeps, and that the point has otherwise or not at all.
+// differences lists the rules that the cluster keeps although they differ from the point's, or the point lacks them.
 func (l *clusterNow) differences(s *format.State, o Request, missing fsm.RestoreAccess) (lines []string) {
 	const onBroker, isNew = ": it was set on a broker directly", ": the point lacks it"
 	for acl, has := range l.access.ACLs {
@@ -225,7 +225,7 @@ func (r *Rules) omits(line string) bool {
 	return !named
 }
 
-// groupConfigs returns those to restore. The catalog keeps any that a group has got meanwhile.
+// groupConfigs returns the group configs to restore. The catalog does not overwrite configs that were set meanwhile.
 func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
 	for _, group := range groupsOf(p, s, p.Rules != nil) {
 		if !p.Rules.omits(configsLine(group)) {
@@ -235,7 +235,7 @@ func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
 	return configs
 }
 
-// restoreAccess comes before any topic, so that none is open to all for a moment.
+// restoreAccess restores ACLs, quotas and users. It runs before any topic is restored, so that none is ever unprotected.
 func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*maxPause)
 	defer cancel()
@@ -256,7 +256,7 @@ func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) 
 	return r.cfg.Access.RestoreAccess(ctx, inParts(all))
 }
 
-// inParts divides rules into entries. The credentials of a user stay together.
+// inParts splits rules into Raft entries. The credentials of a user stay together.
 func inParts(all fsm.RestoreAccess) (parts []fsm.RestoreAccess) {
 	room := 0
 	next := func(rule any, together bool) *fsm.RestoreAccess {

@@ -21,7 +21,7 @@ const (
 	maxKeys = 20_000_000
 	// recordBytes is about what a record takes besides its payload.
 	recordBytes = 8
-	// offsetGapBytes is what an offset gap adds: a filler, and the header of the batch after it.
+	// offsetGapBytes is the cost of an offset gap: a filler (a padding batch), and the header of the next batch.
 	offsetGapBytes = 2*kafkawire.BatchHeaderLen + 2*recordBytes
 )
 
@@ -31,7 +31,7 @@ var errTooManyKeys = fmt.Errorf("--compact takes at most %d keys at once: restor
 type lastRecords struct {
 	byKey      map[[16]byte]lastRecord
 	bytes      int64 // of the records that stay, uncompressed
-	superseded int64 // how many do not
+	superseded int64 // the number of records that are dropped
 }
 
 type lastRecord struct{ offset, bytes int64 }
@@ -89,7 +89,7 @@ func (l *lastRecords) runs(base int64, records []kafkawire.Record) iter.Seq2[int
 	}
 }
 
-// noting returns a Log that fills l. keys counts those of all partitions.
+// noting returns a Log that only indexes its records in l. keys counts the keys of all partitions.
 func (l *lastRecords) noting(keys *int) *Log {
 	l.byKey = make(map[[16]byte]lastRecord)
 	return &Log{note: func(base int64, records []kafkawire.Record) error {
@@ -102,8 +102,8 @@ func (l *lastRecords) noting(keys *int) *Log {
 	}}
 }
 
-// findLast reads the topics to Compact. It begins at their log starts whatever the broker has, so that every
-// attempt chooses the same records.
+// findLast finds each key's last record in the topics with Compact set. It always reads from the log start, so that a resumed
+// restore keeps the same records.
 func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, topics []Topic) (map[format.Place]*lastRecords, error) {
 	last, logs, keys := make(map[format.Place]*lastRecords), make(map[format.Place]*Log), 0
 	for _, t := range topics {
@@ -119,7 +119,7 @@ func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s 
 	return last, Replay(ctx, a, chain, s, logs, 0, func(int64) {})
 }
 
-// compact chooses the topics to Compact, and counts what stays of them.
+// compact sets Compact on the topics that --compact applies to, and estimates their size after compaction.
 func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
 	for i := range p.Topics {
 		t := &p.Topics[i]

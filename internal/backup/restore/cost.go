@@ -14,13 +14,13 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// What a small Kafka broker needs.
+// Estimates for a small Kafka broker. Fillers are counted in offsets: those without a record, which must be padded.
 const (
 	fillersPerByte   = 12
 	fillersPerSecond = 5e6
 	bytesPerSecond   = 50e6
 
-	// longAfter is the time for writing fillers from which a plan warns of it.
+	// longAfter is the padding time above which a plan warns.
 	longAfter = 10 * time.Second
 )
 
@@ -38,13 +38,13 @@ func (p *Plan) Refusal() error {
 	return ErrTooLarge
 }
 
-// Room is the least that a broker has above disk.reserve.
+// Room is the free space above disk.reserve on the fullest broker.
 type Room struct {
 	Node  int32
-	Bytes int64 // -1 if no broker tells
+	Bytes int64 // -1 if no broker reports it
 }
 
-// lacks says why a broker cannot take that many bytes, "" if each can.
+// lacks returns why the bytes do not fit on every broker, or "" if they do.
 func (r Room) lacks(bytes int64) string {
 	if r.Bytes < 0 || bytes <= r.Bytes {
 		return ""
@@ -73,7 +73,7 @@ func (t Topic) seconds() float64 {
 	return float64(t.Bytes)/bytesPerSecond + float64(t.Fillers)/fillersPerSecond
 }
 
-// readSeconds is what the restoring node needs beyond that: a topic to Compact is read twice, with all its records.
+// readSeconds is the extra time for --compact, which reads all of a topic's records twice.
 func (t Topic) readSeconds() float64 {
 	if !t.Compact {
 		return 0
@@ -88,7 +88,7 @@ func spaceOf(topics []Topic) (bytes int64) {
 	return bytes
 }
 
-// count adds up space and time.
+// count estimates the plan's disk space and duration, and adds warnings.
 func (p *Plan) count(s *format.State, here Setting) {
 	var offsets int64
 	var reading float64

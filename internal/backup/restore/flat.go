@@ -17,13 +17,13 @@ const noTopic = foreigntopics.RestoreWriter
 // Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain records, and
 // fillers (batches without content) for all other offsets.
 type Log struct {
-	At            int64 // where it ends so far
+	At            int64 // its current log end offset
 	LogAppendTime bool  // its topic's message.timestamp.type
-	// Append gets the items in order.
+	// Append receives the batches in offset order.
 	Append func(partlog.Item) error
 
-	last *lastRecords // nil: it gets superseded records too
-	// note gets the records in place of Append, and there are no fillers.
+	last *lastRecords // for --compact; nil keeps all records
+	// note, if set, receives the records instead of Append, and no fillers are made.
 	note func(base int64, records []kafkawire.Record) error
 }
 
@@ -38,15 +38,15 @@ func needs(o *format.Object, s *format.State, from func(format.Place) int64) map
 	return needed
 }
 
-// Replay continues logs up to the point at the end of a chain, whose state is s, and adds skip empty offsets. read is
-// called with the bytes of finished frames, perhaps by several goroutines.
+// Replay appends to logs up to the restore point that ends chain, whose state is s, and then adds skip empty offsets. read
+// reports progress in bytes, possibly from several goroutines.
 func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.Place]*Log, skip int64, read func(bytes int64)) error {
 	from := make(map[format.Place]int64, len(logs))
 	for at, l := range logs {
 		from[at] = max(l.At, s.Partitions[at].Start)
 	}
 	done := func(f format.Frame) {
-		if l := logs[format.Place{Topic: f.Topic}]; l == nil || l.last == nil { // else little of it may be written
+		if l := logs[format.Place{Topic: f.Topic}]; l == nil || l.last == nil { // --compact counts written bytes instead
 			read(f.Bytes)
 		}
 	}
@@ -55,7 +55,7 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		left := needs(o, s, func(at format.Place) int64 { return from[at] })
 		restored := func(topic uint64) bool { return logs[format.Place{Topic: topic}] != nil }
 		for _, f := range o.Frames {
-			if restored(f.Topic) && all[f.Topic] && !left[f.Topic] { // before a crash
+			if restored(f.Topic) && all[f.Topic] && !left[f.Topic] { // already written by an earlier attempt
 				done(f)
 			}
 		}
@@ -78,7 +78,7 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 	return fillAll(logs, func(at format.Place) int64 { return s.Partitions[at].End + skip })
 }
 
-// fillAll gives the logs one filler each in turn, so that the broker can write them side by side.
+// fillAll pads the logs round-robin, so that the broker can write them in parallel.
 func fillAll(logs map[format.Place]*Log, to func(format.Place) int64) error {
 	for short := maps.Clone(logs); len(short) > 0; {
 		for at, l := range short {

@@ -12,7 +12,7 @@ import (
 // namedTopics is how many topics a refusal names.
 const namedTopics = 20
 
-// adoptedTopic is a topic of the catalog that came from a broker, as a restored one does.
+// adoptedTopic is a topic that the cluster imported from one broker's log, as it does with restored topics.
 type adoptedTopic struct {
 	id      uint64
 	logs    *fsm.Adopted
@@ -20,8 +20,7 @@ type adoptedTopic struct {
 	whole   func(fsm.TP) bool // Config.Whole
 }
 
-// restoredFrom reports whether the topic was adopted just as a restore of the point leaves it. The catalog
-// does not say where a topic came from.
+// restoredFrom reports whether the topic's imported logs match a restore of the state s. The catalog does not record its origin.
 func (t adoptedTopic) restoredFrom(s *format.State, id uint64, skip int64) bool {
 	was := s.Topics[id]
 	if t.knownAs.ID != [16]byte{} || !slices.Equal(t.knownAs.Epochs, was.Epochs) || len(t.logs.Partitions) != int(was.Partitions) {
@@ -45,7 +44,7 @@ func (t adoptedTopic) lost() bool {
 	return false
 }
 
-// keep lets --all go on after its node was lost: it keeps the topics that are restored, and returns the others.
+// keep lets --all resume after the restoring node was lost: it puts finished topics in p.Kept, and returns the others.
 func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTopic) (others []uint64, err error) {
 	var lost, foreign []string
 	for _, id := range ids {

@@ -25,10 +25,10 @@ const (
 	removeTimeout = 30 * time.Second
 )
 
-// marksConfig keeps the marks for ever, and through a power cut.
+// marksConfig disables retention for the marks (see mark), and flushes each one.
 var marksConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1", "flush.messages": "1"}
 
-// mark notes on the broker that topics are unfinished, or no longer are (foreigntopics.MarksTopic).
+// mark records in foreigntopics.MarksTopic whether topics are partly restored. Unlike the plan, that survives a lost data_dir.
 func (r *Restorer) mark(ctx context.Context, names []string, unfinished bool) error {
 	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
 	if err != nil {
@@ -86,8 +86,8 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 	return end, nil
 }
 
-// removeLost removes the wanted topics that a restore has left whose plan the node has lost. They may be of another
-// point, so they cannot be continued.
+// removeLost deletes the wanted topics that are partly restored, and whose plan is lost. They may be from another restore point,
+// so they cannot be resumed.
 func (r *Restorer) removeLost(ctx context.Context, wanted func(name string) bool) (names []string, err error) {
 	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
 	if err != nil {
@@ -122,7 +122,7 @@ func (r *Restorer) remove(ctx context.Context, name string) error {
 	return r.cfg.Broker.DeleteTopic(ctx, name)
 }
 
-// ownEnds returns the log ends of a topic on the broker.
+// ownEnds returns a topic's log ends on the broker, or errWrittenTo if anything but a restore wrote to it.
 func (r *Restorer) ownEnds(ctx context.Context, topic string, partitions int32) (map[int32]int64, error) {
 	starts, ends, err := r.cfg.Broker.LogEnds(ctx, topic, partitions)
 	if err != nil {

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// pipeBytes may be on their way to the broker. Each item counts for at least itemBytes.
+	// pipeBytes limits the bytes in flight to the broker. Each batch counts as at least itemBytes.
 	pipeBytes = 8 << 20
 	itemBytes = 1 << 10
 	// A broker works on one request of a connection at a time, so the partitions are spread over several.
 	connections = 4
 )
 
-// pipe appends to the broker without waiting for each response. A broker takes the copy producer's batches only in
-// sequence, so after a failure the restore goes on from the log ends.
+// pipe pipelines appends to the broker. The broker checks producer sequences, so after a failure no later batch is appended, and
+// the restore resumes from the log ends.
 type pipe struct {
 	appenders []*broker.Appender
 	sessions  []*broker.Session // a partition keeps to one

@@ -1,5 +1,5 @@
-// Package restore brings topics back from the backup. It writes each one's committed records onto the node's own broker,
-// where no client sees them, and has the cluster adopt that topic. The other brokers then copy it.
+// Package restore restores topics from a point (a restore point) of the backup. It writes the committed records to the node's own
+// broker, hidden from clients, and then adopts the topic: enters it in the cluster's catalog. The other brokers copy it.
 package restore
 
 import (
@@ -28,17 +28,17 @@ type Plan struct {
 	Time    time.Time `json:"time"`
 	Topics  []Topic   `json:"topics"`
 	Bytes   int64     `json:"bytes"` // of the records
-	// Kept are the point's topics that an earlier restore has brought.
+	// Kept are the point's topics that an earlier restore has finished.
 	Kept []string `json:"kept_topics,omitempty"`
-	// Served are the topics that are done. One that a client deletes afterwards does not come again. Only the
-	// goroutine of the restore uses them.
+	// Served are the finished topics, which are not restored again if a client deletes them. Only the restore's goroutine uses
+	// it.
 	Served []string `json:"served,omitempty"`
-	// Gaps are accepted, or cost nothing.
+	// Gaps are the unreadable objects that the operator accepted, or that the restore does not need.
 	Gaps []archive.Gap `json:"gaps,omitempty"`
 
 	Cost
 
-	// The point has that many rules.
+	// How many of each the point has.
 	ACLs   int    `json:"acls"`
 	Quotas int    `json:"quotas"`
 	Users  int    `json:"users"`
@@ -47,10 +47,10 @@ type Plan struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Cost is an estimate, with fillers.
+// Cost estimates space and time, including the padding of offsets without a record.
 type Cost struct {
 	Space int64 `json:"space"` // on each broker
-	// Room is the least that a broker has above its reserve, -1 if it is not known.
+	// Room is the free space above disk.reserve on the fullest broker, -1 if unknown.
 	Room     int64 `json:"room"`
 	TooLarge bool  `json:"too_large,omitempty"` // so the plan is refused
 	// Compactable is the part of Space that Request.Compact would lessen.
@@ -63,7 +63,7 @@ type Cost struct {
 // Topic is one topic of a plan.
 type Topic struct {
 	ID         uint64            `json:"id"`   // in the backup
-	Name       string            `json:"name"` // that it gets
+	Name       string            `json:"name"` // after the restore
 	Partitions int32             `json:"partitions"`
 	Offsets    int64             `json:"offsets"`
 	Bytes      int64             `json:"bytes"`
@@ -86,7 +86,7 @@ func (p *Plan) pending() []Topic {
 	})
 }
 
-// total is what its progress counts up to. A plan of an older build has no Space.
+// total is the byte count at 100% progress. A plan of an older build has no Space.
 func (p *Plan) total() int64 { return max(p.Space, p.Bytes) }
 
 func namesOf(topics []Topic) (names []string) {
@@ -188,7 +188,7 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 	}
 }
 
-// measure reads the header of every object that the point needs.
+// measure estimates each topic's total and already expired bytes from the objects' headers.
 func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
 	topics := make(map[uint64]*Topic)
 	for i := range p.Topics {

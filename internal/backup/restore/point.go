@@ -19,12 +19,12 @@ const MaxSkipOffsets = 10_000_000_000
 
 // Request is what an operator asks for.
 type Request struct {
-	Topic   string    `json:"topic,omitempty"` // empty: all, with the access rules
+	Topic   string    `json:"topic,omitempty"` // empty: all topics, with ACLs, quotas and users
 	As      string    `json:"as,omitempty"`
 	At      time.Time `json:"at,omitzero"`
 	Cluster string    `json:"cluster,omitempty"`
 	Branch  string    `json:"branch,omitempty"`
-	// AcceptGaps restores what is left of a point whose objects cannot all be read.
+	// AcceptGaps restores the readable part of a restore point that has damaged objects.
 	AcceptGaps bool `json:"accept_gaps,omitempty"`
 	// Compact gives compacted topics only the last record of each key.
 	Compact bool `json:"compact,omitempty"`
@@ -33,7 +33,7 @@ type Request struct {
 	// SkipOffsets are added to each partition, without records.
 	SkipOffsets  int64 `json:"skip_offsets,omitempty"`
 	WithoutUsers bool  `json:"without_users,omitempty"`
-	Incomplete   bool  `json:"incomplete,omitempty"` // the newest point, without the topics that it lacks
+	Incomplete   bool  `json:"incomplete,omitempty"` // take the newest point, and omit topics that are not fully stored
 }
 
 // Check returns what is wrong with a request, whatever the store holds.

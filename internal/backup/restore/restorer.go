@@ -28,7 +28,7 @@ type Config struct {
 	// Archive is nil without backup.to. An unfinished restore can then only be cancelled.
 	Archive *archive.Archive
 	Setting func() Setting
-	// Room is that of all brokers, or of all but this node's.
+	// Room returns the free space of the fullest broker; with others, it ignores this node's.
 	Room func(others bool) Room
 	// Whole reports whether a running broker is known to have all of a partition.
 	Whole func(fsm.TP) bool
@@ -42,7 +42,7 @@ type Config struct {
 	Logger  hclog.Logger
 }
 
-// Adopter keeps names free, and enters the topics in the catalog (adopt.Adopter).
+// Adopter reserves the topics' names, and enters the finished topics in the cluster's catalog (adopt.Adopter).
 type Adopter interface {
 	MayRestore(ctx context.Context, names []string, onlyOnes bool) error
 	MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error
@@ -54,7 +54,7 @@ type Adopter interface {
 	Unadopted(ctx context.Context, name string) (bool, error)
 }
 
-// Broker is the node's own.
+// Broker is the node's local broker.
 type Broker interface {
 	foreigntopics.LogReader
 	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
@@ -66,7 +66,7 @@ type Broker interface {
 	NewAppender() *broker.Appender
 }
 
-// Access enters access rules in the catalog.
+// Access writes ACLs, quotas and users (rules) to the catalog.
 type Access interface {
 	// ReadCatalog calls read with a current catalog, which it must neither keep nor change.
 	ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error
@@ -86,7 +86,7 @@ type Progress struct {
 	Bytes int64  `json:"bytes"`
 	Total int64  `json:"total"`
 	Step  string `json:"step,omitempty"`
-	// Problem is why it stands still. It is retried, but a permanent one needs an operator.
+	// Problem is why the restore is stalled. It keeps retrying, but a permanent problem needs an operator.
 	Problem   string `json:"problem,omitempty"`
 	Permanent bool   `json:"lasts,omitempty"`
 }
@@ -96,12 +96,12 @@ type Restorer struct {
 	cfg Config
 	log hclog.Logger
 
-	progress watch.Value[Progress] // but for Bytes
+	progress watch.Value[Progress] // except Bytes
 	bytes    atomic.Int64
-	plan     atomic.Pointer[Plan] // of the unfinished one
+	plan     atomic.Pointer[Plan] // of the unfinished restore
 
-	mu      sync.Mutex // held while one is begun or ended
-	offered *Plan      // the last that was made
+	mu      sync.Mutex // held while a restore starts or is cancelled
+	offered *Plan      // the last result of Plan
 	stop    func()     // returns when the goroutine has ended
 }
 
@@ -121,7 +121,7 @@ func (r *Restorer) begin(p *Plan) {
 	r.progress.Set(Progress{Plan: p.ID, Total: p.total()})
 }
 
-// Open goes on with an unfinished restore.
+// Open resumes an unfinished restore.
 func (r *Restorer) Open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -220,7 +220,7 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return err
 	}
 	r.log.Info("restoring from the backup", "point", p.Point, "topics", len(p.Topics), "bytes", p.Bytes)
-	r.stop()                    // of the last one
+	r.stop()                    // the previous restore's goroutine
 	r.offered, p = nil, new(*p) // the caller of Plan may still read it
 	r.bytes.Store(0)
 	r.begin(p)
@@ -228,8 +228,7 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 	return nil
 }
 
-// Cancel removes what is unfinished. Without a plan, that is what was begun before data_dir was lost.
-// Topics that clients can see stay.
+// Cancel deletes the partly restored topics, even if their plan was lost with data_dir. Topics that clients can see stay.
 func (r *Restorer) Cancel(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -25,10 +25,10 @@ import (
 const (
 	minPause, maxPause = 200 * time.Millisecond, 30 * time.Second
 	roomEvery          = 200 * time.Millisecond
-	// topicsAtOnce is how many topics are created, or adopted, at the same time.
+	// topicsAtOnce is how many topics are created, or adopted (entered in the cluster's catalog), concurrently.
 	topicsAtOnce = 8
-	// producerDistance keeps the producer ids that the cluster gives out away from those that running clients got after
-	// the point. Otherwise an old producer's batch could pass for a new one's retry.
+	// producerDistance makes new producer ids skip those that running clients got after the restore point. Otherwise the broker
+	// could deduplicate one producer's batch as another's retry.
 	producerDistance = 1 << 32
 )
 
@@ -38,10 +38,10 @@ var (
 	errNoStore   = errors.New("backup.to is no longer set")
 )
 
-// untouched are the configs of a topic while it is restored.
+// untouched disables retention and compaction while a topic is restored.
 var untouched = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1"}
 
-// run tries until the restore is done. Every attempt goes on from what the catalog and the broker have.
+// run retries until the restore is done. Each attempt resumes from the state of the catalog and the broker.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
 	for pause, logged := minPause, ""; ; pause = min(2*pause, maxPause) {
 		err := r.try(ctx, p)
@@ -133,7 +133,7 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	return a.noteServed(ctx, a.plan, namesOf(topics))
 }
 
-// noteServed releases the names that the catalog now has.
+// noteServed records topics as finished, and releases their reserved names.
 func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -146,7 +146,7 @@ func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) erro
 	return writePlan(r.cfg.DataDir, p)
 }
 
-// awaitRoom keeps topics back that another broker could not copy: its Raft logs would grow, and slow all producers.
+// awaitRoom waits until the other brokers have space to copy the topics. Otherwise the Raft logs would grow, and slow producers.
 func (a *attempt) awaitRoom(ctx context.Context, bytes int64) error {
 	for {
 		why := a.cfg.Room(true).lacks(bytes)
@@ -184,8 +184,8 @@ func each(topics []Topic, do func(Topic) error) error {
 	return g.Wait()
 }
 
-// unfinished returns the topics that the catalog lacks. If another node has restored one meanwhile, the part
-// of it on this broker is in the way of its replica, and is removed.
+// unfinished returns the topics that the catalog lacks. If a name was taken meanwhile, it deletes the partial topic on this
+// broker, which would block the new topic's replica.
 func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken, err error) {
 	var served []string
 	for _, t := range p.pending() {
@@ -209,7 +209,7 @@ func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken
 	return todo, taken, r.noteServed(ctx, p, served)
 }
 
-// write reads the generation once, and writes topics.
+// write copies the topics from the backup to the broker.
 func (a *attempt) write(ctx context.Context, topics []Topic) error {
 	if err := each(topics, func(t Topic) error { return a.create(ctx, t) }); err != nil {
 		return err
@@ -295,7 +295,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 		if part.Start == 0 {
 			continue
 		}
-		// A broker that deletes nothing keeps the fillers, and no client sees those.
+		// A broker without DeleteRecords keeps the padding below the log start, which clients never see.
 		if _, err := r.cfg.Broker.DeleteRecords(ctx, t.Name, n, part.Start); err != nil && !broker.RefusesDeletion(err) {
 			return err
 		}

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// credentialsLast is how long it takes until a changed file is read.
+	// credentialsLast is how long credentials are cached before their file is read again.
 	credentialsLast = time.Minute
 	// renewEarly is how long before their end a role's credentials are replaced.
 	renewEarly  = 5 * time.Minute
 	roleTimeout = 30 * time.Second
 )
 
-// credentials come from the file, or else from the environment. The machine's role is asked for only if
-// the operator says so: elsewhere that would be a request to an address that nobody has named.
+// credentials come from the file, or else the environment. The machine's IAM role is used only if configured, because looking it
+// up contacts an address that the operator did not name.
 type credentials struct {
 	cfg    configs.S3
 	region string
@@ -36,7 +36,7 @@ type credentialsError struct{ error }
 func (c *credentials) Retrieve(ctx context.Context) (found aws.Credentials, err error) {
 	switch {
 	case c.cfg.Role:
-		// All requests wait for this one, and none of them can end it.
+		// All requests wait for this lookup, and cannot cancel it, so it needs its own timeout.
 		ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 		defer cancel()
 		var chain aws.Config
@@ -72,7 +72,7 @@ func credentialsOf(get func(string) string) aws.Credentials {
 		CanExpire: true, Expires: time.Now().Add(credentialsLast)}
 }
 
-// readCredentials reads a file of Amazon's tools, or one of variables. Of several profiles it takes the default.
+// readCredentials parses an AWS credentials file or an env file. Of several profiles it takes the default.
 func readCredentials(file string) (aws.Credentials, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

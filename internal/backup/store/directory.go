@@ -36,7 +36,7 @@ func NewDirectory(root string) Store {
 	return &directory{root, make(chan struct{}, callsAtOnce), durable.SyncDir}
 }
 
-// call gives up on a file system that hangs, as a lost share does. No system call can be interrupted there.
+// call runs do in a goroutine, and abandons it when ctx ends: a system call on a lost network share cannot be interrupted.
 func call[T any](ctx context.Context, d *directory, do func() (T, error)) (none T, _ error) {
 	select {
 	case d.calls <- struct{}{}:
@@ -107,7 +107,7 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 	})
 }
 
-// ofFile marks the errors with which file systems report a file's damage. The directory itself was just readable.
+// ofFile wraps the errors that mean a damaged file in ErrUnreadable. call has just checked the directory itself.
 func ofFile(err error) error {
 	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) || errors.Is(err, syscall.EISDIR) {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)
@@ -164,7 +164,7 @@ func (d *directory) Delete(ctx context.Context, name string) error {
 		if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
-		if folder := path.Dir(name); folder != "." { // nobody would make the root again
+		if folder := path.Dir(name); folder != "." { // keep the root, which is never recreated
 			removeIfSpent(d.file(folder))
 		}
 		return true, nil

@@ -18,7 +18,7 @@ const (
 	manual       = "see docs/operating/backup-store.md"
 )
 
-// Concern is a setting of the store that works against the backup. The field What continues the words "the backup ".
+// Concern is a bucket setting that harms the backup. What completes a sentence that starts with "the backup ".
 type Concern struct{ What, Why, Next string }
 
 func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Next }
@@ -31,8 +31,7 @@ func Inspect(ctx context.Context, s Store) (warnings []string) {
 	return warnings
 }
 
-// Concerns judges a store from New by its responses so far, and by what it may read of the bucket's
-// configuration. It changes nothing there. A directory has none.
+// Concerns checks a bucket from its responses so far and the configuration that it may read. A directory has no concerns.
 func Concerns(ctx context.Context, s Store) (all []Concern) {
 	b, ok := s.(*bucket)
 	if !ok {
@@ -107,7 +106,7 @@ func (b *bucket) hidden(ctx context.Context) bool {
 	return false
 }
 
-// seen is what the latest responses have shown. It is all that a key with minimal permissions can learn.
+// seen records what recent responses reveal of versioning and expiry, for credentials that may not read the configuration.
 type seen struct {
 	mu                 sync.Mutex
 	versioned, expires bool // the last object that was written or read

@@ -18,11 +18,11 @@ const maxHarms = 3
 // lifecycle is what a bucket's rules do to the backup.
 type lifecycle struct {
 	read         bool
-	freeVersions bool // of every object
+	freeVersions bool // a rule expires the noncurrent versions of all objects
 	harms        []Concern
 }
 
-// lifecycle keeps to the rules that it last read while the store fails, so that no warning comes and goes.
+// lifecycle reads the bucket's rules. After a transient error it returns the cached ones, so that warnings do not flap.
 func (b *bucket) lifecycle(ctx context.Context) lifecycle {
 	out, err := b.client.GetBucketLifecycleConfiguration(ctx, &s3.GetBucketLifecycleConfigurationInput{Bucket: &b.name})
 	b.seen.mu.Lock()

@@ -25,7 +25,7 @@ import (
 const (
 	// requestTimeout is long enough for an object of the usual size at 1 Mbit/s.
 	requestTimeout = 3 * time.Minute
-	// idleConnections spares requests that overlap a handshake each. A reader has 32 for headers, and 32 for frames.
+	// idleConnections saves concurrent requests a handshake each. A reader uses 32 for headers, and 32 for batches.
 	idleConnections = 96
 )
 

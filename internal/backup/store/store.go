@@ -19,9 +19,9 @@ var (
 
 // Store is safe for use by many goroutines. Every call returns when its context ends. Names have slashes.
 type Store interface {
-	// Put returns when the object is durable. After an error it may be there, and data may still be read.
+	// Put returns when the object is durable. After an error the object may exist, and Put may still be reading data.
 	Put(ctx context.Context, name string, data []byte) error
-	// Get returns a part of an object, which is shorter if the object ends before.
+	// Get returns a byte range of an object. The result is short at the object's end.
 	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
 	// List visits the objects below a folder, or all for "".
 	List(ctx context.Context, folder string, visit func(name string, size int64)) error
