@@ -14,20 +14,18 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader transfers leadership when its broker is down or slow, when its clock is off, when its node stops or
-// is drained, and when the group's preferred leader is healthy and current again. The preferred leader of group
-// g is the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
+// A leader transfers leadership when its broker is down or slow, its clock is off, its node stops or is drained (lockstep
+// drain), or the preferred leader is healthy and caught up again. The preferred leader of Raft group g is the g-th node with a
+// broker, which spreads the leaders. Package fitness picks the successor.
 
 const (
 	balanceEvery = 250 * time.Millisecond
-	// handOverPause is the pause between two transfers of a group. Without it the group would
-	// be handed around while no node is healthy.
-	handOverPause = 2 * time.Second
-	// handOverTimeout bounds one transfer of leadership.
+	// handOverPause is the minimum time between transfers of a group. It limits flapping while no node is healthy.
+	handOverPause   = 2 * time.Second
 	handOverTimeout = 3 * time.Second
 )
 
-// balancer hands groups over that another node should lead.
+// balancer transfers the leadership of Raft groups that another node should lead.
 type balancer struct {
 	links
 	contacts contacts
@@ -69,7 +67,7 @@ func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, wh
 	return g.Transfer(ctx, to, why)
 }
 
-// noteHealthy keeps the time since which each node has had its broker.
+// noteHealthy records since when each node and its broker have been up.
 func (c *balancer) noteHealthy(since map[int32]time.Time) {
 	announced := c.view.Announcements()
 	for _, id := range c.node.Peers() {
@@ -81,8 +79,7 @@ func (c *balancer) noteHealthy(since map[int32]time.Time) {
 	}
 }
 
-// transferTarget returns the node that should lead the group instead of this one, and why; 0 if
-// there is none.
+// transferTarget returns the node that should take over the group's leadership, and why; 0 if there is none.
 func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
 	announced := c.view.Announcements()
 	s, self := c.succession(g, announced, healthySince), "node "+itoa(c.cfg.Self)
@@ -135,15 +132,13 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"
 }
 
-// leaving says whether this node is leaving the cluster.
 func (c *balancer) leaving() bool {
 	_, nodes := c.node.CatalogNodes()
 	n := nodes[c.cfg.Self]
 	return n != nil && n.State == fsm.NodeLeaving
 }
 
-// preferredLeader returns the node that leads the group when all nodes are healthy, 0 if none
-// can.
+// preferredLeader returns the node that leads the group when all nodes are healthy, 0 if no node can.
 func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
 	ids := c.onlyPlaced(g.ID, c.node.Remaining(c.node.WithBroker(g.Voters())))
 	if len(ids) == 0 {
@@ -172,8 +167,7 @@ func (c *balancer) HandOver(ctx context.Context) {
 	c.view.Announce()
 }
 
-// onlyPlaced drops the nodes from ids that are not to hold the group. If that would drop all,
-// it returns ids.
+// onlyPlaced filters ids to the nodes that the group is assigned to. If none is left, it returns ids unchanged.
 func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
 	p := c.node.Placements()[group]
 	out := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !p.Includes(id) })

@@ -9,16 +9,15 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// If only the link between two nodes is cut, each keeps its groups with the third node's vote. But
-// neither gets the other's entries, and no topic can be opened in the groups of both. So leaders
-// hand over to a node that is in contact with more nodes, and never to a preferred leader that is
-// in contact with fewer.
+// If only the link between two nodes is cut, each keeps leading its Raft groups with the third node's vote. But neither
+// receives the other's entries, and a topic with partitions in the groups of both cannot be created. So leaders hand over to a
+// node that reaches more peers, and never to a preferred leader that reaches fewer.
 
 // contacts compares how many peers each node is in contact with. It belongs to balanceLoop.
 type contacts struct {
 	count       map[int32]int
-	betterSince map[int32]time.Time // of the nodes that have more now
-	worseAt     map[int32]time.Time // when a live node last had fewer
+	betterSince map[int32]time.Time // since when a node has reached more peers than this one
+	worseAt     map[int32]time.Time // when a live node last reached fewer peers than this one
 }
 
 func (k *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {
@@ -43,8 +42,8 @@ func (k *contacts) worse(id, self int32, delay time.Duration) bool {
 	return k.count[id] < k.count[self] || was && time.Since(at) < delay
 }
 
-// betterConnected returns the follower with the most contacts among those that have long had
-// more than this node and can serve the group at once, 0 if there is none.
+// betterConnected returns the best-connected follower that has reached more peers than this node for a while and can serve the
+// group at once; 0 if there is none.
 func (c *balancer) betterConnected(g *raftnode.Group) int32 {
 	k := &c.contacts
 	if len(k.betterSince) == 0 {

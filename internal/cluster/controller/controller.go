@@ -1,6 +1,6 @@
-// Package controller brings topics, members and leaders to what the catalog says. Each of its parts
-// compares the catalog with reality and makes the next change. None reacts to single events, so if a
-// leader dies in between, the next one finds the same difference.
+// Package controller reconciles topics, members and leaders with the catalog (the replicated cluster metadata). Each loop
+// compares the catalog with the actual state and makes the next change. No loop relies on events, so after a leader failure
+// the next leader finds the same difference and continues.
 package controller
 
 import (
@@ -24,14 +24,13 @@ import (
 type Config struct {
 	Self int32
 
-	// AutoRebuild rebuilds topics with quarantined partitions without an admin request (recovery.rebuild:
-	// auto).
+	// AutoRebuild (recovery.rebuild: auto) recopies quarantined (damaged) replicas without an admin request.
 	AutoRebuild bool
-	// ReplicationFactor is on how many nodes a rebalance places each group.
+	// ReplicationFactor is the number of nodes that a rebalance assigns to each Raft group.
 	ReplicationFactor int
 	// ReapAfter is raft.reap_after: a member that was silent for so long is removed; 0: never.
 	ReapAfter time.Duration
-	// ExcuseAtLimit is raft.excuse_at_limit: a node that producers wait for is excused.
+	// ExcuseAtLimit is raft.excuse_at_limit: a full Raft log stops waiting for the broker that blocks producers.
 	ExcuseAtLimit bool
 	// AutoReplace is recovery.replace: auto. BrokerTopics counts the local broker's topics; nil on a witness.
 	AutoReplace  bool
@@ -39,13 +38,13 @@ type Config struct {
 
 	// Broker reports on the local broker. Any goroutine.
 	Broker           func() monitor.BrokerReport
-	UnreachableAfter time.Duration // a leader whose broker is down for longer hands over
-	RebalanceDelay   time.Duration // a preferred leader that was healthy for so long gets its group back
+	UnreachableAfter time.Duration // a leader whose broker is down for longer transfers leadership
+	RebalanceDelay   time.Duration // how long a preferred leader must be healthy to get its group back
 
 	Logger hclog.Logger
 }
 
-// View is what this node knows about the others (monitor.Monitor).
+// View is what this node knows about the others from their announcements (heartbeats); see monitor.Monitor.
 type View interface {
 	Announcements() map[int32]*monitor.Announcement
 	Known() map[int32]*monitor.Announcement
@@ -63,7 +62,7 @@ type Proposer interface {
 	CatalogCurrent(ctx context.Context) error
 }
 
-// Applier is the part of the applier that the Controller reads and controls.
+// Applier is what the Controller needs of the component that writes committed batches to the local broker.
 type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 
@@ -148,7 +147,7 @@ const (
 
 func itoa(n int32) string { return strconv.Itoa(int(n)) }
 
-// Open starts to compare and to change.
+// Open starts the reconciliation loops.
 func (c *Controller) Open() {
 	for _, g := range c.node.Groups() {
 		c.wg.Go(func() { c.memberLoop(c.ctx, g) })

@@ -8,8 +8,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// Drain keeps a node free of leadership, or ends that. The balancers do the rest. It returns warnings
-// for the operator. Any goroutine, on any node.
+// Drain marks a node as drained (it leads only if no other node can), or clears the mark. Each leader's balancer then moves
+// leadership. It returns warnings for the operator. Any goroutine, on any node.
 func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -22,7 +22,7 @@ func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warning
 	if err := c.proposeRequest(ctx, fsm.KindDrainNode, fsm.DrainNode{ID: id, Drained: drained}); err != nil || !drained {
 		return nil, err
 	}
-	// A node is drained in order to be stopped.
+	// The operator will stop the node next, so warn about other nodes that are unhealthy.
 	for _, bad := range c.unfit(raftnode.Without(c.node.Catalog().Voters(), id), c.view.Announcements()) {
 		warnings = append(warnings, fmt.Sprintf("%v: mend that before you stop node %d", bad, id))
 	}

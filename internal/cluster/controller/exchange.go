@@ -16,8 +16,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A broker exchange replaces all of a broker's replicas at once. So the other brokers verify theirs first, as
-// they do before a rebuild. Package exchange has the steps.
+// A broker exchange swaps a node's broker, and with it all of that node's replicas at once. So the other brokers verify their
+// replicas first, as they do before a rebuild. Package exchange has the steps.
 
 // catchUpFor is how long the other brokers get to store what was applied when the check began.
 const catchUpFor = 3 * time.Second
@@ -25,18 +25,18 @@ const catchUpFor = 3 * time.Second
 // LogEnd asks the local broker where a log starts and ends.
 type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 
-// Standing is this node's membership, as far as a broker exchange depends on it.
+// Standing is the membership state that decides whether this node may exchange its broker.
 type Standing struct {
 	Drained bool
-	// Brokers are the other members with a broker, and DrainedOthers those of them that are drained.
+	// Brokers are the other members with a broker; DrainedOthers is the subset that is drained of leadership.
 	Brokers, DrainedOthers []int32
-	// Quarantined names topics of which this node's broker has a replica that is not served.
+	// Quarantined names the topics with a damaged replica on the local broker.
 	Quarantined string
-	// Changing says why the members are about to change, or why this node is no member.
+	// Changing describes a pending membership change, or says that this node is not a member yet.
 	Changing string
 }
 
-// Standing asks the catalog's leader first, so it is not out of date. Any goroutine.
+// Standing returns the current state: it first catches up with the catalog's leader. Any goroutine.
 func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -65,9 +65,8 @@ func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 	return s, nil
 }
 
-// OthersHaveAll returns nil if all other members are healthy, and each of their brokers has verified its
-// replicas from the log starts to the log ends of now. It takes as long as they need to read what they have not
-// verified lately.
+// OthersHaveAll returns nil if all other members are healthy, and their brokers have verified their replicas up to the current
+// log end offsets. It blocks while they read the data that they have not verified recently.
 func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 	_, nodes := c.node.CatalogNodes()
 	others := raftnode.Without(c.node.Catalog().Voters(), c.cfg.Self)
@@ -100,7 +99,7 @@ type peerStart struct {
 	offset int64
 }
 
-// othersProve returns the highest log start of each partition.
+// othersProve has the peers verify their replicas of a topic, and returns each partition's highest log start offset.
 func (c *Controller) othersProve(ctx context.Context, topic uint64, local []localPartition) (map[int32]peerStart, error) {
 	shared := make(map[int32][]localPartition)
 	for _, p := range local {
@@ -126,10 +125,10 @@ func (c *Controller) othersProve(ctx context.Context, topic uint64, local []loca
 	return starts, nil
 }
 
-// compareStarts fails if another broker has lost first records that this one still has, and that are not
-// deleted. Its verification does not show that: it may be older than the loss.
+// compareStarts fails if a peer's log starts later than the local one, and retention does not explain it. The peer has then
+// lost its oldest records, possibly after it verified them.
 func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, starts map[int32]peerStart, logEnd LogEnd) error {
-	local, err := c.localPartitions(t.ID) // again, because retention has gone on
+	local, err := c.localPartitions(t.ID) // reread: retention may have advanced the log start
 	if err != nil {
 		return err
 	}
@@ -147,14 +146,14 @@ func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, sta
 	return nil
 }
 
-// HasAll returns nil if this node is healthy, and its broker has verified replicas up to the log ends of
-// now. logEnd asks that broker: just after an exchange, the node may still remember the old one's logs.
+// HasAll returns nil if this node is healthy, and its broker's replicas are verified up to the current log end offsets. logEnd
+// queries the broker itself: just after an exchange, the node may still have the old broker's offsets cached.
 func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
 		for i := 0; own != nil && i < len(own.Groups); i++ {
 			for _, p := range own.Groups[i].Offline {
-				if apply.State(p.State) != apply.StateOpening { // new topics come at any time
+				if apply.State(p.State) != apply.StateOpening { // a newly created topic is not a fault
 					return errors.New(strings.TrimSuffix(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self)+": "+p.Reason, ": "))
 				}
 			}
@@ -180,8 +179,8 @@ func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	})
 }
 
-// proveTopics calls prove with what this node holds of each topic. It gives up as soon as fit fails: a node
-// whose broker is down never responds.
+// proveTopics calls prove with the local partitions of each topic. It polls the health check fit and aborts when that fails,
+// because a node whose broker is down never responds.
 func (c *Controller) proveTopics(ctx context.Context, fit func() error, prove func(context.Context, *fsm.CatalogTopic, []localPartition) error) error {
 	if err := fit(); err != nil {
 		return err
@@ -210,7 +209,7 @@ func (c *Controller) proveTopics(ctx context.Context, fit func() error, prove fu
 		if err == nil {
 			continue
 		}
-		if _, now := c.localPartitions(t.ID); !errors.Is(now, errNotHeld) { // else it was deleted meanwhile
+		if _, now := c.localPartitions(t.ID); !errors.Is(now, errNotHeld) { // a topic that was deleted meanwhile is no error
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
 	}

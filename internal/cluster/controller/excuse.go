@@ -12,20 +12,20 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// With a witness, the Raft logs retain entries until every broker has them, and producers wait when a log is
-// full. Excusing a node ends that wait for its broker. The catalog's leader ends the excuse when that broker
-// has everything again.
+// With a witness (a voter without a broker), the Raft logs retain entries until every broker has them, and producers block
+// when a log is full. Excusing a node lets the logs be trimmed without waiting for its broker. The catalog's leader clears the
+// excused flag when that broker has caught up.
 
 const (
-	// excuseAfter is how long producers must have waited for one node before raft.excuse_at_limit
-	// excuses it. A broker that is only busy makes room sooner.
+	// excuseAfter is how long one node must block producers before raft.excuse_at_limit excuses it. A broker that is merely
+	// busy frees log space sooner.
 	excuseAfter = 2 * time.Second
-	// catchUpWithin is how soon a broker must reach what the leaders had applied. One that needs
-	// longer would fill the logs again.
+	// catchUpWithin is how soon an excused broker must reach the leaders' applied indexes to count as caught up. A slower
+	// broker would fill the logs again.
 	catchUpWithin = 3 * time.Second
 )
 
-// AddWitness lets a node without a broker in at a Raft address. Any goroutine, on any node.
+// AddWitness adds a witness at a Raft address. Any goroutine, on any node.
 func (c *Controller) AddWitness(ctx context.Context, id int32, address string) error {
 	if address == "" {
 		return errors.New("to add a witness, pass its address (--address HOST:PORT)")
@@ -33,8 +33,7 @@ func (c *Controller) AddWitness(ctx context.Context, id int32, address string) e
 	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address, Witness: true})
 }
 
-// Excuse lets the Raft logs go on without a node's broker. It returns warnings for the operator. Any
-// goroutine, on any node.
+// Excuse stops the Raft logs from waiting for a node's broker. It returns warnings. Any goroutine, on any node.
 func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -57,8 +56,8 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	return append(warnings, writtenOffWarnings(known)...), nil
 }
 
-// checkExcuse refuses an excuse unless another broker gets every record. A quarantined partition holds no
-// checkpoint back, so its records may be in the logs alone. That matters unless it is written off.
+// checkExcuse rejects the request unless another broker receives every record. Checkpoints skip quarantined partitions, so
+// their records may exist only in the Raft logs. Written-off partitions (see loss.go) are exempt.
 func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement) error {
 	_, nodes := c.node.CatalogNodes()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(other int32) bool {
@@ -67,23 +66,23 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement
 	})
 	n, bad := nodes[id], unhealthy(c.needing(others, known), known)
 	if n == nil || n.Witness || n.Excused || fsm.WitnessOf(nodes) == 0 || len(others) == 0 || len(bad) < len(others) {
-		return nil // or the catalog rejects the request with the right reason
+		return nil // safe, or the catalog will reject the request with a better reason
 	}
 	return fmt.Errorf("without node %d no broker would have all records: %w; %s", id, errors.Join(bad...), lossHint)
 }
 
-// excuses is what the catalog's leader remembers between two reviews. It belongs to reconcileLoop's goroutine.
+// excuses is the state of reviewExcuses between calls. It belongs to reconcileLoop's goroutine.
 type excuses struct {
 	waitedFor    int32 // the node that producers wait for, 0: none
 	waitingSince time.Time
-	logged       string // why it cannot be excused
+	logged       string // the last logged reason why that node cannot be excused
 
 	applied   []uint64 // by group: what its leader had applied at appliedAt
 	appliedAt time.Time
 }
 
-// reviewExcuses ends the excuses that are over, and excuses a node as raft.excuse_at_limit says. Only the
-// catalog's leader calls it.
+// reviewExcuses clears the flag of excused nodes that have caught up, and applies raft.excuse_at_limit. Only the catalog's
+// leader calls it.
 func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 	_, nodes := c.node.CatalogNodes()
 	for _, id := range c.node.Excused() {
@@ -102,8 +101,7 @@ func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 	}
 }
 
-// noteApplied notes what the leaders have applied, unless it did so a moment ago. It returns false if
-// that is not known.
+// noteApplied samples the leaders' applied indexes, at most once per catchUpWithin. It fails if a group has no leader.
 func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement) bool {
 	if time.Since(e.appliedAt) < catchUpWithin {
 		return true
@@ -120,8 +118,8 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 	return true
 }
 
-// hasEverything says whether an excused node's broker has what was applied, and has on disk what its
-// log no longer holds. An announcement from before the excuse does not count.
+// hasEverything reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
+// Raft log no longer holds. A heartbeat from before the node was excused does not count.
 func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64) bool {
 	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
 		return false
@@ -152,8 +150,8 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	}
 }
 
-// holdsProducers returns a node for whose broker a leader's log is full, 0 if there is none. It must
-// be behind another broker. If all are equally slow, an excuse would gain nothing.
+// holdsProducers returns the node whose lagging broker keeps a leader's Raft log full, 0 if there is none. That broker must be
+// behind another one: if all are equally slow, excusing one gains nothing.
 func holdsProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 	for g := range groups {
 		_, leader := monitor.AnnouncedLeader(uint32(g), known)

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// expireProducersEvery is the longest step of a group's replicated clock, so that it keeps up with real time.
+// expireProducersEvery equals the most that one command may advance a group's replicated clock, so the clock keeps up.
 const expireProducersEvery = fsm.MaxElapsedMs * time.Millisecond
 
 func (c *Controller) producerLoop(ctx context.Context) {

@@ -14,11 +14,13 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
+// If no running node has a complete replica of a partition, the partition stays offline. With `lockstep accept-loss` an
+// operator declares the missing offsets lost (an accepted loss), and brokers fill that gap so that no offset is reused.
 // lossHint ends the error for an admin request that would drop the last complete replica.
 const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
 
-// AcceptLoss gives up the offsets of a partition from from to below to. They must be just those that
-// this node's broker lacks now, and no node that is up may have them. Any goroutine.
+// AcceptLoss records in the catalog that the offsets [from, to) of a partition are lost. It rejects the request unless the
+// local broker lacks exactly that range, and no running node may still have it. Safe for concurrent use.
 func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -51,7 +53,8 @@ func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int
 	return nil
 }
 
-// ForgetLostBatches lets producers write again what they have in an accepted loss. Any goroutine.
+// ForgetLostBatches clears the deduplication state of lost batches, so that a producer's retry is appended again instead of
+// being acknowledged as a duplicate. Safe for concurrent use.
 func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 	g := c.view.GroupOf(l.TP.Topic, l.TP.Partition)
 	if g == nil {
@@ -63,8 +66,8 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 	return err
 }
 
-// LoseOffsets has the catalog keep a part of an accepted loss, and returns when this node's catalog has it.
-// Any goroutine.
+// LoseOffsets records a lost range in the catalog before a broker fills it, and waits until the local catalog has applied it.
+// The range is a part of an accepted loss. Safe for concurrent use.
 func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -74,11 +77,11 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 	return c.requests.CatalogCurrent(ctx)
 }
 
-// errGivenUp stops a rebuild that no operator has requested.
+// errGivenUp blocks an automatic rebuild (deleting the local topic and copying it from peers).
 var errGivenUp = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
 
-// spareGivenUp returns an error if a rebuild must wait for an operator, who gave up records in the belief that
-// they were gone. The replica that was left then is exempt: the operator was told what it lacks.
+// spareGivenUp blocks an automatic rebuild if the local broker still has records in a lost range: the operator believed them
+// gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it lacks.
 func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
 	if _, requested := c.rebuilds.request(d.Topic); requested || d.Begun {
 		return nil
@@ -97,7 +100,7 @@ func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
 	return errors.Join(errGivenUp, err)
 }
 
-// checkLost also counts the nodes whose announcements are only relayed, and those whose broker is down.
+// checkLost fails if another running voter may have the whole partition, even if it is unreachable or its broker is down.
 func (c *Controller) checkLost(g *raftnode.Group, topic string, tp fsm.TP) error {
 	known := c.view.Known()
 	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
@@ -108,7 +111,7 @@ func (c *Controller) checkLost(g *raftnode.Group, topic string, tp fsm.TP) error
 	return nil
 }
 
-// endLosses has the catalog forget the losses of the partitions that this node's broker serves.
+// endLosses removes an accepted loss from the catalog once the local broker serves the partition again.
 func (c *rebuilder) endLosses(ctx context.Context) {
 	var losses []fsm.Loss
 	c.node.Catalog().Read(func(g *fsm.Group) {
@@ -126,24 +129,25 @@ func (c *rebuilder) endLosses(ctx context.Context) {
 	}
 }
 
-// needsNobody says whether a node's only problem is partitions that another node's absence cannot make worse
-// (written off): their loss is accepted, or their broker lacks nothing that was acknowledged.
+// needsNobody reports whether all of a node's incomplete partitions are written off: their loss was accepted, or they lack
+// only unacknowledged records. Removing another node cannot make such partitions worse.
 func (c *Controller) needsNobody(id int32, a *monitor.Announcement) bool {
 	if !a.OnlyWrittenOff() {
 		return false
 	}
-	// Such partitions keep an excuse from ending, so the others are looked at here.
+	// An excused node (the Raft logs no longer wait for its broker) stays excused while it has written-off partitions. So
+	// check directly that its other partitions are online and not far behind.
 	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool {
 		return len(rep.Offline) > rep.WrittenOff || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
 	})
 }
 
-// needing drops the nodes from ids for which needsNobody holds.
+// needing returns ids without the nodes whose only incomplete partitions are written off.
 func (c *Controller) needing(ids []int32, announced map[int32]*monitor.Announcement) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return c.needsNobody(id, announced[id]) })
 }
 
-// writtenOffWarnings names the written-off partitions, which stay offline after an admin request.
+// writtenOffWarnings warns of each node with written-off partitions, which stay offline after the admin request.
 func writtenOffWarnings(announced map[int32]*monitor.Announcement) (warnings []string) {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if announced[id].OnlyWrittenOff() {

@@ -17,11 +17,10 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// requestTimeout bounds one admin request.
 const requestTimeout = 10 * time.Second
 
-// AddNode lets a node in at a Raft address. Without an address it takes back the removal of a
-// node that is still leaving. Any goroutine, on any node.
+// AddNode adds a node at a Raft address. Without an address it cancels the removal of a node that is still leaving. Any
+// goroutine, on any node.
 func (c *Controller) AddNode(ctx context.Context, id int32, address string) error {
 	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address})
 }
@@ -55,7 +54,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	return c.proposeRequest(ctx, fsm.KindAddNode, order)
 }
 
-// checkLevel returns an error if a member's build would stop at a command about what.
+// checkLevel fails below a feature level, since an older build would stop at the command. what names the feature.
 func (c *Controller) checkLevel(level int, what string) error {
 	if c.node.FeatureLevel() >= level {
 		return nil
@@ -81,9 +80,9 @@ func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.Catal
 	return 0
 }
 
-// RemoveNode begins the removal of a node. With again the cluster then awaits a new incarnation of it. The
-// request is refused unless a majority of the remaining nodes is healthy and has complete copies of everything.
-// It returns warnings for the operator. Any goroutine, on any node.
+// RemoveNode begins to remove a node. If again is set, the cluster then awaits a replacement with the same id. The request is
+// rejected unless a majority of the remaining nodes is healthy and has complete replicas. It returns warnings for the
+// operator. Any goroutine, on any node.
 func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -109,12 +108,12 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	return append(warnings, writtenOffWarnings(c.view.Announcements())...), nil
 }
 
-// refusedPartitions lists the partitions of which other brokers refuse a batch, if the node is unreachable: its
-// broker may have that batch.
+// refusedPartitions lists the partitions in which brokers reject a committed batch, if node id is unreachable. Its broker may
+// have the only copy of such a batch.
 func (c *Controller) refusedPartitions(id int32) []string {
 	announced := c.view.Announcements()
 	if announced[id] != nil {
-		return nil // it still responds, so its broker counts
+		return nil // it is reachable, so it is asked before any truncation
 	}
 	var out []string
 	for _, a := range announced {
@@ -133,12 +132,12 @@ func (c *Controller) refusedPartitions(id int32) []string {
 func (c *Controller) checkLeave(id int32) error {
 	_, nodes := c.node.CatalogNodes()
 	if n := nodes[id]; n == nil || n.State == fsm.NodeAwaited || n.State == fsm.NodeGone {
-		return nil // the catalog refuses the order with the right reason
+		return nil // the catalog rejects the request with a better reason
 	}
 	announced := c.view.Announcements()
 	stay := raftnode.Without(c.node.Remaining(c.node.Catalog().Voters()), id)
 	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
-	if c.view.Known()[id] == nil { // one that is up can still restore what is written off
+	if c.view.Known()[id] == nil { // only if the node is down: a running one could still restore the lost records
 		unfit = func(ids []int32) []error { return c.unfit(c.needing(ids, announced), announced) }
 	}
 	bad := unfit(stay)
@@ -148,7 +147,7 @@ func (c *Controller) checkLeave(id int32) error {
 	if 2*len(bad) >= len(stay) {
 		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; %s", id, len(stay), errors.Join(bad...), lossHint)
 	}
-	// A witness makes a majority, but has no copy. The catalog itself keeps the last broker.
+	// A witness votes but has no replicas, so also check the brokers alone. The catalog never removes the last broker.
 	brokers := c.node.WithBroker(stay)
 	if bad := unfit(brokers); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
 		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; %s", id, len(brokers), errors.Join(bad...), lossHint)
@@ -156,7 +155,7 @@ func (c *Controller) checkLeave(id int32) error {
 	return nil
 }
 
-// unhealthy returns an error for each of the nodes that cannot take over anything.
+// unhealthy returns an error for each node of ids that is not healthy.
 func unhealthy(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	for _, id := range ids {
 		if why := monitor.UnhealthyReason(announced[id]); why != "" {
@@ -166,7 +165,7 @@ func unhealthy(ids []int32, announced map[int32]*monitor.Announcement) (bad []er
 	return bad
 }
 
-// proposeRequest is submit within the caller's requestTimeout, which is longer.
+// proposeRequest is like submit, but relies on the caller's longer requestTimeout.
 func (c *Controller) proposeRequest(ctx context.Context, kind fsm.Kind, body any) error {
 	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 	return err
@@ -227,8 +226,8 @@ func (c *Controller) handleTransfer(ctx context.Context, o transferRequest) (pee
 	return peercall.None{}, c.transferHere(ctx, o)
 }
 
-// completeWithout returns false and a placed group if the removal of a node would leave that group
-// without a majority of complete copies.
+// completeWithout returns false and the first group with an explicit placement whose remaining nodes would lack a healthy
+// majority without node id.
 func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
 	places := c.node.Placements()
 	for _, group := range slices.Sorted(maps.Keys(places)) {

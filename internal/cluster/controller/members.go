@@ -12,21 +12,19 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// The catalog says which nodes belong to the cluster; each group's configuration says which of
-// them vote there. Each group's leader compares its configuration with the catalog and changes
-// one server at a time. If it dies in between, the next leader finds the same difference. When
-// no group's leader has anything left to change, the catalog's leader moves the joining or
-// leaving node to its next state. docs/internals/catalog.md has the states and crash points.
+// The catalog (cluster metadata) lists the members; each Raft group's configuration lists its voters. Each group's leader
+// compares the two and changes one server at a time, so after a failure the next leader can continue. When all groups match,
+// the catalog's leader moves the joining or leaving node to its next state. docs/internals/catalog.md has the states and crash
+// points.
 
 const (
-	// memberEvery is the pause before a change that had to wait is tried again.
+	// memberEvery is the retry interval of a blocked change.
 	memberEvery = 500 * time.Millisecond
 	// memberTimeout bounds the wait until the catalog is up to date.
 	memberTimeout = 5 * time.Second
 )
 
-// memberReconciler brings the configurations of the groups that this node leads to what the catalog
-// says.
+// memberReconciler makes the configurations of the groups that this node leads match the catalog.
 type memberReconciler struct {
 	links
 	reconciled reconciledIndexes
@@ -58,15 +56,14 @@ func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 	}
 }
 
-// ReconciledIndex returns the index of the catalog up to which a group that this node leads needed no
-// change, 0 if it does not lead it, or a change is due. Any goroutine.
+// ReconciledIndex returns the catalog index that a group's configuration is known to match; 0 if this node does not lead the
+// group, or a change is pending. Any goroutine.
 func (c *memberReconciler) ReconciledIndex(group uint32) uint64 { return c.reconciled.get(group) }
 
 // reconcileMembers makes changes until none is left, or returns why one must wait.
 func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Group) error {
 	for current := false; g.Leading.Get() != nil; {
-		// The catalog is read before the configuration, which then has every change that was
-		// made for an older catalog.
+		// Read the catalog first, so that the configuration includes every change made for an older catalog.
 		index, nodes, place := c.readMembership(g.ID)
 		next := c.nextChange(g, nodes, place)
 		if next == nil {
@@ -108,9 +105,8 @@ type memberChange struct {
 
 func noCheck() error { return nil }
 
-// nextChange returns the next change of the group's configuration, nil if there is none. Nodes
-// that left the cluster are removed before others are added. Nodes that only lost their place
-// in this group are removed last.
+// nextChange returns the next change of the group's configuration, or nil. Nodes that left the cluster are removed before
+// others are added. Nodes that were only reassigned away from this group are removed last.
 func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
 	servers := g.Servers()
 	in := make(map[string]raftnode.Server)
@@ -120,7 +116,7 @@ func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.Ca
 		n := nodes[s.Node]
 		own := n != nil && n.RaftServer() == s.ID
 		if n == nil || own && n.BelongsInGroups() && place.Includes(s.Node) {
-			continue // a founder that has not registered yet
+			continue // keep it; n is nil for an initial member that has not registered yet
 		}
 		change := &memberChange{name: "remove node " + itoa(s.Node),
 			check: func() error { return c.checkRemove(g, servers, s) },
@@ -155,9 +151,8 @@ func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.Ca
 	return last
 }
 
-// freeAddress returns the change that must come first if another server still has the node's
-// address in the group's configuration, nil if none has. Raft takes no address twice. The other
-// node has moved, and the configuration still has its old address.
+// freeAddress handles another server that has moved, but is still configured with the address that n now uses. Raft rejects
+// duplicate addresses, so it returns the change that updates that server; nil if there is no conflict.
 func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Server, n *fsm.CatalogNode, nodes map[int32]*fsm.CatalogNode) *memberChange {
 	i := slices.IndexFunc(servers, func(s raftnode.Server) bool { return s.Address == n.Raft && s.ID != n.RaftServer() })
 	if i < 0 {
@@ -179,7 +174,7 @@ func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Ser
 	return change
 }
 
-// readMembership is view.CatalogNodes, with the placement of a group.
+// readMembership atomically reads the catalog's index, its nodes, and the nodes assigned to a group.
 func (c *memberReconciler) readMembership(group uint32) (index uint64, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		index, nodes, place = g.Index, maps.Clone(g.Catalog.Nodes), g.Catalog.Placements[group]

@@ -9,14 +9,14 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// ownTopicsWarnings names the topics of which a node's broker may have records that are not the cluster's. No
-// other broker gets those. They do not stop a replacement, because the machine may be gone.
+// ownTopicsWarnings warns of topics in which a node's broker may have unreplicated records: topics not yet adopted by the
+// cluster, or written to directly. They do not block a replacement, because the machine may be gone.
 func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	if len(c.node.WithBroker([]int32{id})) == 0 {
 		return nil
 	}
 	var waiting, aside []string
-	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting }) // it does not say on which broker
+	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting }) // the catalog does not say which broker has them
 	if a := c.view.LastKnown(id); a != nil {
 		for i := range a.Groups {
 			for _, p := range a.Groups[i].Offline {

@@ -13,11 +13,11 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// PlacementReport is where the groups are, and where lockstep rebalance would place them.
+// PlacementReport shows which nodes host each Raft group, and where lockstep rebalance would move it.
 type PlacementReport struct {
 	Factor int              `json:"factor"` // replication.factor of the asked node
 	Groups []GroupPlacement `json:"groups"`
-	// Witness is the cluster's witness, 0 if it has none. With one, no group can be placed.
+	// Witness is the voter without a broker, 0 if there is none. With a witness, every node hosts every group.
 	Witness int32 `json:"witness,omitempty"`
 }
 
@@ -32,7 +32,7 @@ type GroupPlacement struct {
 	Moving bool    `json:"moving,omitempty"`
 	// Target is where a rebalance would place it.
 	Target []int32 `json:"target"`
-	// Again: a rebalance would place the group, because it has no placement or another one.
+	// Again is set if a rebalance would create or change the group's placement.
 	Again bool `json:"again,omitempty"`
 }
 
@@ -127,8 +127,8 @@ func (p *plan) inRackOf(id int32, ids []int32, except int32) (n int) {
 	return n
 }
 
-// seat adds one node to a group: from a rack with the fewest copies of it, if possible a node
-// that has the group now, and of those the one with the fewest groups.
+// seat adds one node to a group. It prefers the rack with the fewest replicas of the group, then a node that already hosts the
+// group, then the node with the fewest groups.
 func (p *plan) seat(g uint32, now []int32) {
 	rest := slices.DeleteFunc(slices.Clone(p.members), func(id int32) bool { return slices.Contains(p.out[g], id) })
 	moves := func(id int32) int {

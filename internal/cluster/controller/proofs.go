@@ -17,8 +17,8 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// othersComplete returns nil as soon as the other nodes have verified enough of their copies, up to
-// the present log end offsets. tally says what is enough.
+// othersComplete returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
+// that the local replica may be deleted. tally defines "enough". A proof is a peer's verification result.
 func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool) error {
 	local, err := c.localPartitions(d.Topic)
 	if err != nil {
@@ -35,8 +35,8 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 	return why
 }
 
-// askProofs asks each node how far it has verified the partitions that it shares with this one. It does not
-// wait for a node that is not needed: one whose broker is down never responds.
+// askProofs asks all peers in parallel how far they have verified the shared partitions. It cancels the remaining calls once
+// enough have responded, because a node whose broker is down never responds.
 func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 	shared := make(map[int32][]localPartition)
 	for _, p := range t.local {
@@ -62,7 +62,7 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 	wg.Wait()
 }
 
-// askProof asks a node until each of its copies is verified up to the given log end, or has failed for good.
+// askProof polls a peer, with bounded retries, until each of its replicas is verified up to the log end or has failed.
 func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []localPartition) map[int32]peerCopy {
 	copies := make(map[int32]peerCopy)
 	for try := 0; ; try++ {
@@ -73,7 +73,7 @@ func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partit
 				copies[p.number] = peerCopy{why: err}
 			} else {
 				copies[p.number] = judgeProof(proofs, p)
-				behind = behind || copies[p.number].is == copyUnknown // it has not applied as much as this node yet
+				behind = behind || copies[p.number].is == copyUnknown // the peer lags behind this node
 			}
 		}
 		if !behind || try == 20 || !watch.Pause(ctx, 100*time.Millisecond) {
@@ -129,8 +129,8 @@ type localPartition struct {
 
 var errNotHeld = errors.New("the catalog has no partition of the topic on this node")
 
-// localPartitions returns what this node holds of a topic. It reads the catalog, because the view
-// may not have the topic yet.
+// localPartitions returns a topic's partitions on this node. It reads the catalog, because the published metadata may not have
+// the topic yet.
 func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 	var groups []uint32
 	c.node.Catalog().Read(func(g *fsm.Group) {

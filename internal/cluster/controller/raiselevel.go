@@ -10,16 +10,15 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// logLevelAfter is how long the same node must delay a feature level before that is logged: the
-// nodes of a new cluster start one after the other.
+// logLevelAfter is how long one node must block a feature level upgrade before that is logged. The nodes of a new cluster
+// start one by one.
 const logLevelAfter = 10 * time.Second
 
-// coordinateAfter is how long consumer groups wait for a member that is down, in a cluster below
-// fsm.CoordinatorLevel. It is longer than a restart takes.
+// coordinateAfter is how long a member that is down may block the upgrade to fsm.CoordinatorLevel, which consumer groups need.
+// It is longer than a restart takes.
 const coordinateAfter = 10 * time.Second
 
-// levelRaise remembers why the feature level is not raised. It belongs to reconcileLoop's
-// goroutine.
+// levelRaise tracks why the feature level cannot be raised. It belongs to reconcileLoop's goroutine.
 type levelRaise struct {
 	why    string
 	since  time.Time
@@ -28,14 +27,14 @@ type levelRaise struct {
 	majoritySince time.Time // since when monitor.MajorityCoordinates holds; zero if it does not
 }
 
-// raiseFeatureLevel raises the catalog's feature level to what every member knows. Only the
-// catalog's leader calls it.
+// raiseFeatureLevel raises the feature level (like Kafka's metadata.version) to the highest that every member supports. Only
+// the catalog's leader calls it.
 func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	now := c.node.FeatureLevel()
 	_, nodes := c.node.CatalogNodes()
 	announced := c.view.Announcements()
 	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
-	// Below this level there are no consumer groups, so it does not wait for ever.
+	// Consumer groups need CoordinatorLevel, so after coordinateAfter a majority is enough for that level.
 	early := max(now, level) < fsm.CoordinatorLevel && w.lasted(monitor.MajorityCoordinates(c.node, announced))
 	if early {
 		level = fsm.CoordinatorLevel
@@ -62,7 +61,7 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	c.log.Info("every member knows a new feature level; an older build can no longer join", "level", level)
 }
 
-// logWaiting logs once why the level stays, if that lasts.
+// logWaiting logs what blocks the upgrade, once, after logLevelAfter.
 func (w *levelRaise) logWaiting(c *Controller, why string) {
 	if w.why != why {
 		w.why, w.since, w.logged = why, time.Now(), false
@@ -73,7 +72,7 @@ func (w *levelRaise) logWaiting(c *Controller, why string) {
 	}
 }
 
-// lasted notes whether the majority is there, and says whether it has been for coordinateAfter.
+// lasted records whether a majority supports CoordinatorLevel, and reports whether that has held for coordinateAfter.
 func (w *levelRaise) lasted(holds bool) bool {
 	if !holds {
 		w.majoritySince = time.Time{}

@@ -13,41 +13,38 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// If no node has had an announcement from a member for raft.reap_after, the catalog's leader removes it, with
-// the same checks as for an admin request.
+// If no node has received an announcement (heartbeat) from a member for raft.reap_after, the catalog's leader removes that
+// member, with the same checks as for an admin request.
 
 const (
-	// reapStep bounds what one count adds to a node's silence: while this process is suspended, it receives
-	// nothing.
+	// reapStep is the most downtime that one check adds, so that a pause of this process is not blamed on peers.
 	reapStep = 4 * retryEvery
 	// reapPause is the pause before a refused removal is tried again.
 	reapPause = 5 * time.Second
 )
 
-// reaper counts how long members have been silent since this node began to lead the catalog. It
-// belongs to reconcileLoop's goroutine.
+// reaper measures each member's downtime since this node became the catalog's leader. It belongs to reconcileLoop.
 type reaper struct {
 	after     time.Duration
 	lastCount time.Time
 	silent    map[int32]time.Duration
 	lastOrder time.Time
-	logged    string // why the last removal was not proposed
+	logged    string // the last logged reason for not removing a member
 
 	markedNode      int32             // the node that requiredIndexes are for, 0: none
-	requiredIndexes map[uint32]uint64 // by group: what was applied when the node had been silent for too long
+	requiredIndexes map[uint32]uint64 // by group: the applied index when that node timed out
 }
 
 func newReaper(after time.Duration) *reaper {
 	return &reaper{after: after, silent: make(map[int32]time.Duration)}
 }
 
-// reset starts all counts again.
 func (r *reaper) reset() {
 	clear(r.silent)
 	r.lastCount, r.markedNode, r.logged = time.Time{}, 0, ""
 }
 
-// noteHeard resets a member's silence.
+// noteHeard resets a member's downtime.
 func (r *reaper) noteHeard(id int32) {
 	delete(r.silent, id)
 	if r.markedNode == id {
@@ -55,9 +52,8 @@ func (r *reaper) noteHeard(id int32) {
 	}
 }
 
-// count adds the time since the last count to the silence of every member that no node hears.
-// It returns the member that has been silent for longest, 0 if none has been silent for too
-// long.
+// count adds the time since the last call to the downtime of every member that no node hears from. It returns the member that
+// has been down longest, 0 if none has reached raft.reap_after.
 func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard map[int32]bool) (dead int32) {
 	step := min(now.Sub(r.lastCount), reapStep)
 	if r.lastCount.IsZero() {
@@ -85,9 +81,8 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 	return dead
 }
 
-// heardBySome returns the nodes that this node or another one hears: only the connection
-// between two of them may have failed. Announcements of a former incarnation do not matter,
-// because no node accepts them.
+// heardBySome returns the nodes that any node receives heartbeats from, so that one broken link does not count as a failure. A
+// replaced node cannot appear here, because no node accepts its heartbeats.
 func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
 	heard := make(map[int32]bool)
 	for id, a := range announced {
@@ -148,14 +143,12 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 		"silent", r.silent[dead].Round(time.Second).String(), "raft.reap_after", r.after.String(), "reason", why}, more...)...)
 }
 
-// onlyCopy returns why the silent member's broker may hold the only copy of a batch, empty if
-// it does not. If the other brokers refuse a batch, it is truncated without asking removed
-// nodes, although their leader may have acknowledged it. So every remaining broker must first
-// have everything that was applied when the member had been silent for too long. An operator
-// may know better.
+// onlyCopy returns why the dead member's broker may have the only copy of a batch, or "". A batch that all remaining brokers
+// reject is truncated, although the removed node may have acknowledged it as leader. So every remaining broker must first
+// store all entries that were applied when the member timed out. A manual removal skips this check.
 func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
 	if nodes[dead].Witness {
-		return "" // it has acknowledged nothing to a client
+		return "" // a witness has no broker, and never acknowledges a write
 	}
 	if refused := c.applier.Refusals(); len(refused) > 0 {
 		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)

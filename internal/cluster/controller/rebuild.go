@@ -19,24 +19,22 @@ import (
 	"lockstep/proxy"
 )
 
-// A rebuild ends a quarantine: the topic is deleted on this node's broker and copied again from
-// the others. The catalog's rebuild lock lets one node at a time rebuild a topic. The node only
-// begins when enough others have verified their own copies (tally.go). Otherwise the partition stays
-// in quarantine, and if too few can become complete, an operator must decide.
+// A rebuild repairs a quarantined (damaged, not served) replica: the topic is deleted on the local broker and copied from
+// peers. A lock in the catalog lets one node at a time rebuild a topic. The rebuild starts only when enough peers have
+// verified their own replicas (tally.go). Otherwise the partition stays quarantined, and if too few replicas can become
+// complete, an operator must decide.
 
 const (
 	rebuildEvery = 500 * time.Millisecond
 	refillEvery  = 2 * time.Second
-	// rebuildTimeout bounds one attempt, with the verification of the other copies. That goes
-	// on where it stopped at the next attempt.
+	// rebuildTimeout bounds one attempt, including the peers' verification, which resumes at the next attempt.
 	rebuildTimeout = 10 * time.Minute
 
 	minRebuildPause = time.Second
 	maxRebuildPause = 30 * time.Second
 )
 
-// ErrNoDamage is returned when a topic is to be rebuilt that has no quarantined partition on
-// this node.
+// ErrNoDamage rejects a rebuild request for a topic that is not damaged on this node.
 var ErrNoDamage = errors.New("the topic has no quarantined partition on this node")
 
 // rebuilder rebuilds the topics that this node has in quarantine.
@@ -74,8 +72,8 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 	return old.Stage != stage
 }
 
-// noteVerifying stores that the other copies are being verified. A frozen rebuild (too few complete copies)
-// stays so until a peer's response changes.
+// noteVerifying sets the stage to verifying, unless it is frozen (too few complete replicas). A frozen rebuild stays frozen
+// until a peer's response changes.
 func (r *rebuilds) noteVerifying(topic uint64, name string) {
 	r.mu.Lock()
 	frozen := r.stages[topic].Stage == monitor.StageFrozen
@@ -123,20 +121,19 @@ func (c *rebuilder) Rebuild(topic string, force bool) error {
 	return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
 }
 
-// retry is when a topic is tried again.
+// retry is the backoff state of a topic.
 type retry struct {
 	at    time.Time
 	pause time.Duration
 }
 
-// attempt is the outcome of one attempt.
 type attempt struct {
 	d   apply.Damage
 	err error
 }
 
-// rebuildLoop rebuilds one topic after the other. An attempt may take long, because other nodes
-// read their copies. The loop releases locks meanwhile.
+// rebuildLoop rebuilds one topic at a time. An attempt runs in its own goroutine, because peers may take long to verify their
+// replicas, and the loop must keep releasing locks.
 func (c *rebuilder) rebuildLoop(ctx context.Context) {
 	t := time.NewTicker(rebuildEvery)
 	defer t.Stop()
@@ -159,7 +156,7 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 		}
 		damaged := c.localDamage(c.applier.Damaged())
 		if stop != nil && !slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == trying }) {
-			stop() // its lock is released next
+			stop() // no longer damaged; releaseLocks frees its lock
 		}
 		c.releaseLocks(ctx, damaged)
 		for _, d := range damaged {
@@ -177,8 +174,8 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 	}
 }
 
-// refillLoop ends the quarantines of replicas that are gone. That deletes nothing, so it needs no lock, no
-// other node and no admin request.
+// refillLoop lifts the quarantine of empty or missing replicas, so that they are copied again. That deletes nothing, so it
+// needs no lock, no peer and no admin request.
 func (c *rebuilder) refillLoop(ctx context.Context) {
 	for watch.Pause(ctx, refillEvery) {
 		c.endLosses(ctx)
@@ -190,14 +187,13 @@ func (c *rebuilder) refillLoop(ctx context.Context) {
 	}
 }
 
-// holds says whether this node holds a partition's group. In doubt it does.
+// holds reports whether this node hosts a partition's Raft group. It returns true if the group is unknown.
 func (c *rebuilder) holds(topic uint64, partition int32) bool {
 	g := c.view.GroupOf(topic, partition)
 	return g == nil || !c.view.Away(g)
 }
 
-// localDamage drops the topics of which this node holds no damaged partition. Its broker keeps
-// what it has of them.
+// localDamage drops the topics whose damaged partitions are all assigned to other nodes. Their local data is left alone.
 func (c *rebuilder) localDamage(all []apply.Damage) []apply.Damage {
 	if len(c.node.Placements()) == 0 {
 		return all

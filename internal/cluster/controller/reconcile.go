@@ -15,9 +15,8 @@ import (
 	"lockstep/proxy"
 )
 
-// The catalog's leader opens, configures and closes topics in their groups as the catalog says.
-// It compares the two and never reacts to single events. If a leader dies in between, the next
-// one finds the same difference.
+// The catalog's leader creates (opens), configures and deletes (closes) topics in the Raft groups of their partitions. It
+// compares states and does not rely on events, so after a failure the next leader finds the same difference.
 
 // topicWorkers is how many topics are opened, configured or closed at once.
 const topicWorkers = 32
@@ -66,8 +65,7 @@ type topicWork struct {
 	topics map[uint64]struct{}
 }
 
-// begin claims a topic. It returns false if another goroutine has it, or if too many topics are
-// in work.
+// begin claims a topic. It returns false if the topic is already claimed, or all workers are busy.
 func (t *topicWork) begin(id uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -87,12 +85,10 @@ func (t *topicWork) end(id uint64, ok bool) {
 	}
 }
 
-// pendingTopics returns the topics that their groups do not have as the catalog says, and the index
-// at which they were read.
+// pendingTopics returns the topics with an unfinished creation, deletion or config change, and the catalog's index.
 func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
-		// Not the catalog's version: groups compare this number, and only the applied index
-		// grows with every entry.
+		// Groups use this to reject stale commands. Unlike the catalog's version, the index grows with every entry.
 		index = g.Index
 		for _, t := range g.Catalog.Topics {
 			if t.State != fsm.TopicLive || t.Configured < t.Revision {
@@ -157,8 +153,7 @@ func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.Catalog
 	return c.submit(ctx, fsm.KindTopicOpened, fsm.TopicOpened{Topic: t.ID, Partitions: int32(len(t.Groups))})
 }
 
-// configureTopic proposes a topic's settings to all of its groups and notes that in the
-// catalog.
+// configureTopic proposes a topic's config to all of its groups, then records that in the catalog.
 func (c *Controller) configureTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
 	err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
 		return fsm.Config{CatalogIndex: index, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
@@ -180,8 +175,7 @@ func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.Catalo
 	return c.submit(ctx, fsm.KindTopicClosed, fsm.TopicClosed{Topic: t.ID})
 }
 
-// inGroups proposes one command to each group, however often groups lists it. It returns the first
-// error.
+// inGroups proposes a command once to each distinct group, in parallel. It returns the first error.
 func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kind, body func(group uint32) any) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -217,8 +211,7 @@ func (c *Controller) advanceMembers(ctx context.Context) {
 	}
 }
 
-// reconciledSince says whether every group's leader had nothing left to change when it had read
-// the catalog up to index.
+// reconciledSince reports whether every group's configuration matches the catalog at index or later.
 func (c *Controller) reconciledSince(index uint64) bool {
 	announced := c.view.Announcements()
 	for _, g := range c.node.Groups() {

@@ -18,24 +18,22 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A committed batch that a broker refuses blocks its partition. If any node's broker holds the batch, the
-// refusing broker is at fault, and its node quarantines the copy. If every broker refuses or lacks the batch,
-// no broker has anything behind it, and nothing from there on was acknowledged. The group's leader then
-// truncates the log. All nodes wait as long as one member does not respond. A witness is not asked: it has
-// served no batch.
+// A refusal is a broker's rejection of a committed batch; it blocks the partition. If another broker has the batch, the
+// rejecting broker is at fault, and its replica is quarantined. If every broker rejects or lacks the batch, nothing from that
+// offset on was acknowledged, and the group's leader truncates the partition. No truncation happens while a member does not
+// respond. A witness is not asked, because it has no broker.
 
 const (
 	refusalsEvery      = 500 * time.Millisecond
 	batchStatusTimeout = 2 * time.Second
 
-	// peerRefusalTTL is how long a leader believes a refusal that another node reported. That
-	// node reports it again in every round.
+	// peerRefusalTTL is how long a leader keeps a refusal that a peer reported. The peer repeats it every round.
 	peerRefusalTTL = 5 * time.Second
 )
 
-// batchQuery asks a node whether its broker has a batch. Vote asks for its truncation vote: a promise not to
-// append the batch while that is decided. Release frees it of the promise. Refusal is set if the asking node's
-// broker refuses the batch: a leader whose broker was never given it learns it from there.
+// batchQuery asks a node whether its broker has a batch. Vote requests a truncation vote: a promise not to append the batch
+// until the leader has decided. Release cancels that promise. Refusal is set if the sender's broker rejects the batch, which
+// informs a leader whose own broker has not received it yet.
 type batchQuery struct {
 	apply.Batch
 	Vote    bool           `json:"pledge,omitempty"`
@@ -49,12 +47,11 @@ type refusalResolver struct {
 	refusals refusals
 }
 
-// refusals holds the refused batches that this node deals with. Each map has one batch for each
-// partition, because no broker gets anything behind a refused batch.
+// refusals holds at most one rejected batch per partition, because a broker is sent nothing after such a batch.
 type refusals struct {
 	mu          sync.Mutex // guards the fields below
 	byPeers     map[fsm.TP]peerRefusal
-	truncations map[fsm.TP]apply.Batch // with a proposed truncation whose outcome is unknown
+	truncations map[fsm.TP]apply.Batch // proposed truncations whose outcome is unknown
 }
 
 type peerRefusal struct {
@@ -105,14 +102,14 @@ func (rs *refusals) peerRefusals(own []apply.Refusal) (out []apply.Refusal) {
 	return out
 }
 
-// noteTruncation stores that a truncation may be on its way into the log.
+// noteTruncation records a proposed truncation that may still commit.
 func (rs *refusals) noteTruncation(b apply.Batch) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.truncations[b.TP] = b
 }
 
-// truncationResolved stores that its outcome is known.
+// truncationResolved records that the proposal has committed or definitely failed.
 func (rs *refusals) truncationResolved(b apply.Batch) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -121,7 +118,7 @@ func (rs *refusals) truncationResolved(b apply.Batch) {
 	}
 }
 
-// truncationPending says whether a truncation of that batch may be on its way.
+// truncationPending reports whether a truncation at the batch may still commit.
 func (rs *refusals) truncationPending(b apply.Batch) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -131,8 +128,8 @@ func (rs *refusals) truncationPending(b apply.Batch) bool {
 func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
 	switch holder, all := c.askMembers(ctx, q); {
 	case holder != 0 && r.Unexplained():
-		// The broker may be in a bad state as a whole, and others at the same time. The node
-		// keeps its copy and goes on trying.
+		// The broker gave no specific cause, so it may be failing as a whole, and other brokers too. Keep the replica and
+		// retry.
 		return
 	case holder != 0:
 		c.applier.QuarantineRefused(r.Batch(), fmt.Sprintf("offset %d: %s, and the broker of node %d holds it", r.Offset, r.String(), holder))

@@ -14,24 +14,22 @@ import (
 	"lockstep/transport"
 )
 
-// With recovery.replace: auto, a node that has neither state nor topics asks for the place of the member with
-// its id. The catalog's leader replaces it as an operator would, but only if nothing can be lost by it: the
-// empty node may just have been started on the wrong disks.
+// With recovery.replace: auto, a node with an empty data_dir and an empty broker asks to replace the member with its id. The
+// catalog's leader agrees only if no data can be lost, because the node may just have been started on the wrong disks.
 
 const (
 	askReplaceEvery = time.Second
-	// forgetAsker is the pause after which a request counts as a new one. The old member may have
-	// been back in between.
+	// forgetAsker is the gap after which the checks start over, since the old member may have returned meanwhile.
 	forgetAsker = 10 * time.Second
 )
 
-// replacer is what the catalog's leader remembers of the node that asks.
+// replacer is the catalog leader's state for the node that requests a replacement.
 type replacer struct {
 	mu     sync.Mutex // held while a request is checked and its replacement proposed
-	asker  string     // its incarnation
+	asker  string     // the requester's incarnation (the random id of its data_dir)
 	asked  time.Time
-	marks  reaper // what the others' brokers must have; see onlyCopy
-	logged string // why it was refused
+	marks  reaper // the indexes that the other brokers must reach; see onlyCopy
+	logged string // the last logged reason for rejecting the request
 }
 
 // askForReplacement runs until this node is a member.
@@ -45,7 +43,7 @@ func (c *Controller) askForReplacement(ctx context.Context) {
 	}
 }
 
-// askOnce returns why this node may not take a member's place, empty if no peer gives a reason.
+// askOnce sends the request to all peers. It returns the reason for a rejection, or "".
 func (c *Controller) askOnce(ctx context.Context) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -63,7 +61,7 @@ func (c *Controller) askOnce(ctx context.Context) (why string) {
 	peers := raftnode.Without(c.node.Peers(), c.cfg.Self)
 	for _, id := range peers {
 		go func() {
-			response, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join reports a silent peer
+			response, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join code reports unreachable peers
 			responses <- string(response)
 		}()
 	}
@@ -81,8 +79,8 @@ func addressAndRole(address string, witness bool) string {
 	return "a node with a broker at " + address
 }
 
-// handleReplace serves transport.MethodReplace. The request is the caller's addressAndRole. The response is why
-// it must wait, and empty if it need not or if this node does not decide that.
+// handleReplace serves transport.MethodReplace. The request is the caller's addressAndRole. The response is the reason for a
+// rejection; it is empty on success, and if this node does not lead the catalog.
 func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, asker []byte) ([]byte, error) {
 	if c.node.Catalog().Leading.Get() == nil {
 		return nil, nil

@@ -8,13 +8,13 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// succession is what a leader knows when it looks for a successor in one group.
+// succession holds a Raft group's leader and the candidates for a leadership transfer.
 type succession struct {
 	own        fitness.Leader
 	candidates []fitness.Candidate
 }
 
-// succession lists the other voters that stay and are to hold the group. upSince may be nil.
+// succession lists the other voters that are assigned to the group and not leaving. upSince may be nil.
 func (c *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
 	s := succession{own: announced[c.cfg.Self].AsLeader(g)}
 	for _, id := range c.onlyPlaced(g.ID, raftnode.Without(c.node.Remaining(g.Voters()), c.cfg.Self)) {
@@ -41,7 +41,7 @@ func (s succession) among(keep func(id int32) bool) succession {
 	return out
 }
 
-// bestFollower returns the successor of a leader that must go, 0 if there is none. Any goroutine.
+// bestFollower returns the best successor for a leader that must step down, 0 if there is none. Any goroutine.
 func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
 	return c.succession(g, announced, nil).best(fitness.Leave)
 }

@@ -25,7 +25,7 @@ type copyState int
 const (
 	copyUnknown copyState = iota // the node has not responded, or lags
 	copyVerified
-	copyFilling // it is being copied
+	copyFilling // being copied from a peer
 	copyDispensable
 	copyWrong
 	copyStates
@@ -34,7 +34,7 @@ const (
 // peerCopy is another node's copy of a partition.
 type peerCopy struct {
 	is  copyState
-	why error // it is not verified; nil before the node's response
+	why error // why it is not verified; nil before the node has responded
 
 	start int64 // where a verified log starts
 }
@@ -48,7 +48,7 @@ var errNoResponse = errors.New("it has not responded")
 type tally struct {
 	local       []localPartition
 	quarantined map[int32]bool // partitions of this node
-	dispensable map[int32]bool // of those, the dispensable ones
+	dispensable map[int32]bool // the quarantined partitions that are outdated or empty
 	force       bool
 	copies      map[int32]map[int32]peerCopy // by node and partition
 }
@@ -82,7 +82,7 @@ func (t *tally) result() (why error, stuck bool) {
 			continue
 		}
 		complete, possible := !t.quarantined[p.number], n[copyVerified]+n[copyUnknown]
-		if complete || possible > 0 { // a copy is filled only from a complete one
+		if complete || possible > 0 { // a copy in progress can finish only if a complete source may exist
 			possible += n[copyFilling]
 		}
 		if possible < need && (voices > 0 || !complete || !othersFirst) {
@@ -103,8 +103,7 @@ func (t *tally) count(p localPartition) (n [copyStates]int) {
 	return n
 }
 
-// anotherMayRebuild reports whether some other node has no partition's only complete copy. If each has
-// one, none can go first.
+// anotherMayRebuild reports whether some peer can rebuild first: it does not hold the only complete replica of any partition.
 func (t *tally) anotherMayRebuild() bool {
 	needed := make(map[int32]bool)
 	for _, p := range t.local {

@@ -10,21 +10,20 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// reconciledIndexes holds, for each group that this node leads, the index up to which it had
-// read the catalog when the group's configuration needed no change.
+// reconciledIndexes holds, for each Raft group that this node leads, the catalog index that its configuration matches.
 type reconciledIndexes struct {
 	mu    sync.Mutex
 	at    map[uint32]uint64   // by group
 	marks map[uint32]voteMark // by group
 }
 
-// voteMark is a group's applied index when its leader first considered a node for a vote.
+// voteMark is the index that a learner must reach to be promoted: the applied index when it was first considered.
 type voteMark struct {
 	incarnation string
 	index       uint64
 }
 
-// hasCaughtUp says whether a learner may vote, by what was applied when this leader first considered it.
+// hasCaughtUp reports whether a learner may be promoted to voter. The first call sets its voteMark.
 func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, applied uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,7 +39,7 @@ func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitn
 	return true
 }
 
-// reset forgets what was found during a leadership.
+// reset clears a group's state when this node does not lead it.
 func (s *reconciledIndexes) reset(group uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,9 +110,9 @@ func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 	return nil
 }
 
-// checkVote refuses to make a node a voter before its broker has everything committed, because records survive
-// on a majority of copies. No partition may still be catching up. An announcement of the node's previous
-// incarnation does not count. A witness announces its log in place of a broker.
+// checkVote blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
+// durability relies on a majority of replicas. Heartbeats from the node's previous incarnation (data_dir) do not count. A
+// witness has no broker, so its Raft log is checked instead.
 func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := c.view.Announcements()

@@ -12,12 +12,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A witness may win an election, because it may have the only log with an acknowledged entry. No
-// client is served while it leads. So it hands over at once, and again and again until that
-// succeeds: Raft ends a transfer after one election timeout, also if the other node is still
-// catching up.
+// A witness (a voter without a broker) may win an election, because it may have the only log with an acknowledged entry. No
+// client is served while it leads, so it transfers leadership at once and retries until that succeeds: Raft aborts a transfer
+// after one election timeout, even if the target is still catching up.
 
-// yieldAgain is the pause before a witness tries again to hand over.
 const yieldAgain = 20 * time.Millisecond
 
 func (c *links) isWitness() bool { return c.node.IsWitness(c.cfg.Self) }
@@ -45,7 +43,7 @@ func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 	}
 }
 
-// successor returns the one of ids that a witness hands a group to, 0 if none can lead it.
+// successor picks the node of ids that a witness transfers a group to, 0 if none can lead it.
 func successor(group uint32, ids, remaining []int32, drained func(int32) bool, announced map[int32]*monitor.Announcement) int32 {
 	var s succession
 	for _, id := range ids {
@@ -56,8 +54,8 @@ func successor(group uint32, ids, remaining []int32, drained func(int32) bool, a
 	return s.best(fitness.Yield)
 }
 
-// unfit returns an error for each of the nodes that the cluster cannot rely on. A witness only has
-// to vote.
+// unfit returns an error for each node that is unhealthy, or excused (the Raft logs do not wait for its broker). A witness
+// only has to be able to vote.
 func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	for _, id := range ids {
 		switch why := monitor.UnhealthyReason(announced[id]); {
@@ -71,7 +69,7 @@ func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcemen
 	return bad
 }
 
-// RefusePlacement returns why no Raft group can be placed in a cluster with that witness, nil for 0.
+// RefusePlacement rejects assigning Raft groups to nodes if the cluster has a witness, that is, if witness is not 0.
 func RefusePlacement(witness int32) error {
 	if witness == 0 {
 		return nil

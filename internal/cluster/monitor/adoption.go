@@ -7,7 +7,7 @@ import (
 	"lockstep/proxy"
 )
 
-// adoption returns what the catalog says of the brokers' own topics.
+// adoption returns the progress of adoption: importing the topics that the brokers had before Lockstep.
 func (c *Monitor) adoption(catalog *fsm.Catalog) proxy.Adoption {
 	return proxy.Adoption{Unlisted: c.cfg.ListsTopics && catalog.AwaitsBrokerTopics(), Waiting: catalog.Adoption.Waiting, Transactional: catalog.Adoption.Transactional}
 }

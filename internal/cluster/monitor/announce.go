@@ -15,14 +15,12 @@ import (
 )
 
 const (
-	// announceEvery is the pause between two announcements while nothing changes. A change is
-	// announced at once.
+	// announceEvery is the interval of announcements (heartbeats with the node's state). A change is sent at once.
 	announceEvery = 250 * time.Millisecond
 	// announcementTTL is how long an announcement is valid. If a leader's last announcement is
 	// older, clients are told that there is no leader.
 	announcementTTL = 1500 * time.Millisecond
-	// After each pass over all partitions the loop pauses for pauseFactor times as long, at
-	// most maxPause.
+	// After each pass over all partitions the loop sleeps pauseFactor times the pass's duration, at most maxPause.
 	pauseFactor = 4
 	maxPause    = 200 * time.Millisecond
 )
@@ -36,7 +34,6 @@ const maxFormerTopics = 100
 // maxRebuilds bounds the rebuilds that an announcement lists.
 const maxRebuilds = 8
 
-// ownAnnouncement describes the present state of this node.
 func (c *Monitor) ownAnnouncement() *Announcement {
 	a := &Announcement{Node: c.cfg.Self, Process: c.own.process, Number: c.own.number.Add(1), Incarnation: c.node.Incarnation(), Version: c.cfg.Version,
 		Stopping: c.own.stopping.Load(), Problem: c.node.Problem(), RejectedPeers: c.node.RejectedPeers(), Broker: c.cfg.Broker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
@@ -128,9 +125,8 @@ func (c *Monitor) announceLoop(ctx context.Context) {
 	}
 }
 
-// pauseAfter waits pauseFactor times as long as the work since begin took. With very many
-// partitions the processor time then stays free for the changes that the caller reports. A
-// small cluster does not notice.
+// pauseAfter sleeps pauseFactor times the time since begin. That caps the loop's CPU share when there are very many
+// partitions. A small cluster never sleeps.
 func pauseAfter(ctx context.Context, begin time.Time) bool {
 	took := time.Since(begin)
 	if took < time.Millisecond {
@@ -230,9 +226,8 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 	return c.relay(a)
 }
 
-// noteLeadersApplied tells the applier how far the present leaders have applied their groups. A
-// leader of an earlier term may have applied less than this node's broker already has. So this
-// node's own Raft must agree on leader and term.
+// noteLeadersApplied passes the current leaders' applied indexes to the applier. A deposed leader's index may be stale, so the
+// local Raft must agree on leader and term.
 func (c *Monitor) noteLeadersApplied(a *Announcement) {
 	for _, rep := range a.Groups {
 		g := c.node.Group(rep.Group)

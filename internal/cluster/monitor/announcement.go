@@ -20,21 +20,21 @@ type BrokerReport struct {
 	Since time.Time `json:"since"`
 	Error string    `json:"error,omitempty"`
 	Kind  string    `json:"kind,omitempty"`
-	// Witness: the node has no broker by design. It is never up.
+	// Witness is set on a voter that has no broker by design. Up is then always false.
 	Witness bool `json:"witness,omitempty"`
-	// Authorizer says whether the broker has one, nil if that is not known yet.
+	// Authorizer says whether the broker has an ACL authorizer, nil if that is not known yet.
 	Authorizer *bool `json:"authorizer,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 	// APIs are the broker's API keys, each with its lowest and highest version.
 	APIs [][3]int16 `json:"apis,omitempty"`
-	// MetadataVersion is its level of that feature, 0 if it names none.
+	// MetadataVersion is the broker's metadata.version, 0 if it reports none.
 	MetadataVersion int16 `json:"metadata_version,omitempty"`
 	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
 	Topics []topics.Bound `json:"topics,omitempty"`
 }
 
-// Findings are what other parts of a node have found. They change nothing in who leads.
+// Findings are problems and warnings that other components report for status. They do not affect leadership.
 type Findings struct {
 	Problems []string `json:"problems,omitempty"` // the cluster is not healthy
 	Warnings []string `json:"warnings,omitempty"`
@@ -57,15 +57,14 @@ type GroupReport struct {
 	// NotReady are the partitions that this leader cannot serve.
 	NotReady    []fsm.TP `json:"not_ready,omitempty"`
 	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
-	// QuarantinedCount is not bounded by maxOffline. A node knows only its own.
+	// QuarantinedCount is not capped at maxOffline. It is not sent to peers.
 	QuarantinedCount int `json:"-"`
 	// Incomplete counts the partitions without a complete copy on the node's broker: quarantined,
 	// being rebuilt, or not completely copied.
 	Incomplete int `json:"unsound,omitempty"`
 	// WrittenOff counts the incomplete partitions whose loss is accepted, or that lack nothing that was acknowledged.
 	WrittenOff int `json:"settled_partitions,omitempty"`
-	// ReconciledIndex: when this leader had read the catalog up to this index, the group's
-	// configuration needed no change.
+	// ReconciledIndex is the catalog index that the group's configuration matches, as its leader reports.
 	ReconciledIndex uint64 `json:"settled,omitempty"`
 	// Servers are the nodes in the group's configuration, as its leader reports them: true for
 	// a voter.
@@ -91,8 +90,8 @@ type LagReport struct {
 // maxOffline bounds the offline partitions that an announcement lists: it is sent four times a second.
 const maxOffline = 32
 
-// incomplete says that a partition in this state has no complete copy on its broker, and will not have one
-// soon. A partition that is connecting will, unless it is stuck.
+// incomplete reports whether a partition in this state has no complete replica on its broker for the near future. A connecting
+// partition does not count, unless it is stuck.
 func incomplete(s apply.State) bool {
 	return s == apply.StateQuarantined || s == apply.StateRebuilding || s == apply.StateCopying
 }
@@ -115,7 +114,7 @@ func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
 	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateConnecting && waited > maxConnecting)
 }
 
-// Announcement is the report on its state that a node sends to all others, four times a second.
+// Announcement is the heartbeat with its state that a node sends to all others, four times a second.
 type Announcement struct {
 	Node int32 `json:"node"`
 	// Process is random for each process; Number counts its announcements. Of two announcements
@@ -124,7 +123,7 @@ type Announcement struct {
 	Host          string           `json:"host,omitempty"`
 	Number        uint64           `json:"number"`
 	Incarnation   string           `json:"incarnation"`
-	Place         string           `json:"place,omitempty"` // see raftnode.Node.Place
+	Place         string           `json:"place,omitempty"` // identifies the data_dir's location; see raftnode.Node.Place
 	Moved         bool             `json:"moved,omitempty"`
 	Version       string           `json:"version"`
 	Stopping      bool             `json:"stopping,omitempty"`
@@ -134,13 +133,11 @@ type Announcement struct {
 	Groups        []GroupReport    `json:"groups"`
 	Recovery      *RecoveryReport  `json:"recovery,omitempty"`
 	Rebuilds      []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
-	// Hears are the nodes with an unexpired announcement at this node. The node itself is
-	// always one of them.
+	// Hears are the nodes from which the sender has an unexpired announcement, including itself.
 	Hears []int32 `json:"hears,omitempty"`
 	// Misses are the nodes whose announcements the receiver is asked to relay.
 	Misses []int32 `json:"misses,omitempty"`
-	// FormerTopics are topics on the broker that an earlier cluster wrote, at most
-	// maxFormerTopics.
+	// FormerTopics are topics on the broker that an earlier cluster wrote, at most maxFormerTopics.
 	FormerTopics []string `json:"former_topics,omitempty"`
 	// FeatureLevel is fsm.FeatureLevel of the node's build.
 	FeatureLevel int         `json:"feature_level,omitempty"`
@@ -161,10 +158,10 @@ type Announcement struct {
 	noted      receipt   // owned by the store
 }
 
-// receipt is what the receiver of an announcement notes about it.
+// receipt is the receiver's local metadata for an announcement.
 type receipt struct {
-	replicaProgress           // of another node
-	heardSince      time.Time // no announcement of the node has expired since
+	replicaProgress           // set only for a peer's announcement
+	heardSince      time.Time // since when the node's announcements have arrived without a gap
 	relayed         bool
 }
 
@@ -177,7 +174,7 @@ func ParseAnnouncement(payload []byte, from int32, groups int) (*Announcement, e
 	return a, a.check(from, groups)
 }
 
-// check refuses an announcement that would break the code that reads it.
+// check rejects a malformed announcement, so that readers can index Groups safely.
 func (a *Announcement) check(from int32, groups int) error {
 	if a.Node != from {
 		return fmt.Errorf("an announcement of node %d came from node %d", a.Node, from)

@@ -5,42 +5,43 @@ import (
 	"slices"
 )
 
-// BackupReport is what a node with backup.to announces. Times are the cluster's.
+// BackupReport is the backup state that a node with backup.to sends to its peers. Times are cluster time. A point is a restore
+// point, a generation is a full backup and its increments, and the store is the backup's destination.
 type BackupReport struct {
-	IntervalMs int64 `json:"interval_ms,omitempty"` // 0: it only reads
+	IntervalMs int64 `json:"interval_ms,omitempty"` // 0: the node reads backups, but never uploads
 	KeepMs     int64 `json:"keep_ms,omitempty"`
 	Uploading  bool  `json:"uploading,omitempty"`
-	// CompleteMs is when the store last had everything, and OldestMs the time of its first complete point.
+	// CompleteMs is when the store was last up to date. OldestMs is the time of the oldest complete point.
 	CompleteMs int64 `json:"complete_ms,omitempty"`
 	OldestMs   int64 `json:"oldest_ms,omitempty"`
-	Copying    bool  `json:"copying,omitempty"` // a full copy is under way
-	// Generation is the highest number that any uploader is known to have written.
+	Copying    bool  `json:"copying,omitempty"` // a full backup is in progress
+	// Generation is the highest generation number that any node is known to have written.
 	Generation int `json:"generation,omitempty"`
-	// Unstored counts the offsets that were deleted before this process could store them.
+	// Unstored counts the offsets that were deleted before this process could back them up.
 	Unstored  int64  `json:"unstored_offsets,omitempty"`
-	Problem   string `json:"problem,omitempty"`   // of the last point
-	Undeleted string `json:"undeleted,omitempty"` // why old generations stay
+	Problem   string `json:"problem,omitempty"`   // why the last point failed
+	Undeleted string `json:"undeleted,omitempty"` // why old generations were not deleted
 
-	// Key names the key that encrypts. A build that announces none never hands the upload over.
+	// Key identifies the encryption key. Older builds send none, and never let another node take over the upload.
 	Key string `json:"key,omitempty"`
-	// Turn grows when the node gives up on the store. Unreached says why it could not upload now.
+	// Turn grows when the node gives up uploading, so that another takes over. Unreached says why it cannot upload now.
 	Turn      int64  `json:"turn,omitempty"`
 	Unreached string `json:"unreached,omitempty"`
-	// Point is the last complete one. Incomplete says that the store has since lost some of it.
+	// Point names the last complete point. Incomplete is set if the store has since lost a part of that point.
 	Point      string `json:"point,omitempty"`
 	Incomplete bool   `json:"unsound,omitempty"`
 	// VerifiedMs is when the newest point was last read back. Unverified says why verification makes no progress.
 	VerifiedMs int64    `json:"proven_ms,omitempty"`
 	Unverified string   `json:"unproven,omitempty"`
-	Damage     []string `json:"damage,omitempty"`   // of each damaged generation
-	Others     []string `json:"others,omitempty"`   // generations of another cluster in this one's folder
-	OfStore    []string `json:"of_store,omitempty"` // see store.Inspect
-	Forked     string   `json:"forked,omitempty"`   // for a while after it has taken another folder
+	Damage     []string `json:"damage,omitempty"`   // one message per damaged generation
+	Others     []string `json:"others,omitempty"`   // another cluster's generations in this cluster's folder
+	OfStore    []string `json:"of_store,omitempty"` // findings about the store; see store.Inspect
+	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
 }
 
 // RestoreReport is a node's unfinished restore.
 type RestoreReport struct {
-	Topic   string `json:"topic,omitempty"` // empty: all of a backup
+	Topic   string `json:"topic,omitempty"` // empty when a whole backup is restored
 	Topics  int    `json:"topics"`
 	PointMs int64  `json:"point_ms"`
 	Bytes   int64  `json:"bytes"`
@@ -48,7 +49,7 @@ type RestoreReport struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// BackupReports returns those of the nodes that could read a log now. Any goroutine.
+// BackupReports returns the backup reports of the nodes whose broker is up. Any goroutine.
 func (c *Monitor) BackupReports() map[int32]BackupReport {
 	reports := make(map[int32]BackupReport)
 	for id, a := range c.Announcements() {
@@ -59,8 +60,8 @@ func (c *Monitor) BackupReports() map[int32]BackupReport {
 	return reports
 }
 
-// Uploader returns the node that uploads the backup, 0 if there is none: of those that gave up longest ago, the
-// one with the lowest id. An older build looks only at the ids, so it never stands in for another node.
+// Uploader returns the node that uploads the backup, or 0: the lowest Turn wins, then the lowest id. An older build compares
+// only ids, so it never takes over from a node with a lower id.
 func Uploader(reports map[int32]BackupReport) (uploader int32) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		if r := reports[id]; r.IntervalMs > 0 && (uploader == 0 || r.Key != "" && r.Turn < reports[uploader].Turn) {

@@ -1,7 +1,6 @@
 package monitor
 
-// BrokerAPIs returns the APIs of every broker that was ever announced. The proxy offers clients
-// what all of them have.
+// BrokerAPIs returns each broker's last known API versions. The proxy offers clients their intersection.
 func (c *Monitor) BrokerAPIs() [][][3]int16 {
 	var out [][][3]int16
 	for _, a := range c.store.latest() {
@@ -12,7 +11,7 @@ func (c *Monitor) BrokerAPIs() [][][3]int16 {
 	return out
 }
 
-// metadataVersion returns the lowest that a broker names, 0 if none does.
+// metadataVersion returns the lowest metadata.version among the brokers, 0 if none reports one.
 func metadataVersion(announced map[int32]*Announcement) (lowest int16) {
 	for _, a := range announced {
 		if v := a.Broker.MetadataVersion; v > 0 && (lowest == 0 || v < lowest) {
@@ -22,8 +21,7 @@ func metadataVersion(announced map[int32]*Announcement) (lowest int16) {
 	return lowest
 }
 
-// Authorizers reports whether the broker of any other node has an authorizer, and whether any has none, by the
-// valid announcements.
+// Authorizers reports whether any live peer's broker has an ACL authorizer, and whether any has none.
 func (c *Monitor) Authorizers() (with, without bool) {
 	for id, a := range c.Announcements() {
 		if has := a.Broker.Authorizer; has != nil && id != c.cfg.Self {

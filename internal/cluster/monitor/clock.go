@@ -16,12 +16,12 @@ import (
 // ClockReport is a node's report on its wall clock. Older builds do not send it.
 type ClockReport struct {
 	WallMs int64 `json:"wall_ms"`
-	// OffsetSeconds is how far the clock is ahead of the cluster's time, as the node itself finds. If
-	// the clocks have never agreed, it is how far they are apart.
+	// OffsetSeconds is the node's estimate of how far its clock is ahead of the majority's. If the clocks have never agreed,
+	// it is the spread between them.
 	OffsetSeconds float64 `json:"offset_seconds,omitempty"`
-	// Wrong: that is more than fitness.MaxClockOff.
+	// Wrong is set if the offset exceeds fitness.MaxClockOff.
 	Wrong bool `json:"wrong,omitempty"`
-	// Confirmed is that of fitness.Reading.
+	// Confirmed: see fitness.Reading.Confirmed.
 	Confirmed bool `json:"confirmed,omitempty"`
 }
 
@@ -34,13 +34,13 @@ func (r ClockReport) Off() time.Duration {
 }
 
 const (
-	// An older build reports its time only in the response to transport.MethodReach. That makes it dial, so it
-	// is asked rarely, and this node extrapolates.
+	// An older build reports its time only in the response to transport.MethodReach. That call makes it open connections, so
+	// it is polled rarely, and this node extrapolates.
 	askClockEvery = 5 * time.Minute
 	askClockAgain = time.Second
 )
 
-// clocks is what this node knows of its own wall clock, and of those of older builds.
+// clocks holds the verdict on the local wall clock, and the polled clocks of older builds.
 type clocks struct {
 	judged atomic.Pointer[fitness.Clock] // never nil; written with mu held
 
@@ -48,15 +48,15 @@ type clocks struct {
 	asked map[int32]askedClock
 }
 
-// askedClock is what the clock of an older build's process showed, at the latest, when its response arrived.
+// askedClock is the time that an older build reported, and when the response arrived.
 type askedClock struct {
 	process string
 	wallMs  int64
 	at      time.Time
 }
 
-// judgeClock compares this node's wall clock with those of the catalog's voters. The time that an
-// announcement was under way is not counted, so a reading is rather early than late. Any goroutine.
+// judgeClock compares the local wall clock with the clocks of the catalog's voters. Network delay is ignored, so a peer's time
+// is underestimated rather than overestimated. Any goroutine.
 func (c *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	voters := c.node.Catalog().Voters()
 	c.clocks.mu.Lock()
@@ -85,17 +85,17 @@ func (c *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	return judged, wallMs
 }
 
-// addClock completes this node's announcement.
+// addClock adds the clock report to this node's announcement (heartbeat).
 func (c *Monitor) addClock(a *Announcement) {
 	judged, wallMs := c.judgeClock()
-	if a.FeatureLevel < fsm.MajorityLevel { // a test plays an older build
+	if a.FeatureLevel < fsm.MajorityLevel { // a test simulates an older build
 		return
 	}
 	a.Clock = ClockReport{WallMs: wallMs, OffsetSeconds: judged.Offset.Seconds(), Wrong: judged.Wrong(), Confirmed: judged.Confirmed}
 	if !judged.Agreed && !judged.Confirmed && !judged.Wrong() && judged.Spread > fitness.MaxClockOff {
-		a.Clock.OffsetSeconds = judged.Spread.Seconds() // it is not known whose clock that is
+		a.Clock.OffsetSeconds = judged.Spread.Seconds() // it is unknown which clock is wrong
 	}
-	for g := range a.Groups { // older builds read no clock, and give no group back to a node that backs off
+	for g := range a.Groups { // older builds ignore Clock, but do not transfer leadership to a node that backs off
 		a.Groups[g].Pace.BackingOff = a.Groups[g].Pace.BackingOff || judged.Wrong()
 	}
 	if p := clockProblem(judged); p != "" {
@@ -116,8 +116,7 @@ func clockProblem(c fitness.Clock) string {
 	return ""
 }
 
-// DeleteByMs returns the time by which records may expire. It is not known while the clocks of a majority
-// are not. Any goroutine.
+// DeleteByMs returns the current time for retention. It is unknown without a majority's clocks. Any goroutine.
 func (c *Monitor) DeleteByMs() (ms int64, known bool) {
 	judged, _ := c.judgeClock()
 	return judged.DeleteByMs()
@@ -142,7 +141,7 @@ func (c *Monitor) NowMs() int64 {
 	return judged.TimestampMs(wallMs)
 }
 
-// askClocks keeps the clocks of nodes that announce none, until the context ends.
+// askClocks polls the clocks of older builds, which do not announce their time, until ctx ends.
 func (c *Monitor) askClocks(ctx context.Context) {
 	for watch.Pause(ctx, askClockAgain) {
 		for id, a := range c.Announcements() {

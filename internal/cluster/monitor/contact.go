@@ -8,9 +8,9 @@ import (
 	"lockstep/proxy"
 )
 
-// A node that hears no majority cannot tell whether the others are down or it is cut off. Clients
-// forget every broker that Metadata leaves out. So such a node lists all other members, and the
-// leaders that it last knew among them. It leaves itself out, as the majority does.
+// A node that hears no majority cannot tell whether the others are down or it is cut off. Clients forget every broker that
+// Metadata omits. So such a node lists all other members and their last known leaderships, and omits itself, as the majority's
+// Metadata does.
 
 // hearsMajority says whether a majority of the catalog's voters is among the known nodes.
 func (c *Monitor) hearsMajority(known map[int32]*Announcement) bool {
@@ -37,8 +37,8 @@ func (c *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) pr
 	return proxy.InTouch
 }
 
-// pointToOthers lists the nodes as a node that is cut off does. It stays in the list if it leads
-// a group that is placed on its side of the cut, or if all others are known to have ended.
+// pointToOthers rewrites the broker list of a node that is cut off: unreachable peers are listed as alive. The node hides
+// itself, unless it still leads a group, or all those peers are known to have stopped.
 func (c *Monitor) pointToOthers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
 	hope := false
 	for i := range nodes {
@@ -54,8 +54,7 @@ func (c *Monitor) pointToOthers(nodes []proxy.Node, last, known map[int32]*Annou
 	}
 }
 
-// formerLeader returns the node that led a group when this node last heard of it, -1 if that
-// node is known not to lead any more.
+// formerLeader returns a group's last known leader, -1 if that node is known to have lost leadership.
 func (c *Monitor) formerLeader(g *raftnode.Group, last, known map[int32]*Announcement) (int32, *GroupReport) {
 	leader, report := AnnouncedLeader(g.ID, last)
 	if leader < 0 || leader == c.cfg.Self || known[leader] != nil || c.Gone(leader) || outdatedTerm(g, report) {
@@ -70,9 +69,8 @@ func outdatedTerm(g *raftnode.Group, report *GroupReport) bool {
 	return r != nil && r.CurrentTerm() > report.Term
 }
 
-// inSync returns those of ids that are in-sync replicas of a group: their broker is up, and the
-// leader hears them. What the leader announces of that lags a little, so a node also counts if
-// this node hears both itself. direct are the announcements that were not relayed.
+// inSync filters ids to a group's ISR: nodes whose broker is up and that the leader hears from. The leader's report lags a
+// little, so a node also counts if this node hears both directly. direct has the heartbeats that were not relayed.
 func (c *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Announcement) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
 		switch {
@@ -85,8 +83,7 @@ func (c *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Ann
 	})
 }
 
-// logContact logs that this node lost or regained its majority. Before its first contact it is
-// only starting.
+// logContact logs when this node loses or regains contact with a majority. The first contact after start is not logged.
 func (c *Monitor) logContact(old, now *proxy.View) {
 	was, is := old.Contact == proxy.CutOff, now.Contact == proxy.CutOff
 	switch {
@@ -112,8 +109,7 @@ func Contacts(known map[int32]*Announcement) map[int32]int {
 	return out
 }
 
-// Unserved counts the partitions that have no leader as far as this node knows. Clients may be
-// told a former one.
+// Unserved counts the partitions without a known leader, even if Metadata still names the last known one.
 func (s *Published) Unserved() (n int) {
 	for _, t := range s.View.Topics {
 		for i, p := range t.Partitions {
@@ -125,8 +121,7 @@ func (s *Published) Unserved() (n int) {
 	return n
 }
 
-// addGroups adds the leaders and replicas of all groups to a view under construction, and lists
-// the nodes as this node's contact with them requires.
+// addGroups adds the leaders and replicas of all groups to the Metadata view that is being built.
 func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*fsm.Placement, last, known map[int32]*Announcement) {
 	v, direct, cutOff := s.View, c.Announcements(), !c.hearsMajority(known)
 	for _, g := range c.node.Groups() {
@@ -159,8 +154,7 @@ func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 	}
 }
 
-// FailsToHear says whether a's node does not hear b's, although this node has heard both for so long
-// that it should.
+// FailsToHear reports whether a's node gets no heartbeats from b's, although both have been up for long enough.
 func (a *Announcement) FailsToHear(b *Announcement) bool {
 	together := min(a.receivedAt.Sub(b.noted.heardSince), b.receivedAt.Sub(a.noted.heardSince))
 	return len(a.Hears) > 0 && !slices.Contains(a.Hears, b.Node) && together > 2*announcementTTL && b.receivedAt.Sub(a.receivedAt) > -missedAfter

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// Complete returns the other nodes that may have all of a partition: healthy, and with the partition online.
-// Followers come first, because they have less to do. Any goroutine. It implements apply.Peers, with Call.
+// Complete returns the peers that a partition can be copied from: their broker is up, and has the partition online. Followers
+// come first, because they have less load. Any goroutine. It implements apply.Peers, with Call.
 func (c *Monitor) Complete(tp fsm.TP) []int32 {
 	g := c.GroupOf(tp.Topic, tp.Partition)
 	if g == nil {
@@ -42,7 +42,7 @@ func (c *Monitor) BeingCopied(tp fsm.TP) bool {
 	return false
 }
 
-// mayCopy counts any copy if the report cannot name all offline partitions.
+// mayCopy reports whether the node may be copying tp. The offline list is capped, so if it is full, any copy counts.
 func (rep *GroupReport) mayCopy(tp fsm.TP) bool {
 	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool {
 		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Offline) == maxOffline)

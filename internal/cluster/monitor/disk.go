@@ -2,8 +2,8 @@ package monitor
 
 import "lockstep/internal/cluster/diskspace"
 
-// disksFull reports whether at least half of a group's running brokers are low on space. One of three stops
-// nobody. A broker that does not report its space counts as one with room, and that of a learner not at all.
+// disksFull reports whether at least half of a Raft group's running brokers are low on space; one of three does not block
+// producers. A broker that reports no disk usage counts as having room. Learners are ignored.
 func disksFull(group uint32, announced map[int32]*Announcement) bool {
 	var leader GroupReport
 	for _, a := range announced {
@@ -46,7 +46,7 @@ func (c *Monitor) Disks() map[int32]*diskspace.Report {
 	return all
 }
 
-// LackedBytes returns the size of what is committed, and not on the local broker yet. Any goroutine.
+// LackedBytes returns the size of the committed entries that the local broker does not have yet. Any goroutine.
 func (c *Monitor) LackedBytes() (n int64) {
 	if a := c.Announcements()[c.cfg.Self]; a != nil {
 		for i := range a.Groups {

@@ -14,8 +14,8 @@ import (
 // featureLevelTimeout bounds the wait until the catalog has a feature level that all members announce.
 const featureLevelTimeout = 5 * time.Second
 
-// AwaitFeatureLevel says whether every member knows a feature level. If all have announced it,
-// it waits until the catalog has the level.
+// AwaitFeatureLevel reports whether every member supports a feature level (like Kafka's metadata.version). If all do, it waits
+// until the catalog has been raised to that level.
 func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout)
 	defer cancel()
@@ -37,10 +37,9 @@ func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 	}
 }
 
-// CommonFeatureLevel returns the newest feature level that every member's build knows, and why
-// it is not the newest of all. A node that is away may come back with an older build. An
-// awaited node is no member yet. Nor is a founder that has never been up: if its build turns out
-// to be older, it stops at the entry that raised the level.
+// CommonFeatureLevel returns the highest feature level that every member supports, and what holds it back. A member that is
+// down blocks any upgrade, since it may return with an older build. Nodes that have not joined yet are ignored, as are initial
+// members that have never started: if their build is older, they stop at the entry that raised the level.
 func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (level int, why string) {
 	level = fsm.FeatureLevel
 	for _, id := range n.ListedNodes(nodes) {
@@ -59,9 +58,8 @@ func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, anno
 	return level, why
 }
 
-// MajorityCoordinates says whether a majority of the members is up, and every node that is up knows
-// fsm.CoordinatorLevel. A node that comes back with an older build would then stop, and the cluster
-// would be no worse off than without it.
+// MajorityCoordinates reports whether a majority of the members is up, and every running node supports fsm.CoordinatorLevel.
+// Raising the level is then safe: a node that returns with an older build stops, which is no worse than its being down.
 func MajorityCoordinates(n *raftnode.Node, announced map[int32]*Announcement) bool {
 	for _, a := range announced {
 		if a.FeatureLevel < fsm.CoordinatorLevel {
@@ -77,8 +75,8 @@ func MajorityCoordinates(n *raftnode.Node, announced map[int32]*Announcement) bo
 	return 2*up > len(voters)
 }
 
-// outdatedForTransactions returns what clients get as the error below fsm.TransactionLevel: the node that holds
-// the level back. Without one it is about to rise, and clients shall try again.
+// outdatedForTransactions returns the client's error message below fsm.TransactionLevel: which node runs an older build. It is
+// empty if none does; the level is then about to rise, and clients should retry.
 func outdatedForTransactions(announced map[int32]*Announcement) string {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if a := announced[id]; a.FeatureLevel < fsm.TransactionLevel {

@@ -7,9 +7,9 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// Package fitness judges nodes. This file gives it their announcements, and decides nothing.
+// This file converts announcements (node heartbeats) to the inputs of package fitness, which judges node health.
 
-// Fitness returns what a node announces of itself as a whole, nil for nil.
+// Fitness returns the node-wide health in an announcement, nil if a is nil.
 func (a *Announcement) Fitness() *fitness.Node {
 	if a == nil {
 		return nil
@@ -25,7 +25,7 @@ func (a *Announcement) Fitness() *fitness.Node {
 	return n
 }
 
-// Replica returns what a node announces of one group. Of a nil announcement it has no role.
+// Replica returns the node's state in one Raft group. If a is nil, the result has no role.
 func (a *Announcement) Replica(group uint32) fitness.Replica {
 	if a == nil || int(group) >= len(a.Groups) {
 		return fitness.Replica{Group: group}
@@ -40,7 +40,7 @@ func (a *Announcement) Replica(group uint32) fitness.Replica {
 	return r
 }
 
-// AsLeader returns this node's own announcement as what others are compared with.
+// AsLeader converts this node's own announcement to the baseline that candidates for leadership are compared with.
 func (a *Announcement) AsLeader(g *raftnode.Group) fitness.Leader {
 	l := fitness.Leader{Replica: a.Replica(g.ID)}
 	l.Applied = g.Log().Applied().Get()
@@ -55,10 +55,10 @@ func seconds(s float64) time.Duration {
 	return time.Duration(max(min(s, 9e9), -9e9) * float64(time.Second))
 }
 
-// CanVote says whether majorities count a node.
+// CanVote reports whether a node counts towards a Raft majority.
 func CanVote(a *Announcement) bool { return a.Fitness().Is(fitness.Votes) }
 
-// HasBroker says whether a node can vote, and has its broker. Copies count these nodes.
+// HasBroker reports whether a node can vote and its broker is up, so that it counts as a replica.
 func HasBroker(a *Announcement) bool { return a.Fitness().Is(fitness.HasBroker) }
 
 // UnhealthyReason returns why a node cannot take over anything, empty if it can.

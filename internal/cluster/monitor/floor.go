@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// In a cluster with a witness, no log is trimmed above the floor: the lowest checkpoint. Nodes announce all
-// checkpoints that they know, so a node learns the floor from any peer, also while the lowest node is away.
+// With a witness (a voter without a broker), no Raft log is trimmed above the floor: the lowest checkpoint of the nodes with a
+// broker. Nodes gossip all checkpoints that they know, so the floor is known even while the slowest node is down.
 
 // growthWindow is the time over which the growth of a log is averaged.
 const growthWindow = time.Minute
@@ -21,13 +21,13 @@ type FloorReport struct {
 	Checkpoint    uint64 `json:"checkpoint"`
 	OwnLimitBytes int64  `json:"own_limit_bytes"`
 
-	// Checkpoints are those of the nodes that the log waits for. Index is the lowest, of node WaitsFor.
+	// Checkpoints lists the nodes that hold back trimming. Index is the lowest checkpoint, and WaitsFor its node.
 	Checkpoints map[int32]uint64 `json:"checkpoints,omitempty"`
 	Index       uint64           `json:"index"`
 	WaitsFor    int32            `json:"waits_for,omitempty"`
 
-	RetainedBytes int64 `json:"held_bytes"`  // that cannot be trimmed
-	LimitBytes    int64 `json:"limit_bytes"` // the smallest of the voters
+	RetainedBytes int64 `json:"held_bytes"`  // log bytes that cannot be trimmed yet
+	LimitBytes    int64 `json:"limit_bytes"` // the smallest limit among the voters
 	Full          bool  `json:"full,omitempty"`
 	// SecondsLeft is the time until the log is full, if the floor stays and the log grows as in the
 	// last minute; -1 if it did not grow.
@@ -37,8 +37,8 @@ type FloorReport struct {
 // IsWitness says whether the node has no broker by design. a may be nil.
 func (a *Announcement) IsWitness() bool { return a != nil && a.Broker.Witness }
 
-// moveFloors tells the groups what the others have announced. An expired announcement counts: a
-// node's log does not lose what it had.
+// moveFloors passes the announced checkpoints to the Raft groups. Expired announcements count too, because a checkpoint never
+// moves back.
 func (c *Monitor) moveFloors() {
 	groups := c.node.Groups()
 	if c.node.Witness() == 0 && !slices.ContainsFunc(groups, func(g *raftnode.Group) bool { return g.Floor() != nil }) {
@@ -52,7 +52,7 @@ func (c *Monitor) moveFloors() {
 		voters := g.Voters()
 		for id, a := range last {
 			rep := &a.Groups[g.ID]
-			reported[id] = max(reported[id], rep.DurableIndex) // all that an older build reports
+			reported[id] = max(reported[id], rep.DurableIndex) // older builds report only this index
 			f := rep.Log.Floor
 			if f == nil {
 				continue
@@ -80,7 +80,7 @@ func (c *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
 		RetainedBytes: log.RetainedBytes, LimitBytes: log.LimitBytes, Full: log.Throttled}
 	announced := c.Known()
 	for _, id := range slices.Sorted(maps.Keys(f.Checkpoints)) {
-		// Of two nodes at the floor, the one that is away will stay there.
+		// If two nodes are at the floor, blame the one whose broker is down: it will not advance.
 		if f.Checkpoints[id] == rep.Index && (rep.WaitsFor == 0 || HasBroker(announced[rep.WaitsFor]) && !HasBroker(announced[id])) {
 			rep.WaitsFor = id
 		}
@@ -100,8 +100,8 @@ func (f *FloorReport) secondsLeft(bytesPerSecond float64) float64 {
 	return float64(max(f.LimitBytes-f.RetainedBytes, 0)) / bytesPerSecond
 }
 
-// growth notes the end of a log. It returns where the log ended growthWindow ago, or when it was first
-// noted, and how long ago that is.
+// growth records the log's last index. It returns the last index of growthWindow ago, or the oldest sample if the history is
+// shorter, and that sample's age.
 func (m *commitMarks) growth(now time.Time, end uint64) (before uint64, span time.Duration) {
 	m.note(now, end)
 	if before = m.appliedAt(now.Add(-growthWindow)); before > 0 || len(m.marks) == 0 {

@@ -15,11 +15,10 @@ type replicaProgress struct {
 	progress []fitness.Progress // by group
 }
 
-// noteProgress compares an announcement with the previous one of the node, nil if there was
-// none.
+// noteProgress updates the broker's catch-up state from the node's previous announcement (heartbeat); old may be nil.
 func (a *Announcement) noteProgress(old *Announcement) {
 	if len(a.noted.applied) != len(a.Groups) {
-		return // this node's own
+		return // this node's own announcement
 	}
 	a.noted.progress = make([]fitness.Progress, len(a.Groups))
 	if old != nil && old.Process == a.Process {
@@ -37,7 +36,7 @@ func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
 	}
 	rep := &a.Groups[group]
 	if len(rep.Offline) >= maxOffline {
-		return false // the list is full, so the partition may be missing from it
+		return false // the offline list is capped, so it may omit the partition
 	}
 	return rep.Role != RoleAway && !rep.offline(fsm.TP{Topic: p.Topic, Partition: p.Partition})
 }
@@ -84,9 +83,8 @@ func (c *Monitor) Follows(p proxy.TopicPartition) bool {
 	return c.cfg.Broker().Up && c.applier.Ready(tp, 0)
 }
 
-// OthersDurable says whether a majority of the other nodes' brokers hold every entry of a group
-// up to index on disk, by their unexpired announcements. Nodes with an incomplete copy in the
-// group do not count, and the witness is not asked. Any goroutine.
+// OthersDurable reports whether a majority of the other brokers have flushed a group's entries up to index. Brokers with an
+// incomplete replica in the group do not count, and a witness (no broker) is left out. Any goroutine.
 func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
 	g := c.node.Group(group)
 	return g != nil && c.othersDurable(c.node.WithBroker(g.Voters()), group, index)
@@ -109,6 +107,6 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 
 // Gone implements proxy.ConsumerGroups.
 func (c *Monitor) Gone(node int32) bool {
-	died, last := c.node.DiedAt(node), c.store.lastKnown()[node] // a firewall refuses connections too
+	died, last := c.node.DiedAt(node), c.store.lastKnown()[node] // a later heartbeat wins: a firewall also refuses connections
 	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
 }

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Keeping are a node's settings by which the catalog's leader expires consumer offsets and transactional ids.
+// Keeping holds a node's retention settings for consumer offsets and transactional ids. The catalog's leader applies them.
 type Keeping struct {
 	Offsets          time.Duration `json:"offsets"`           // groups.offsets_retention
 	TransactionalIDs int32         `json:"transactional_ids"` // transactions.max_ids
 }
 
-// keepEverything stands for a node whose settings are not known. Sums with it do not overflow.
+// keepEverything is assumed for a node whose settings are unknown. The duration is halved so that sums do not overflow.
 var keepEverything = Keeping{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.MaxInt32}
 
-// Keeping returns this node's settings, raised to what a majority of the catalog's voters allows. So one node's
-// config file deletes nothing early. Any goroutine.
+// Keeping returns the larger of this node's settings and the median of the catalog's voters, so that one misconfigured node
+// cannot expire anything early. Any goroutine.
 func (c *Monitor) Keeping() Keeping {
 	announced := c.Announcements()
 	offsets, ids := []time.Duration{}, []int32{}

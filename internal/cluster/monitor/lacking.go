@@ -7,18 +7,18 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// A node's checkpoint passes over a quarantined partition, so no Raft log keeps its records for that
-// broker. With one other broker or a witness, the same holds for a partition that it copies. Such a
-// replica is not in sync, and the witness cannot stand in for it.
+// A node's checkpoint skips a quarantined (damaged) partition, so no Raft log retains records for that replica. With only two
+// brokers or a witness (a voter without a broker), the same holds for a replica that is being copied. Such a replica is left
+// out of the ISR, and the witness does not count in its place.
 
-// lack names a node's replicas of that kind in a Raft group.
+// lack identifies one such replica.
 type lack struct {
 	node  int32
 	group uint32
-	tp    fsm.TP // zero: too many to list, so it may be any
+	tp    fsm.TP // zero: the offline list was capped, so any partition may be affected
 }
 
-// noteLacks reads them from the nodes' last announcements: a replica stays incomplete when its node goes away.
+// noteLacks collects these replicas from each node's last heartbeat, even an expired one: going down repairs nothing.
 func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 	copiesCount := f.witness || len(f.replicas) <= 2
 	for _, id := range f.replicas {
@@ -46,7 +46,7 @@ func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 	}
 }
 
-// keeping returns those of ids whose broker gets the next record of a partition. The leader's does.
+// keeping filters ids to the nodes whose broker will receive the partition's next record. The leader always does.
 func (f *topicInputs) keeping(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
 	for _, l := range f.lacks {
 		if l.group == group && l.node != leader && (l.tp == tp || l.tp == fsm.TP{}) {
@@ -56,7 +56,7 @@ func (f *topicInputs) keeping(ids []int32, group uint32, tp fsm.TP, leader int32
 	return ids
 }
 
-// noteMembers notes whose brokers the Raft logs will go on waiting for.
+// noteMembers records the full members that have a broker, and whether a node is being replaced.
 func (f *topicInputs) noteMembers(nodes []*fsm.CatalogNode) {
 	for _, n := range nodes {
 		if n.State == fsm.NodeMember && !n.Witness {

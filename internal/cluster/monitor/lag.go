@@ -7,19 +7,17 @@ import (
 	"time"
 )
 
-// maxCommitMarks bounds the marks of one group. They are sparser the older they are, so that
-// every age is right to about a tenth.
+// maxCommitMarks bounds the samples per group. Older samples are thinned out, which keeps ages accurate to about 10%.
 const maxCommitMarks = 256
 
-// commitMark: at this time the node knew that the entries up to applied were committed.
+// commitMark is one sample: the applied index at a time.
 type commitMark struct {
 	at      time.Time // on the monotonic clock
 	applied uint64
 }
 
-// commitMarks gives an age to an entry that the broker lacks. The goroutine that announces owns
-// it and adds a few marks a second, so producing costs nothing. Entries from before the start
-// of the process count as committed at its start.
+// commitMarks samples the applied index a few times a second, to express a broker's lag in seconds at no cost to the produce
+// path. Entries from before the process started count as committed at its start. announceLoop owns it.
 type commitMarks struct{ marks []commitMark }
 
 // note adds a mark if the applied index has grown.
@@ -33,7 +31,7 @@ func (m *commitMarks) note(now time.Time, applied uint64) {
 	m.marks = append(m.marks, commitMark{now, applied})
 }
 
-// thin removes the mark whose loss changes ages least, in proportion. The first one stays.
+// thin drops the sample whose removal adds the least relative error. The first sample is kept.
 func (m *commitMarks) thin(now time.Time) {
 	least, at := math.Inf(1), 1
 	for i := 1; i < len(m.marks)-1; i++ {
@@ -53,8 +51,7 @@ func (m *commitMarks) age(now time.Time, onBroker uint64) time.Duration {
 	return now.Sub(m.marks[i].at)
 }
 
-// lagSeconds returns how far a broker with a group's entries up to onBroker is behind the applied
-// index.
+// lagSeconds returns the lag of a broker that has a group's entries up to index onBroker.
 func (c *Monitor) lagSeconds(group uint32, onBroker, applied uint64) (seconds float64) {
 	m, now := &c.own.commitMarks[group], time.Now()
 	m.note(now, applied)

@@ -9,9 +9,9 @@ import (
 // GroupLogReport is a node's report on its Raft log of one group. Older builds do not send it.
 type GroupLogReport struct {
 	Room *raftnode.LogRoom `json:"room,omitempty"`
-	// FullFollowers are those for whose full logs this leader makes producers wait.
+	// FullFollowers are the followers whose full Raft logs make this leader block producers.
 	FullFollowers []int32 `json:"held_for,omitempty"`
-	// Floor is nil unless the cluster has a witness.
+	// Floor is the limit for trimming the log (see floor.go); nil unless the cluster has a witness.
 	Floor *FloorReport `json:"floor,omitempty"`
 }
 
@@ -31,8 +31,7 @@ func (c *Monitor) noteFollowers() {
 	}
 }
 
-// Room returns the room in a node's log of a group, nil if it is not known. An older build only
-// says when it is full.
+// Room returns the free space in a node's Raft log of a group, nil if unknown. Older builds only report a full log.
 func (a *Announcement) Room(group uint32) *raftnode.LogRoom {
 	if a == nil {
 		return nil

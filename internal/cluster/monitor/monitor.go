@@ -22,7 +22,6 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Config are the settings of a Monitor.
 type Config struct {
 	Self      int32
 	ClusterID string
@@ -37,13 +36,13 @@ type Config struct {
 	// four times a second, from one goroutine.
 	Recovery func() RecoveryReport
 
-	// Findings are called as often, and must not wait.
+	// Findings return problems and warnings for status. They are called for each announcement, and must not block.
 	Findings []func() (problems, warnings []string)
 
-	// Reports adds those on disks and backup, as often; nil: there are none.
+	// Reports adds the disk and backup reports to each announcement. It may be nil.
 	Reports func(*Announcement)
 
-	// Keeping and Settings are announced to the others.
+	// Keeping (retention of offsets and transactional ids) and Settings are sent to the peers.
 	Keeping  Keeping
 	Settings string
 
@@ -54,8 +53,7 @@ type Config struct {
 	// confirmed before it serves them.
 	Lease time.Duration
 
-	// UnreachableAfter is how long a node's broker may be down before clients no longer see
-	// the node.
+	// UnreachableAfter is how long a node's broker may be down before Metadata omits the node.
 	UnreachableAfter time.Duration
 
 	Logger hclog.Logger
@@ -75,14 +73,14 @@ type Applier interface {
 	BoundTopics(limit int) []topics.Bound
 }
 
-// Changes are the changes of the controller that the Monitor reports on.
+// Changes is the controller's progress, which the Monitor includes in announcements.
 type Changes interface {
 	Rebuilds() []RebuildStatus
 	ReconciledIndex(group uint32) uint64
 }
 
-// Monitor knows which nodes are up and which of them lead. It announces this node to the others, collects their
-// announcements, and publishes the view from which clients get their Metadata.
+// Monitor tracks which nodes are up and which of them lead. It exchanges announcements (heartbeats with a node's state) with
+// the peers, and publishes the view from which clients get their Metadata.
 type Monitor struct {
 	cfg     Config
 	log     hclog.Logger
@@ -103,7 +101,7 @@ type Monitor struct {
 	clocks     clocks
 }
 
-// announcer is what this node's own announcements are made from.
+// announcer is the state for building this node's announcements.
 type announcer struct {
 	host         string // of this process
 	process      string // random
@@ -117,8 +115,7 @@ type announcer struct {
 	paces       []pace            // by group; owned by announceLoop
 }
 
-// publisher is what views are made from, beside the announcements. Its last fields belong to
-// publishLoop.
+// publisher is the state for building views. The fields from catalogSeen on belong to publishLoop.
 type publisher struct {
 	published watch.Value[*Published]
 	viewStale chan struct{} // capacity 1
@@ -126,7 +123,7 @@ type publisher struct {
 	catalogSeen catalogMark
 	lastTopics  *publishedTopics
 	visibility  visibility
-	wasCutOff   bool // after it had been in touch
+	wasCutOff   bool // the node has lost contact with a majority at least once
 }
 
 // New returns a Monitor that does nothing until Open. It registers its peer calls, so
@@ -209,7 +206,7 @@ func (c *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
 	}
 }
 
-// announceWhenReady announces each partition when the broker has what a new leader must have.
+// announceWhenReady triggers an announcement whenever a partition catches up to the offset that a new leader needs.
 func (c *Monitor) announceWhenReady(l *raftnode.Leadership) {
 	for tp, end := range l.Required {
 		if !c.applier.Ready(tp, end) {
@@ -218,8 +215,7 @@ func (c *Monitor) announceWhenReady(l *raftnode.Leadership) {
 	}
 }
 
-// announceChanges announces every change of the broker or the applier. It takes the channel first,
-// so it misses no change.
+// announceChanges announces each time next's channel fires. It gets the channel before announcing, to miss no change.
 func (c *Monitor) announceChanges(ctx context.Context, next func() <-chan struct{}) {
 	for {
 		changed := next()

@@ -8,16 +8,15 @@ import (
 	"lockstep/fsm"
 )
 
-// Builds below fsm.CoordinatorLevel have their brokers manage the members of consumer groups, and
-// this build cannot take part in that. Their handshake is the same as that of later builds, so
-// only their announcements show what they are. They stay in the Raft groups: records are still
-// safe with them, and keeping them out could cost the majority.
+// Builds below feature level fsm.CoordinatorLevel let their brokers coordinate consumer groups, which this build cannot
+// interoperate with. The handshake does not reveal such a build; only its announcements (heartbeats) do. It stays in the Raft
+// groups, because it still replicates records safely, and excluding it could cost the majority.
 
-// upgradeWays are the ways from such a build to this one.
+// upgradeWays describes the supported upgrade paths from such a build.
 const upgradeWays = "either stop all nodes and start them all with the new build, " +
 	"or upgrade node by node to release 0.2.0 (build 5ecf3f4) first, and then to the new build"
 
-// outdatedNodes remembers which processes of such builds were sent the reason.
+// outdatedNodes remembers which outdated processes have been told to upgrade.
 type outdatedNodes struct {
 	mu       sync.Mutex
 	notified map[int32]string // the process, by node
@@ -49,7 +48,7 @@ func (c *Monitor) outdatedReason(a *Announcement) string {
 		itoa(c.cfg.Self) + ": " + upgradeWays
 }
 
-// tellIfOutdated puts the reason into this node's log and into the other's, once for each process.
+// tellIfOutdated logs the upgrade advice on this node and on the outdated node, once per process.
 func (c *Monitor) tellIfOutdated(a *Announcement) {
 	if why := c.outdatedReason(a); why != "" && c.outdated.isNews(a) {
 		c.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
@@ -57,8 +56,8 @@ func (c *Monitor) tellIfOutdated(a *Announcement) {
 	}
 }
 
-// outdatedProblem is this node's problem while an older build holds the feature level back. The
-// older build shows it in its status, and gives this node no consumer groups.
+// outdatedProblem returns the problem that this node announces while an older build blocks the feature level. The older build
+// shows it in its status, and assigns this node no consumer groups.
 func (c *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
 	if c.node.FeatureLevel() >= fsm.CoordinatorLevel {
 		return ""

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// SlowAfter: a broker is slow if it is late again and again for so long, and until it has not
-	// been late for as long. One pause does not make it slow.
+	// SlowAfter is how long a broker must lag repeatedly to count as slow, and how long it must keep up to stop counting as
+	// slow. A single pause is not enough.
 	SlowAfter = 3 * time.Second
-	// recentFor: a broker is recently late until it has not been late for so long.
+	// recentFor is how long RecentlyLate stays set after the broker last lagged.
 	recentFor = 10 * time.Second
-	// peakHalfLife is how fast a lag is forgotten. A broker that is slow at every request has
-	// no lag just after each response.
+	// peakHalfLife is the decay of the peak lag. The peak is needed because even a slow broker shows no lag just after a
+	// response.
 	peakHalfLife = time.Second
 
-	// A node that gave up a group for a slow broker backs off before it leads it again, twice as long
-	// each time. Its broker may keep up only while it serves no consumers, or nobody writes.
+	// A node that lost leadership for a slow broker backs off exponentially before it leads again, because its broker may keep
+	// up only while it serves no consumers, or while nobody produces.
 	firstBackoff   = 5 * time.Second
 	longestBackoff = 5 * time.Minute
-	forgetBackoffs = 15 * time.Minute // after the end of the last one
+	forgetBackoffs = 15 * time.Minute // the backoff resets this long after the last one ended
 )
 
 // PaceReport says how well a node's broker keeps up with a group. Older builds do not send it.
@@ -33,7 +33,7 @@ type PaceReport struct {
 	BackingOff   bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
 	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, decaying by peakHalfLife
 
-	// AppliedBefore is the node's applied index of fitness.MaxRaftLag ago. A node knows only its own.
+	// AppliedBefore is the node's applied index as of fitness.MaxRaftLag ago. It is not sent to peers.
 	AppliedBefore uint64 `json:"-"`
 }
 
@@ -42,17 +42,17 @@ func (rep *GroupReport) RecentLag() time.Duration {
 	return seconds(max(rep.LagSeconds, rep.Pace.Peak))
 }
 
-// pace judges the lags of the local broker in one group. The goroutine that announces owns it.
+// pace tracks the local broker's lag in one Raft group. announceLoop owns it.
 type pace struct {
 	peak   float64
 	peakAt time.Time
 
 	firstLate, lastLate time.Time
-	ledSlowly           bool // at the last sample
+	ledSlowly           bool // the node was leader with a slow broker at the last sample
 	backoff             time.Duration
 	backoffEnds         time.Time
 
-	logEnds commitMarks // how fast the Raft log grows; only with a floor
+	logEnds commitMarks // samples of the Raft log's growth; only with a witness
 }
 
 // note takes a sample. It counts towards Slow only if the broker is serving: up, and with no
@@ -82,7 +82,7 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 	return PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, BackingOff: now.Before(p.backoffEnds), Peak: p.peak}
 }
 
-// ownPace completes this node's report on a group.
+// ownPace samples the local broker's lag in a group.
 func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 	now := time.Now()
 	out := c.own.paces[rep.Group].note(now, rep.LagSeconds, c.cfg.Broker().Up && !rep.waitsForAPartition(), leading)
@@ -90,8 +90,7 @@ func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 	return out
 }
 
-// waitsForAPartition reports whether an offline partition may be the cause of a lag. One in quarantine gets no
-// batches.
+// waitsForAPartition reports whether an offline partition may explain the lag. Quarantined ones get no batches, so cannot.
 func (rep *GroupReport) waitsForAPartition() bool {
 	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool {
 		return apply.State(p.State) != apply.StateQuarantined && apply.State(p.State) != apply.StateRebuilding

@@ -7,9 +7,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// If the catalog has a placement for a group, only the nodes in it hold the group. On the other
-// nodes the group's Raft instance is idle: it gets no entries and grants no votes. They know
-// the group's leader from announcements only.
+// A placement assigns a Raft group to a subset of the nodes. On the other nodes the group's Raft instance is idle: it gets no
+// entries and grants no votes. Those nodes learn the group's leader only from announcements (heartbeats).
 
 // RoleAway is the role of a node that does not hold the group.
 const RoleAway = "away"
@@ -23,8 +22,8 @@ func (c *Monitor) Away(g *raftnode.Group) bool {
 	return c.awayFrom(g, announced)
 }
 
-// awayFrom is Away for a group with a placement. The leader's announcement counts. Without a
-// leader the node's own Raft must do, although it may have missed its removal.
+// awayFrom is Away for a group with a placement. It trusts the leader's list of servers. Without a leader it falls back to the
+// local Raft configuration, which may have missed this node's removal.
 func (c *Monitor) awayFrom(g *raftnode.Group, announced map[int32]*Announcement) bool {
 	if g.Leading.Get() != nil {
 		return false
@@ -72,9 +71,8 @@ func preferredFirst(replicas []int32, group int) []int32 {
 	return slices.Concat(replicas[preferred:], replicas[:preferred])
 }
 
-// limitReplicas picks as many of a partition's replicas as its topic was created with; 0 stands
-// for all. Kafka's tools compare the two numbers. The result only depends on the leader: it is
-// the preferred leader and those after it, and always contains the leader.
+// limitReplicas cuts the replica list to the topic's replication factor (0: all), because Kafka's tools compare the two. It
+// keeps the first replicas, starting with the preferred leader, and always includes the current leader.
 func limitReplicas(replicas []int32, number int, leader int32) []int32 {
 	if number <= 0 || number >= len(replicas) {
 		return replicas

@@ -27,7 +27,7 @@ type reachResponse struct {
 	Sent     int64 `json:"went"`
 }
 
-// PeerReach is another node's response about this one.
+// PeerReach is a peer's result of dialing this node's advertised addresses.
 type PeerReach struct {
 	Error  string            `json:"error,omitempty"` // why the node could not be asked
 	Dialed map[string]string `json:"dialed,omitempty"`
@@ -40,7 +40,7 @@ type PeerReach struct {
 // compares their clocks with its own. Any goroutine.
 func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
 	announced := c.Announcements()
-	// The status shows the nodes that are down.
+	// Skip nodes that are down: status already reports them.
 	live := slices.DeleteFunc(c.node.Peers(), func(id int32) bool { return id == c.cfg.Self || announced[id] == nil })
 	return watch.Gather(live, func(id int32) PeerReach { return c.reachFrom(ctx, id) })
 }

@@ -9,16 +9,14 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// readiness remembers which partitions a leading node could not serve. A partition that was
-// ready stays ready until the applier reports a change, so ten thousand partitions need not be
-// checked every time.
+// readiness caches which partitions a leader cannot serve yet. A ready partition stays ready until the applier reports a
+// change, so ten thousand partitions need not be checked every time.
 type readiness struct {
 	mu    sync.Mutex
 	known map[uint32]*groupReadiness // by group
 }
 
-// groupReadiness is the result of one check: of one leadership, one version of the group's
-// partitions and one count of the applier's changes.
+// groupReadiness is a cached result, keyed by the leadership and the change counters of the partition set and the applier.
 type groupReadiness struct {
 	leadership     *raftnode.Leadership
 	shape, changes uint64

@@ -15,11 +15,11 @@ type RecoveryReport struct {
 	Copy *CopyReport `json:"copy,omitempty"` // nil if nothing is copied
 
 	Copied int64 `json:"copied_bytes"` // received from peers
-	// Throttle is nil from a witness, and from a build that has none.
+	// Throttle is nil on a witness (no broker), and on builds without a copy throttle.
 	Throttle *throttle.Report `json:"throttle,omitempty"`
 
 	Scrub       repair.ScrubStatus      `json:"scrub"`
-	Paths       map[apply.Path]uint64   `json:"paths,omitempty"`       // how often each way of recovery was taken
+	Paths       map[apply.Path]uint64   `json:"paths,omitempty"`       // counts by recovery method
 	Quarantines map[repair.Cause]uint64 `json:"quarantines,omitempty"` // by cause
 	Flushes     uint64                  `json:"flushes"`               // of the broker's log directories
 	FlushErrors uint64                  `json:"flush_errors"`
@@ -29,8 +29,8 @@ type RecoveryReport struct {
 // LogReport is the size of all Raft logs of a node together, in bytes.
 type LogReport struct {
 	Bytes    int64 `json:"bytes"` // readable
-	Retained int64 `json:"held"`  // of those, entries that the broker does not hold on disk yet
-	Limit    int64 `json:"limit"` // of Retained
+	Retained int64 `json:"held"`  // the part of Bytes that the broker has not flushed yet
+	Limit    int64 `json:"limit"` // the limit for Retained
 	Disk     int64 `json:"disk"`  // used on disk
 	// Throttled are the groups whose logs are over their part of the limit.
 	Throttled []uint32 `json:"throttled,omitempty"`
@@ -42,8 +42,8 @@ type CopyReport struct {
 	Percent        float64 `json:"percent"`
 	BytesPerSecond float64 `json:"bytes_per_second"`
 	Seconds        float64 `json:"seconds_left"`        // at that rate; -1 if not known
-	Throttled      bool    `json:"throttled,omitempty"` // the copies give way to clients
-	// UnderWay are the partitions that are being copied. If there are many, some are missing.
+	Throttled      bool    `json:"throttled,omitempty"` // the copies are slowed in favor of client traffic
+	// UnderWay lists the partitions that are being copied, at most maxUnderWay.
 	UnderWay []repair.PartitionCopy `json:"under_way,omitempty"`
 }
 

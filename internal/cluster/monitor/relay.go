@@ -16,8 +16,8 @@ import (
 //
 // An older build asks for none and responds with none.
 
-// missedAfter is how long a node may be silent before the others are asked about it. They have
-// responded by the time Raft gives a leader up.
+// missedAfter is how long a peer may be silent before its announcement (heartbeat) is requested from the others. It is short
+// enough for their response to arrive before Raft's election timeout.
 const missedAfter = announceEvery * 3 / 2
 
 // relayedAnnouncement is a part of the response to transport.MethodAnnounce.
@@ -33,8 +33,8 @@ func (c *Monitor) missedPeers(announced map[int32]*Announcement) []int32 {
 	})
 }
 
-// relay returns the response to an announcement. It has only what this node received directly, so nothing goes
-// round in circles. That includes its own: the sender may take no connections.
+// relay builds the response to an announcement. It forwards only announcements received directly, which prevents loops. This
+// node's own is included, because the sender may be unable to accept connections.
 func (c *Monitor) relay(to *Announcement) ([]byte, error) {
 	var out []relayedAnnouncement
 	for id, a := range c.Announcements() {
@@ -48,8 +48,8 @@ func (c *Monitor) relay(to *Announcement) ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// takeRelayed stores the announcements in a peer's response. Their age counts from the time of
-// asking, so that none outlives the original.
+// takeRelayed stores the announcements in a peer's response. Their age is counted back from the request's send time, so that a
+// relayed copy never expires later than the original.
 func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
 	rejectedPeers := c.node.RejectedPeers()
 	if len(response) == 0 || rejectedPeers[from] != "" {
@@ -107,7 +107,7 @@ func (r *store) lastKnown() map[int32]*Announcement {
 // LastKnown returns a node's newest announcement, however old, or nil. Any goroutine.
 func (c *Monitor) LastKnown(id int32) *Announcement { return c.store.lastKnown()[id] }
 
-// Known is Announcements with those that other nodes have relayed. Any goroutine.
+// Known is like Announcements, but includes relayed announcements. Any goroutine.
 func (c *Monitor) Known() map[int32]*Announcement {
 	known, _ := unexpired(c.store.lastKnown())
 	return known

@@ -6,19 +6,19 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// LastReplica is a partition of which no node that is up has a complete replica, with the offsets that
-// this node's broker lacks.
+// LastReplica describes a partition that has no complete replica on any running node, and the offsets that the local broker
+// lacks.
 type LastReplica struct {
 	Topic string `json:"topic"`
 	fsm.Loss
-	Accepted bool `json:"accepted"` // an operator has given these offsets up
-	// Unacknowledged: no producer was told that one of them was written.
+	Accepted bool `json:"accepted"` // an operator has declared these offsets lost (accept-loss)
+	// Unacknowledged is set if none of these offsets was acknowledged to a producer.
 	Unacknowledged bool `json:"unacknowledged"`
-	// NeedsBroker: the rest is served only when another broker has copied it.
+	// NeedsBroker is set if the surviving records are served only after another broker has copied them.
 	NeedsBroker bool `json:"needs_broker"`
 }
 
-// LastReplicas returns those of this node, in the order of their Raft groups. Any goroutine.
+// LastReplicas lists such partitions on this node, ordered by Raft group. Any goroutine.
 func (c *Monitor) LastReplicas() (all []LastReplica) {
 	for _, g := range c.node.Groups() {
 		if !c.Away(g) {
@@ -45,7 +45,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 		}
 		l, accepted := c.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Node == r.Node && l.From <= r.From && l.To >= r.To
-		// A leader acknowledges only what its broker has, and earlier leaders only offsets below Required.
+		// A leader acknowledges only what its broker has. Earlier leaders acknowledged only offsets below Required.
 		term := g.Leading.Get()
 		r.Unacknowledged = r.NeedsBroker && term != nil && term.Required[tp] <= r.From && !left.Short
 		all = append(all, r)
@@ -53,7 +53,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 	return all
 }
 
-// countWrittenOff counts the incomplete partitions that need nothing from another node or from the Raft log.
+// countWrittenOff counts the written-off partitions: their loss was accepted, or they lack only unacknowledged records.
 func (c *Monitor) countWrittenOff(g *raftnode.Group, offline []apply.PartitionStatus) (n int) {
 	for _, r := range c.lastReplicas(g, offline) {
 		if r.Accepted || r.Unacknowledged {

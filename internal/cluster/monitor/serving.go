@@ -8,9 +8,9 @@ import (
 	"lockstep/proxy"
 )
 
-// Other nodes name this one as the leader of every partition of its groups that it has not
-// announced as not ready. For a new partition that is too early by one announcement. And they may
-// publish a new leadership before this node does. Clients that come meanwhile wait.
+// Peers name this node as the leader of every partition in its Raft groups, unless it has reported the partition as not ready.
+// For a new partition that is one heartbeat too early, and peers may also publish a new leadership before this node does.
+// AboutToLead detects these cases, so that clients wait instead of getting an error.
 
 // AboutToLead implements proxy.Cluster.
 func (c *Monitor) AboutToLead(p proxy.TopicPartition) bool {
@@ -32,8 +32,7 @@ func unwritten(g *raftnode.Group, tp fsm.TP) (is bool) {
 	return is
 }
 
-// growingTopics returns the names of the topics that have partitions which clients are not shown
-// yet, sorted.
+// growingTopics returns the sorted names of the topics with new partitions that Metadata does not show yet.
 func growingTopics(catalog []*fsm.CatalogTopic) (names []string) {
 	for _, t := range catalog {
 		if t.State != fsm.TopicDeleting && int(t.Opened) < len(t.Groups) {

@@ -2,17 +2,17 @@ package monitor
 
 import "strings"
 
-// MaxShareGroups is how many share groups a node announces, and status shows: the first by name. Metrics have all.
+// MaxShareGroups caps the share groups in heartbeats and in status, to the first by name. Metrics cover all groups.
 const MaxShareGroups = 20
 
-// ShareGroupReport is about a share group's share-partitions among the partitions that a node leads.
+// ShareGroupReport sums a share group's lag and record locks over the partitions that a node leads.
 type ShareGroupReport struct {
 	Name  string `json:"name"` // see ShownGroup
 	Lag   int64  `json:"lag"`
 	Locks int64  `json:"locks"`
 }
 
-// MaxBacklogs is how many an announcement has.
+// MaxBacklogs caps the Backlog entries in one heartbeat.
 const MaxBacklogs = 256
 
 // Backlog is a share-partition with records that its leader could deliver now.
@@ -22,5 +22,5 @@ type Backlog struct {
 	Partition int32  `json:"p"`
 }
 
-// ShownGroup returns a group's name for reports and labels. A client may have chosen 32 KiB of any bytes.
+// ShownGroup truncates and sanitizes a group's name for reports and labels: a client may send 32 KiB of arbitrary bytes.
 func ShownGroup(name string) string { return strings.ToValidUTF8(name[:min(len(name), 255)], "?") }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// store holds the newest announcement of every node, this one included.
+// store holds the newest announcement (heartbeat) of every node, this one included.
 type store struct {
 	mu            sync.Mutex
 	announcements map[int32]*Announcement
@@ -18,8 +18,7 @@ func newStore() *store {
 	return &store{announcements: make(map[int32]*Announcement), relayed: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
 }
 
-// add stores an announcement. It returns false if it already has a newer one of the same
-// process.
+// add stores an announcement. It returns false if it already has a newer one from the same process.
 func (r *store) add(a *Announcement) bool {
 	a.receivedAt = time.Now()
 	r.mu.Lock()

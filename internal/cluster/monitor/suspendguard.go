@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy"
 )
 
-// checksPerLimit is how often the clock is checked during the limit.
+// checksPerLimit is the number of clock checks per suspendGuard.limit.
 const checksPerLimit = 4
 
 // suspendGuard detects that this process was suspended (SIGSTOP, a paused machine). Afterwards
@@ -36,8 +36,8 @@ type suspendGuard struct {
 	published   atomic.Uint64             // number of the last suspension that the published view takes into account
 }
 
-// gap is the time between two clock checks. The monotonic clock may stop with the machine, so
-// the wall clock counts, too. If that is set forward, leaderships are confirmed once too often.
+// gap is the time between two clock checks. The monotonic clock may stop with the machine, so the wall clock counts too. A
+// forward step of the wall clock only causes a needless confirmation.
 func gap(from, to time.Time) time.Duration {
 	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
 }
@@ -75,8 +75,8 @@ func (a *suspendGuard) confirmedCount() uint64 { return a.confirmed.Load() }
 
 func (a *suspendGuard) notePublished(confirmed uint64) { a.published.Store(confirmed) }
 
-// run checks the clock until the context ends. confirm returns when every leadership from
-// before the call is confirmed or lost; shown asks for a new view.
+// run checks the clock until ctx ends. confirm blocks until every earlier leadership is confirmed or lost, slept logs a
+// suspension, and shown triggers a new Metadata view.
 func (a *suspendGuard) run(ctx context.Context, confirm func(context.Context) error, slept func(time.Duration), shown func()) {
 	t := time.NewTicker(max(a.limit/checksPerLimit, time.Millisecond))
 	defer t.Stop()

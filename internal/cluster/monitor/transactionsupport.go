@@ -6,9 +6,9 @@ import (
 	"lockstep/fsm"
 )
 
-// TransactionSupport says whether the brokers of all members can hold transactions. If one has failed its
-// examination, or its node has them disabled, known is true and able false. If one is only down or not
-// examined, it is not known. why names that node. Any goroutine.
+// TransactionSupport reports whether all members' brokers support transactions. If a broker failed its examination (a
+// capability probe), or its node disables them, known is true and able false. If a broker is down or not probed yet, known is
+// false. why names that node. Any goroutine.
 func (c *Monitor) TransactionSupport() (able, known bool, why string) {
 	_, nodes := c.node.CatalogNodes()
 	return transactionSupport(c.node.WithBroker(c.node.ListedNodes(nodes)), nodes, c.Announcements())

@@ -22,7 +22,7 @@ type Published struct {
 	topics  *publishedTopics
 	Leaders []int32   // by group: the leader that clients can trust, -1 if none
 	expires time.Time // when the first announcement that it was built from expires
-	heard   int       // number of valid announcements; those who wait for a view also read them
+	heard   int       // number of unexpired announcements (heartbeats); a change must wake the view's waiters
 
 	unconfirmed func() *proxy.View // withoutOwnLeaders of View, built at the first call
 }
@@ -45,7 +45,7 @@ type publishedTopics struct {
 	routes map[uint64][]uint32 // group by partition, by topic id
 
 	growing  []string
-	adopting []string // adopted, and not open yet
+	adopting []string // topics imported from the brokers, and not open yet
 }
 
 // topicInputs is everything that publishedTopics are built from.
@@ -59,10 +59,10 @@ type topicInputs struct {
 	groupISR      [][]int32 // by group: its in-sync replicas, in place of isr
 	groupReplicas [][]int32 // by group: its replicas, the preferred leader first
 	notReady      []fsm.TP  // sorted
-	witness       bool      // the cluster has one
+	witness       bool      // the cluster has a witness (a voter without a broker)
 	witnessed     []bool    // by group: the witness counts as an in-sync replica
-	members       []int32   // the nodes with a broker that stay
-	replacing     bool      // a node's successor is no member yet
+	members       []int32   // the full members that have a broker
+	replacing     bool      // a replacement node has not finished joining
 	lacks         []lack
 	full          []bool // by group: see disksFull
 }
@@ -141,8 +141,7 @@ func (c *Monitor) buildView() *Published {
 	return s
 }
 
-// visibleNodes returns the nodes that clients may see, by ascending id, and the ids of those whose broker
-// is up.
+// visibleNodes returns the nodes that clients may see, by ascending id, and the ids of those whose broker is up.
 func (c *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) (out []proxy.Node, up []int32) {
 	slices.SortFunc(nodes, func(a, b *fsm.CatalogNode) int { return int(a.ID) - int(b.ID) })
 	for _, n := range nodes {
@@ -150,7 +149,7 @@ func (c *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.
 			continue
 		}
 		if n.State != fsm.NodeMember && n.State != fsm.NodeLeaving && !(n.State == fsm.NodeJoining && c.leadsAny(n.ID, places, announced)) {
-			continue // clients cannot use them yet, or no longer
+			continue // not serving clients yet, or already removed
 		}
 		a := announced[n.ID]
 		if a != nil && n.ID != c.cfg.Self && (c.Gone(n.ID) || replaced(a, announced)) {
@@ -177,8 +176,7 @@ func controllerNode(nodes []proxy.Node, leader int32) int32 {
 	return first
 }
 
-// leadsAny says whether a node leads a group. A joining node leads one if it was leaving, and
-// its removal was taken back.
+// leadsAny reports whether a node leads a group. A joining node can, if it was leaving and its removal was cancelled.
 func (c *Monitor) leadsAny(id int32, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) bool {
 	return slices.ContainsFunc(c.node.Groups(), func(g *raftnode.Group) bool {
 		leader, _ := c.groupLeader(g, places[g.ID], announced)
@@ -186,9 +184,8 @@ func (c *Monitor) leadsAny(id int32, places map[uint32]*fsm.Placement, announced
 	})
 }
 
-// previousSettings returns a function that looks up the settings which a partition still has
-// while newer ones are on their way to its group. It returns nil if all groups have the newest
-// settings.
+// previousSettings returns a lookup of the old topic config that a partition uses until its Raft group has applied the new
+// one. It returns nil if all groups are up to date.
 func (c *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]string, bool) {
 	if t.Configured >= t.Revision {
 		return nil
@@ -235,9 +232,8 @@ func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, report *GroupRepor
 	return report.NotReady
 }
 
-// catalogMark is the index that this node must have applied in the catalog before it may call a
-// topic unknown: the leader's applied index in its first announcement. Until then this node's
-// catalog may be outdated.
+// catalogMark is the catalog index that this node must apply before it may report a topic as unknown: the applied index in the
+// leader's first announcement. Until then the local catalog may be stale.
 type catalogMark struct {
 	leader  int32
 	term    uint64
@@ -291,14 +287,12 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 	return out
 }
 
-// intersect returns those of ids that are in replicas.
 func intersect(ids, replicas []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !slices.Contains(replicas, id) })
 }
 
-// groupLeader returns the leader of a group as clients are told it, with its report. It also
-// tells the node's group which leader the announcements name, because a node that does not hold
-// the group learns it nowhere else.
+// groupLeader returns the leader that Metadata names for a group, with its report. On a node that does not host the group, it
+// also passes that leader to the idle Raft group, which has no other way to learn it.
 func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
 	if p != nil && c.awayFrom(g, announced) {
 		leader, report := AnnouncedLeader(g.ID, announced)
@@ -309,12 +303,11 @@ func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map
 	return c.localGroupLeader(g, announced)
 }
 
-// localGroupLeader returns the leader of a group that this node holds, with its report. Of all
-// nodes that announce themselves as the leader, the one with the highest term counts, and this
-// node's own Raft must agree. If that knows no leader, it is enough that another node hears one.
+// localGroupLeader returns the leader of a group that this node hosts, with its report: the announced leader with the highest
+// term, if the local Raft agrees. If the local Raft knows no leader, a relayed announcement is enough.
 func (c *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, report := AnnouncedLeader(g.ID, announced)
-	if g.StandsStill() { // this node's Raft learns of no other leader
+	if g.StandsStill() { // the local Raft is stalled, so its leader may be stale
 		if leader == c.cfg.Self {
 			return -1, nil
 		}
@@ -367,9 +360,8 @@ func (s *Published) Topic(id uint64, name string) *proxy.Topic {
 	return nil
 }
 
-// MayHaveRecords returns why clients may have written to a new topic. It returns nil if all
-// leaders of its groups are known, and none serves a partition. If only some brokers refuse the
-// topic, leadership goes to the others (see stuck).
+// MayHaveRecords returns an error if clients may have written to a new topic; nil if all leaders of its groups are known and
+// none serves a partition. If only some brokers reject the topic, leadership moves to the others (see stuck).
 func (s *Published) MayHaveRecords(id uint64, name string) error {
 	t := s.Topic(id, name)
 	switch {

@@ -7,9 +7,8 @@ import (
 	"lockstep/proxy"
 )
 
-// visibility decides which nodes clients see, as far as that depends on the nodes' brokers. A
-// node whose broker is down cannot serve clients, so they do not see it, as with a dead broker
-// in Kafka. A short failure or a short recovery changes nothing.
+// visibility hides a node from Metadata while its broker is down, as Kafka does with a dead broker. Short outages and short
+// recoveries are ignored, to avoid flapping.
 type visibility struct {
 	hideAfter time.Duration // a broker may be down for this long
 	nodes     map[int32]*brokerVisibility
@@ -18,7 +17,7 @@ type visibility struct {
 type brokerVisibility struct {
 	up     bool
 	since  time.Time // of the last change of up
-	wasUp  bool      // in any announcement
+	wasUp  bool      // the broker has been seen up at least once
 	hidden bool
 }
 

@@ -12,7 +12,8 @@ func (c *Monitor) HasWhole(tp fsm.TP) bool {
 	return g != nil && hasWhole(c.Announcements(), g.ID, tp)
 }
 
-// hasWhole needs evidence: a node that is behind may not know the partition, and a full list may omit it.
+// hasWhole needs positive evidence, not just that tp is not listed as offline: a lagging node may not know the partition yet,
+// and the offline list is capped, so it may omit the partition.
 func hasWhole(announced map[int32]*Announcement, group uint32, tp fsm.TP) bool {
 	var leader GroupReport
 	for _, a := range announced {

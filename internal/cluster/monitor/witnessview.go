@@ -6,11 +6,11 @@ import (
 	"lockstep/fsm"
 )
 
-// Clients never see a witness. A group that it leads has no leader for them. But it counts for
-// min.insync.replicas: what a leader acknowledges is on its disk until every broker has it. That
-// ends while a node is excused, or no second broker gets the partition's records.
+// Clients never see a witness (a voter without a broker); a group that it leads appears leaderless. But it counts for
+// min.insync.replicas, because its Raft log retains acknowledged records until every broker has them. It stops counting while
+// a node is excused (the logs no longer wait for its broker), or no second broker receives the partition's records.
 
-// addWitness corrects a view under construction, whose groups are complete.
+// addWitness applies these rules to the view that is being built. Call it after addGroups.
 func (c *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
 	witness, excused := c.node.Witness(), c.node.Excused()
 	if witness == 0 {
@@ -28,7 +28,7 @@ func (c *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.Catal
 		if leader == witness {
 			s.Leaders[g], from.leaders[g] = -1, -1
 		}
-		// Its role may be that of the election which has just ended.
+		// Any active role counts: the reported role may date from an election that has just ended.
 		from.witnessed = append(from.witnessed, counts && slices.Contains([]string{"follower", "candidate", "leader"}, a.Groups[g].Role))
 		from.groupISR[g] = slices.DeleteFunc(from.groupISR[g], func(id int32) bool { return id != leader && slices.Contains(excused, id) })
 	}
