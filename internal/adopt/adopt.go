@@ -10,12 +10,11 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// Brokers may hold topics from before Lockstep: foreign topics. Each node can list those of its own broker. An operator
-// requests the adoption of a topic at any node. That node reads the copies, compares them, and enters the topic in the
-// catalog. From then on it is a topic like any other; internal/replica/apply/adopt.go handles the copies.
+// A foreign topic is one that a broker holds from before Lockstep. To adopt it, the node that gets the admin request reads and
+// compares the brokers' copies, and enters the topic in the catalog (the replicated metadata). It is then an ordinary topic;
+// internal/replica/apply/adopt.go turns the copies into replicas.
 //
-// Nothing is stored before the entry in the catalog, except that a topic id is used up. After a crash the request can be
-// repeated.
+// Until that entry only a topic id is reserved, so the request can be retried after a crash.
 
 const foreignTimeout = 15 * time.Second
 
@@ -35,11 +34,11 @@ const (
 	CopySame     = "same"     // several logs with the same offsets; their records are compared only at adoption
 	CopyConflict = "conflict" // several logs with different offsets
 	CopyEmpty    = "empty"    // nothing was ever written
-	CopyDeleted  = "deleted"  // it may be a deleted topic; only a request that names it adopts it
-	CopyAside    = "aside"    // the catalog has a topic of that name; the broker's own is kept aside
+	CopyDeleted  = "deleted"  // may be left from a deleted topic, so it is never adopted automatically
+	CopyAside    = "aside"    // the cluster has another topic of that name, and leaves this one untouched
 
-	CopyRestoring  = "restoring"  // a node writes it from the backup
-	CopyUnfinished = "unfinished" // a restore began it, and no node continues that
+	CopyRestoring  = "restoring"  // a node is restoring it from the backup
+	CopyUnfinished = "unfinished" // left by an abandoned restore
 )
 
 // ForeignCopy is one broker's copy of a foreign topic.
@@ -59,7 +58,7 @@ type ForeignTopic struct {
 	Copies []ForeignCopy `json:"copies"`
 }
 
-// ForeignReport lists the foreign topics of all brokers. Silent are the nodes that could not be asked, and why.
+// ForeignReport lists the foreign topics of all brokers. Silent has the error of each node that could not be queried.
 type ForeignReport struct {
 	Topics []ForeignTopic   `json:"topics"`
 	Silent map[int32]string `json:"silent,omitempty"`

@@ -21,7 +21,7 @@ type Config struct {
 
 	// AutoAdopt adopts, without an admin request, the topics that need no decision (topics.adopt: auto).
 	AutoAdopt bool
-	// TakeOver is nil unless topics.adopt is all.
+	// TakeOver adopts everything before clients are accepted. It is nil unless topics.adopt is all.
 	TakeOver *TakeOver
 	// Broker reports on the local broker. Any goroutine.
 	Broker func() monitor.BrokerReport
@@ -31,13 +31,13 @@ type Config struct {
 	SharePositions func(ctx context.Context, group string) ([]proxy.SharePosition, error)
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
 	HandBackRetention func(ctx context.Context) error
-	// HandBackSettings gives it all topic configs, and names the topics that are being written to. WithFillers counts
-	// its topics that may have fillers (empty batches in offset gaps). nil: neither is needed.
+	// HandBackSettings writes all topic configs to the local broker, and returns the topics that are still being written to.
+	// WithFillers counts the topics that may have fillers (empty batches in offset gaps). Both may be nil.
 	HandBackSettings func(ctx context.Context) (busy []string, err error)
 	WithFillers      func() int
 
-	// AwaitMarkers returns when the local broker has every committed marker. RestoreVerification lets it
-	// verify transactions again. nil: it needs neither.
+	// AwaitMarkers waits until the local broker has every committed transaction marker. RestoreVerification turns the broker's
+	// transaction verification back on. Both may be nil.
 	AwaitMarkers, RestoreVerification func(ctx context.Context) error
 
 	Logger hclog.Logger
@@ -57,7 +57,7 @@ type View interface {
 type Requests interface {
 	// Submit commits a command in a Raft group.
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
-	// CatalogCurrent returns when this node's catalog has everything that was acknowledged before.
+	// CatalogCurrent waits until this node's catalog (the replicated metadata) has every acknowledged change.
 	CatalogCurrent(ctx context.Context) error
 	// CheckSettingsKnown refuses settings that an older build in the cluster would ignore.
 	CheckSettingsKnown(ctx context.Context, before, config map[string]string) error
@@ -65,7 +65,7 @@ type Requests interface {
 	AwaitPartitions(ctx context.Context, id uint64, name string, total int) error
 }
 
-// Adopter adopts the brokers' own topics, and prepares the brokers for Lockstep's removal.
+// Adopter imports topics that brokers held before Lockstep (foreign topics), and prepares brokers for Lockstep's removal.
 type Adopter struct {
 	cfg          Config
 	log          hclog.Logger

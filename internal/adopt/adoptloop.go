@@ -12,12 +12,12 @@ import (
 
 const (
 	adoptEvery = 5 * time.Second
-	// adoptAgain is the pause before a topic is tried again that could not be adopted.
+	// adoptAgain is the backoff after a failed adoption.
 	adoptAgain = time.Minute
 )
 
-// adoptLoop reports the foreign topics of the local broker once. The catalog's leader also lists all brokers' topics,
-// and with AutoAdopt adopts those that need no decision.
+// adoptLoop logs the local broker's foreign topics (those from before Lockstep) once. On the catalog's leader it also lists all
+// brokers' topics, and with AutoAdopt adopts those whose copies do not conflict.
 func (c *Adopter) adoptLoop(ctx context.Context) {
 	every := cmp.Or(c.cfg.AdoptEvery, adoptEvery)
 	warned, done, last := false, false, time.Now()
@@ -28,18 +28,18 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 		round := time.Since(last) >= every
 		if pause = every; awaited {
 			pause = min(every, firstListingEvery)
-			c.takeOver(ctx) // if the cluster grew before it was done
+			c.takeOver(ctx) // resumes a takeover that was unfinished when other nodes joined
 		}
 		if round {
 			last = time.Now()
 			done = done || c.cfg.Broker().Up && c.reportForeign(ctx, &warned)
 		}
 		if c.node.Catalog().Leading.Get() == nil {
-			auto.lastSeen, lister.at = nil, time.Time{} // this node did not watch while another one led
+			auto.lastSeen, lister.at = nil, time.Time{} // stale by the time this node leads again
 			continue
 		}
 		adopts := c.cfg.AutoAdopt && round
-		if awaited && c.cfg.TakeOver != nil || !adopts && !lister.due() { // a takeover makes the initial listing
+		if awaited && c.cfg.TakeOver != nil || !adopts && !lister.due() { // takeOver does the initial listing
 			continue
 		}
 		r, err := c.Foreign(ctx)
@@ -55,8 +55,8 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 	}
 }
 
-// reportForeign stores which topics of the local broker an earlier cluster wrote, and logs once that there are foreign
-// topics. It returns false if it must be called again: the broker did not respond, or has such topics.
+// reportForeign announces which of the local broker's topics an earlier Lockstep cluster wrote, and warns once of foreign topics.
+// It returns false, to be called again, if the broker did not respond or still has topics of an earlier cluster.
 func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()

@@ -14,12 +14,13 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// AdoptRequest is the admin request to adopt a topic.
+// AdoptRequest is the admin request to adopt a foreign topic: to import a topic that brokers held before Lockstep.
 type AdoptRequest struct {
 	Topic string
 	// From is the node whose broker has the right copy. 0: all copies are equal, or there is only one.
 	From int32
-	// Discard are the nodes whose differing copies are deleted. All other copies that differ are kept aside.
+	// Discard are the nodes whose differing copies are deleted. Other differing copies are kept aside: untouched, and not
+	// replicas.
 	Discard []int32
 	// AbortOpen aborts the transactions that are open in the copies that are adopted.
 	AbortOpen bool
@@ -109,7 +110,7 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 		c.log.Warn("the broker does not tell exactly where a share group stands", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
 	}
 	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
-	// While clients wait, there is time to enter more producers than the catalog should keep.
+	// Producer state can be too large for the catalog. No client is accepted yet, so it can follow in separate entries.
 	if err == nil && c.brokers.tookOver && command.KnownAs != nil && !p.served {
 		err = c.adoptProducers(ctx, r.Topic, p.scan)
 	}
@@ -138,7 +139,7 @@ type adoptPlan struct {
 	request AdoptRequest
 	copies  map[int32]foreigntopics.ForeignTopic // by node; see worthAdopting
 	silent  map[int32]string
-	served  bool // see Adopter.served
+	served  bool // clients are already accepted
 
 	source  int32
 	scan    *foreigntopics.Content           // of the source
@@ -191,8 +192,7 @@ func (p *adoptPlan) silence() string {
 	return " (" + strings.Join(out, "; ") + ")"
 }
 
-// compareCopies reads the source, and every copy that may be equal to it. The nodes in abort end
-// their copies' open transactions first.
+// compareCopies reads the source and every copy with the same offsets. The nodes in abort first abort open transactions.
 func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64, abort ...int32) error {
 	var nodes []int32
 	for id, t := range p.copies {
@@ -235,12 +235,11 @@ func (c *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content,
 	return c.requests.CheckSettingsKnown(ctx, nil, config)
 }
 
-// sharedCopyID is what builds before 0.2.0 call every copy on a broker without topic ids. Each of
-// them would delete its copy if the catalog discarded that id.
+// sharedCopyID is the id that builds before 0.2.0 give every copy on a broker without topic ids. Discarding it would delete the
+// copies on all such brokers.
 const sharedCopyID = "00000000000000000000000000000000"
 
-// decide determines what happens to each node's copy. A majority of the nodes must be able to
-// hold the topic, because it has to hold what is acknowledged from now on.
+// decide determines what happens to each node's copy. A majority must be able to hold the topic, to store new writes.
 func (p *adoptPlan) decide(nodes []int32) error {
 	r := &p.result
 	r.Topic, r.Partitions = p.request.Topic, len(p.scan.Partitions)
@@ -284,7 +283,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 	return nil
 }
 
-// noCopy stands for an empty topic on a broker without topic ids. That broker creates it again.
+// noCopy is the copy id of an empty topic on a broker without topic ids. The topic is recreated there.
 const noCopy = "none"
 
 // adopted is the part of the plan that the catalog stores.

@@ -20,8 +20,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// ForeignTopics reads the topics on the local broker that are not Lockstep's (foreigntopics.Scanner).
-// Any goroutine.
+// ForeignTopics reads the local broker's topics that are not the cluster's (foreigntopics.Scanner). Any goroutine.
 type ForeignTopics interface {
 	Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic, error)
 	// Former says whether an earlier cluster was the last to write to the topic.
@@ -40,8 +39,8 @@ type BrokerTopics struct {
 	node    *raftnode.Node
 	view    View
 
-	awaitAll bool                                                      // see unlisted
-	tookOver bool                                                      // the cluster's clients were those of the local broker
+	awaitAll bool                                                      // wait for all founding nodes' brokers; see unlisted
+	tookOver bool                                                      // a founder that has its broker's clients
 	adopt    func(context.Context, AdoptRequest) (*AdoptResult, error) // Adopter.Adopt
 
 	restoring watch.Value[[]string] // sorted; see restore.go
@@ -60,22 +59,21 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 type scanQuery struct {
 	Name  string `json:"name,omitempty"`
 	Topic uint64 `json:"topic,omitempty"`
-	// Most flags say what the asking node's build supports. CopyIDs: it tells copies without topic ids apart.
+	// Most flags declare what the requesting build supports. CopyIDs: distinct ids for copies on brokers without topic ids.
 	CopyIDs bool `json:"copy_ids,omitempty"`
-	// Transactions: it knows logs with transactions.
+	// Transactions: it can adopt logs with transactions.
 	Transactions bool `json:"transactions,omitempty"`
 	AbortOpen    bool `json:"abort_open,omitempty"` // before the topic is read
 	// Shares: it does not mistake a share group's offsets for a consumer group's.
 	Shares bool `json:"shares,omitempty"`
-	// Senders: clients are served, so the partitions need their producer state when they open.
+	// Senders: include the producer state, because clients are accepted and may retry as soon as the partitions open.
 	Senders bool `json:"senders,omitempty"`
-	// ByGroup: it reads a scanResponse. NoOffsets: it takes the committed offsets from another broker.
+	// ByGroup: it can decode scanResponse.ByGroup. NoOffsets: it takes the committed offsets from another broker.
 	ByGroup   bool `json:"by_group,omitempty"`
 	NoOffsets bool `json:"no_offsets,omitempty"`
 }
 
-// handleScan keeps a build that gives all such copies one id (sharedCopyID) from adopting them, and
-// one that does not know transactions from adopting a log with any.
+// handleScan reads a topic on the local broker, and sets Problem if the requesting build is too old to adopt it.
 func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
 	if q.AbortOpen {
 		if err := c.foreign.AbortOpen(ctx, q.Name); err != nil {
@@ -91,7 +89,7 @@ func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 		content.Problem = "has records of transactions: upgrade all nodes first"
 	case !q.Shares && slices.ContainsFunc(content.Offsets, func(o fsm.AdoptedOffset) bool { return o.Share }):
 		content.Problem = "is read by share groups: upgrade all nodes first"
-	case q.Senders && c.tookOver: // only one broker's producers can go on: those of several have the same ids
+	case q.Senders && c.tookOver: // producer ids of different brokers collide, so only the founder's are kept
 		content.KeepSenders()
 	}
 	return content, err

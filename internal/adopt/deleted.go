@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A broker keeps a deleted topic if its node lost data_dir before it learned of the deletion. That node
-// then calls the topic foreign. Only the catalog knows better.
+// A broker keeps a deleted topic if its node lost data_dir before it applied the deletion. The topic then looks like one from
+// before Lockstep. So the catalog (the replicated metadata) remembers deleted names, to prevent their automatic adoption.
 
 // warnAtDeletedNames is the number of remembered names of deleted topics at which status warns of their limit.
 const warnAtDeletedNames = fsm.MaxDeletedNames * 4 / 5
@@ -22,8 +22,8 @@ func mayBeDeleted(n *raftnode.Node, name string) (may bool) {
 	return may
 }
 
-// refuseDeleted ends an automatic adoption that could bring a deleted topic back. It is called after the topic id is
-// reserved: creating the topic later invalidates the reservation.
+// refuseDeleted rejects an automatic adoption that could resurrect a deleted topic. It runs after the topic id is reserved,
+// because a later creation and deletion would invalidate the reservation.
 func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptRequest) error {
 	if !o.automatic {
 		return nil
@@ -37,7 +37,7 @@ func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptRequest) error {
 	return nil
 }
 
-// deletedWarnings says what deleted topics have left behind.
+// deletedWarnings warns of deleted topics that brokers still hold, and of the limit on remembered names.
 func (c *Adopter) deletedWarnings() (warnings []string) {
 	if names := c.deleted.Get(); len(names) > 0 {
 		warnings = append(warnings, fmt.Sprintf("brokers hold %d topics that may have been deleted, such as %s: `lockstep adopt` lists them; "+

@@ -14,9 +14,9 @@ import (
 	"lockstep/proxy"
 )
 
-// In an upgraded cluster a broker's empty topic leaves its name free, because clients count on that. A client that only
-// uses the name gets that topic, with its partitions and configs. One that creates it gets what it asks for, and the
-// node of that broker logs what it replaces.
+// In a cluster that was upgraded from an older release, a broker's own empty topic does not block its name, because clients rely
+// on that. Using the name adopts the topic, with its partitions and configs. Creating it replaces the topic, which the broker's
+// node logs.
 
 // emptyTimeout bounds the lookup of an empty topic, for which a client waits.
 const emptyTimeout = 2 * time.Second

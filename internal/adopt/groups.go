@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// partBytes is about the size of an entry with offsets.
+	// partBytes is the approximate size of a Raft entry with committed consumer offsets.
 	partBytes = 512 << 10
 	// oneEntryBytes is how many bytes of offsets fit in a message to the catalog's leader, beside the partitions.
 	oneEntryBytes = transport.MaxMessage - 2<<20
 )
 
-// MayEnter returns why the cluster cannot take that many committed offsets with a topic. Any goroutine.
+// MayEnter returns an error if the cluster cannot import that many committed offsets with one topic. Any goroutine.
 func (c *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error {
 	if c.node.FeatureLevel() >= fsm.RestoreLevel {
 		return nil
@@ -29,8 +29,8 @@ func (c *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) err
 	return nil
 }
 
-// submitAdoption enters a topic in the catalog. Many committed offsets are sent ahead, in parts. After an error the next
-// reservation of a topic id drops those.
+// submitAdoption enters a topic in the catalog (the replicated metadata). Large sets of offsets are sent first, in parts. After
+// an error, the next reservation of a topic id discards the parts.
 func (c *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
 	if err := c.MayEnter(ctx, command.Offsets); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAdoptable, err)
@@ -52,8 +52,7 @@ func (c *Adopter) submit(ctx context.Context, kind fsm.Kind, body any) (fsm.Resu
 	return c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 }
 
-// scanResponse is a Content for another node. If the query asks for it, ByGroup replaces the offsets: it needs a quarter
-// of the bytes.
+// scanResponse is a Content sent to a peer. On request the offsets are encoded in ByGroup, which takes a quarter of the bytes.
 type scanResponse struct {
 	foreigntopics.Content
 	ByGroup []fsm.GroupOffsets `json:"offsets_by_group,omitempty"`

@@ -15,9 +15,8 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// When Lockstep is removed, every broker has all records. But the offsets that consumer groups
-// have committed are in the catalog, and a broker only has those that it accepted itself. So
-// each node commits the rest to its broker first, and gives it the topics' retention back.
+// When Lockstep is removed (lockstep leave), every broker has all records, but consumer groups' committed offsets are only in the
+// catalog (the replicated metadata). So each node commits them to its broker, and hands retention back to the broker.
 
 // OffsetBroker is the part of the local broker's consumer group API that commits offsets. Any
 // goroutine; a call may take as long as its context allows.
@@ -40,7 +39,7 @@ type LeaveReport struct {
 	Missing int `json:"missing,omitempty"`
 	// Occupied are consumer groups that still have members, and so may commit again.
 	Occupied []string `json:"occupied,omitempty"`
-	// Again counts records that a share group is done with, and that the broker will deliver again.
+	// Again counts the records that a share group has finished, and that the broker will redeliver.
 	Again int64 `json:"delivered_again,omitempty"`
 	// Unsupported are share groups, and groups with configs, that the broker is too old for.
 	Unsupported []string `json:"unsupported_groups,omitempty"`
@@ -48,7 +47,7 @@ type LeaveReport struct {
 	Transactions []string `json:"open_transactions,omitempty"`
 	// Busy are topics that keep Lockstep's settings on the broker, because they are being written to.
 	Busy []string `json:"busy_topics,omitempty"`
-	// WithFillers counts the topics in which the broker may have fillers.
+	// WithFillers counts the topics in which the broker may have fillers: empty batches that pad offset gaps.
 	WithFillers int    `json:"topics_with_fillers,omitempty"`
 	Error       string `json:"error,omitempty"`
 }
@@ -114,8 +113,8 @@ func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	return r
 }
 
-// commitToBroker commits the catalog's offsets to the local broker. It skips consumer groups
-// with members, because they will commit again. For a backup it skips only those on the broker itself.
+// commitToBroker commits the catalog's offsets to the local broker. It skips groups with members, which will commit again. With
+// backup it skips only the groups that have members on the broker itself.
 func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveReport, err error) {
 	b := c.cfg.Offsets
 	if b == nil {

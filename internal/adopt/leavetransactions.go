@@ -8,8 +8,8 @@ import (
 	"lockstep/proxy"
 )
 
-// No broker's own coordinator knows Lockstep's transactions. One that is open when the nodes stop would block the last
-// stable offset for ever. But Leave also serves backups of a running cluster, so it ends them only on request.
+// A broker's own transaction coordinator does not know Lockstep's transactions, so one that is open when the nodes stop would
+// block the last stable offset for ever. Leave also serves backups of a running cluster, so it aborts only on request.
 
 // Transactions are the cluster's transactions (transactions.Transactions). Any goroutine.
 type Transactions interface {
@@ -24,8 +24,8 @@ type LeaveRequest struct {
 	// EndTransactions aborts the open transactions, waits until every broker has all markers, and lets
 	// the brokers verify transactions again.
 	EndTransactions bool `json:"end_transactions,omitempty"`
-	// Backup says that the cluster goes on: consumer groups with members get their offsets too, and topics
-	// only their retention.
+	// Backup means that the cluster keeps running: offsets of groups with members are written too, and of the topic configs only
+	// retention is handed back.
 	Backup bool `json:"backup,omitempty"`
 }
 

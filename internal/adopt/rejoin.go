@@ -2,8 +2,8 @@ package adopt
 
 import "time"
 
-// After a takeover every consumer group is empty, and would wait group.initial.rebalance.delay.ms for
-// members that are still starting. But its members are running, and the node lets them in all at once.
+// After Lockstep takes over a running broker's clients, every consumer group is empty, and would wait for
+// group.initial.rebalance.delay.ms. The members are already running and all reconnect at once, so the delay is shortened.
 const (
 	rejoinDelay  = 300 * time.Millisecond // the coordinator waits again as long as more members come
 	rejoinWithin = 30 * time.Second

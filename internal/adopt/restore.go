@@ -14,9 +14,9 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// A restore writes topics onto one broker, and has them adopted. Until then its node lists their names as foreign, so
-// they wait for adoption as any others do: clients get a retriable error, and cannot create them. If the node loses
-// data_dir, the marks on its broker still say that they are unfinished (package foreigntopics).
+// A restore writes topics to one broker, and then adopts them: enters them in the catalog (the replicated metadata). Until then
+// its node lists them as foreign (the broker's own), so clients get a retriable error and cannot create them. If the node loses
+// data_dir, records on its broker still mark them as unfinished (package foreigntopics).
 
 // restoreOf describes the restore that owns the topic in byNode, "" if there is none.
 func restoreOf(byNode map[int32][]foreigntopics.ForeignTopic) (why string) {
@@ -74,7 +74,7 @@ func (c *BrokerTopics) withRestoring(topics []foreigntopics.ForeignTopic) []fore
 	return topics
 }
 
-// anyRestores reports whether a node that is up has an unfinished restore. Status then says that.
+// anyRestores reports whether a running node has an unfinished restore, which lockstep status already shows.
 func (c *Adopter) anyRestores() bool {
 	for _, a := range c.view.Announcements() {
 		if a.Restore != nil {
@@ -87,7 +87,7 @@ func (c *Adopter) anyRestores() bool {
 // NameTaken reports whether the catalog has a topic of that name. Any goroutine.
 func (c *Adopter) NameTaken(name string) bool { return c.node.TopicNamed(name) != nil }
 
-// Adopted reports whether that topic came from a broker, as a restored one does. Any goroutine.
+// Adopted reports whether the topic was imported from a broker's log, as a restored one is. Any goroutine.
 func (c *Adopter) Adopted(name string) bool {
 	t := c.node.TopicNamed(name)
 	return t != nil && t.Adopted != nil
@@ -124,7 +124,7 @@ func (c *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool)
 
 func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
 	switch {
-	case c.FeatureLevel < fsm.MajorityLevel: // an older node might adopt half a topic
+	case c.FeatureLevel < fsm.MajorityLevel: // an older build might adopt a half-restored topic
 		return errors.New("a restore needs every node to be upgraded; lockstep status names their versions")
 	case len(c.Placements) > 0:
 		return errors.New("topics are restored while every node holds every Raft group, and lockstep rebalance has placed them: restore into a new cluster, and copy from there")
@@ -146,7 +146,7 @@ func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
 	return nil
 }
 
-// AwaitRestored notes the names as awaiting adoption before the next topic listing does. The catalog is then current.
+// AwaitRestored records at once in the catalog that the names being restored await adoption. It also syncs the catalog.
 func (c *Adopter) AwaitRestored(ctx context.Context) error {
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return err
@@ -173,7 +173,7 @@ func (c *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
 	if err := c.voidAdoption(ctx, name); err != nil {
 		return false, err
 	}
-	// The applier links an adopted topic to the broker's a moment later, and may have created an empty one.
+	// The broker's topic may be the cluster's all the same: the source of an adoption, or a new empty replica, not yet linked.
 	in := c.node.TopicNamed(name)
 	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsSource(in.Adopted, t.CopyID)), nil
 }
@@ -206,7 +206,7 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	case scan.Problem != "":
 		return fmt.Errorf("%w: %s", ErrNotAdoptable, scan.Problem)
 	case !slices.EqualFunc(scan.Partitions, t.Ends, func(p fsm.AdoptedPartition, end int64) bool { return p.End == end }):
-		return errors.New("the broker has lost some of what it was given") // the next attempt writes that again
+		return errors.New("the broker has lost some of what it was given") // the retry rewrites it
 	}
 	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
@@ -227,7 +227,7 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 func (c *Adopter) unfinishedCopies(ctx context.Context, name string) (ids []string) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	byNode, _ := c.brokers.byNode(ctx, name) // an unreachable broker keeps its part aside
+	byNode, _ := c.brokers.byNode(ctx, name) // an unreachable broker keeps its partial topic
 	for _, topics := range byNode {
 		if len(topics) > 0 && topics[0].Unfinished && topics[0].CopyID != "" {
 			ids = append(ids, topics[0].CopyID)

@@ -16,21 +16,21 @@ import (
 // A share group moves between a broker and the cluster with its configs and start offsets. No Kafka request reads or
 // sets which records above a start offset are acknowledged, so those are delivered again.
 
-// ShareBroker is the part of the local broker's API that takes them, as broker.Admin does.
+// ShareBroker is the part of broker.Admin that writes share group offsets and group configs.
 type ShareBroker interface {
 	AlterShareOffsets(ctx context.Context, group string, offsets []broker.TopicOffset) (missing int, err error)
 	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
 	ReplaceGroupConfig(ctx context.Context, group string, config map[string]string) error
 }
 
-// handBackShares gives the local broker the group configs and the share groups. The catalog is current.
+// handBackShares writes the group configs and share group offsets to the local broker. The caller has synced the catalog.
 func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveReport) error {
 	var configs map[string]map[string]string
 	occupied, ours := make(map[string]bool), make(map[string]bool)
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		configs = maps.Clone(g.Catalog.Consumers.Configs)
 		for name, group := range g.Catalog.Consumers.Groups {
-			if group.Of() != consumers.OfConsumerGroup { // the configs of a consumer group may be from before they were adopted
+			if group.Of() != consumers.OfConsumerGroup { // a consumer group's configs may never have been imported
 				ours[name] = true
 			}
 			if group.Of() == consumers.OfShareGroup {
@@ -43,7 +43,7 @@ func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 	}
 	before, err := c.cfg.Shares.GroupConfigs(ctx)
 	for name := range before {
-		if ours[name] && configs[name] == nil { // they were deleted since the adoption
+		if ours[name] && configs[name] == nil { // deleted in the cluster since the import
 			configs[name] = map[string]string{}
 		}
 	}
@@ -88,8 +88,8 @@ func (c *Adopter) handBackShareOffsets(ctx context.Context, name string, r *Leav
 	return err
 }
 
-// addGroupConfigs gives an adoption the configs of the topic's groups. A cluster's first topic brings all, also those
-// without a group. Later ones must not bring back what was deleted since.
+// addGroupConfigs adds the configs of the groups that read the topic. The cluster's first topic imports all group configs; later
+// ones do not, which would resurrect deleted ones.
 func (c *Adopter) addGroupConfigs(ctx context.Context, command *fsm.AdoptTopic, all []consumers.GroupConfig) error {
 	first, shares, reads := false, false, make(map[string]bool)
 	for _, o := range command.Offsets {

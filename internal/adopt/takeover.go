@@ -20,9 +20,9 @@ import (
 	"lockstep/proxy"
 )
 
-// A node that founds a cluster alone can take the place of a broker whose clients keep running. It accepts no client
-// until it has adopted all that they count on, so to them the broker's start takes a little longer. Every step may be
-// repeated. The takeover ends when the catalog has its initial topic listing.
+// In a takeover, a node that founds a cluster alone replaces its broker for clients that keep running. It accepts no client until
+// it has adopted (imported) the broker's topics, offsets, producers and ACLs, so clients only see a slow restart. Every step is
+// idempotent. The takeover ends when the catalog (the replicated metadata) has the initial topic listing.
 
 // TakeOver are the settings of topics.adopt: all.
 type TakeOver struct {
@@ -34,10 +34,10 @@ type TakeOver struct {
 	MaxIDs int // transactions.max_ids
 }
 
-// FormerBroker is the local broker as its clients left it (foreigntopics.Handover).
+// FormerBroker reads the state that clients left on the local broker (foreigntopics.Handover).
 type FormerBroker interface {
 	TransactionalIDs(ctx context.Context) ([]txnids.AdoptedTransactionalID, error)
-	// AbortAndReadOffsets aborts the open transactions. done is called when the topics are read.
+	// AbortAndReadOffsets aborts the open transactions, and reads the offsets. Call done after the topics are read.
 	AbortAndReadOffsets(ctx context.Context) (done func(), err error)
 	// Inspect reads a topic, also one that is adopted.
 	Inspect(ctx context.Context, name string) (*foreigntopics.Content, error)
@@ -62,14 +62,14 @@ func (c *Adopter) AwaitTakeOver(ctx context.Context) {
 	}
 }
 
-// mustTakeOver is also true before the catalog is read from the log, unless the cluster has grown.
+// mustTakeOver reports whether the takeover is pending. While the catalog is still unread, only a single node assumes so.
 func (c *Adopter) mustTakeOver() bool {
 	unlisted := false
 	c.node.Catalog().Read(func(g *fsm.Group) { unlisted = g.Catalog.BrokersUnasked() })
 	return unlisted && (len(c.node.Catalog().Servers()) <= 1 || c.node.FeatureLevel() > 0)
 }
 
-// served reports whether clients may be there, so that a topic gets batches as soon as it is adopted.
+// served reports whether clients may be connected, so that a topic can get batches as soon as it is adopted.
 func (c *Adopter) served() (yes bool) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Adoption.Done || watch.Closed(c.takenOver))
@@ -120,7 +120,7 @@ func (c *Adopter) mayTakeOver(ctx context.Context) error {
 
 func (c *Adopter) takeEverything(ctx context.Context) error {
 	c.progress.Set("it reads ACLs, quotas and transactions")
-	// First, because a quota for all clients would slow the reading down until the node has its own.
+	// First, because a default quota would throttle the node's reads until it has its own quota.
 	access, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	if err := c.cfg.TakeOver.Access(access); isPermanent(err) {
@@ -129,7 +129,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("adopt ACLs and quotas: %w", err)
 	}
-	// Before the abort, which raises the epochs.
+	// Before the abort, which bumps the producer epochs.
 	if err := c.takeTransactionalIDs(ctx); isPermanent(err) {
 		c.log.Error("the broker's transactional ids were not adopted", "error", err, "next", "start the transactional producers again")
 	} else if err != nil {
@@ -138,7 +138,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	done, err := c.cfg.TakeOver.Broker.AbortAndReadOffsets(ctx)
 	if err == nil {
 		defer done()
-	} else if !isPermanent(err) { // else each topic says what it lacks
+	} else if !isPermanent(err) { // permanent errors are reported for each topic
 		return err
 	}
 	var whole sync.Map // the names of the topics that are adopted with their producers
@@ -161,7 +161,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 // isPermanent reports whether another attempt would fail in the same way.
 func isPermanent(err error) bool {
 	refusal, refused := errors.AsType[*proxy.KafkaError](err)
-	refused = refused && refusal.Code != fsm.CodeNotReserved // another adoption of the name came between
+	refused = refused && refusal.Code != fsm.CodeNotReserved // raced with another adoption of the name
 	return broker.IsPermanent(err) || errors.Is(err, ErrNotAdoptable) || errors.Is(err, ErrConflict) || refused && !kerr.IsRetriable(kerr.ErrorForCode(refusal.Code))
 }
 
@@ -207,7 +207,7 @@ func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) e
 			whole.Store(name, true)
 			return nil
 		case ctx.Err() != nil || !c.cfg.Broker().Up || c.node.TopicNamed(name) != nil:
-			return err // the next round goes on with its producers
+			return err // if the topic was entered, resumeProducers completes it on the retry
 		case isPermanent(err) || attempt == topicAttempts:
 			c.log.Error("a topic was not adopted, and its clients wait", "topic", name, "error", err, "next", "lockstep doctor names the remedy")
 			return nil
@@ -250,7 +250,7 @@ func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
 func (c *Adopter) adoptProducers(ctx context.Context, name string, content *foreigntopics.Content) error {
 	t := c.node.TopicNamed(name)
 	var all errgroup.Group
-	all.SetLimit(64) // they share Raft entries
+	all.SetLimit(64) // concurrent commands are batched into Raft entries
 	for n, batches := range content.Senders {
 		if t == nil || n >= len(t.Groups) || len(batches) == 0 {
 			continue
@@ -264,7 +264,7 @@ func (c *Adopter) adoptProducers(ctx context.Context, name string, content *fore
 	return all.Wait()
 }
 
-// awaitLeaders spares clients their retries: some have few, and others pause for seconds between them.
+// awaitLeaders waits until all partitions have leaders, because some clients retry rarely, or back off for seconds.
 func (c *Adopter) awaitLeaders(ctx context.Context) {
 	late := time.After(leadersWithin)
 	for {

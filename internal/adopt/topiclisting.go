@@ -16,16 +16,15 @@ import (
 	"lockstep/proxy"
 )
 
-// The catalog's leader lists the brokers' own topics, and notes in the catalog which wait for adoption. So every node
-// can give clients a retriable error for them, also while the broker that holds such a topic is down.
+// The leader of the catalog (the replicated metadata) lists the topics that brokers held before Lockstep, and records which await
+// adoption (import). So every node can give clients a retriable error for them, even while their broker is down.
 
 const (
 	// firstListingEvery is the pause between attempts in a new cluster, whose clients wait.
 	firstListingEvery = 100 * time.Millisecond
-	// quietListingEvery is the pause while nothing waits. Only a client that bypasses the nodes adds a topic then.
+	// quietListingEvery applies while no topic awaits adoption. Only a client that bypasses the nodes can add one then.
 	quietListingEvery = time.Minute
-	// maxWaitingBytes bounds the names in the catalog. No topic can be created under the others either,
-	// while their broker is up.
+	// maxWaitingBytes bounds the names in the catalog. Names beyond it are protected only while their broker is up.
 	maxWaitingBytes = 256 << 10
 )
 
@@ -61,7 +60,7 @@ func (s *topicLister) note(ctx context.Context, r *ForeignReport) error {
 		return nil
 	}
 	var waiting, deleted []string
-	if len(r.Silent) > 0 { // they may hold them
+	if len(r.Silent) > 0 { // keep the names that an unreachable broker may hold
 		waiting = slices.Clone(known.Waiting)
 	}
 	for _, t := range r.Topics {
@@ -102,8 +101,8 @@ func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
 	return deleted
 }
 
-// inTheWay reports whether a broker's topic keeps a new one from being created. An empty one without an id does only if
-// the listing has it: some such brokers create a topic when they are asked about it.
+// inTheWay reports whether a broker's own topic blocks creating one of that name. An empty one without a topic id does so only if
+// it was listed, because some brokers auto-create a topic when it is looked up.
 func (c *BrokerTopics) inTheWay(t *foreigntopics.ForeignTopic) bool {
 	known, awaited := topicListing(c.node)
 	return !t.Empty() || !upgraded(c.node) && !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
@@ -141,7 +140,7 @@ func (c *BrokerTopics) notYet(name string, silent map[int32]string) *proxy.Kafka
 	return nil
 }
 
-// Findings says what clients wait for. Only the catalog's leader does, so that status shows it once.
+// Findings reports pending adoptions for lockstep status. Only the catalog's leader does, so that they appear once.
 func (c *Adopter) Findings() (problems, warnings []string) {
 	if why := c.rulesLeft.Get(); why != "" {
 		return []string{why}, nil

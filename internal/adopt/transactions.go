@@ -13,7 +13,7 @@ import (
 // maxReservations bounds the topic ids that one adoption tries.
 const maxReservations = 8
 
-// readCopies reserves a topic id, and reads the copies under it until they can be adopted as they are.
+// readCopies reserves a topic id, and compares the brokers' copies. It retries if an earlier cluster wrote them under that id.
 func (c *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
 	for range maxReservations {
 		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: p.request.Topic})

@@ -13,8 +13,8 @@ import (
 // deleting are the topic configs that govern the deletion of records.
 var deleting = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
-// shortened names the defaults that would delete more if only the other brokers counted. The new broker's
-// settings are not known yet, and it may keep as little as they do.
+// shortened lists the topic defaults that would retain less without the local broker. The cluster uses the value that retains
+// most, and the new broker's settings are not known yet.
 func shortened(s *topicdefaults.State, others []int32) (string, error) {
 	if !s.Complete {
 		return "", errors.New("the brokers' defaults for topics are not known yet")

@@ -1,6 +1,5 @@
-// Package exchange replaces a node's broker by an empty one while the node runs: lockstep exchange. The
-// node refills any broker by itself. This package only says when the old one may go, and when the new one
-// has everything.
+// Package exchange implements lockstep exchange, which replaces a running node's broker by an empty one. Replication fills the
+// new broker anyway; this package only checks when the old one may be stopped, and when the new one has caught up.
 package exchange
 
 import (
@@ -34,7 +33,7 @@ const (
 	Defaults = "defaults"
 )
 
-// Kinds are all of those.
+// Kinds are the values of --leave-behind.
 var Kinds = []string{Topics, Users, ACLs, Quotas, Defaults}
 
 // Cluster is the node's controller.
@@ -72,14 +71,14 @@ type Config struct {
 	Logger  hclog.Logger
 
 	Defaults func() *topicdefaults.State
-	// Drained reads this node's copy of the catalog. The channel is closed when that changes.
+	// Drained reports whether the node is drained (has given up its leaderships). The channel is closed when the catalog changes.
 	Drained func() (drained bool, changed <-chan struct{})
 }
 
 // Exchange belongs to one node. Any goroutine may call its methods.
 type Exchange struct {
 	cfg Config
-	mu  sync.Mutex // held while the note and the drain change
+	mu  sync.Mutex // held while exchange.json and the drain change
 }
 
 // New returns an Exchange. It runs nothing by itself.
@@ -87,8 +86,8 @@ func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
 
 // Result is the outcome of Begin or Finish. The step was taken if it has neither Refusals nor Waiting.
 type Result struct {
-	Refusals []string `json:"refusals,omitempty"` // they last until an operator acts
-	Waiting  string   `json:"waiting,omitempty"`  // it may pass by itself
+	Refusals []string `json:"refusals,omitempty"` // permanent until an operator acts
+	Waiting  string   `json:"waiting,omitempty"`  // a transient obstacle
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -104,8 +103,8 @@ func (a *Result) proceed(err error) bool {
 	return err == nil && len(a.Refusals) == 0
 }
 
-// Begin drains the node if its broker has nothing that the others lack, except for the Kinds in leave. It may be
-// repeated until Finish, and checks again each time: a broker that is down may have anything.
+// Begin drains the node if its broker has nothing that the others lack, except for the Kinds in leave. It may be repeated until
+// Finish, and needs the broker to be up each time.
 func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error) {
 	s, err := e.cfg.Cluster.Standing(ctx)
 	if !a.proceed(err) || !a.proceed(a.checkMembers(s)) {
@@ -135,7 +134,7 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error
 		}
 	}
 	if !a.proceed(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
-		return Result{Waiting: a.Waiting}, nil // nothing is left behind yet
+		return Result{Waiting: a.Waiting}, nil // drops the "left behind" warnings, which do not apply yet
 	}
 	return a, e.drain(ctx, &a, old)
 }
@@ -222,7 +221,7 @@ func (e *Exchange) foreignTopics(ctx context.Context) (string, error) {
 	return strings.Join(names, ", "), nil
 }
 
-// drain checks the members again afterwards. Of two nodes that begin at once, at least one sees the other.
+// drain drains the node, and rechecks the members: of two nodes that begin concurrently, at least one then sees the other.
 func (e *Exchange) drain(ctx context.Context, a *Result, old *note) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

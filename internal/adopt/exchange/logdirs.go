@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/replica/apply/brokerdisk"
 )
 
-// checkLogDirs warns unless broker.log_dirs is unset, or is seen to hold the new broker's logs. The old
-// broker's have the same names, but other topic ids.
+// checkLogDirs warns if broker.log_dirs is set and may not hold the new broker's logs. Topic ids tell those from the old
+// broker's.
 func (e *Exchange) checkLogDirs(ctx context.Context) (warnings []string) {
 	if len(e.cfg.LogDirs) == 0 {
 		return nil

@@ -25,7 +25,7 @@ const (
 	callOffAgain = time.Second
 )
 
-// note says how to recognise the old broker. A cluster id is not enough: images have a fixed one.
+// note identifies the old broker. Its cluster id is not enough, because container images have a fixed one.
 type note struct {
 	ClusterID string         `json:"cluster_id"`
 	Kind      string         `json:"kind"`
@@ -74,8 +74,7 @@ func (e *Exchange) compare(ctx context.Context, a *Result, old *note) error {
 	return nil
 }
 
-// Run removes the note when the node is undrained, which calls the exchange off. A later drain must not
-// find it. Run returns when the context ends.
+// Run deletes the note when the node is undrained, so that a later drain is not mistaken for an exchange. It runs until ctx ends.
 func (e *Exchange) Run(ctx context.Context) {
 	for {
 		drained, changed := e.cfg.Drained()
@@ -101,7 +100,7 @@ func (e *Exchange) callOff(ctx context.Context) error {
 	if old, err := readNote(e.cfg.DataDir); old == nil && err == nil {
 		return nil
 	}
-	// The node's own copy of the catalog is old after a restart.
+	// Confirm with the leader: the local metadata is stale after a restart.
 	if s, err := e.cfg.Cluster.Standing(ctx); err != nil || s.Drained {
 		return err
 	}
