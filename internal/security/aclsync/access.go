@@ -1,5 +1,5 @@
-// Package aclsync gives the local broker the ACLs, quotas and SCRAM users of the catalog, and reads
-// from it the rules that the node enforces itself.
+// Package aclsync reconciles the local broker's ACLs, quotas and SCRAM users with the catalog (the replicated metadata), and
+// reads back the host ACLs and quotas that the node enforces itself.
 package aclsync
 
 import (
@@ -23,8 +23,7 @@ import (
 
 const minBackoff = 20 * time.Millisecond
 
-// compareAgain is how often the broker is compared with the catalog although nothing changed. An
-// operator may have changed it directly, or it may have executed an earlier process's change late.
+// compareAgain is the interval of reconciliation without a change: an operator or a delayed request may have altered the broker.
 const compareAgain = 5 * time.Second
 
 // Broker is the local broker's ACLs, quotas and users. Any goroutine may call its methods. They
@@ -46,7 +45,7 @@ type Broker interface {
 type Catalog interface {
 	// Read calls f with the state machine, which f must neither keep nor change.
 	Read(f func(*fsm.Group))
-	// CatalogChanged grows when the catalog changes.
+	// CatalogChanged advances when the catalog changes.
 	CatalogChanged() *watch.Index
 }
 
@@ -54,8 +53,7 @@ type Catalog interface {
 type Config struct {
 	Catalog Catalog
 	Broker  Broker
-	// BrokerChanged returns a channel that is closed when the broker next becomes reachable or
-	// unreachable.
+	// BrokerChanged returns a channel that is closed when the broker next goes up or down.
 	BrokerChanged func() <-chan struct{}
 	// BrokerUp reports whether the broker is reachable.
 	BrokerUp func() bool
@@ -68,8 +66,7 @@ type Config struct {
 	Current func(ctx context.Context) error
 	// User is the name by which this node authenticates to its broker, if it does.
 	User string
-	// Authenticates says that clients may log in. If not, and the catalog has no users, the
-	// broker's are not read.
+	// Authenticates means that clients may log in. If not, and the catalog has no users, the broker's users are not read.
 	Authenticates bool
 	// Keys are those of scram.key_file.
 	Keys Keys
@@ -137,7 +134,7 @@ func (a *Enforcer) Close() error {
 	return nil
 }
 
-// Applied is the revision (fsm.Access) that the broker has.
+// Applied is the revision of the catalog's ACLs, quotas and users (fsm.Access) that the broker has.
 func (a *Enforcer) Applied() *watch.Index { return &a.applied }
 
 func (a *Enforcer) run(ctx context.Context) {
@@ -190,14 +187,14 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	if err == nil {
 		a.outdated.Set(&outdatedUsers{s.run, s.outdated})
 		a.usersValidity.applied.Set(want.Revision)
-	} else if !a.acls.Get().valid() { // clients are let in once the ACLs are known
+	} else if !a.acls.Get().valid() { // do not publish the ACLs first: that admits clients
 		return err
 	}
 	ofACLs := a.enforceACLs(ctx, want, s)
 	if ofACLs == nil {
 		a.aclsValidity.applied.Set(want.Revision)
 	}
-	// A failure to set one of the three does not stop the others.
+	// A failure with users, ACLs or quotas does not stop the other two.
 	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
 	s.whole = err == nil
 	a.compared.Store(s)

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// aclsValid is how long the node authorizes by ACLs that it cannot read again.
+	// aclsValid is how long cached ACLs are used if they cannot be read again.
 	aclsValid = time.Minute
 	// aclsWait is how long a client waits for the first comparison with a broker that has come up.
 	aclsWait = 2 * time.Second
 )
 
-// knownACLs is the result of a comparison. It is immutable.
+// knownACLs caches the broker's ACLs as of the last reconciliation. It is immutable.
 type knownACLs struct {
 	hosts *hostrules.Rules
 	read  time.Time
@@ -32,8 +32,8 @@ func (k *knownACLs) valid() bool {
 	return k != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
 }
 
-// HostRules returns the broker's ACLs while it is known to have those of the catalog's leader. Otherwise it returns nil:
-// the broker may allow a request because of an ACL that was deleted, or for lack of one.
+// HostRules returns the per-host ACL rules while the broker's ACLs are known to match the cluster's. Otherwise it returns nil,
+// because the broker may allow a request on a deleted ALLOW or a missing DENY.
 func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 	if k := a.acls.Get(); k.valid() && a.holds(&a.aclsValidity) {
 		return k.hosts
@@ -48,7 +48,7 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 			return k.hosts
 		case !a.cfg.BrokerUp():
 			return nil
-		case !a.cfg.Authorizes(): // which was not known when the request came
+		case !a.cfg.Authorizes(): // the broker turned out to have no authorizer
 			return new(hostrules.Rules)
 		}
 		select {
@@ -60,7 +60,7 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 	}
 }
 
-// enforceACLs gives the broker the catalog's ACLs, and publishes all that it has then.
+// enforceACLs reconciles the broker's ACLs, and publishes the result for HostRules.
 func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
 		a.acls.Set(a.acls.Get()) // wakes HostRules
@@ -116,7 +116,7 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 			has[acl] = true
 		}
 	}
-	if k := a.acls.Get(); len(create) > 0 && k.valid() { // a host must be denied before the broker allows it
+	if k := a.acls.Get(); len(create) > 0 && k.valid() { // enforce a host's DENY before the broker gets a new ALLOW
 		a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, false, time.Now()), read: k.read, run: k.run})
 	}
 	var refusals []string
@@ -147,7 +147,7 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 	return slices.Collect(maps.Keys(has)), nil
 }
 
-// unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there are none.
+// unenforceable lists the host ACLs that cannot work because the broker sees every client at the node's address.
 func unenforceable(acls []kafkawire.ACL) string {
 	var named []string
 	for _, acl := range acls {

@@ -17,8 +17,8 @@ type Rules interface {
 	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error
 }
 
-// Adopt enters the local broker's ACLs and quotas in the catalog, so that every broker gets them. Those that the catalog
-// knows, or has deleted, stay as they are. No broker reveals passwords, so users stay behind.
+// Adopt imports the local broker's ACLs and quotas into the catalog (the replicated metadata), except those that the catalog has
+// or has deleted. Users cannot be imported, because brokers do not reveal passwords.
 func (a *Enforcer) Adopt(ctx context.Context, rules Rules) error {
 	var acls []kafkawire.ACL
 	var err error

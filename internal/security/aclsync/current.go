@@ -7,13 +7,13 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A node that is cut off from the catalog's leader does not learn that a permission was revoked. So the broker's ACLs
-// and users are valid only for a while after a majority has confirmed that they are up to date.
+// A node that is partitioned from the leader of the catalog (the replicated metadata) misses revoked permissions. So the broker's
+// ACLs and users are trusted only under a lease, renewed when a majority confirms that they are up to date.
 
 const (
-	// currentFor is that while. It is several elections long, so that no client notices one.
+	// currentFor is the lease's length. It outlasts several elections, so that clients notice none.
 	currentFor = 10 * time.Second
-	// confirmations is how often a node asks within that time.
+	// confirmations is the number of renewals within one lease.
 	confirmations = 10
 )
 
@@ -23,7 +23,7 @@ type confirmation struct {
 	revision uint64
 }
 
-// validity says how long the broker's ACLs, or its users, may be used.
+// validity is the lease of the broker's ACLs, or of its users.
 type validity struct {
 	applied watch.Index // the revision that the broker has
 	until   watch.Index // in nanoseconds since the Enforcer was made

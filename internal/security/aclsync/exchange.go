@@ -13,10 +13,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Direct is the users, ACLs or quotas that were set on the local broker directly. Its replacement does not get them.
+// Direct describes users, ACLs or quotas that were set directly on the local broker, and that a replacement would lack.
 type Direct struct {
 	Names   string // some of them; empty if there are none
-	Unknown error  // why the broker does not say
+	Unknown error  // why the broker could not be queried
 }
 
 // OnlyHere asks the local broker for the users, ACLs and quotas that the catalog does not know. The node's own user and
@@ -50,7 +50,7 @@ func (a *Enforcer) OnlyHere(ctx context.Context) (users, acls, quotas Direct, _ 
 	return users, acls, quotas, errors.Join(again...)
 }
 
-// Complete returns nil if the broker that runs now has been given all users, ACLs and quotas of the catalog.
+// Complete returns nil if the running broker has all of the cluster's users, ACLs and quotas.
 func (a *Enforcer) Complete() error {
 	s := a.compared.Load()
 	if !s.current() || !s.whole || a.applied.Get() < a.revision() {

@@ -13,7 +13,7 @@ import (
 // maxNamed is how many ACLs, quotas or users a finding names.
 const maxNamed = 5
 
-// findings are what the operator must fix, and should.
+// findings are shown by lockstep status: problems must be fixed, warnings should be.
 type findings struct{ problems, warnings []string }
 
 func (f *findings) problem(format string, args ...any) {
@@ -28,14 +28,14 @@ func (f *findings) warn(format string, args ...any) {
 type comparison struct {
 	Holdings
 	findings
-	outdated map[kafkawire.User]bool // the users whose last change the broker did not take
-	whole    bool                    // the broker took every change
+	outdated map[kafkawire.User]bool // users whose last change the broker rejected
+	whole    bool                    // the reconciliation ended without an error
 	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
 }
 
 func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }
 
-// Findings returns what the operator must fix, and should.
+// Findings returns the problems and warnings for lockstep status.
 func (a *Enforcer) Findings() (problems, warnings []string) {
 	s := a.compared.Load()
 	if !s.current() {
@@ -45,7 +45,7 @@ func (a *Enforcer) Findings() (problems, warnings []string) {
 	return slices.Concat(a.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
 }
 
-// some lists the first of names.
+// some joins the first maxNamed names, and counts the rest.
 func some(names []string) string {
 	slices.Sort(names)
 	text := strings.Join(names[:min(len(names), maxNamed)], ", ")

@@ -12,8 +12,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// The node's host rules can only deny what the broker allows. So they must cover every ACL by which the broker may
-// wrongly allow a request, from before the broker has it until no connection caches the decision.
+// The node enforces per-host ACLs itself, and can only deny what the broker allows. So its rules must cover every ACL by which
+// the broker may wrongly allow a request, from before the broker has that ACL until no connection caches the decision.
 
 // removedACLGrace is how long an ACL that names a host counts after its removal. Connections cache a granted permission
 // for 5 s, and the broker needs a moment to apply a deletion.
@@ -22,8 +22,8 @@ const removedACLGrace = 7 * time.Second
 // hostACLs are the broker's ACLs that name a host, and when each disappeared: zero while it is there.
 type hostACLs map[kafkawire.ACL]time.Time
 
-// rules returns the rules for a broker that has these ACLs, and should have those of want. If reconciled, it was sent
-// the differences, and has refused those that are left.
+// rules builds the host rules from the broker's acls and the desired ones. reconciled means that the broker has rejected the
+// remaining differences.
 func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bool, now time.Time) *hostrules.Rules {
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	all := make([]kafkawire.ACL, 0, len(acls))
@@ -63,8 +63,7 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bo
 
 func denies(acl kafkawire.ACL) bool { return acl.Permission == int8(kmsg.ACLPermissionTypeDeny) }
 
-// grantingNothing turns an ALLOW into one that applies to no client: what the broker allows because of it then needs
-// another ALLOW that covers the same.
+// grantingNothing turns an ALLOW into one that matches no client, so that the requests it covers need another ALLOW.
 func grantingNothing(acl kafkawire.ACL) kafkawire.ACL {
 	if denies(acl) {
 		return acl

@@ -8,15 +8,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// outdatedUsers are those whose last change the broker did not take. It may have an earlier password
-// of theirs, or have them although they were deleted. The value is immutable.
+// outdatedUsers are the users whose last change the broker rejected, so that it may accept an old password. Immutable.
 type outdatedUsers struct {
 	run   <-chan struct{} // closed when the broker goes down: another may come up
 	users map[kafkawire.User]bool
 }
 
-// OutdatedUsers returns the users that the broker must not authenticate. The caller must not change them. It reports
-// false if the running broker is not compared with a current catalog before ctx ends.
+// OutdatedUsers returns the users whose logins must be rejected; do not modify the map. known is false if the running broker is
+// not reconciled with up-to-date metadata in time.
 func (a *Enforcer) OutdatedUsers(ctx context.Context) (_ map[kafkawire.User]bool, known bool) {
 	if !a.cfg.Authenticates {
 		return nil, true

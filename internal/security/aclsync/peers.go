@@ -17,15 +17,15 @@ import (
 	"lockstep/kafkawire"
 )
 
-// What was set on a broker directly is not in the catalog, and a replaced broker lacks it. So the
-// nodes tell each other what their brokers have besides, and each names what its own lacks.
+// Users, ACLs and quotas that were set directly on a broker are not replicated. So the nodes exchange lists of them, and each
+// reports those that its own broker lacks.
 
 // peerTimeout bounds the wait for another node.
 const peerTimeout = 2 * time.Second
 
-// Holdings are what a broker has and the catalog does not know. They are immutable.
+// Holdings are a broker's unreplicated users, ACLs and quotas. They are immutable.
 type Holdings struct {
-	User string   `json:"user,omitempty"` // by which its node logs in
+	User string   `json:"user,omitempty"` // the node's own SASL user
 	Keys []string `json:"keys,omitempty"` // the ids of its node's Keys
 
 	// Each list is sorted, and nil if the broker was not asked.
@@ -33,10 +33,10 @@ type Holdings struct {
 	ACLs   []string `json:"acls"`
 	Quotas []string `json:"quotas"`
 
-	digest string // of the bytes that they came in
+	digest string // of the JSON, so that the peer need not resend it
 }
 
-// direct describes what the catalog has never heard of. The result is not nil.
+// direct describes the broker's entries that the catalog (the replicated metadata) does not know. It never returns nil.
 func direct[K comparable](has iter.Seq[K], catalog map[K]fsm.Rule, describe func(K) string) []string {
 	names := []string{}
 	for k := range has {
@@ -53,8 +53,7 @@ func HoldingUsers(own string, users []kafkawire.User) *Holdings {
 	return &Holdings{User: own, Users: direct(slices.Values(users), nil, kafkawire.User.String)}
 }
 
-// Lacks names the users, ACLs and quotas that another broker has and this one does not, each ""
-// if there are none.
+// Lacks lists the users, ACLs and quotas that the other broker has and this one lacks.
 func (h *Holdings) Lacks(other *Holdings) (users, acls, quotas string) {
 	theirs := slices.DeleteFunc(slices.Clone(other.Users), func(name string) bool { // each node may have a user of its own
 		return other.User != "" && strings.HasPrefix(name, fmt.Sprintf("%.100q ", other.User))
@@ -72,7 +71,7 @@ func lacks(own, theirs []string) string {
 	return some(missing)
 }
 
-// HandleCall returns this node's Holdings to another node, or nothing if that one sends their digest.
+// HandleCall returns this node's Holdings to a peer, or nothing if known is their digest.
 func (a *Enforcer) HandleCall(known []byte) ([]byte, error) {
 	h := Holdings{User: a.cfg.User, Keys: a.cfg.Keys.ids()}
 	if s := a.compared.Load(); s.current() {

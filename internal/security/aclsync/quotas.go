@@ -17,11 +17,11 @@ import (
 // Quotas returns the producers' quotas that the broker had when it was last asked.
 func (a *Enforcer) Quotas() *quota.Table { return a.quotas.Load() }
 
-// enforceQuotas gives the broker the catalog's quotas, and publishes all that it has then.
+// enforceQuotas reconciles the broker's quotas with the cluster's, and publishes the result for Quotas.
 func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *comparison) error {
 	has, err := a.cfg.Broker.Quotas(ctx)
 	switch {
-	case err != nil && len(want.Quotas) == 0: // the broker may have none at all
+	case err != nil && len(want.Quotas) == 0: // the broker may not support quotas
 		return nil
 	case errors.Is(err, broker.ErrUnsupported):
 		a.warnOnce("this node's broker does not accept quotas, but other brokers do", "error", err, "next", "compare the brokers' releases")
@@ -37,7 +37,7 @@ func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *compa
 			delete(has, q)
 		}
 	}
-	for _, q := range a.ownQuotas() { // a client may call itself as the node does
+	for _, q := range a.ownQuotas() { // or a client could use the node's client id to escape its quota
 		delete(has, q)
 	}
 	s.Quotas = direct(maps.Keys(has), want.Quotas, func(q kafkawire.Quota) string { return fmt.Sprintf("%s = %g", q, has[q]) })
@@ -45,8 +45,7 @@ func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *compa
 	return nil
 }
 
-// changeQuotas first gives this node's own connections a very high quota. Otherwise a quota
-// for all clients could slow down the applier.
+// changeQuotas first exempts this node's own connections, so that a default quota cannot throttle replication.
 func (a *Enforcer) changeQuotas(ctx context.Context, want *fsm.Access, has map[kafkawire.Quota]float64) error {
 	unlimited := a.ownQuotas()
 	var own, clients []kafkawire.QuotaChange

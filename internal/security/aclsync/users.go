@@ -13,14 +13,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// written are the revisions of the users that the broker was given since it came up. A broker does not reveal passwords,
-// and may be back from a backup: so it gets all of them again each time.
+// written has the revision of each user written since the broker came up. Passwords cannot be read back, and the broker may have
+// been restored from a backup, so all users are rewritten after each restart.
 type written struct {
 	run       <-chan struct{}
 	revisions map[kafkawire.User]uint64
 }
 
-// enforceUsers gives the broker the catalog's users, and removes the deleted ones.
+// enforceUsers reconciles the broker's SCRAM users with the catalog (the replicated metadata).
 func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.Users) == 0 && !a.cfg.Authenticates {
 		return nil
@@ -109,8 +109,7 @@ type Refusal struct {
 	Message string
 }
 
-// Encrypt encrypts changes for the catalog, and returns for each why it is refused, or nil. This node's catalog must be up
-// to date.
+// Encrypt encrypts credential changes for the catalog, and returns a Refusal or nil for each. The catalog must be up to date.
 func (a *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.EncryptedUser, []*Refusal, error) {
 	peers := a.askPeers(ctx)
 	exists, err := a.existingUsers(ctx, peers)
@@ -141,7 +140,7 @@ func (a *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) 
 	return encrypted, refusals, nil
 }
 
-// existingUsers returns the test whether the catalog or any broker has a user.
+// existingUsers returns a predicate: whether the catalog or any broker has a user.
 func (a *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings) (func(kafkawire.User) bool, error) {
 	users, err := a.cfg.Broker.Users(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 const (
 	refreshEvery = 10 * time.Second
-	refreshPause = time.Second // at least between two refreshes, however many clients are refused
+	refreshPause = time.Second // the minimum between refreshes, however many clients are refused
 	lookupLimit  = 5 * time.Second
 	firstLimit   = 2 * time.Second // how long clients wait for the first refresh
 )
@@ -40,13 +40,13 @@ type Config struct {
 	interfaces func() ([]net.Addr, error)                                            // nil: the system's
 }
 
-// List knows the addresses that rules stand for.
+// List caches the addresses that the rules refer to.
 type List struct {
 	cfg       Config
 	needHosts bool // set by Admits, before Run
 	needOwn   bool
 	refused   chan struct{} // asks for a refresh
-	ready     chan struct{} // closed after the first one
+	ready     chan struct{} // closed after the first refresh
 
 	mu    sync.Mutex
 	own   []netip.Prefix // each interface's address, with the length of its network
@@ -121,7 +121,7 @@ func (l *List) Run(ctx context.Context) {
 	}
 }
 
-// AwaitFirst returns when Run has looked everything up once, or when that takes long.
+// AwaitFirst waits for Run's first refresh, for at most firstLimit.
 func (l *List) AwaitFirst(ctx context.Context) {
 	select {
 	case <-l.ready:

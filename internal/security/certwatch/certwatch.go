@@ -34,7 +34,7 @@ type Source struct {
 	InUse func(now time.Time) *x509.Certificate
 }
 
-// Watch looks at the certificates of a node.
+// Watch periodically checks the expiry of a node's certificates.
 type Watch struct {
 	log     hclog.Logger
 	sources []Source

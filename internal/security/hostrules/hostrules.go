@@ -26,10 +26,10 @@ const (
 	anyPrincipal = "User:*"
 )
 
-// Client is who asks.
+// Client is the sender of a request.
 type Client struct {
 	Addr      netip.Addr
-	Principal string // such as User:alice; empty if the broker does not tell, and then it may be any
+	Principal string // such as User:alice; empty if unknown, which matches every principal
 }
 
 // Rules are a broker's ACLs. They are immutable. The zero value has none that names a host.
@@ -176,7 +176,7 @@ func (r *Rules) each(kind kmsg.ACLResourceType, name string, f func(*rule)) {
 	}
 }
 
-// producing returns the operation by which a kind of resource grants a producer id.
+// producing returns the operation on a resource type that permits InitProducerId.
 func producing(kind kmsg.ACLResourceType) int32 {
 	switch kind {
 	case kmsg.ACLResourceTypeTopic:
@@ -203,7 +203,7 @@ func (r *Rules) BarsProducerID(c Client) bool {
 	return granted || r.Barred(c, kmsg.ACLResourceTypeTopic, anyName)&bit(kmsg.ACLOperationWrite) != 0
 }
 
-// Problem says why an ACL cannot have its meaning behind a node, "" if it can.
+// Problem returns why a host ACL cannot be enforced behind a node, or "".
 func Problem(acl kafkawire.ACL) string {
 	const why = "the broker sees every client at its node's address"
 	hosts := hostsOf(acl.Host)

@@ -16,8 +16,8 @@ const (
 	producerKey = "producer_byte_rate"
 	consumerKey = "consumer_byte_rate"
 
-	// burst is for how long a client may write its rate at once: Kafka measures over ten whole
-	// windows of a second (quota.window.num, quota.window.size.seconds).
+	// burst is how many seconds' worth of its rate a client may use at once: Kafka's default quota.window.num full windows of 1
+	// s.
 	burst = 10 * time.Second
 
 	// longest is the longest throttle time that fits in a response.
@@ -57,8 +57,8 @@ type Client struct {
 // precedence is Kafka's order of the kinds of names, for users and within that for client ids.
 var precedence = []kafkawire.NameKind{kafkawire.NameGiven, kafkawire.NameDefault, kafkawire.NameAbsent}
 
-// find returns a client's rate, 0 if it has none, and who shares it: a default gives each name a
-// rate of its own, and an absent name is shared by all.
+// find returns a client's rate (0: unlimited), and the key under which its bytes are counted. A default quota counts each name
+// separately; a quota without a user or client id counts all of them together.
 func (t *Table) find(c Client) (rate float64, shared Client) {
 	key := producerKey
 	if c.Consumes {
@@ -98,7 +98,7 @@ type Meter struct {
 	sweepAt int
 }
 
-// debt is what a client has produced and its rate has not covered yet.
+// debt is a leaky bucket: the client's bytes, which drain at its rate.
 type debt struct {
 	bytes, rate float64
 	at          time.Time

@@ -44,8 +44,8 @@ func FirstToEnd(chain []*x509.Certificate) *x509.Certificate {
 	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 }
 
-// NextCAToEnd returns the CA of a file that expires next. One that has expired counts only if the
-// node's own chain needs it, or if all have: such files often keep old ones.
+// NextCAToEnd returns the CA that expires next. CA files often keep expired ones, so those count only if the node's own chain
+// needs one, or if all have expired.
 func NextCAToEnd(cas, own []*x509.Certificate, now time.Time) *x509.Certificate {
 	valid := slices.DeleteFunc(slices.Clone(cas), func(ca *x509.Certificate) bool { return now.After(ca.NotAfter) })
 	if len(own) > 0 {
@@ -60,7 +60,7 @@ func NextCAToEnd(cas, own []*x509.Certificate, now time.Time) *x509.Certificate 
 	return FirstToEnd(valid)
 }
 
-// Ends returns what expires first of the certificate and of the CAs in use. ca is nil without any.
+// Ends returns the certificate of the server's chain, and the CA (nil if none), that expire first.
 func (s *Server) Ends(now time.Time) (own, ca *x509.Certificate) {
 	l := s.current()
 	return FirstToEnd(l.chain), NextCAToEnd(l.cas, l.chain, now)

@@ -22,15 +22,14 @@ const (
 
 var subjectAltName = asn1.ObjectIdentifier{2, 5, 29, 17}
 
-// Issuer makes a certificate in the name of a client that has shown its own. The node cannot pass that one on, because
-// it lacks the key. The broker trusts the Issuer's CA, and derives the same principal from both. Safe for use by many
-// goroutines.
+// Issuer impersonates mTLS clients towards the broker. The node lacks a client's private key, so it issues a certificate with the
+// same names, from a CA that the broker trusts. The broker derives the same principal. Safe for concurrent use.
 type Issuer struct {
 	ca  *Server
 	key *ecdsa.PrivateKey // of all certificates; it never leaves the process
 
 	mu     sync.Mutex
-	by     *tls.Config // the files that signed issued
+	by     *tls.Config // the CA that signed the cached certificates
 	issued map[[sha256.Size]byte]*tls.Certificate
 }
 
@@ -43,12 +42,11 @@ func NewIssuer(ca *Server) (*Issuer, error) {
 	return &Issuer{ca: ca, key: key}, err
 }
 
-// For returns a certificate with the subject and the other names of a verified one, byte for byte:
-// a subject's text does not tell its bytes.
+// For returns a certificate with the subject and SANs of a verified one, copied as bytes: their text form is ambiguous.
 func (i *Issuer) For(client *x509.Certificate, now time.Time) (*tls.Certificate, error) {
 	template := &x509.Certificate{RawSubject: client.RawSubject, NotBefore: now.Add(-backdated), NotAfter: now.Add(issuedFor),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	names := append([]byte{}, client.RawSubject...) // DER, which tells where it ends
+	names := append([]byte{}, client.RawSubject...) // DER is self-delimiting
 	for _, e := range client.Extensions {
 		if e.Id.Equal(subjectAltName) {
 			template.ExtraExtensions, names = append(template.ExtraExtensions, e), append(names, e.Value...)
