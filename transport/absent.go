@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// hashicorp/raft 1.8.0 doubles its pause after every request that failed, up to 10 s. A follower
-// that was away for half a minute would then get no entries for that long after its return. So a
-// request for an absent node fails slowly: when a heartbeat has reached the node again, or after
-// absentWait. Raft counts few failures, and its pause stays short.
+// hashicorp/raft 1.8.0 doubles its backoff after every failed request, up to 10 s, so a follower that returns after half a minute
+// would get no entries for that long. To keep the backoff short, a request to an absent (undialable) node blocks before it fails:
+// until a heartbeat reaches the node again, or for absentWait.
 const (
 	absentAfter = 8 // dials in a row that failed
 	absentWait  = 2 * raftTimeout
@@ -54,8 +53,8 @@ func (as *absences) of(node int32) *absence {
 	return nil
 }
 
-// Absent reports whether requests for a node fail slowly. Raft must not transfer leadership to it:
-// it would refuse all entries until such a request has ended.
+// Absent reports whether requests to a node block before they fail. Do not transfer leadership to such a node: the leader would
+// reject all new entries until the request ends.
 func (g *GroupTransport) Absent(node int32) bool { return g.absences.of(node) != nil }
 
 // awaitReturn waits if the node is absent.

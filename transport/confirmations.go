@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// confirmations remembers the newest AppendEntries that each follower accepted. hashicorp/raft
-// knows only when a response arrived, and by then the follower may have voted for another leader.
+// confirmations records when the newest AppendEntries that each follower accepted was sent. hashicorp/raft knows only when the
+// response arrived, and by then the follower may have voted for another leader.
 type confirmations struct {
 	mu     sync.Mutex
 	newest map[int32]confirmation
@@ -17,11 +17,10 @@ type confirmations struct {
 type confirmation struct {
 	term  uint64
 	asked time.Time // before the request was sent
-	until time.Time // the follower helps to elect nobody before
+	until time.Time // the end of the read lease: the follower votes for nobody else until then
 }
 
-// note must be called before Raft gets the response. lease is the read lease of the connection, because a node
-// may have another after a restart.
+// note must be called before Raft gets the response. lease is per connection, because a restart may change a node's setting.
 func (c *confirmations) note(node int32, asked time.Time, lease time.Duration, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	if !resp.Success {
 		return
@@ -45,8 +44,8 @@ func (g *GroupTransport) Followed(node int32, term uint64, since time.Time) bool
 	return newest.term == term && !newest.asked.Before(since)
 }
 
-// LeasedUntil returns until when a node helps to elect no successor of a term's leader. A node that does not
-// report its read lease may have any, so it grants none.
+// LeasedUntil returns until when a node has promised not to vote against the term's leader. An older build that reports no read
+// lease promises nothing.
 func (g *GroupTransport) LeasedUntil(node int32, term uint64) time.Time {
 	c := &g.confirmed
 	c.mu.Lock()

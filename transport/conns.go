@@ -60,9 +60,8 @@ func (r *registry) add(raw net.Conn, incoming bool) (*conn, bool) {
 	return nil, false
 }
 
-// claim notes the peer of a connection and what the connection carries. Call it before the
-// Gate: a DropPeer or DisableRaft at that moment then finds the connection, or the checks after
-// claim refuse it.
+// claim records a connection's peer and kind. Call it before Gate.Admit, so that a concurrent DropPeer or DisableRaft either
+// closes the connection, or makes the later checks refuse it.
 func (r *registry) claim(c *conn, node int32, kind streamKind, group uint32) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -98,7 +98,7 @@ func (f *frameReader) frame() (message, bool, error) {
 		m = *f.part
 	}
 	if more && !continues {
-		// The responses of a copy are all about as large. Growing each would cost more than reading it.
+		// Preallocate by the last size: replica fetch responses are about equally large, and regrowing is expensive.
 		m.payload = make([]byte, 0, min(f.last+f.last/8, f.max))
 	}
 	if n > 0 {
@@ -113,7 +113,7 @@ func (f *frameReader) frame() (message, bool, error) {
 		return message{}, false, nil
 	case continues:
 		f.part, f.last = nil, len(m.payload)
-		if cap(m.payload) > 2*f.last { // it may be kept for long
+		if cap(m.payload) > 2*f.last { // the receiver may retain it
 			m.payload = bytes.Clone(m.payload)
 		}
 	}

@@ -30,7 +30,7 @@ func (t *Transport) acceptLoop(ln net.Listener) {
 		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return
 		}
-		// probably out of file descriptors, which may pass
+		// probably out of file descriptors, which may be transient
 		t.log.Error("cannot accept peers", "error", err, "retry-in", delay)
 		if !watch.Pause(t.ctx, delay) {
 			return

@@ -60,8 +60,7 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.Term != 0 && len(a.ID) != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// forwardHeartbeats passes the newest heartbeat to Raft's main loop, which measures by it when
-// the leader last made contact.
+// forwardHeartbeats passes the newest heartbeat to Raft's main loop, which resets its election timer.
 func (g *GroupTransport) forwardHeartbeats() {
 	var newest *raft.AppendEntriesRequest
 	for {

@@ -56,11 +56,11 @@ func (k streamKind) String() string {
 type Hello struct {
 	ClusterID   string `json:"cluster_id"` // must be equal on all nodes
 	NodeID      int32  `json:"node_id"`
-	Incarnation string `json:"incarnation"` // random, written before the node's first start; checked by the Gate
+	Incarnation string `json:"incarnation"` // the random id of data_dir; checked by the Gate
 	Groups      int    `json:"groups"`      // number of Raft groups; must be equal on all nodes
 	Version     string `json:"version"`     // of the software, for logs
 
-	// Recovery is the node's recovery number; checked by the Gate.
+	// Recovery counts the cluster's forced recoveries after a lost quorum; checked by the Gate.
 	Recovery int16 `json:"recovery,omitempty"`
 	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
 	LargeResponses bool `json:"large_answers,omitempty"`

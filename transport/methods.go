@@ -5,32 +5,32 @@ package transport
 const (
 	MethodJoin         uint8 = 1 // a node asks to enter the cluster; non-members may call it
 	MethodSubmit       uint8 = 2 // propose a control command on a group's leader
-	MethodTransferNote uint8 = 3 // a leader says why it hands over
+	MethodTransferNote uint8 = 3 // a leader says why it transfers leadership
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
 	MethodLeaderGone   uint8 = 5 // whether a follower has seen its leader's process end
 
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker
 	MethodBatchStatus    uint8 = 18 // whether a node's broker has, or refuses, a batch
-	MethodVerified       uint8 = 19 // whether a node has read its copy of a topic through
+	MethodVerified       uint8 = 19 // whether a node has checked its whole replica of a topic
 	MethodReadIndex      uint8 = 24 // the catalog index that a reader must have applied
 	MethodForeignTopics  uint8 = 36 // topics on a node's broker that are not in the catalog
-	MethodScanTopic      uint8 = 37 // one of these topics, read through
+	MethodScanTopic      uint8 = 37 // read one such topic completely, to import it
 	MethodCheckTopic     uint8 = 38 // whether a node's broker would create a topic
 	MethodTransfer       uint8 = 40 // hand over the leadership of a group
 	MethodReplace        uint8 = 41 // an empty node asks for the place of the member with its id; non-members may call it
 	MethodVisible        uint8 = 45 // which committed batches a node's broker has
 	MethodReach          uint8 = 56 // whether a node can connect to the caller
-	MethodLeave          uint8 = 57 // write committed offsets to the broker before the proxies stop for good
+	MethodLeave          uint8 = 57 // write committed offsets to the broker before Lockstep is removed
 	MethodTopicDefaults  uint8 = 76 // the settings that a node's broker gives to topics
 	MethodHoldings       uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
 	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
-	MethodLogEnds        uint8 = 80 // the committed logs of a group, from its confirmed leader
-	MethodBackupNow      uint8 = 81 // the uploader writes a backup point
-	MethodSharePositions uint8 = 82 // where a share group stands in a group's partitions, from its confirmed leader
+	MethodLogEnds        uint8 = 80 // the log bounds of a Raft group's partitions, from its leader
+	MethodBackupNow      uint8 = 81 // take a restore point now
+	MethodSharePositions uint8 = 82 // a share group's offsets in a Raft group's partitions, from its leader
 
 	// From feature level 7 on.
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
-	MethodEndTransactionsBelow uint8 = 91 // it aborts the transactions that a recovery left open
+	MethodEndTransactionsBelow uint8 = 91 // it aborts the transactions that lockstep recover left open
 	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to
 )

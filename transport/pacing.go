@@ -10,12 +10,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Raft sends heartbeats by the leader's own timeout, and cannot lower that below the leader's lease
-// timeout while it runs. So this package sends more of them to a follower with a shorter timeout.
+// Raft derives the heartbeat interval from the leader's own timeout, and cannot lower it below the leader lease at run time. So
+// this package sends extra heartbeats to a follower with a shorter timeout.
 
-// assumedTimeout stands for the heartbeat timeout of a node that does not report it. It is the default, and its
-// pace also suits a fifth of that. If the real one is shorter still, that node only calls elections: no lease
-// rests on it.
+// assumedTimeout is the default heartbeat timeout, used for a node that does not report its own. The resulting interval also
+// suits a fifth of it. A still shorter timeout only causes elections: no lease depends on this value.
 const assumedTimeout = 500 * time.Millisecond
 
 // pacing is what a leader knows of its followers' timeouts.
@@ -28,7 +27,7 @@ type pacing struct {
 
 type pacedFollower struct {
 	timeout time.Duration // as of the newest connection
-	running bool          // sendHeartbeats
+	running bool          // sendHeartbeats is running
 
 	// Of Raft's last request that got a response.
 	id      raft.ServerID
@@ -54,7 +53,7 @@ func (p *pacing) noteTimeout(node int32, timeout time.Duration) {
 	p.followers[node].timeout = cmp.Or(timeout, assumedTimeout)
 }
 
-// keepPace is called when a follower has responded to a request of Raft.
+// keepPace starts extra heartbeats if a follower needs them. It is called for each response to a request of Raft.
 func (g *GroupTransport) keepPace(id raft.ServerID, address raft.ServerAddress, req *raft.AppendEntriesRequest) {
 	p := &g.pacing
 	p.mu.Lock()
@@ -69,7 +68,7 @@ func (g *GroupTransport) keepPace(id raft.ServerID, address raft.ServerAddress, 
 	}
 }
 
-// sendHeartbeats ends with the leadership, or when Raft itself sends the follower nothing any more.
+// sendHeartbeats runs until leadership is lost, or the follower stops responding to Raft's own requests.
 func (g *GroupTransport) sendHeartbeats(follower *pacedFollower) {
 	p, own := &g.pacing, g.t.cfg.Self.HeartbeatTimeout
 	for pause := time.Duration(0); watch.Pause(g.ctx, pause); {

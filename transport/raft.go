@@ -19,7 +19,7 @@ const (
 	raftMaxPool = 3                // idle connections to one peer
 )
 
-// ServerID is the Raft server id of a founder: its decimal node id.
+// ServerID is the Raft server id of a node that bootstrapped the cluster: its decimal node id.
 func ServerID(node int32) raft.ServerID { return raft.ServerID(strconv.Itoa(int(node))) }
 
 // NodeOf returns the node of a Raft server id: the decimal number before the first dot. It

@@ -16,7 +16,7 @@ func (g *GroupTransport) UsePipelines(cfg pipeline.Config) { g.pipelines = pipel
 // SendAhead is pipeline.Leader.SendAhead. It needs UsePipelines.
 func (g *GroupTransport) SendAhead(entries []*raft.Log, commit uint64) {
 	g.pipelines.SendAhead(entries, commit)
-	runtime.Gosched() // on one thread the sender goes first: the follower's way is the longer one
+	runtime.Gosched() // with GOMAXPROCS 1, send before the local write: replication takes longer
 }
 
 // AppendEntriesPipeline implements raft.Transport.

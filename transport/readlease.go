@@ -10,12 +10,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A leader's read lease rests on its followers: each promises to vote for no other leader for a time after it
-// has accepted a request. Both sides of a connection take the shorter Hello.ReadLease for that time. Raft keeps
-// the promise, because its heartbeat timeout is longer. An early election asks RejectLeader.
+// A read lease lets a leader serve reads without asking a majority. Each follower promises not to vote for another leader for a
+// time after it accepts a request: the shorter Hello.ReadLease of the two nodes. Normal elections keep that promise, because the
+// heartbeat timeout is longer. An early election must call RejectLeader first.
 
-// MaxReadLease limits Hello.ReadLease. A node that starts does not know what it promised before, perhaps
-// with other settings. So it takes no part in an election for this long.
+// MaxReadLease limits Hello.ReadLease. A restarted node has forgotten its promises, so it stays out of elections for this long.
 const MaxReadLease = 250 * time.Millisecond
 
 // errLeaderRejected is the response to a leader whose followers are electing another.
@@ -42,8 +41,8 @@ func (g *GroupTransport) acceptsLeader(a *raft.AppendEntriesRequest, from Hello)
 	h.last = now
 	lease := min(from.ReadLease, g.t.cfg.Self.ReadLease)
 	if from.ReadLease == 0 {
-		// A leader of feature level 9 or lower takes a quarter of its timeout, as its read lease, and reports
-		// neither. Its heartbeats do not show it: a pause between them may be this node's own, or the network's.
+		// A leader of feature level 9 or lower leases for a quarter of its heartbeat timeout, and reports neither value. The
+		// intervals of its heartbeats are too noisy to infer it, so assume this node's timeout.
 		lease = g.t.cfg.Self.HeartbeatTimeout / 4
 	}
 	if until := now.Add(lease); until.After(h.leased) {

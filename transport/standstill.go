@@ -7,11 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// standstill holds a leader's requests back while Raft's main loop stands still. Other goroutines send
-// them, and while they arrive, the followers elect nobody. They wait and do not fail, because Raft
-// pauses for up to 10 s after failures.
+// standstill blocks a leader's requests while Raft's main loop is stalled. Other goroutines send them, which would keep the
+// followers from electing a new leader. The requests block instead of failing, because Raft backs off for up to 10 s after
+// failures.
 type standstill struct {
-	over atomic.Pointer[chan struct{}] // nil while the main loop moves
+	over atomic.Pointer[chan struct{}] // closed when the stall ends; nil if there is none
 }
 
 // ReachMainLoop reports whether Raft's main loop takes a request before ctx ends. The request has no

@@ -6,8 +6,7 @@ import "github.com/hashicorp/raft"
 // learns of it, and must not block.
 type StoredFunc func(node int32, index uint64)
 
-// ReportStored sets the StoredFunc: hashicorp/raft keeps its match indexes to itself. Call it
-// before Raft starts.
+// ReportStored sets the StoredFunc, because hashicorp/raft does not expose its match indexes. Call it before Raft starts.
 func (g *GroupTransport) ReportStored(f StoredFunc) { g.stored = f }
 
 // note reports what the response to an AppendEntries proves. That of a heartbeat proves nothing.

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// MaxMessage is the largest payload of a call in bytes, and of a response that every node reads.
+// MaxMessage is the largest request in bytes, and the largest response that every build accepts.
 const MaxMessage = 24 << 20
 
 // MaxResponse is the largest response to a node with Hello.LargeResponses. It has room for the largest batch.
@@ -255,8 +255,7 @@ func (t *Transport) self() Hello {
 	return h
 }
 
-// SetRecovery raises the recovery number in this node's Hello. It closes every connection, so
-// that the peers receive the new one.
+// SetRecovery raises Hello.Recovery, and closes every connection so that the peers get the new Hello.
 func (t *Transport) SetRecovery(number int16) {
 	t.recovery.Store(int32(number))
 	t.reg.closeWhere(func(*conn) bool { return true })
@@ -271,9 +270,8 @@ func (t *Transport) DropPeer(node int32) {
 	}
 }
 
-// DisableRaft closes every Raft stream and refuses new ones, both ways, until the process
-// ends. Calls go on. It is for a node whose disk hangs: Raft still sends heartbeats, and while
-// they arrive, the others do not elect.
+// DisableRaft closes every Raft stream and refuses new ones until the process ends; calls still work. It is for a node whose disk
+// hangs: its heartbeats would keep the others from electing a new leader.
 func (t *Transport) DisableRaft() {
 	n := t.reg.disableRaft()
 	t.log.Error("raft streams cut on this node; restart it once the cause is repaired", "connections", n)

@@ -1,6 +1,6 @@
-// Package sys holds small helpers that import no other folder: watch waits, durable and boltfile write files,
-// logqueue and progress print, advice words risky next steps, and maxprocs chooses the number of cores. failpoint,
-// mutant and poison are hooks that do nothing unless a test's build tag is set.
+// Package sys holds small helpers: watch (waiting for changes), durable and boltfile (files),
+// logqueue and progress (output), advice (risky operator instructions) and maxprocs (GOMAXPROCS). failpoint, mutant and poison
+// are test hooks that do nothing without their build tag.
 //
 // This folder may import no other.
 package sys

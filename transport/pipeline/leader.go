@@ -1,6 +1,5 @@
-// Package pipeline sends a Raft leader's entries to its followers, earlier than hashicorp/raft
-// would: while the leader still writes them. Every follower gets them at once, so a commit takes as
-// long as the fastest majority.
+// Package pipeline replicates a Raft leader's entries to all followers in parallel with the leader's own write, which
+// hashicorp/raft does not do. A commit then takes as long as the fastest majority.
 //
 // Raft asks for an entry to be sent only after its own fsync. By then the follower has mostly stored
 // it, and Raft gets that response. So Raft counts no copy before it is on disk, the leader's included
@@ -17,8 +16,7 @@ import (
 
 // Config is what the pipelines of one Raft group share.
 type Config struct {
-	// MaxEntries is Raft's MaxAppendEntries. No request has more, and a follower has at most three times
-	// as many that Raft does not know of.
+	// MaxEntries is Raft's MaxAppendEntries. It limits each request, and at most three times as many are sent ahead of Raft.
 	MaxEntries int
 	// Term returns Raft's current term.
 	Term func() uint64

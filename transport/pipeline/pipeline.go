@@ -19,10 +19,9 @@ type Stream interface {
 }
 
 const (
-	// freshFor is how long a response may be kept for Raft, which takes it for a contact with the follower
-	// at that moment.
+	// freshFor is how long a cached response may be given to Raft, which counts it as contact with the follower at that moment.
 	freshFor = 50 * time.Millisecond
-	// fullBytes make a request worth its fsync. A follower for which as much is queued gets nothing ahead.
+	// fullBytes is a request size that amortizes an fsync. A follower with that much queued gets no entries ahead of Raft.
 	fullBytes = 64 << 10
 )
 
@@ -36,8 +35,8 @@ type Pipeline struct {
 	leader    *Leader
 	node      int32
 	stream    Stream
-	wake      chan struct{} // of write
-	room      chan struct{} // of AppendEntries
+	wake      chan struct{} // wakes write
+	room      chan struct{} // wakes AppendEntries
 	sent      chan request  // from write to read; no buffer
 	responded chan raft.AppendFuture
 	done      chan struct{}
@@ -46,8 +45,8 @@ type Pipeline struct {
 	next        raft.AppendEntriesRequest // what is queued; its Term is 0 before Raft's first request
 	queuedBytes int
 	due         bool     // next is sent even without entries
-	taken       uint64   // requests, from the queue
-	sentCommit  uint64   // by the last of them; 0: the follower may have forgotten it
+	taken       uint64   // the number of requests taken from the queue
+	sentCommit  uint64   // the last commit index sent; 0: the follower may have forgotten it
 	reported    uint64   // Raft knows that the follower has the log up to here
 	response    response // the newest
 	waiting     []*future
@@ -80,11 +79,11 @@ func lastIndex(req *raft.AppendEntriesRequest) uint64 {
 // follow each other. Raft never gets the future of an empty request that is not sent.
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	f := &future{start: time.Now(), req: req, resp: resp, done: make(chan struct{})}
-	// Raft may close the pipeline right after the entry that removes the follower. And it repeats an
-	// empty request without a pause while it transfers leadership.
+	// Block for a configuration change, because Raft may close the pipeline right after removing the follower. Block for an empty
+	// request too, which Raft repeats in a tight loop during a leadership transfer.
 	awaited := len(req.Entries) == 0 || slices.ContainsFunc(req.Entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })
-	// Raft's sender outlives its term for a moment, and then takes entries and commit index from a later
-	// leader's log. They must not follow those that were sent ahead. The term rises before the log changes.
+	// Raft's replication goroutine briefly outlives its term, and may then read a later leader's entries and commit index. Those
+	// must not be appended to what was sent ahead. The term rises before the log changes, so this check is enough.
 	if p.leader.cfg.Term() != req.Term {
 		_ = p.Close()
 	}
@@ -144,7 +143,7 @@ func (p *Pipeline) queue(entries []*raft.Log, commit uint64) {
 	}
 }
 
-// crowded reports whether Raft's requests before the newest are too large for it to make another.
+// crowded reports whether Raft's pending requests, except the newest, are so large that it must wait.
 func (p *Pipeline) crowded() bool {
 	entries, bytes := 0, 0
 	for _, f := range p.waiting[:max(len(p.waiting)-1, 0)] {
@@ -166,7 +165,7 @@ func (p *Pipeline) report() {
 		watch.Signal(p.room)
 		select {
 		case p.responded <- f:
-		default: // Raft reads no more
+		default: // Raft has stopped reading responses
 			p.end()
 		}
 		if !p.response.Success {
@@ -208,7 +207,7 @@ func (p *Pipeline) take() (r request, ok bool) {
 	}
 	req, n := p.next, min(len(p.next.Entries), p.leader.cfg.MaxEntries)
 	req.Entries, p.next.Entries = req.Entries[:n], slices.Clone(req.Entries[n:])
-	// hashicorp/raft commits what the follower has, which beyond this request may be another leader's.
+	// A hashicorp/raft follower commits whatever it has up to this index; beyond this request that may be another leader's.
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, lastIndex(&req))
 	for _, e := range req.Entries {
 		p.next.PrevLogEntry, p.next.PrevLogTerm, p.queuedBytes = e.Index, e.Term, p.queuedBytes-len(e.Data)
@@ -246,8 +245,7 @@ func (p *Pipeline) noteResponse(r request, resp raft.AppendEntriesResponse) {
 	}
 }
 
-// Consumer implements raft.AppendPipeline. Raft counts every response that it gets as a contact with the
-// follower, so it gets none that never came.
+// Consumer implements raft.AppendPipeline. It yields only real responses, because Raft counts each as contact with the follower.
 func (p *Pipeline) Consumer() <-chan raft.AppendFuture { return p.responded }
 
 // Close implements raft.AppendPipeline. It is idempotent.
@@ -259,7 +257,7 @@ func (p *Pipeline) Close() error {
 	return nil
 }
 
-// end fails what waits. write or read then closes the stream.
+// end fails the pending requests. write or read then closes the stream.
 func (p *Pipeline) end() {
 	if watch.Closed(p.done) {
 		return

@@ -28,8 +28,8 @@ var ErrDamaged = errors.New("the file is damaged")
 // lockWait is how long another process may take to close the file.
 const lockWait = time.Second
 
-// The bucket sorts first, so that no other outlives it in a page that lost its end. The value is
-// txid 8 | sum 8 | CRC-64 of both 8, big-endian.
+// The checksum's bucket sorts first, so a truncated page cannot lose it and keep other buckets. The value is txid 8 | sum 8 |
+// CRC-64 of both 8, big-endian.
 var sumBucket, sumKey = []byte("!checksum"), []byte("sum")
 
 var table = crc64.MakeTable(crc64.ECMA)
@@ -75,7 +75,7 @@ func Open(path string, buckets ...string) (*File, error) {
 	return f, nil
 }
 
-// create lets the file appear whole. So an empty file is never the work of a crash.
+// create creates the file atomically, so an empty file always means damage, never a crash.
 func create(path string, buckets []string) error {
 	tmp := path + ".tmp"
 	if err := os.RemoveAll(tmp); err != nil {

@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// bbolt trusts its pages: at a damaged one it panics, loops or returns less. So this file reads them first. Integers are
-// in the machine's byte order.
+// bbolt trusts its pages: on a damaged one it panics, loops or silently drops keys. So this file validates them first. Integers
+// are in the machine's byte order.
 //
 //	page:    id 8 | kind 2 | count 2 | overflow 4 | elements | their keys and values
 //	meta:    magic 4 | version 4 | page size 4 | flags 4 | root 16 | freelist 8 | pages 8 | txid 8 | FNV-1a 8
@@ -76,8 +76,8 @@ func walk(file io.ReaderAt, size int64, visit func(bucket, key, value []byte)) (
 	return m.txid, r.checkFreelist()
 }
 
-// newestMeta demands both meta pages. bbolt would take the other one, and so undo the last
-// transaction. A crash does not tear one: it lies within a sector.
+// newestMeta requires both meta pages to be intact: bbolt would fall back to the older one, and lose the last transaction. A
+// crash cannot tear a meta page, which fits in a sector.
 func newestMeta(file io.ReaderAt, size uint64) (newest meta, err error) {
 	for i := range uint64(2) {
 		at, b := i*newest.pageSize+headerLen, make([]byte, metaLen)

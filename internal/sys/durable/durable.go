@@ -1,4 +1,4 @@
-// Package durable writes files so that they survive a power loss whole, or not at all.
+// Package durable writes files atomically, so that a power loss leaves the old or the new content.
 package durable
 
 import (

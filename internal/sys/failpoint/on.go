@@ -27,8 +27,8 @@ var trigger = struct {
 	written time.Time // modification time of the file that was read
 	point   Point     // empty: no trigger
 	nth     int
-	behind  Point         // if set, it must have been passed since the pass before
-	primed  bool          // it has
+	behind  Point         // the OTHER of POINT@OTHER, if any
+	primed  bool          // OTHER was passed since the last pass of POINT
 	pause   time.Duration // 0: kill
 }{path: os.Getenv(FileVariable)}
 

@@ -1,17 +1,14 @@
 // Package failpoint names places in the code at which a test may kill the process: between a client's request and its
 // response, and around every durable step.
 //
-// The code calls Hit with the name of a place. In a normal build Hit is empty and
-// inlined. A build with the tag failpoints reads the file that
-// LOCKSTEP_TEST_FAILPOINT_FILE names, so that a test can choose a place in a running
-// process.
+// The code calls Hit with the name of a place. In a normal build Hit is empty and inlined. With the tag failpoints it reads the
+// file that LOCKSTEP_TEST_FAILPOINT_FILE names, so that a test can choose a place in a running process.
 package failpoint
 
 // Point is the name of a place.
 type Point string
 
-// The places that a record passes, in order. A name that ends in "before" is before the
-// step, one that ends in "after" behind it.
+// The places that a record passes, in order. The applier is the component that writes committed batches to the broker.
 const (
 	ProduceReceived Point = "produce-received" // a Produce request was decoded
 	ProduceChecked  Point = "produce-checked"  // its batches are valid, none was proposed
@@ -77,7 +74,7 @@ const (
 	RebuildAfter        Point = "rebuild-after" // the quarantine has ended, nothing is copied yet
 )
 
-// The places of a marker in a lane. Only a marker that may be under way already passes the first two.
+// The places of a transaction marker on its way to the broker. The first two are passed only if it may have been sent before.
 const (
 	AttemptBefore   Point = "attempt-before"  // before the marker's next attempt is stored
 	AttemptAfter    Point = "attempt-after"   // it is stored, and not sent

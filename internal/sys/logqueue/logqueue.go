@@ -1,5 +1,5 @@
-// Package logqueue stands between a node and the output of its log, so that logging never waits. An
-// output may take nothing for any time: a pipe that nobody reads, or a file on a frozen disk.
+// Package logqueue buffers a node's log, so that logging never blocks. The output may block indefinitely: a pipe that nobody
+// reads, or a file on a frozen disk.
 package logqueue
 
 import (
@@ -20,9 +20,9 @@ const (
 	lineOverhead = 48
 	// closeWait is how long the end of the process waits for the output.
 	closeWait = 2 * time.Second
-	// blockedAfter is how long a write may take before status names it.
+	// blockedAfter is how long a write may block before lockstep status warns.
 	blockedAfter = 5 * time.Second
-	// shownFor is how long status names lines that were dropped.
+	// shownFor is how long lockstep status warns of dropped lines.
 	shownFor = 10 * time.Minute
 )
 

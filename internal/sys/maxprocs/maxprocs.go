@@ -1,4 +1,4 @@
-// Package maxprocs keeps a node on one core while that is plenty.
+// Package maxprocs sets GOMAXPROCS to 1 while the load is low.
 //
 // A record passes a dozen goroutines. While a processor is idle, Go wakes a thread at each of those
 // steps, which costs more than the step. With GOMAXPROCS at 1 they follow each other on one thread.
@@ -22,7 +22,7 @@ const (
 	// One thread is enough again after calmLooks samples in a row below calmCores.
 	calmCores = 0.4
 	calmLooks = 10
-	// A sample that is so late has waited behind other goroutines. On a full machine they need not show as CPU.
+	// A sample delayed this much shows that goroutines are queueing, which on a saturated machine may not show as CPU time.
 	late = 100 * time.Millisecond
 )
 

@@ -15,9 +15,8 @@ const (
 	SkipEndOffsetCheck Mutant = "skip-end-offset-check"
 	// IgnoreBaseOffset accepts any offset that the broker gives a batch.
 	IgnoreBaseOffset Mutant = "ignore-base-offset"
-	// DropFsync tells Raft that entries are on disk two seconds before they are. Leaving
-	// out only the fsync would show nothing, because the page cache survives a killed
-	// process.
+	// DropFsync tells Raft that entries are on disk two seconds before they are. Only skipping the fsync would go unnoticed,
+	// because the page cache survives a killed process.
 	DropFsync Mutant = "drop-fsync"
 	// CompactTooEarly treats entries as durable before the broker has flushed them, so
 	// that the Raft log is trimmed too early.
@@ -35,17 +34,16 @@ const (
 	ForgetDefaults Mutant = "forget-defaults"
 	// ContinueCopy continues the copy of a compacted log that may have missed a tombstone.
 	ContinueCopy Mutant = "continue-copy"
-	// KeepRepeatedPart leaves a producer's retry in the batch that it was merged into.
+	// KeepRepeatedPart does not deduplicate a producer's retry inside a batch that was merged from several producers'.
 	KeepRepeatedPart Mutant = "keep-repeated-part"
-	// MarkerTwice gives all attempts of a marker the same epochs, and sends a marker that is in doubt
-	// again although the broker has it.
+	// MarkerTwice resends a transaction marker of unknown outcome, with the same epochs, although the broker has it.
 	MarkerTwice Mutant = "marker-twice"
 	// AcceptAbandonedConnection accepts a delayed EndTxn on a connection that its client has abandoned.
 	AcceptAbandonedConnection Mutant = "no-rule-of-connections"
-	// IgnoreFloor trims the Raft logs of a cluster with a witness although a broker still needs them. The simulator must
-	// find it too.
+	// IgnoreFloor trims the Raft logs although a broker still needs them, in a cluster with a witness (a node without a broker).
+	// The simulator must find it too.
 	IgnoreFloor Mutant = "ignore-floor"
-	// TrustOwnClock takes this node's wall clock for the time of all, so the leader's clock deletes.
+	// TrustOwnClock uses this node's wall clock instead of the majority's, so a leader with a wrong clock deletes records.
 	TrustOwnClock Mutant = "trust-own-clock"
 	// AcceptBeforeCommit confirms a share consumer's acknowledgement as soon as it is proposed.
 	AcceptBeforeCommit Mutant = "accept-before-commit"
@@ -74,13 +72,13 @@ const (
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
 )
 
-// Bugs that the restored points must show (internal/backup, and the bank of e2e/backup).
+// Bugs that restoring a backup must reveal (internal/backup, and the bank workload of e2e/backup).
 const (
 	// EndsBeforeCatalog asks for the log ends before it copies the catalog.
 	EndsBeforeCatalog Mutant = "ends-before-catalog"
-	// MarkersDecide counts a transaction in each partition that has its marker.
+	// MarkersDecide treats a transaction as committed in each partition that has its marker.
 	MarkersDecide Mutant = "markers-decide"
-	// CountLaterTransaction counts one that began after the catalog was copied.
+	// CountLaterTransaction treats a transaction as committed although it began after the metadata was copied.
 	CountLaterTransaction Mutant = "count-later-transaction"
 	// SkipReadBack assumes that every object that the store lists is intact.
 	SkipReadBack Mutant = "skip-read-back"

@@ -2,8 +2,8 @@
 
 // Package poison lets a test commit a batch that every broker refuses.
 //
-// In a normal build Accepts is false, and the compiler removes the code behind it. A
-// build with the tag poison accepts a batch with a marker although it is invalid.
+// In a normal build Accepts is false, and the compiler removes the code behind it. With the tag poison, a batch that contains a
+// magic string skips validation.
 package poison
 
 // Accepts reports whether records are accepted without checks. In this build it is always
