@@ -94,8 +94,7 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	return network, nil
 }
 
-// validateAllowedClients refuses a name without a listener: after a typing mistake the listener
-// that was meant would be open.
+// validateAllowedClients rejects an unknown listener name, because a typo would leave the intended listener open.
 func (c Config) validateAllowedClients(p *problems) {
 	const key = "allowed_clients"
 	for _, entry := range c.AllowedClients {

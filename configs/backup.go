@@ -52,7 +52,7 @@ func (d Disk) ReserveOf(total int64) int64 {
 	return min(int64(d.Reserve), total/2)
 }
 
-// DataDirReserveOf is ReserveOf for a disk that has data_dir and no topics. The reserve is chosen for the
+// DataDirReserveOf is ReserveOf for a disk with data_dir but no topics. It is capped lower, because disk.reserve is sized for the
 // brokers' disks, and the Raft logs may need most of this one.
 func (d Disk) DataDirReserveOf(total int64) int64 { return min(int64(d.Reserve), total/10) }
 

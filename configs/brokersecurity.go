@@ -67,8 +67,7 @@ func (b Broker) AuthenticatesClients() bool {
 	return b.ClientServer != "" || Authenticated(b.SecurityProtocol)
 }
 
-// MayRefuseClients reports whether the broker may turn a client away that it does not know: it
-// authenticates clients, or a listener asks for certificates.
+// MayRefuseClients reports whether the broker may reject unknown clients: it uses SASL, or asks for certificates.
 func (b Broker) MayRefuseClients() bool {
 	return b.AuthenticatesClients() || b.SSL.CertFile != "" || b.ClientCertificates.Enabled()
 }

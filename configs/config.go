@@ -37,7 +37,7 @@ type Config struct {
 	Admin               Admin        `yaml:"admin"`
 	Log                 Log          `yaml:"log"`
 
-	writtenDataDir string // the file's relative data_dir, if anchorDataDir has replaced it
+	writtenDataDir string // the relative data_dir from the file, if anchorDataDir made it absolute
 }
 
 type Node struct {
@@ -113,7 +113,7 @@ type Replication struct {
 	Factor int `yaml:"factor"`
 }
 
-// Recovery says how a broker's data is completed, checked and rebuilt.
+// Recovery configures how a broker's replicas are copied, verified (scrubbed) and rebuilt.
 type Recovery struct {
 	CopyBytesPerSecond  Size          `yaml:"copy_bytes_per_second"`
 	ScrubInterval       time.Duration `yaml:"scrub_interval"`

@@ -14,8 +14,8 @@ func (c Config) NewClusterFile() (path string, exists bool) {
 	return path, err == nil
 }
 
-// validateFounders checks raft.founders. A node that only joins need not list the founders among its
-// peers: they may have left long ago.
+// validateFounders checks raft.founders, the nodes that bootstrap the cluster. A joining node need not have them in raft.peers:
+// they may have left long ago.
 func (c Config) validateFounders(p *problems) {
 	founders := c.Raft.Founders
 	for i, id := range founders {

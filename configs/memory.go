@@ -29,9 +29,8 @@ func (c Config) bytesPerAppendEntry() int64 {
 	return groups * followers * RaftRPCsInFlight * int64(entry)
 }
 
-// ApplierBytes returns how much of one group's log may wait in memory for the local broker.
-// All groups together have three sixteenths of the budget. The applier reads the rest from
-// the log again.
+// ApplierBytes returns how much of one Raft group's log may be queued in memory for the local broker. All groups together get
+// 3/16 of the budget. The rest is read from the log again.
 func (c Config) ApplierBytes() int64 {
 	share := int64(c.Limits.MemoryBudget) / 16 * 3 / int64(clamp(c.Raft.Groups, 1, maxGroups))
 	return max(int64(leastApplierBytes), min(share, int64(usualApplierBytes)))

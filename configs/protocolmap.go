@@ -47,8 +47,7 @@ func (c Config) hasListener(name string) bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == name })
 }
 
-// validateProtocolMap is stricter than Kafka about a name without a listener: after a typing
-// mistake the listener that was meant would be plaintext.
+// validateProtocolMap, unlike Kafka, rejects an unknown listener name: a typo would leave the intended listener plaintext.
 func (c Config) validateProtocolMap(p *problems) {
 	const key = "listener_security_protocol_map"
 	seen := map[string]bool{}
@@ -66,8 +65,7 @@ func (c Config) validateProtocolMap(p *problems) {
 	}
 }
 
-// ServerFor returns the broker's listener for the clients of a node's listener, "" if they go
-// where all others do.
+// ServerFor returns the broker address for the clients of one of the node's listeners, or "" for the default.
 func (b Broker) ServerFor(listener string) string {
 	for _, l := range b.Listeners {
 		if l.Name == listener {

@@ -17,8 +17,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// Environment variables in place of flags. The first holds the token itself, the others
-// name files.
+// Environment variables in place of flags. The first holds the token itself, the others name files.
 const (
 	adminTokenVariable     = "LOCKSTEP_ADMIN_TOKEN"
 	adminTokenFileVariable = "LOCKSTEP_ADMIN_TOKEN_FILE"
@@ -56,7 +55,7 @@ func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
 	}
 	token, err := admin.ReadToken(file)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		return "", nil // the command may only read; if not, the node asks for the token
+		return "", nil // a read needs no token; for a change, the node reports that it is missing
 	}
 	return token, err
 }

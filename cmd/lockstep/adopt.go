@@ -70,8 +70,7 @@ let its producer end it, or abort it with --abort-open.`,
 	return cmd
 }
 
-// errSilentBrokers ends adopt --all if a broker does not respond: it may have other records under any of the
-// names.
+// errSilentBrokers ends adopt --all if a broker does not respond, because it may hold a conflicting copy of any topic.
 var errSilentBrokers = errors.New("some brokers do not respond: start them, or name the topics; copies that are found later are kept aside")
 
 type adoptRun struct {
@@ -162,8 +161,7 @@ func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptRe
 	return done
 }
 
-// adopt adopts the topics named, or all. That includes those in conflict: the node refuses
-// them and says how to choose a copy.
+// adopt imports the named topics into the cluster, or all. It tries conflicting ones too: the node's error says how to choose.
 func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptRequest) error {
 	r, err := a.report(ctx) // also finds a node that responds
 	if err != nil {

@@ -70,7 +70,7 @@ func printTaken(w io.Writer, t *backup.Taken) (err error) {
 	return err
 }
 
-// storeFlags name a store without a node.
+// storeFlags configure direct access to the backup's store, without a node.
 type storeFlags struct{ sets []string }
 
 func (f *storeFlags) add(cmd *cobra.Command, usage string) {

@@ -46,7 +46,7 @@ and addresses, but no records.`,
 				return errors.New("--out is not set: name the file to write")
 			}
 			file := textFlag(cmd, "config")
-			if _, err := ownConfig(cmd); err != nil { // a file with a mistake is worth including
+			if _, err := ownConfig(cmd); err != nil { // an invalid file is still included, but not used to connect
 				if err := cmd.Flags().Set("config", ""); err != nil {
 					return err
 				}

@@ -50,7 +50,7 @@ func completeAll(cmd *cobra.Command) {
 			return
 		}
 		if err := cmd.RegisterFlagCompletionFunc(f.Name, complete); err != nil {
-			panic(fmt.Sprintf("%s --%s: %v", cmd.CommandPath(), f.Name, err)) // a flag that was just seen
+			panic(fmt.Sprintf("%s --%s: %v", cmd.CommandPath(), f.Name, err)) // cannot happen: the flag exists
 		}
 	})
 	if len(cmd.ValidArgs) == 0 {

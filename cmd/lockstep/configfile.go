@@ -41,8 +41,8 @@ func configFile(cmd *cobra.Command) (file string, asked bool) {
 	return installedConfig, false
 }
 
-// loadConfig returns the whole configuration of a node. If --set and the environment describe one
-// by themselves, only --config adds a file: the machine's own may be for another node.
+// loadConfig returns a node's validated configuration. It falls back to this machine's file only if --config, --set and the
+// environment give no valid one, because that file may be for another node.
 func loadConfig(cmd *cobra.Command, sets []string) (configs.Config, error) {
 	cfg, err := configs.Load(textFlag(cmd, "config"), sets, os.Environ())
 	if file, _ := configFile(cmd); err != nil && file != textFlag(cmd, "config") {
@@ -68,7 +68,7 @@ func ownConfig(cmd *cobra.Command) (configs.Config, error) {
 	case asked:
 		return cfg, fmt.Errorf("%s: %w", configVariable, err)
 	}
-	// Nobody asked for that file, so a mistake in it must not stop a command.
+	// The default file was not requested, so an error in it must not stop the command.
 	if cfg, err := configs.Read("", nil, os.Environ()); err == nil {
 		return cfg, nil
 	}

@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Every command that asks a node has the same connection flags, so that an alias may name them
-// before any such command. The others refuse them: recover --admin would act on this machine.
+// Every command that contacts a node has the same connection flags, so a shell alias can put them first. Other commands reject
+// them: recover --admin would seem to act on another node, but acts on this machine.
 
 // defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
 var defaultAdmin = []string{"127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"}

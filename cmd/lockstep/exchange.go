@@ -156,7 +156,7 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 	}
 }
 
-// ownNode returns the node that was asked, nil if it is not listed yet.
+// ownNode returns the status of the node that responded, nil if it is not listed yet.
 func ownNode(st *status.Cluster) *status.Node {
 	if i := slices.IndexFunc(st.Nodes, func(n status.Node) bool { return n.ID == st.NodeID }); i >= 0 {
 		return &st.Nodes[i]

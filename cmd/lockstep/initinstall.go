@@ -43,7 +43,7 @@ func initInstallCommand() *cobra.Command {
 			if o.NewBroker.Kafka == "" && (cmd.Flags().Changed("unit") || cmd.Flags().Changed("log-dir")) {
 				return errors.New("--unit and --log-dir need --kafka")
 			}
-			if os.Geteuid() != 0 { // nobody else may act as another user
+			if os.Geteuid() != 0 { // only root can switch users
 				o.NewBroker.User = ""
 			}
 			if !anyMachine {

@@ -15,8 +15,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer
-// groups.
+// errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer groups.
 var errIncompleteLeave = errors.New("some brokers lack committed offsets, markers or settings: see above, then run the command again; it does not change correct offsets")
 
 func leaveCommand() *cobra.Command {
@@ -62,7 +61,7 @@ then asks no node, and empties the fillers in the broker's files.`,
 	return cmd
 }
 
-// handBack has the nodes write to their brokers what only the cluster stores.
+// handBack makes the nodes write the committed offsets and topic configs, which only the cluster stores, to their brokers.
 func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveRequest) error {
 	return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 		reports, err := client.Leave(ctx, addr, o)

@@ -140,8 +140,7 @@ everything. With raft.excuse_at_limit: true, the cluster gives this command at t
 	}, admin.MemberExcuse, "accepted: node %d is excused; new records have one copy until its broker has everything again\n")
 }
 
-// memberRequest makes cmd send a request about one node. It prints done with the node's id, unless add was given
-// --address.
+// memberRequest makes cmd send a membership request about one node. done is the format of the success message.
 func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	var f adminFlags
 	cmd.Args = cobra.ExactArgs(1)
@@ -209,7 +208,7 @@ func nodeArg(s string) (int32, error) {
 	return int32(id), nil
 }
 
-// askAny runs do for one node after the other until one responds, even with an error.
+// askAny tries do on each node of --admin until one is reachable.
 func (f *adminFlags) askAny(cmd *cobra.Command, do func(ctx context.Context, client *admin.Client, addr string) error) error {
 	return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
 		var errs []error

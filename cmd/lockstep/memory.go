@@ -23,8 +23,7 @@ func limitMemory(budget configs.Size) {
 	debug.SetMemoryLimit(int64(memoryGoal(budget, configs.Size(m.Limit))))
 }
 
-// memoryGoal reserves an eighth for memory that the runtime does not count. most is what
-// the process may use, 0 if unknown.
+// memoryGoal leaves an eighth for memory that the runtime does not count. most is the process's limit, 0 if unknown.
 func memoryGoal(budget, most configs.Size) configs.Size {
 	goal := max(minMemoryLimit, budget-budget/8)
 	if most > 0 {

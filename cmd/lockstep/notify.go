@@ -15,7 +15,7 @@ const notifyEnv = "NOTIFY_SOCKET"
 const (
 	notifyReady    = "READY=1"
 	notifyStopping = "STOPPING=1"
-	// notifyTimeout is for a manager that does not read.
+	// notifyTimeout bounds the write, in case the manager does not read.
 	notifyTimeout = time.Second
 )
 

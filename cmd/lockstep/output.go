@@ -37,7 +37,7 @@ func printResult[T any](w io.Writer, output string, result T, table func(io.Writ
 	return table(w, result)
 }
 
-// printWarnings keeps warnings apart from the output.
+// printWarnings writes to standard error, so that scripts can parse the output.
 func printWarnings(cmd *cobra.Command, warnings []string) {
 	for _, w := range warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)

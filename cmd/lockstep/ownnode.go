@@ -18,7 +18,7 @@ import (
 	"lockstep/internal/security/tlsfiles"
 )
 
-// ownAccess is what a command takes from this machine's node.
+// ownAccess is the TLS trust and the token file from the configuration of this machine's node.
 type ownAccess struct {
 	tls       *tls.Config
 	tokenFile string
@@ -69,8 +69,8 @@ func isPeerAdmin(cfg configs.Config, addr string) bool {
 	})
 }
 
-// clusterTrust returns a TLS config that trusts the admin certificates of the node and its peers, and a name of
-// the node that its certificate has. If there is none and pin is set, only that certificate is trusted.
+// clusterTrust returns a TLS config that trusts the admin certificates of the node and its peers, and a host name for which the
+// node's certificate is valid. If there is no such name and pin is set, it trusts only that certificate.
 func clusterTrust(cfg configs.Config, host string, pin bool) (*tls.Config, string, error) {
 	chain, err := tlsfiles.ReadCertificates(cfg.Admin.TLS.CertFile)
 	if err != nil {
@@ -80,7 +80,7 @@ func clusterTrust(cfg configs.Config, host string, pin bool) (*tls.Config, strin
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
-	peers, _ := tlsfiles.ReadCertificates(cfg.Raft.TLS.CAFile) // without it only the peers are not trusted
+	peers, _ := tlsfiles.ReadCertificates(cfg.Raft.TLS.CAFile) // on error, only the peers are not trusted
 	for _, cert := range slices.Concat(chain, peers) {
 		roots.AddCert(cert)
 	}

@@ -87,7 +87,7 @@ func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writ
 	for {
 		r, _, err := client.Placement(ctx, addr)
 		if err != nil {
-			last = err // a restarting node comes back
+			last = err // retry: the node may be restarting
 			bar.Set(0, 0, err.Error())
 		} else if len(r.Groups) == 0 {
 			return errors.New("there is only the catalog's Raft group, which stays on every node: raft.groups is 1, fixed when the cluster was first started")

@@ -17,7 +17,7 @@ func relayCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "relay --listen ADDRESS --to HOST -- COMMAND...",
 		Short:  "Start a broker in its container, and pass its old ports to its node",
-		Hidden: true, // the Compose files of init name it
+		Hidden: true, // only the Compose files from lockstep init use it
 		Args:   cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, words []string) error {
 			ctx, cancel := context.WithCancel(context.Background())
@@ -26,9 +26,9 @@ func relayCommand() *cobra.Command {
 				if r, err := relay.Listen(ctx, addrs, node, broker); err == nil {
 					r.Serve(ctx)
 				} else if ctx.Err() == nil {
-					// The broker may have the port itself, and clients would write past the node.
+					// The broker may still listen on that port, and clients would then bypass the node.
 					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %v: the broker is stopped; take that port out of its settings\n", err)
-					_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // it exists
+					_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // cannot fail for this process
 				}
 			}()
 			code, err := relay.Run(words)

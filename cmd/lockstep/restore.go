@@ -90,7 +90,7 @@ node that it asks does the work, and goes on after a restart, also if the comman
 }
 
 func (f *restoreFlags) read(now time.Time) (err error) {
-	if f.request.Topic == "" && !f.all && !f.cancel { // as from a variable that is not set
+	if f.request.Topic == "" && !f.all && !f.cancel { // such as --topic with an unset shell variable
 		return errors.New("name a topic with --topic, or pass --all")
 	}
 	if f.request.At, err = parseMoment(f.at, now); err != nil {
@@ -160,7 +160,7 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	return err
 }
 
-// checkOlderNode refuses a plan whose node has ignored a flag, and warns of what such a node overwrites.
+// checkOlderNode rejects a plan from an older build that ignored a flag, and warns if that build would overwrite users or quotas.
 func checkOlderNode(o restore.Request, p *restore.Plan) error {
 	const next = "upgrade it, or name an upgraded node with --admin"
 	var ignored []string

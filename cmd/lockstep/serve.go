@@ -47,9 +47,8 @@ order. lockstep init writes the file, and lockstep doctor checks it.`,
 	return cmd
 }
 
-// raftNoise are messages that hashicorp/raft repeats several times a second while a peer
-// is away, and five for every snapshot. The transport and the status report the same
-// once.
+// raftNoise are messages that hashicorp/raft repeats several times a second while a peer is down, or for every snapshot. The
+// transport and lockstep status report the same facts once.
 var raftNoise = []string{
 	"failed to heartbeat to", "failed to appendEntries to", "failed to contact", "failed to pipeline appendEntries",
 	"failed to make requestVote RPC", "failed to get peer's address", "aborting pipeline replication", "pipelining replication",
@@ -76,9 +75,8 @@ func newLogger(cfg configs.Log, out io.Writer) hclog.Logger {
 	})
 }
 
-// untilStopped returns nil when a signal stops the node, or an error when the node cannot
-// continue. It ignores SIGHUP: elsewhere that reloads settings, and it must not stop a
-// leader.
+// untilStopped returns nil when a signal stops the node, or an error when the node cannot continue. It ignores SIGHUP, which
+// operators send to reload settings, and which must not stop a leader.
 func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) error {
 	raftFailed, applierFailed := n.Failed()
 	for {

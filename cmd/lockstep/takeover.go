@@ -67,7 +67,7 @@ func takeoverCommand() *cobra.Command {
 	return cmd
 }
 
-// readBrokers completes the values. The Job has the nodes' variables.
+// readBrokers loads the brokers' settings into v, and the environment, which the Job shares with the nodes.
 func readBrokers(file string, v *kubemove.Values) error {
 	v.Environ = os.Environ()
 	raw, err := os.ReadFile(file)

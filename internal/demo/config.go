@@ -33,7 +33,7 @@ type Config struct {
 	Dir        string
 	KafkaPorts []int
 	AdminPorts []int
-	Witness    bool // the last node has no broker
+	Witness    bool // the last node is a witness: a voter without a broker
 
 	DefaultAdmin string // what commands ask without --admin
 }
@@ -65,7 +65,7 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// brokers returns how many nodes have one.
+// brokers returns how many nodes have a broker.
 func (c *Config) brokers() int {
 	if c.Witness {
 		return Nodes - 1

@@ -56,8 +56,8 @@ func withBrokers(nodes []demoMember) []demoMember {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n demoMember) bool { return n.Witness })
 }
 
-// demoControl lets another process kill and start the demo's nodes. Only the demo signals
-// them: they are its children, so no other process can have their ids.
+// demoControl lets another process kill and start the demo's nodes. Only the demo signals them, because as their parent it knows
+// that their pids were not reused.
 type demoControl struct {
 	file     string
 	token    string

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// With these settings, which every client has, the writer notices a new leader early.
+// Ordinary client settings, tuned so that the writer notices a new leader quickly.
 const (
 	askLeadersEvery = 50 * time.Millisecond
 	retryAfter      = 20 * time.Millisecond
@@ -49,7 +49,7 @@ type writer struct {
 	mu      sync.Mutex
 	records []record
 	last    [partitions]time.Duration // when the newest acknowledged record of each partition was written
-	failure error                     // the newest of any record
+	failure error                     // the most recent produce error
 	more    chan struct{}             // closed and replaced by each result
 }
 

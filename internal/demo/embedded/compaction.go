@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kfake's cleaner would let an open or aborted record replace a committed one. So a topic that has had
-// a transaction is not compacted: kfake gets its policy in a spelling that it does not know.
+// kfake's cleaner would let an open or aborted record replace a committed one. So compaction is turned off for a topic that has
+// had a transaction, by giving kfake cleanup.policy in upper case, which it does not recognize.
 const (
 	policy        = "cleanup.policy"
 	compact       = "compact"

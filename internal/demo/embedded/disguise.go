@@ -19,8 +19,8 @@ const (
 	atProducer      = 43
 )
 
-// A disguised batch looks like a plain one to kfake. Its "transactional" and "control" bits are shifted by
-// eight, to bits that Kafka does not use, and its producer id is complemented, which means no producer.
+// Transactional batches are disguised, so that kfake stores them as plain ones: the transactional and control bits move eight
+// bits up, where Kafka uses none, and the producer id is complemented, which makes it negative.
 const (
 	transactionBits = 0x30
 	disguisedBits   = transactionBits << 8
@@ -42,7 +42,7 @@ func toggleDisguise(b kafkawire.Batch) {
 	})
 }
 
-// edit changes a batch. Its checksum is right afterwards only if it was before.
+// edit changes a batch, and updates its CRC. A CRC that was wrong stays wrong.
 func edit(b kafkawire.Batch, change func()) {
 	wrong := b.CRC() ^ crc32.Checksum(b[atAttributes:], castagnoli)
 	change()

@@ -41,10 +41,9 @@ type Config struct {
 	DataDir string
 	// Ready gets the line "ready host:port" when the broker listens.
 	Ready io.Writer
-	// Parent is the standard input, which the parent process keeps open. The broker stops
-	// at its end. May be nil.
+	// Parent is the standard input, which the parent process keeps open. The broker stops at EOF. May be nil.
 	Parent io.Reader
-	// Front serves the listener in the broker's place, and returns what stops it. Only tests set it.
+	// Front, if set, starts a proxy on ln in front of the broker, and returns its stop function. Only tests set it.
 	Front func(ln net.Listener, broker string) (stop func())
 	// Logger receives the broker's warnings.
 	Logger hclog.Logger

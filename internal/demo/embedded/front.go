@@ -15,11 +15,11 @@ import (
 	"lockstep/kafkawire"
 )
 
-// front is a proxy before kfake that implements Lockstep's transactions for it. kfake accepts only those of its
-// own coordinator, checks no marker's epochs, and loses open ones at a restart.
+// front is a proxy in front of kfake that implements Lockstep's transactions. kfake accepts only transactions of its own
+// coordinator, does not check markers' epochs, and loses open transactions at a restart.
 //
-// kfake gets their batches and markers disguised as plain batches. So the logs have all of the front's state,
-// and it reads them at each start. Other transactions are left to kfake.
+// kfake gets their batches and markers disguised as plain batches (disguise.go), and the front rebuilds its state from the logs
+// at each start. Other transactions are left to kfake.
 type front struct {
 	ln      net.Listener
 	inner   *pipeListener
@@ -27,7 +27,7 @@ type front struct {
 	ctx     context.Context // ended by close
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
-	markers watch.Index // counts them
+	markers watch.Index // counts WriteTxnMarkers requests, to wake fetches
 
 	// mu is held from the check of a batch until it is recorded. So whoever locks it after a response from kfake
 	// knows every batch in that response.

@@ -7,9 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kfake panics if the members of a consumer group have no protocol in common. It also
-// does after a member without protocols, or with the same one twice, because it miscounts
-// them. Kafka refuses only the first. Here both are refused.
+// kfake panics if the members of a consumer group have no protocol in common. It also panics after miscounting a member that
+// lists no protocol, or one twice. Kafka rejects only the empty list; this broker rejects both.
 
 // uncountable reports whether kfake would miscount a member's protocols.
 func uncountable(req *kmsg.JoinGroupRequest) bool {

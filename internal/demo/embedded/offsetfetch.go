@@ -5,11 +5,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kfake responds to OffsetFetch for an unknown group with GROUP_ID_NOT_FOUND. Kafka returns offset -1 and no
-// error, and clients rely on that. So a control function of kfake responds instead. It keeps the last request of
-// every connection for ever, which is acceptable in a demo.
+// kfake responds to OffsetFetch for an unknown group with GROUP_ID_NOT_FOUND. Kafka returns offset -1 and no error, and clients
+// rely on that. So a kfake control function responds instead. That leaks each connection's last request, which a demo can afford.
 //
-// A control function handles whole requests, so one for several groups only if all are unknown.
+// A control function handles whole requests, so it takes a multi-group request only if all groups are unknown.
 
 // allUnknown reports whether kfake knows none of the groups. kfake's own goroutine calls it.
 func allUnknown(cluster *kfake.Cluster, req *kmsg.OffsetFetchRequest) bool {

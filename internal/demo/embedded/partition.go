@@ -131,7 +131,7 @@ func (f *front) find(name string, id [16]byte, number int32) *partition {
 	return nil
 }
 
-// prepare returns a partition that is to get a transaction, nil if kfake lacks it. The caller holds mu.
+// prepare returns a partition's transaction state, creating it if needed; nil if kfake lacks the partition. The caller holds mu.
 func (f *front) prepare(name string, number int32) (*partition, error) {
 	t := f.topics[name]
 	if t != nil && t.partitions[number] != nil {

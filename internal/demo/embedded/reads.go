@@ -21,7 +21,7 @@ const (
 func (f *front) fetch(ctx context.Context, kfakeConn net.Conn, req *kmsg.FetchRequest) (kmsg.Response, error) {
 	committed := req.IsolationLevel == readCommitted
 	if committed && req.SessionEpoch == 0 {
-		req.SessionEpoch = -1 // no session, in which a request could not be repeated
+		req.SessionEpoch = -1 // decline a fetch session, so that the request can be repeated
 	}
 	deadline := time.Now().Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	for {
@@ -40,7 +40,7 @@ func (f *front) fetch(ctx context.Context, kfakeConn net.Conn, req *kmsg.FetchRe
 	}
 }
 
-// show edits a Fetch response of kfake. It reports whether that had records, and is now empty.
+// show rewrites kfake's Fetch response for the client. It reports whether that removed all its records.
 func (f *front) show(resp *kmsg.FetchResponse, committed bool) (emptied bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
