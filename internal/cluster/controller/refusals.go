@@ -128,7 +128,7 @@ func (rs *refusals) truncationPending(b apply.Batch) bool {
 func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
 	switch holder, all := c.askMembers(ctx, q); {
 	case holder != 0 && r.Unexplained():
-		// The broker gave no specific cause, so it may be failing as a whole, and other brokers too. Keep the replica and
+		// UNKNOWN_SERVER_ERROR: the broker may be failing as a whole, and other brokers too. Keep the replica and
 		// retry.
 		return
 	case holder != 0:

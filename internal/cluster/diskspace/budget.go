@@ -10,21 +10,22 @@ import (
 )
 
 const (
-	// onDiskAfter is how long the broker may need until its disk shows what it was given.
+	// onDiskAfter is how long a write to the broker may take to show up in the disk's free space.
 	onDiskAfter = time.Second
 
 	unlimited  = math.MaxInt64
 	unmeasured = math.MinInt64
 )
 
-// budget is what copies from peers may still write. They outrun the measurements, so it counts their bytes.
+// budget limits what replica copies and restores may write. They can fill the disk between two measurements of the free space,
+// so their bytes are counted in between.
 type budget struct {
-	spare watch.Value[int64] // above the reserve, at the last measurement
+	spare watch.Value[int64] // free bytes above disk.reserve at the last measurement
 
 	mu            sync.Mutex
-	recent, older int64 // were taken, and may not be on the disk yet
+	recent, older int64 // bytes granted, which the measurement may not include yet
 	agedAt        time.Time
-	waiting       int // at the reserve
+	waiting       int // callers of Take that are blocked by the reserve
 }
 
 // measured takes the result of a measurement that began at the given time.
@@ -55,10 +56,10 @@ func (b *budget) wait(more int) (waiting int) {
 	return b.waiting
 }
 
-// Take returns when a copy or a restore may give the broker n bytes, and its disks still keep their reserve. If
-// the reserve is reached, show is called with the reason, and with "" afterwards. Any goroutine.
+// Take blocks until a copy or a restore may write n bytes to the broker without going below disk.reserve. While the reserve
+// blocks it, show is called with the reason, and with "" afterwards. Any goroutine.
 //
-// Only the broker's disks count. That of data_dir gets its room back when the copies end.
+// Only the broker's disks count: the disk of data_dir regains its space when the copies end.
 func (g *Guard) Take(ctx context.Context, n int64, show func(why string)) error {
 	for shown := false; ; {
 		spare, again := g.budget.take(n)

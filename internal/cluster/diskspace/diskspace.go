@@ -1,5 +1,5 @@
-// Package diskspace watches the free space of a node's disks. Three equal disks fill at the same moment, and
-// a broker whose disk is full dies. So producers are refused before that, and operators are told a day ahead.
+// Package diskspace monitors the free space of a node's disks. Equal disks fill at the same moment, and a broker with a full
+// disk dies. So writes are rejected at disk.reserve (the space to keep free), and status warns a day ahead.
 package diskspace
 
 import (
@@ -23,11 +23,11 @@ const (
 	WarnAhead = 24 * time.Hour
 
 	measureEvery = time.Second
-	// nearEvery is the pause while the room falls near the reserve. Producers fill that of a small disk within seconds.
+	// nearEvery is the faster interval while free space falls near the reserve. A small disk can fill within seconds.
 	nearEvery    = 100 * time.Millisecond
 	fallingBytes = 1 << 20
 	nearBytes    = 1 << 30
-	// askTimeout bounds a request to the broker. Its last response counts for staleAfter.
+	// askTimeout bounds a request to the broker. The last response is cached for staleAfter.
 	askTimeout = 5 * time.Second
 	staleAfter = time.Minute
 
@@ -40,24 +40,24 @@ var ErrBrokerDown = errors.New("the broker is down")
 // Disk is a file system.
 type Disk struct{ Free, Total int64 }
 
-// Report is what a node announces.
+// Report is the disk usage that a node sends to its peers.
 type Report struct {
-	// Room is the free space of its fullest disk, less what its broker still lacks.
+	// Room is the free space of the fullest disk, minus the committed bytes that the broker has yet to store.
 	Room    int64 `json:"room_bytes"`
 	Reserve int64 `json:"reserve_bytes"`
 	Low     bool  `json:"low,omitempty"`
-	// FullIn is the time until the reserve is reached, in seconds; 0 if that is not in sight.
+	// FullIn is the estimated time until the reserve is reached, in seconds; 0 if free space is not shrinking.
 	FullIn float64 `json:"full_in_seconds,omitempty"`
-	// InDataDir says that this is about data_dir, on a disk that has no topics.
+	// InDataDir is set if the fullest disk is that of data_dir, and holds no topics.
 	InDataDir bool `json:"in_data_dir,omitempty"`
-	// BrokerUnknown says that only data_dir is watched.
+	// BrokerUnknown is set if the broker's disks are unknown, so that only data_dir is monitored.
 	BrokerUnknown bool `json:"broker_unknown,omitempty"`
-	// Spare is what the broker's disks have above their reserves together, less what it still lacks. It is nil
-	// if they are not known.
+	// Spare is the total free space of the broker's disks above their reserves, minus the bytes that it has yet to store. It
+	// is nil if the disks are unknown.
 	Spare *int64 `json:"spare_bytes,omitempty"`
-	// CopiesWait says that a restore, a refill or a rebuild waits at the reserve.
+	// CopiesWait is set while the reserve blocks a restore or a replica copy.
 	CopiesWait bool `json:"copies_wait,omitempty"`
-	// Largest are only there while copies wait, the node is low, or it will be within WarnAhead.
+	// Largest is set only while copies are blocked, space is low, or it will be low within WarnAhead.
 	Largest []TopicSize `json:"largest_topics,omitempty"`
 }
 
@@ -66,7 +66,7 @@ func (r *Report) Soon() bool { return r.FullIn > 0 && r.FullIn < WarnAhead.Secon
 
 func (r *Report) namesLargest() bool { return (r.Low || r.Soon() || r.CopiesWait) && !r.InDataDir }
 
-// BrokerSpare returns Spare, also of an older build, which reports only its fullest disk.
+// BrokerSpare returns Spare. For an older build, which reports only its fullest disk, it derives it from Room.
 func (r *Report) BrokerSpare() (bytes int64, known bool) {
 	if r.Spare != nil {
 		return *r.Spare, true
@@ -74,7 +74,7 @@ func (r *Report) BrokerSpare() (bytes int64, known bool) {
 	return max(0, r.Room-r.Reserve), !r.InDataDir && !r.BrokerUnknown
 }
 
-// TopicSize is what a topic takes on the broker.
+// TopicSize is a topic's size on the broker.
 type TopicSize struct {
 	Topic string `json:"topic"`
 	Bytes int64  `json:"bytes"`
@@ -82,29 +82,29 @@ type TopicSize struct {
 
 // Config are the settings of a Guard.
 type Config struct {
-	// Reserve returns how much of a disk of that size must stay free. DataDirReserve is for one without topics.
+	// Reserve returns how much of a disk of that size must stay free. DataDirReserve is the same for data_dir's disk.
 	Reserve, DataDirReserve func(total int64) int64
 
 	DataDir string
-	LogDirs []string // of the broker, for one that does not report its disks
+	LogDirs []string // the broker's log.dirs; used if it does not report its disks
 	// BrokerDisks returns none if the broker does not report its disks.
 	BrokerDisks func(context.Context) ([]Disk, error)
 	TopicSizes  func(context.Context) (map[string]int64, error)
-	// Lacked is what the broker has yet to get.
+	// Lacked returns the committed bytes that the broker has yet to store.
 	Lacked func() int64
 	Logger hclog.Logger
 
 	stat func(dir string) (Disk, error)
 }
 
-// Guard measures the free space. The leaders act on what all nodes announce.
+// Guard measures the local free space. Raft leaders reject writes based on all nodes' reports.
 type Guard struct {
 	cfg    Config
 	report atomic.Pointer[Report]
 	budget budget
 	stop   func()
 
-	// These belong to the goroutine.
+	// The measuring goroutine owns the fields below.
 	ofBroker    []Disk
 	respondedAt time.Time
 	brokerDown  bool
@@ -143,7 +143,7 @@ func (g *Guard) Close() { g.stop() }
 // Report returns nil while no free space is known. Any goroutine.
 func (g *Guard) Report() *Report { return g.report.Load() }
 
-// measure returns when to measure again.
+// measure updates the report, and returns the delay until the next measurement.
 func (g *Guard) measure(ctx context.Context) time.Duration {
 	r, was := &Report{CopiesWait: g.budget.wait(0) > 0}, cmp.Or(g.Report(), new(Report))
 	free, known := g.fullest(ctx, r)
@@ -175,7 +175,7 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 	return measureEvery
 }
 
-// fullest reports on the disk that is nearest to its reserve, and returns its free space. It gives copies their budget.
+// fullest fills r for the disk nearest to its reserve, and returns its free space. It also updates the copy budget.
 func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool) {
 	note := func(d Disk, lacked, reserve int64, inDataDir bool) {
 		if room := max(0, d.Free-lacked); !known || room-reserve < r.Room-r.Reserve {
@@ -185,14 +185,14 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 	began := time.Now()
 	disks, lacked := g.brokerDisks(ctx), g.cfg.Lacked()
 	own, err := g.cfg.stat(g.cfg.DataDir)
-	if r.BrokerUnknown = len(disks) == 0; r.BrokerUnknown && err == nil { // the broker may share it
+	if r.BrokerUnknown = len(disks) == 0; r.BrokerUnknown && err == nil { // assume that the broker shares data_dir's disk
 		disks = []Disk{own}
 	}
 	least, together := int64(unlimited), int64(0)
 	for i, d := range disks {
 		reserve := g.cfg.Reserve(d.Total)
 		if note(d, lacked, reserve, false); reserve > 0 {
-			least = min(least, d.Free-reserve) // what the broker lacks may wait behind a copy, so it does not count
+			least = min(least, d.Free-reserve) // pending bytes are not subtracted: they may be queued behind a copy
 		}
 		if !slices.Contains(disks[:i], d) { // directories may share a disk
 			together += max(0, d.Free-reserve)
@@ -204,7 +204,7 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 		least = unmeasured
 	}
 	g.budget.measured(began, least)
-	if err == nil { // the Raft logs have those bytes already
+	if err == nil { // no pending bytes here: the Raft logs already hold them
 		note(own, 0, g.cfg.DataDirReserve(own.Total), !slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
 	}
 	return free, known
@@ -228,14 +228,14 @@ func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
 	return disks
 }
 
-// addLargest comes after the report, because the broker needs long to size many partitions.
+// addLargest adds the largest topics after the report is published, because sizing many partitions is slow.
 func (g *Guard) addLargest(ctx context.Context, r Report) {
 	if !r.namesLargest() || r.Largest != nil && time.Since(g.sizedAt) < staleAfter {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	sizes, _ := g.cfg.TopicSizes(ctx) // the warning stands without them
+	sizes, _ := g.cfg.TopicSizes(ctx) // best effort: the warning is useful without sizes
 	g.sizedAt, r.Largest = time.Now(), []TopicSize{}
 	for _, name := range slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) }) {
 		if len(r.Largest) < largestTopics && sizes[name] > 0 {
@@ -245,7 +245,7 @@ func (g *Guard) addLargest(ctx context.Context, r Report) {
 	g.report.Store(&r)
 }
 
-// Stat returns the file system of a directory, as a user without privileges has it.
+// Stat returns the size of a directory's file system, and the space available to an unprivileged user.
 func Stat(dir string) (Disk, error) {
 	var fs syscall.Statfs_t
 	err := syscall.Statfs(dir, &fs)

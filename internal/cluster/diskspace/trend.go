@@ -5,7 +5,7 @@ import "time"
 const (
 	sampleEvery = time.Minute
 	trendOver   = time.Hour
-	// leastTrend keeps a burst, or the Raft logs of a new cluster, from passing for a trend.
+	// leastTrend is the minimum history, so that a burst or a new cluster's growing Raft logs do not look like a trend.
 	leastTrend = 15 * time.Minute
 )
 
@@ -17,7 +17,7 @@ type sample struct {
 	free int64
 }
 
-// shrinks notes the free space, and returns how many bytes it loses in a second.
+// shrinks records a sample, and returns the rate at which free space shrinks, in bytes per second.
 func (t *trend) shrinks(now time.Time, free int64) float64 {
 	if n := len(t.samples); n == 0 || now.Sub(t.samples[n-1].at) >= sampleEvery {
 		t.samples = append(t.samples, sample{now, free})

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// MaxClockOff is how far two clocks may differ and still agree. It is far more than an announcement takes to
-// arrive, and far less than a retention that anyone relies on.
+// MaxClockOff is how far two clocks may differ and still agree. It is far above a heartbeat's network delay, and far below any
+// practical retention time.
 const MaxClockOff = 30 * time.Second
 
 // latestMs is in the year 2248. Below it every difference of two clocks fits a time.Duration.
@@ -28,14 +28,14 @@ type Clock struct {
 	Offset time.Duration
 	// Agreed: the clocks of a majority agree now. A single clock never counts as agreement.
 	Agreed bool
-	// Confirmed is what this node's Reading says.
+	// Confirmed is what this node reports to its peers as Reading.Confirmed.
 	Confirmed bool
 	// Spread is the difference between the voters' earliest and latest clock.
 	Spread time.Duration
 
 	at          time.Time // of the assessment, on the monotonic clock
-	wallMs      int64     // then
-	believedMs  int64     // the cluster's time then
+	wallMs      int64     // the wall clock at the assessment
+	believedMs  int64     // the cluster's time at the assessment
 	deleteByMs  int64     // 0: too few clocks are known
 	timestampMs int64
 	everAgreed  bool
@@ -61,7 +61,7 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 	if next.Agreed {
 		next.believedMs, next.everAgreed = times[len(times)-majority], true
 	} else if i := slices.IndexFunc(readings, func(r Reading) bool { return r.Confirmed }); i >= 0 && !c.everAgreed {
-		next.believedMs = bounded(readings[i].WallMs) // this process has nothing better
+		next.believedMs = bounded(readings[i].WallMs) // no agreement since this process started, so trust a confirmed peer
 	}
 	next.Offset = milliseconds(wallMs - next.believedMs)
 	next.deleteByMs = next.believedMs
@@ -82,7 +82,7 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 // retention's clock is late. So retention uses the earliest time, and timestamps the latest.
 func (c *Clock) doubt(times []int64, majority int) {
 	if !c.Wrong() {
-		c.Offset = 0 // it has drifted since the last assessment, and is accepted
+		c.Offset = 0 // a small drift since the last assessment is accepted
 	}
 	c.deleteByMs, c.timestampMs = 0, max(c.believedMs, c.wallMs)
 	if len(times) >= majority {
@@ -96,13 +96,12 @@ func (c *Clock) doubt(times []int64, majority int) {
 // Wrong says whether the clock is too far off for its node to lead.
 func (c Clock) Wrong() bool { return c.Offset.Abs() > MaxClockOff }
 
-// Holds says whether the assessment is still valid: the wall clock has not jumped since.
+// Holds reports whether the assessment is still valid, that is, the wall clock has not jumped since.
 func (c Clock) Holds(wallMs int64, now time.Time) bool {
 	return !c.at.IsZero() && agree(bounded(wallMs), c.wallMs+now.Sub(c.at).Milliseconds())
 }
 
-// DeleteByMs returns the time by which records may expire, as it was at the assessment. It is not known unless
-// the clocks of a majority are.
+// DeleteByMs returns the time that retention may use, as of the assessment. It is unknown without a majority's clocks.
 func (c Clock) DeleteByMs() (ms int64, known bool) { return c.deleteByMs, c.deleteByMs != 0 }
 
 // TimestampMs returns the time for LogAppendTime and for checking records' timestamps. Holds must be true for

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Node is what a node announces of itself as a whole. A nil Node is one without a valid announcement.
+// Node is the node-wide health in an announcement. A nil Node is a node whose announcements have expired.
 type Node struct {
 	Stopping bool
 	Problem  string
@@ -19,7 +19,7 @@ type Node struct {
 	// Incomplete counts the partitions without a complete copy in IncompleteGroup, the first group that has any.
 	Incomplete      int
 	IncompleteGroup uint32
-	RecentlyLate    bool // its broker was late a moment ago, in any group
+	RecentlyLate    bool // its broker lagged recently, in any group
 }
 
 // Level is what a node is fit for. Each level includes those before it.
@@ -30,7 +30,7 @@ const (
 	Votes           // it counts towards a Raft majority
 	HasBroker       // its broker counts as a replica
 	Leads           // it may be given leadership
-	Healthy         // it can take over anything
+	Healthy         // it has complete replicas, and can lead any group
 )
 
 // Judge returns a node's level, and why it has no higher one. The reason is empty for Healthy alone.

@@ -6,15 +6,16 @@ import (
 	"time"
 )
 
-// TransferReason is why a leader looks for a successor. The more urgent the reason, the less is required of one.
+// TransferReason is why a leader looks for a successor. The more urgent the reason, the less a candidate must meet.
 type TransferReason int
 
 const (
-	// Yield: the leader is a witness. Any other node is better: it coordinates even without its broker.
+	// Yield: the leader is a witness (no broker by design). Any other node is better: even with its broker down, it can
+	// coordinate consumer groups.
 	Yield TransferReason = iota
 	// Leave: the leader stops, leaves the cluster or has lost its broker, or an operator asks.
 	Leave
-	// Move: the group is placed on other nodes.
+	// Move: the group was reassigned to other nodes.
 	Move
 	// MoreCompleteReplicas: the leader lacks complete copies of some partitions.
 	MoreCompleteReplicas
@@ -26,21 +27,20 @@ const (
 	BetterConnected
 	// Preferred: the group goes back to its preferred leader.
 	Preferred
-	// Drain: the leader is drained.
+	// Drain: an operator wants the leader to lead nothing (lockstep drain).
 	Drain
 )
 
 const (
 	// HealthyFor is how long a broker must have been up after a failure before it counts again.
 	HealthyFor = time.Second
-	// betterFor is how long a node must have had more contacts. Nodes notice a death or a start at
-	// different times, within two announcements' lifetime.
+	// betterFor is how long a node must have reached more peers. It covers two heartbeat timeouts, because nodes notice a
+	// peer's failure or start at different times.
 	betterFor = 3 * time.Second
-	// fasterBy is how many times less lag a node must have to take over from a slow one. So a group
-	// stays where it is while all brokers are about as slow.
+	// fasterBy is the factor by which a candidate's lag must be lower than a slow leader's. So leadership does not move while
+	// all brokers are about equally slow.
 	fasterBy = 4
-	// unbearableLag is the leader's lag from which a node takes over although it is backing off, or has been
-	// late itself.
+	// unbearableLag is the leader's lag at which even a node that is backing off, or lagged recently, takes over.
 	unbearableLag = 10 * time.Second
 )
 
@@ -57,8 +57,7 @@ type Candidate struct {
 	MoreContactsSince time.Time // since when it reaches more peers than the leader; zero if it does not
 }
 
-// Successor returns the best of the candidates that the reason admits, 0 if there is none. Of equals it returns
-// the first.
+// Successor returns the best eligible candidate for the reason, 0 if there is none. A tie goes to the first.
 func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time) int32 {
 	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c Candidate) bool { return !m.admits(c, l, now) })
 	if len(candidates) == 0 {
@@ -71,9 +70,9 @@ func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time
 	}).ID
 }
 
-// admits lets a node whose clock is off lead only where partitions would otherwise not be served. No two
-// reasons hand a group back and forth: none but the urgent ones goes to a node with more incomplete copies. A
-// drained node takes over only from a leader that Drain would not hand back to.
+// admits reports whether a candidate is eligible. A node with a wrong clock leads only if partitions would otherwise be
+// offline. To prevent ping-pong, only urgent reasons accept a node with more incomplete replicas, and a drained node is
+// accepted only if Drain would not transfer the group straight back.
 func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	if c.Drained && m > RightClock {
 		return false
@@ -81,7 +80,7 @@ func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	r := c.Replica
 	switch m {
 	case Yield:
-		// The announcement may be from before the election. The node that led then may be dead.
+		// Accept a candidate too: its heartbeat may predate the election, and the previous leader may be dead.
 		return c.Is(Votes) && (r.Follows() || r.Role == "candidate")
 	case Leave:
 		return c.Is(HasBroker) && r.Follows()

@@ -34,7 +34,7 @@ type BackupReport struct {
 	VerifiedMs int64    `json:"proven_ms,omitempty"`
 	Unverified string   `json:"unproven,omitempty"`
 	Damage     []string `json:"damage,omitempty"`   // one message per damaged generation
-	Others     []string `json:"others,omitempty"`   // another cluster's generations in this cluster's folder
+	Others     []string `json:"others,omitempty"`   // generations from another history (a drill, or before a recover)
 	OfStore    []string `json:"of_store,omitempty"` // findings about the store; see store.Inspect
 	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
 }

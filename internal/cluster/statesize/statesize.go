@@ -1,5 +1,5 @@
-// Package statesize measures the replicated state, and says when it nears its limits. A Raft group
-// whose state no longer fits into a snapshot cannot trim its log, nor take in a new node.
+// Package statesize measures the replicated state, and warns when it nears its limits. A Raft group whose state no longer fits
+// into a snapshot can neither trim its log nor add a node.
 package statesize
 
 import (
@@ -18,16 +18,16 @@ import (
 // Limits are in bytes. The status warns from half of each.
 type Limits struct {
 	State          int // of one Raft group
-	ConsumerGroups int // from there on the coordinator takes no new one
+	ConsumerGroups int // at this size the coordinator rejects new groups
 }
 
-// Default has half of a snapshot's 1 GiB for the state, because a snapshot holds the checkpoint too.
+// Default allows the state half of a snapshot's 1 GiB, because a snapshot also holds a checkpoint (an older state).
 var Default = Limits{State: 512 << 20, ConsumerGroups: 384 << 20}
 
 // Group is a Raft group's state machine.
 type Group interface{ Read(func(*fsm.Group)) }
 
-// Meter has the sizes as last measured. Any goroutine may use it.
+// Meter caches the last measured sizes. It is safe for concurrent use.
 type Meter struct {
 	limits Limits
 	read   func(func(*fsm.Group)) // visits the Raft groups in order
@@ -91,7 +91,7 @@ func (m *Meter) CatalogFull() bool {
 	return len(m.states) > 0 && m.states[fsm.CatalogGroup] >= m.limits.State
 }
 
-// Findings are for monitor.Config.Findings.
+// Findings returns status messages: a warning from half of a limit, a problem from the limit on.
 func (m *Meter) Findings() (problems, warnings []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -12,29 +12,29 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// OfBackup begins the warnings about the backup.
+// OfBackup is the prefix of all backup warnings.
 const OfBackup = "the backup "
 
-// lateAfter is how much older than backup.interval the last complete point may be.
+// lateAfter is how much older than backup.interval the last complete point (a restore point) may be.
 const lateAfter = 5 * time.Minute
 
-// unverifiedAfter is the day between two readings, and a day for the reading.
+// unverifiedAfter allows a day between two verifications, and a day for the verification itself.
 const unverifiedAfter = 48 * time.Hour
 
-// Backup is the continuous backup.
+// Backup is the status of the continuous backup. The store is the backup's destination.
 type Backup struct {
 	Uploader int32 `json:"uploader"` // 0 if there is none
-	// Age is the time since the store last had everything, in seconds; -1 if that is not known.
+	// Age is the time since the store was last up to date, in seconds; -1 if unknown.
 	Age     float64   `json:"age_seconds"`
-	Oldest  time.Time `json:"oldest,omitzero"`   // of the complete points
+	Oldest  time.Time `json:"oldest,omitzero"`   // the time of the oldest complete point
 	Copying bool      `json:"copying,omitempty"` // a full copy is under way
 	Problem string    `json:"problem,omitempty"`
-	// Verified is the time since all that the newest point needed was read back, in seconds. It is absent if that
-	// never happened, as it is in an older node's response.
+	// Verified is the time since the newest point was read back in full, in seconds. It is absent if that never happened, and
+	// in an older build's response.
 	Verified *float64 `json:"proven_seconds,omitempty"`
-	// Damaged says that the store has lost some of the last complete point.
+	// Damaged is set if the store has lost a part of the last complete point.
 	Damaged bool `json:"damaged,omitempty"`
-	// ReadOnly says that no node that is up has an interval.
+	// ReadOnly is set if no running node has a backup.interval, so nothing is uploaded.
 	ReadOnly bool `json:"read_only,omitempty"`
 }
 
@@ -76,7 +76,7 @@ func about(seconds float64) string {
 	return fmt.Sprintf("%.0f h", seconds/3600)
 }
 
-// addBackup only warns: a store that is away is no reason to hold up a rolling restart.
+// addBackup adds only warnings, never problems: an unreachable store must not block a rolling restart.
 func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader int32, now time.Time) {
 	var newest monitor.BackupReport
 	reports := make(map[int32]monitor.BackupReport)
@@ -112,7 +112,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 	}
 }
 
-// warnings returns those of the uploader.
+// warnings returns the warnings in the uploading node's report.
 func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	switch late := b.Age > (lateAfter + time.Duration(r.IntervalMs)*time.Millisecond).Seconds(); {
 	case late && !b.ReadOnly:
@@ -141,7 +141,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	return append(all, r.OfStore...)
 }
 
-// ofNodes returns the warnings about single nodes. That one cannot reach the store matters only if another can.
+// ofNodes returns per-node warnings. A node that cannot reach the store is named only if the uploader can (reached).
 func ofNodes(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
 	var keys []string
 	distinct := make(map[string]bool)

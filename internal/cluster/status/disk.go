@@ -13,14 +13,14 @@ import (
 
 const freeSpace = "; delete a topic, lower a retention or add space"
 
-// addDisks says which disks are low on space, or will be within a day.
+// addDisks reports the disks that have reached disk.reserve (the space to keep free), or will within a day.
 func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	var low []string
-	var first *diskspace.Report // that is low, or will be
+	var first *diskspace.Report // the disk that is low, or will be first
 	disks, soon := 0, 0
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		d := announced[id].Disk
-		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // a restore says so itself
+		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // a blocked restore is reported by addRestore
 			s.Problems = append(s.Problems, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
 		}
 		switch {

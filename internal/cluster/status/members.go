@@ -22,8 +22,8 @@ type Member struct {
 	Leads  []uint32 `json:"leads,omitempty"`
 	Votes  []uint32 `json:"votes,omitempty"`
 	Learns []uint32 `json:"learns,omitempty"`
-	// Lag is how many entries its broker is behind, in all groups together. Incomplete counts the
-	// partitions of which it has no complete copy.
+	// Lag is how many entries the node's broker is behind, summed over all Raft groups. Incomplete counts the partitions of
+	// which it has no complete replica.
 	Lag        uint64 `json:"lag"`
 	Incomplete int    `json:"unsound"`
 	Problem    string `json:"problem,omitempty"`
@@ -35,7 +35,7 @@ func (c *Reporter) Members() []Member {
 	announced := c.monitor.Announcements()
 	for id, n := range nodes {
 		if a := announced[id]; a != nil && a.Incarnation != n.Incarnation {
-			delete(announced, id) // a former incarnation
+			delete(announced, id) // from a replaced node: the id of its data_dir differs
 		}
 	}
 	rejectedPeers := c.rejectedPeers(announced)

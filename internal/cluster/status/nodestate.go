@@ -7,21 +7,21 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// NodeState is a node's state as the asked node sees it.
+// NodeState is a node's liveness, as seen by the node that serves the status request.
 type NodeState string
 
 const (
-	NodeUp       NodeState = "up"       // its last announcement is still valid
+	NodeUp       NodeState = "up"       // its last announcement (heartbeat) has not expired
 	NodeStopping NodeState = "stopping" // it has announced that it stops
 	NodeSuspect  NodeState = "suspect"  // its last announcement has expired: it may be slow or cut off
 	NodeDown     NodeState = "down"     // its process is gone, or it has been silent for downAfter
 )
 
-// downAfter is when silence alone counts as down.
+// downAfter is how long a node must be silent to count as down without other evidence.
 const downAfter = 10 * time.Second
 
-// nodeState decides by the time of a node's last announcement (zero if there was none), whether
-// that is still valid, and when the node's process was last found gone.
+// nodeState derives the state. heard is the time of the last heartbeat, or zero; gone is when the node's process was last
+// found dead.
 func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 	switch {
 	case alive && stopping:
@@ -34,7 +34,7 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 	return NodeSuspect
 }
 
-// addState adds what a node does not report itself.
+// addState adds the fields that this node derives, rather than the peer reports.
 func (c *Reporter) addState(n *Node, report *monitor.Announcement, coordinator int32) {
 	now, heard := time.Now(), c.monitor.Heard(n.ID)
 	n.Silent = -1

@@ -29,7 +29,7 @@ func (s *Cluster) addProblems(n *Node) {
 	}
 }
 
-// addFindings adds what a node has found by itself. a is nil if the node is silent.
+// addFindings adds the problems and warnings in a node's announcement (heartbeat). a is nil if the node is unreachable.
 func (s *Cluster) addFindings(a *monitor.Announcement) {
 	if a == nil {
 		return
@@ -113,7 +113,7 @@ func fullLogProblem(a *monitor.Announcement, announced map[int32]*monitor.Announ
 	return ""
 }
 
-// addRecovery adds the problems that an operator should know of.
+// addRecovery reports a node that fails to fsync its broker's logs.
 func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
 	if r == nil {
 		return
@@ -135,7 +135,7 @@ func (s *Cluster) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.Catalog
 	s.Problems = append(s.Problems, problem)
 }
 
-// brokenLinks describes the other nodes that do not hear each other.
+// brokenLinks describes pairs of running nodes in which one gets no heartbeats from the other.
 func brokenLinks(announced map[int32]*monitor.Announcement, self int32) (problems []string) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for _, id := range ids {
@@ -148,8 +148,8 @@ func brokenLinks(announced map[int32]*monitor.Announcement, self int32) (problem
 	return problems
 }
 
-// sharedBrokers describes nodes that use the same broker. Two brokers never give the same id to
-// a topic; names and cluster ids may be copied.
+// sharedBrokers detects nodes that are configured with the same broker. It compares the brokers' topic ids, which are random;
+// topic names and cluster ids may be equal on different brokers.
 func sharedBrokers(announced map[int32]*monitor.Announcement) (problems []string) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for i, a := range ids {
@@ -162,8 +162,8 @@ func sharedBrokers(announced map[int32]*monitor.Announcement) (problems []string
 	return problems
 }
 
-// commonTopic names a topic with the same id on both sides, unless another has different ones:
-// brokers that were copied from one disk share the ids of their older topics.
+// commonTopic returns a topic that has the same id on both brokers, or "" if any topic has different ids: brokers cloned from
+// one disk share the ids of their older topics.
 func commonTopic(a, b []topics.Bound) (name string) {
 	for _, t := range a {
 		switch i := slices.IndexFunc(b, func(o topics.Bound) bool { return o.ID == t.ID }); {
@@ -177,7 +177,7 @@ func commonTopic(a, b []topics.Bound) (name string) {
 	return name
 }
 
-// stageWords are for people. The stages themselves are read by programs, and stay.
+// stageWords are the display texts of rebuild stages. The stage values themselves are a stable API.
 var stageWords = map[string]string{
 	monitor.StageRequest:   "waiting for lockstep rebuild",
 	monitor.StageLock:      "waiting for the rebuild lock",

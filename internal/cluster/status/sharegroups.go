@@ -8,13 +8,13 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// ShareGroups are the first share groups by name.
+// ShareGroups has the number of share groups, and details of the first monitor.MaxShareGroups by name.
 type ShareGroups struct {
 	Total  int          `json:"total"`
 	Groups []ShareGroup `json:"groups"`
 }
 
-// ShareGroup sums what the partitions' leaders have announced a few seconds ago.
+// ShareGroup sums the reports of the partitions' leaders, which may be a few seconds old.
 type ShareGroup struct {
 	monitor.ShareGroupReport
 	Members int `json:"members"`

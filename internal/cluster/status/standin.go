@@ -9,18 +9,18 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// A rolling restart stops the next node when the last one is back. Back must mean that this node can
-// stand in for the next: otherwise the cluster is left with one voter, or with one complete broker.
+// A rolling restart stops the next node once the previous one is ready. Ready must mean that it can stand in for the next
+// node; otherwise the cluster is left with one voter, or with one complete broker.
 
-// NotReadyReasons are what keeps a node from standing in for another. Each is nil, or the first reason.
+// NotReadyReasons explains why a node is not ready. Each field is nil, or the first reason of its kind.
 type NotReadyReasons struct {
 	Votes    error // it is no voter of a group that it should hold
 	Peers    error // a node that is up does not reach it
-	Replicas error // its broker lacks a partition, or it is not known yet that it does not
+	Replicas error // a partition is offline on its broker, or not checked yet
 	Lag      error // its log or its broker is behind
 }
 
-// NotReadyReasons judges this node alone: that another one is down is no reason. Any goroutine.
+// NotReadyReasons checks only this node; a peer that is down does not make it unready. Any goroutine.
 func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	announced := c.monitor.Announcements()
 	own := announced[c.self]
@@ -77,8 +77,8 @@ func (c *Reporter) membershipReason(own *monitor.Announcement) error {
 	return nil
 }
 
-// peersReason names a node that the others hear and this one does not. After a restart at a new
-// address, a peer may dial the old one for as long as DNS remembers it.
+// peersReason names a node whose heartbeats reach the others but not this node. After a restart at a new address, a peer may
+// dial the old one until its DNS cache expires.
 func (c *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for _, heard := range announced[id].Hears {

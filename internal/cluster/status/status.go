@@ -1,5 +1,5 @@
-// Package status tells operators how the cluster is: lockstep status, members list and the strict
-// readiness check. It puts announcements and the catalog into words. Nothing in a node acts on them.
+// Package status reports the cluster's health to operators: lockstep status, members list and the strict readiness check. It
+// reads the nodes' announcements (heartbeats) and the catalog (cluster metadata), and changes nothing.
 package status
 
 import (
@@ -28,7 +28,7 @@ type Reporter struct {
 	rebuilds  func() []monitor.RebuildStatus
 }
 
-// NewReporter returns the Reporter of node self. rebuilds lists all of that node's; its announcements have only some.
+// NewReporter returns a Reporter. rebuilds lists all local rebuilds, since the list in an announcement is capped.
 func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Monitor, rebuilds func() []monitor.RebuildStatus) *Reporter {
 	return &Reporter{self, clusterID, n, m, rebuilds}
 }
@@ -39,16 +39,16 @@ type Cluster struct {
 	NodeID    int32    `json:"node_id"` // the node that was asked
 	Healthy   bool     `json:"healthy"`
 	Problems  []string `json:"problems,omitempty"`
-	Warnings  []string `json:"warnings,omitempty"` // the cluster is healthy in spite of them
+	Warnings  []string `json:"warnings,omitempty"` // they do not affect Healthy
 	Nodes     []Node   `json:"nodes"`
 	Groups    []Group  `json:"groups"`
 	Topics    int      `json:"topics"`
 	// FeatureLevel is the feature level that every member knows.
 	FeatureLevel int `json:"feature_level"`
-	// Transactions is missing in the status of a build without them.
+	// Transactions is absent if the build does not support them.
 	Transactions Transactions `json:"transactions,omitzero"`
 	ShareGroups  ShareGroups  `json:"share_groups,omitzero"`
-	// OneCopy says why acknowledged records of a cluster with a witness may be on one disk only.
+	// OneCopy says why acknowledged records may be on one disk only. It needs a witness (a voter without a broker).
 	OneCopy []string `json:"one_copy,omitempty"`
 	// LogWait is set while the Raft logs of such a cluster grow for a broker that is behind.
 	LogWait *LogWait `json:"log_wait,omitempty"`
@@ -58,8 +58,7 @@ type Cluster struct {
 	NotReady int `json:"partitions_not_ready"`
 	// Rebuilds are the topics that the asked node rebuilds, or has to.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
-	// LeaderChanges are the last ones that the asked node saw since it started, the newest
-	// first.
+	// LeaderChanges are the latest changes that this node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 }
 
@@ -89,8 +88,7 @@ type Node struct {
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
 	Coordinators int `json:"coordinator_slots"`
-	// Rebuilds are topics that the node rebuilds, or has to. If there are many, some are
-	// missing.
+	// Rebuilds are the topics that the node is copying again from peers, or has to. The list is capped.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
 }
 
@@ -99,8 +97,7 @@ type Broker struct {
 	State string `json:"state"` // up, down, unknown or BrokerWitness
 	Kind  string `json:"kind,omitempty"`
 	Error string `json:"error,omitempty"`
-	// Profile is nil until the broker has been up once, and if the node's build does not
-	// examine its broker.
+	// Profile is nil until the broker has been up once, and on builds that do not probe their broker.
 	Profile *broker.Profile `json:"profile,omitempty"`
 }
 
@@ -119,7 +116,7 @@ type Group struct {
 type Replica struct {
 	Node              int32    `json:"node"`
 	Role              string   `json:"role"`
-	Witness           bool     `json:"witness,omitempty"` // its applied index stands for a broker's
+	Witness           bool     `json:"witness,omitempty"` // it has no broker, so Broker is its applied index
 	Term              uint64   `json:"term"`
 	Commit            uint64   `json:"commit_index"`
 	Applied           uint64   `json:"applied_index"`
@@ -127,12 +124,11 @@ type Replica struct {
 	Trusted           uint64   `json:"trusted_index"` // the broker holds every entry up to this one on disk
 	Lag               uint64   `json:"lag"`
 	monitor.LagReport          // as the node itself reports it
-	Slow              bool     `json:"slow,omitempty"` // the broker has been late for some seconds
+	Slow              bool     `json:"slow,omitempty"` // the broker has lagged for several seconds
 	Quarantined       []string `json:"quarantined,omitempty"`
-	// QuarantinedCount includes those that Quarantined has no room for. A node knows only its own.
+	// QuarantinedCount is not capped, unlike Quarantined. It is known only for the local node.
 	QuarantinedCount int `json:"-"`
-	// Offline are partitions that the node's broker cannot serve, the worst first. If there
-	// are many, some are missing.
+	// Offline are partitions that the node's broker cannot serve, the worst first. The list is capped.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 
 	stuck     string        // as in monitor.GroupReport
@@ -155,7 +151,7 @@ func (c *Reporter) Status() Cluster {
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
-		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // see addLogWait
+		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // with a witness, addLogWait reports this
 			out.Problems = append(out.Problems, p)
 		}
 		out.addRecovery(id, n.Recovery)
@@ -163,7 +159,7 @@ func (c *Reporter) Status() Cluster {
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
 	c.addWitnessStatus(&out, announced)
-	if s.View.CatalogReady { // else the level may be out of date
+	if s.View.CatalogReady { // a stale catalog may have an old feature level
 		out.addLevelProblem(c.node, registered, announced)
 	}
 	for _, g := range c.node.Groups() {

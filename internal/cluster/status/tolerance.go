@@ -9,15 +9,15 @@ import (
 // Tolerance says how many failures a cluster survives.
 type Tolerance struct {
 	Up int // nodes that are alive and have no problem
-	// Spare is how many more nodes may fail before a group loses its majority or its last
-	// broker. It is negative if one has lost its majority.
+	// Spare is how many more nodes may fail before a Raft group loses its majority or its last broker. It is negative if a
+	// group has already lost its majority.
 	Spare       int
 	AnyMajority bool // at least one group has its majority
 }
 
 // Tolerance judges the cluster by the group with the fewest voters to spare.
 func (s *Cluster) Tolerance() Tolerance {
-	t := Tolerance{Spare: s.spareVoters(nil)} // the catalog's group has no placement
+	t := Tolerance{Spare: s.spareVoters(nil)} // all members vote in the catalog's group
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Alive && n.Problem == "" {
 			t.Up++
@@ -33,8 +33,8 @@ func (s *Cluster) Tolerance() Tolerance {
 	return t
 }
 
-// spareBrokers returns how many brokers serve beyond the last one. A witness may keep the majority
-// when that one is gone.
+// spareBrokers returns the number of serving brokers minus one. With a witness (a voter without a broker), the majority can
+// outlive the last broker.
 func (s *Cluster) spareBrokers() int {
 	serving := 0
 	for i := range s.Nodes {
@@ -45,8 +45,8 @@ func (s *Cluster) spareBrokers() int {
 	return max(serving-1, 0)
 }
 
-// spareVoters returns how many voters of a group are up beyond a majority. Without placed
-// nodes, all that have finished joining count as voters.
+// spareVoters returns how many more voters are up than a majority needs. If placed (the group's assigned nodes) is empty,
+// every node that has finished joining counts as a voter.
 func (s *Cluster) spareVoters(placed []int32) int {
 	voters, up := 0, 0
 	for i := range s.Nodes {

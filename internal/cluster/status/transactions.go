@@ -4,15 +4,15 @@ import (
 	"lockstep/fsm"
 )
 
-// Transactions is the catalog's part of transactions, as the asked node has it.
+// Transactions summarizes the transaction state in the local catalog.
 type Transactions struct {
 	On     bool   `json:"on"`
-	Reason string `json:"reason,omitempty"` // why they are not
-	Open   int    `json:"open"`             // or prepared (PrepareCommit, PrepareAbort)
+	Reason string `json:"reason,omitempty"` // why transactions are off
+	Open   int    `json:"open"`             // ongoing, or prepared (PrepareCommit, PrepareAbort)
 	IDs    int    `json:"ids"`
 }
 
-// addTransactions also warns of outcomes that a recovery left different.
+// addTransactions also warns of transactions whose outcome is inconsistent after a cluster recovery.
 func (c *Reporter) addTransactions(s *Cluster) {
 	t := &s.Transactions
 	c.node.Catalog().Read(func(g *fsm.Group) {

@@ -12,24 +12,23 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// BrokerWitness is the state of the broker that a witness does not have.
+// BrokerWitness is the Broker.State of a witness, which is a voter without a broker.
 const BrokerWitness = "witness"
 
-// OneCopy begins the problems and the warning that Cluster.OneCopy causes.
+// OneCopy is the prefix of the messages that Cluster.OneCopy causes.
 const OneCopy = "one copy: "
 
-// LogWait is the Raft group whose log will first be full of entries that a broker lacks.
+// LogWait describes the Raft log that will fill first while it retains entries for a lagging broker.
 type LogWait struct {
-	Node    int32   `json:"node"` // of that broker
+	Node    int32   `json:"node"` // the lagging broker's node
 	Group   uint32  `json:"group"`
 	Percent float64 `json:"percent"` // of the group's part of raft.log_limit_bytes
-	// Seconds is the time until producers wait, at the present rate: 0 if they do, -1 if nothing
-	// is written.
+	// Seconds is the time until producers block, at the current rate: 0 if they already do, -1 without writes.
 	Seconds float64 `json:"seconds_left"`
 }
 
-// addRole says whether a node is the witness or is excused. That is known while it is away or
-// awaited, too. reg may be nil.
+// addRole marks a node as the witness, or as excused (the Raft logs do not wait for its broker). This works for a node that is
+// down or has not joined yet. reg may be nil.
 func (c *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
 	n.Excused = reg != nil && reg.Excused
 	if n.Witness = c.node.IsWitness(n.ID) || reg != nil && reg.Witness; n.Witness {
@@ -45,7 +44,7 @@ func (g *Group) witnessLeads() string {
 	return ""
 }
 
-// addWitnessStatus adds what only a cluster with a witness has. s has its nodes.
+// addWitnessStatus adds the checks for a cluster with a witness. s.Nodes must be filled.
 func (c *Reporter) addWitnessStatus(s *Cluster, announced map[int32]*monitor.Announcement) {
 	if c.node.Witness() != 0 {
 		s.addOneCopy(c.monitor.LastAnnouncements())
@@ -53,8 +52,8 @@ func (c *Reporter) addWitnessStatus(s *Cluster, announced map[int32]*monitor.Ann
 	}
 }
 
-// addOneCopy says why fewer than two brokers have everything, or get it from the Raft logs. A node
-// that is only away is not counted out.
+// addOneCopy reports why fewer than two brokers have all records, or can get them from the Raft logs. A node that is merely
+// down still counts, because the logs retain its records.
 func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
 	var reasons []string
 	brokers := 0
@@ -68,7 +67,7 @@ func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
 	}
 	switch {
 	case brokers-len(reasons) >= 2:
-	case len(reasons) == 0: // nothing is broken, and nothing will restore the second copy
+	case len(reasons) == 0: // no fault: the cluster has only one broker
 		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
 		s.Warnings = append(s.Warnings, OneCopy+s.OneCopy[0])
 	default:
@@ -93,7 +92,7 @@ func incompleteBroker(n *Node, last *monitor.Announcement) string {
 		return fmt.Sprintf("node %d is excused, so the Raft logs do not wait for it; that ends when its broker has everything again", n.ID)
 	case n.Membership != "":
 		return fmt.Sprintf("node %d is %s", n.ID, n.Membership)
-	case !n.Alive && n.Problem != "" && n.Incarnation != "": // as after the loss of its disk
+	case !n.Alive && n.Problem != "" && n.Incarnation != "": // rejected by its peers, for example after losing its disk
 		return fmt.Sprintf("node %d is kept out of the cluster", n.ID)
 	case incomplete > 0:
 		return fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, incomplete)
@@ -125,7 +124,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 		w.Node, w.Group, w.Percent, left, next))
 }
 
-// tightestWait returns nil if no log is full, and every broker that a log waits for keeps up.
+// tightestWait returns the log that will fill first; nil if none is full, and all brokers keep up.
 func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 	var all []LogWait
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
@@ -139,7 +138,7 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 			switch a := announced[f.WaitsFor]; {
 			case f.Full:
 				w.Seconds = 0
-			// Not by entries: two announcements are made at different times.
+			// Compare lag in time, not in entries: the two heartbeats were sent at different times.
 			case monitor.HasBroker(a) && a.Groups[g].LagSeconds < monitor.SlowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
 				continue
 			case f.SecondsLeft >= 0:

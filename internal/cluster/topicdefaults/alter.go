@@ -17,9 +17,9 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// Alter changes the settings of all nodes' brokers. First it asks every broker to check the
-// change. If one cannot be asked or refuses, no broker is changed. Then the change is committed,
-// and then the brokers get it. A refusal is a broker.CodeError. Any goroutine.
+// Alter changes the dynamic config of all brokers in three steps: every broker validates the change, it is committed to the
+// catalog, and the brokers apply it. If a broker is unreachable or rejects the validation, nothing is changed. A rejection is
+// a broker.CodeError. Any goroutine.
 func (d *Defaults) Alter(ctx context.Context, c broker.SettingsChange) error {
 	check := c
 	check.ValidateOnly = true
@@ -40,7 +40,7 @@ func (d *Defaults) Alter(ctx context.Context, c broker.SettingsChange) error {
 		}
 		return fmt.Errorf("the brokers of nodes %s may not have the change, the others do; repeat the change: %w", strings.Join(nodes, ", "), lowestNodeError(errs))
 	}
-	if !replicated { // if the level rose meanwhile, the brokers' earlier settings may have been taken over
+	if !replicated { // if the feature level rose meanwhile, the catalog may have imported the old values
 		if _, replicated, err = d.readCurrent(ctx); replicated {
 			return d.Alter(ctx, c)
 		}
@@ -59,7 +59,7 @@ func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) (replica
 		if err != nil || !replicated {
 			return false, err
 		}
-		if kept.TakenOver { // that comes soon, because all brokers have just responded
+		if kept.TakenOver { // otherwise wait for the import, which is imminent: all brokers just responded
 			if err := d.cfg.Catalog.Replace(ctx, edited(kept, c)); !errors.Is(err, ErrStale) {
 				return true, err
 			}
@@ -73,8 +73,8 @@ func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) (replica
 	}
 }
 
-// edited returns the defaults after a change. What is set is in force at once. What is deleted stays in force
-// until the brokers have reported the values of their config files.
+// edited returns the defaults after a change. A new value takes effect at once. A deleted value stays in effect until the
+// brokers have reported the values from their config files.
 func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
 	set, inForce := make(map[string]string), make(map[string]string)
 	if !c.Replace {
@@ -116,7 +116,7 @@ func editedValue(set map[string]string, e broker.SettingEdit) string {
 	return strings.Join(list, ",")
 }
 
-// lacking returns the edits that give a broker the settings in want.
+// lacking returns the edits that make has include everything in want.
 func lacking(want, has map[string]string) (edits []broker.SettingEdit) {
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if value, ok := has[name]; !ok || value != want[name] {
@@ -169,7 +169,7 @@ func (d *Defaults) alterAt(ctx context.Context, node int32, c broker.SettingsCha
 	return err
 }
 
-// alterHere changes the local broker. By then this node uses the committed change.
+// alterHere applies a change to the local broker, after catching up with the catalog so that this node uses it too.
 func (d *Defaults) alterHere(ctx context.Context, c broker.SettingsChange) error {
 	if c.ValidateOnly {
 		return d.cfg.Alter(ctx, c)

@@ -15,28 +15,28 @@ import (
 )
 
 const (
-	// recordEvery is how often a node looks whether it has become the catalog's leader.
+	// recordEvery is how often a node checks whether it has become the catalog's leader.
 	recordEvery = time.Second
 	// catalogTimeout bounds one request to the catalog's leader, and one proposal.
 	catalogTimeout = 5 * time.Second
 )
 
-// Catalog holds the cluster's defaults. Any goroutine may call its methods.
+// Catalog is the replicated store of the cluster-wide topic defaults. It is safe for concurrent use.
 type Catalog interface {
-	// Read returns this node's copy, whether the feature level allows one, and a channel that is
-	// closed when either may have changed.
+	// Read returns the local copy, whether the feature level supports replicated defaults, and a channel that is closed when
+	// either may have changed.
 	Read() (d fsm.Defaults, replicated bool, changed <-chan struct{})
-	// Current returns when Read has everything that was committed before.
+	// Current blocks until Read reflects all earlier commits.
 	Current(ctx context.Context) error
 	Leads() bool
 	// Replace commits new defaults, or fails with ErrStale.
 	Replace(ctx context.Context, d fsm.Defaults) error
 }
 
-// KeepIn is Config.Catalog for a catalog that exists only after New. Call it before Open.
+// KeepIn sets Config.Catalog, if the catalog is created after New. Call it before Open.
 func (d *Defaults) KeepIn(c Catalog) { d.cfg.Catalog = c }
 
-// readCatalog takes this node's copy of the catalog's defaults into the state.
+// readCatalog reads the local copy of the catalog's defaults, and publishes a new state if they changed.
 func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-chan struct{}) {
 	if d.cfg.Catalog == nil || mutant.On(mutant.ForgetDefaults) {
 		return kept, false, nil
@@ -55,7 +55,7 @@ func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-
 	return kept, replicated, changed
 }
 
-// readCurrent is readCatalog with everything that was committed before.
+// readCurrent is like readCatalog, but first catches up with the catalog's leader.
 func (d *Defaults) readCurrent(ctx context.Context) (kept fsm.Defaults, replicated bool, err error) {
 	if d.cfg.Catalog == nil {
 		return kept, false, nil
@@ -71,7 +71,7 @@ func (d *Defaults) readCurrent(ctx context.Context) (kept fsm.Defaults, replicat
 
 // catalogLoop follows the catalog. On its leader it also records what the brokers report.
 func (d *Defaults) catalogLoop(ctx context.Context) {
-	for { // what a node reads from its disk may be old, and delete more
+	for { // catch up first: defaults restored from disk may be stale, with a shorter retention
 		if _, _, err := d.readCurrent(ctx); err == nil {
 			break
 		}
@@ -124,8 +124,8 @@ func (d *Defaults) record(ctx context.Context) {
 	}
 }
 
-// restore gives the local broker the cluster's settings that it lacks, and says whether it tried.
-// has are its dynamic defaults. It takes none away: that could shorten the retention.
+// restore sets the cluster-wide configs that are missing from has, the local broker's dynamic defaults, and reports whether it
+// tried. It never deletes a config, because that could shorten the retention.
 func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bool) {
 	if kept, _, _ := d.readCatalog(); len(lacking(kept.Set, has)) == 0 {
 		d.refused.Set("")
@@ -133,12 +133,12 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 	}
 	d.altering.Lock()
 	defer d.altering.Unlock()
-	kept, _, err := d.readCurrent(ctx) // an older copy could undo a change that the broker has
+	kept, _, err := d.readCurrent(ctx) // a stale copy could undo a newer change on the broker
 	if err != nil {
 		return true
 	}
 	var refused []string
-	for _, edit := range lacking(kept.Set, has) { // one by one, so that a refusal stops no other
+	for _, edit := range lacking(kept.Set, has) { // one by one, so that a rejected config does not block the rest
 		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
 		case err == nil:
 			d.cfg.Logger.Info("gave the broker a default of the cluster", "setting", edit.Name)
@@ -152,7 +152,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 	return true
 }
 
-// Warnings returns what status shall say. Any goroutine.
+// Warnings returns the messages for lockstep status. Any goroutine.
 func (d *Defaults) Warnings() (warnings []string) {
 	if refused := d.refused.Get(); refused != "" {
 		warnings = append(warnings, "its broker refuses defaults of the cluster: "+refused+": change or delete them with kafka-configs.sh --entity-type brokers --entity-default")

@@ -9,13 +9,13 @@ import (
 
 // Difference is a setting that differs between the nodes' brokers.
 type Difference struct {
-	Setting string           `json:"setting"` // the topics' setting
-	Broker  string           `json:"broker"`  // the brokers' setting that it comes from
+	Setting string           `json:"setting"` // the topic config name
+	Broker  string           `json:"broker"`  // the broker config that it defaults to
 	Nodes   map[int32]string `json:"nodes"`
-	Counts  string           `json:"counts"` // the value that topics have
+	Counts  string           `json:"counts"` // the effective value
 }
 
-// Differences compares brokers of which no catalog is known. nodes has the settings of each.
+// Differences compares the brokers' settings, given by node, without a catalog (the cluster's stored defaults).
 func Differences(nodes map[int32]map[string]string) []Difference {
 	k := knowledge{nodes: maps.Clone(nodes)}
 	k.inherit()

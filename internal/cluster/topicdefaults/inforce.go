@@ -10,19 +10,20 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// guarded are the settings of topics by which a wrong value loses records.
+// guarded are the topic configs for which a wrong default can lose records.
 var guarded = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
 	kafkaconfig.MinInSyncReplicas, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
-// report is what a node reports of its own broker once the defaults are replicated. It is never passed on.
+// report is what a node sends about its own broker once the defaults are replicated. Peers never forward it.
 type report struct {
-	// Revision is that of the catalog's defaults before the broker was asked.
+	// Revision is the revision of the catalog's defaults just before the broker was queried.
 	Revision uint64 `json:"revision"`
-	// Dynamic are the broker's dynamic defaults, by its own names.
+	// Dynamic are the broker's dynamic defaults, by broker config name.
 	Dynamic map[string]string `json:"dynamic,omitempty"`
 }
 
-// knowledge is all that the defaults are computed from. Its methods change nothing.
+// knowledge is the input for computing the defaults: kept is the catalog's copy (Set: cluster-wide dynamic configs; InForce:
+// the effective values), and nodes has each broker's settings.
 type knowledge struct {
 	kept    fsm.Defaults
 	brokers []int32
@@ -45,7 +46,7 @@ func (d *Defaults) knowledge(members, brokers []int32) knowledge {
 	return k
 }
 
-// settingsOf returns a broker's settings as they are once it has those of the cluster.
+// settingsOf returns a broker's settings as they will be once it has applied the cluster-wide configs.
 func (k knowledge) settingsOf(node int32) map[string]string {
 	out := make(map[string]string)
 	maps.Copy(out, k.nodes[node])
@@ -58,7 +59,7 @@ func (k knowledge) settingsOf(node int32) map[string]string {
 	return out
 }
 
-// reported merges the brokers' settings. No broker's own value deletes more than the cluster's.
+// reported merges the brokers' settings. For guarded configs the result retains at least as much as the cluster-wide value.
 func (k knowledge) reported() map[string]string {
 	all := make(map[int32]map[string]string)
 	for id := range k.nodes {
@@ -75,7 +76,7 @@ func (k knowledge) reported() map[string]string {
 	return out
 }
 
-// keepAtLeast changes a setting so that it deletes no more than value does.
+// keepAtLeast merges value into a setting, choosing whichever retains more data.
 func keepAtLeast(settings map[string]string, name, value string) {
 	if other, ok := settings[name]; ok {
 		value = mergeValues(name, []string{other, value})
@@ -83,8 +84,8 @@ func keepAtLeast(settings map[string]string, name, value string) {
 	settings[name] = value
 }
 
-// defaults returns the defaults of topics. deferred names the brokers' settings in which the catalog overrules
-// the brokers, because too few of them are known.
+// defaults returns the topic defaults. deferred names the broker configs for which the catalog's value overrides the brokers',
+// because no majority of the brokers has reported a value.
 func (k knowledge) defaults() (all map[string]string, deferred []string) {
 	all = k.reported()
 	for _, name := range guarded {
@@ -106,7 +107,7 @@ func (k knowledge) tells(node int32, name string) bool {
 	return tells
 }
 
-// fresh says whether a broker was asked after the last change of the catalog's defaults.
+// fresh reports whether a broker was queried after the last change of the catalog's defaults.
 func (k knowledge) fresh(node int32) bool {
 	return k.reports[node] != nil && k.reports[node].Revision == k.kept.Revision
 }
@@ -122,8 +123,8 @@ func (k knowledge) count(is func(node int32) bool) (n int) {
 
 func (k knowledge) majority(is func(node int32) bool) bool { return 2*k.count(is) > len(k.brokers) }
 
-// next returns what the catalog shall have. One broker is enough to keep more. To delete more takes a
-// majority, and no known broker against it.
+// next returns the defaults to store in the catalog. One broker is enough to retain more data. Retaining less needs fresh
+// reports from a majority, and no known broker that retains more.
 func (k knowledge) next() fsm.Defaults {
 	next, reported := k.kept, k.reported()
 	next.InForce = k.inherited()
@@ -141,8 +142,8 @@ func (k knowledge) next() fsm.Defaults {
 	return next
 }
 
-// takeOver returns those of the brokers' dynamic defaults that all can get without a change for any
-// topic. So a value that only one broker still has is saved if it is the one that counts.
+// takeOver picks the brokers' dynamic defaults to import into the catalog: those that every broker can be given without
+// changing any topic. So a value that only one broker has is imported if it is the effective one.
 func (k knowledge) takeOver(reported map[string]string) map[string]string {
 	set := make(map[string]string)
 	for _, id := range slices.Sorted(slices.Values(k.brokers)) {
@@ -169,8 +170,8 @@ func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// replicable says whether the catalog keeps a broker's setting. It keeps none that may be a secret, or
-// name a file, a class or a listener of one machine.
+// replicable reports whether a broker config is stored in the catalog. Configs that may be secret, or that name a file, a
+// class or a listener of one machine, are not.
 func replicable(name string) bool {
 	if slices.Contains(goneInKafka4, name) {
 		return false

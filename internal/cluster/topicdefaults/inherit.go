@@ -10,19 +10,19 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// A cluster that has had a broker before Kafka 4 keeps that broker's limits of timestamps, in the catalog.
-// They take the place of Kafka 4's own, so a value that somebody has set counts as ever.
+// Kafka 4 changed the default timestamp limits. A cluster that has had an older broker keeps that broker's limits in the
+// catalog. They replace only Kafka 4's built-in defaults; an explicitly set value still wins.
 
-// isSetting tells a topic's setting from what else a node reports of its broker in the same map.
+// isSetting distinguishes topic configs from the "lockstep." pseudo-entries that nodes send in the same map.
 func isSetting(name string) bool { return !strings.HasPrefix(name, "lockstep.") }
 
-// inherited returns the limits of the brokers before Kafka 4, or else those that the catalog has kept.
+// inherited returns the timestamp limits of the brokers older than Kafka 4, or else those stored in the catalog.
 func (k knowledge) inherited() map[string]string {
 	earlier := maps.Clone(k.nodes)
 	maps.DeleteFunc(earlier, func(_ int32, settings map[string]string) bool { return settings[synonyms.BeforeKafka4] == "" })
 	reported, out := merge(earlier), make(map[string]string)
 	for _, name := range synonyms.TimestampLimits {
-		// What is set for the cluster hides the broker's own value, and may be deleted again.
+		// A cluster-wide config masks the broker's own value, and may be deleted later, so it is not inherited.
 		_, set := k.kept.Set[synonyms.BrokerSettingOf(name)]
 		kept, known := k.kept.InForce[name]
 		switch value, told := reported[name]; {
@@ -37,8 +37,8 @@ func (k knowledge) inherited() map[string]string {
 	return out
 }
 
-// inherit gives the inherited limits to the brokers that have none set. A broker whose retention is
-// unknown gets the one in force, and in a new cluster an unlimited one: a guess must delete nothing.
+// inherit applies the inherited limits to the brokers that set none. A broker whose retention is unknown gets the current
+// effective retention, or unlimited in a new cluster, so that a guess never deletes records.
 func (k knowledge) inherit() {
 	for id, settings := range k.nodes {
 		if settings[synonyms.RetentionUnknown] != "" {
@@ -58,5 +58,5 @@ func (k knowledge) inherit() {
 	}
 }
 
-// goneInKafka4 are the defaults of topics that only earlier brokers take.
+// goneInKafka4 are the broker configs that Kafka 4 removed.
 var goneInKafka4 = []string{"log." + kafkaconfig.TimestampDifferenceMaxMs, "log.message.format.version", "log.message.downconversion.enable"}

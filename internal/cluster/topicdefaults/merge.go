@@ -9,11 +9,10 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// merge computes the defaults from the settings of the nodes' brokers. If these differ, it takes the value that
-// deletes and refuses least, so that a difference loses no record: the largest number, the cleanup policies
-// that all have in common, and of other strings that of the node with the lowest id. min.insync.replicas is the
-// exception: with the largest value, a write is refused rather than less safe than one broker's settings
-// demand.
+// merge computes the topic defaults from all brokers' settings. Where they differ, it picks the value that deletes and rejects
+// least: the largest number, the cleanup policies common to all, and for other strings the value of the lowest node id.
+// min.insync.replicas also takes the largest value, which rejects more, so that no write is less durable than any broker's
+// config demands.
 func merge(nodes map[int32]map[string]string) map[string]string {
 	byName := make(map[string][]string)
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {

@@ -1,8 +1,7 @@
-// Package topicdefaults finds the settings of topics that do not set them. In Kafka these
-// are the broker's own settings: log.retention.ms is the retention.ms of a topic without
-// its own. In Lockstep each node has a broker with its own settings. The nodes exchange
-// them, and all compute the same defaults from them. The catalog has what was set for the
-// whole cluster, and what was in force (inforce.go), so that no broker's loss deletes records.
+// Package topicdefaults computes the default topic configs. In Kafka they come from the broker's config: log.retention.ms is
+// the default of retention.ms. In Lockstep each node has its own broker, so the nodes exchange their brokers' settings and all
+// compute the same defaults. The catalog (cluster metadata) stores the cluster-wide configs and the last effective values
+// (inforce.go), so that losing a broker cannot shorten the retention.
 package topicdefaults
 
 import (
@@ -46,19 +45,19 @@ const (
 	tellSoon = 200 * time.Millisecond
 	// tellTimeout limits one exchange with a node.
 	tellTimeout = 2 * time.Second
-	// nodeTimeout is how long the majority waits for unknown settings of other nodes. A
-	// minority waits for ever: its brokers might delete records that all others keep.
+	// nodeTimeout is how long a majority waits for the settings of the remaining nodes. A minority waits forever, because its
+	// brokers' settings might delete records that all others retain.
 	nodeTimeout = 10 * time.Second
 )
 
 // Config is what Defaults needs. Its functions may be called from any goroutine.
 type Config struct {
 	Self int32
-	// Ask reads the settings that the local broker gives topics.
+	// Ask reads the local broker's topic defaults.
 	Ask func(ctx context.Context) (map[string]string, error)
 	// AskDynamic reads the local broker's dynamic defaults. It is needed with a Catalog.
 	AskDynamic func(ctx context.Context) (map[string]string, error)
-	// Catalog is nil on a witness.
+	// Catalog is nil on a witness (a voter without a broker).
 	Catalog Catalog
 	// RefusedCodecs returns the names of the compression codecs that the local broker refuses.
 	RefusedCodecs func() []string
@@ -86,8 +85,7 @@ type State struct {
 	Deferred []string
 	// RefusedCodecs are the compression codecs that at least one broker refuses.
 	RefusedCodecs kafkawire.Codecs
-	// Complete says that no other node's settings are awaited. Before that, Merged may
-	// change soon.
+	// Complete is set once no node's settings are awaited. Until then Merged is provisional.
 	Complete bool
 }
 
@@ -99,16 +97,16 @@ type Defaults struct {
 	again    chan struct{} // the catalog's defaults have changed; capacity 1
 	reported chan struct{} // a node has reported a change; capacity 1
 	state    watch.Value[*State]
-	refused  watch.Value[string] // the cluster's settings that the local broker does not take
+	refused  watch.Value[string] // the cluster-wide configs that the local broker rejects
 
-	altering sync.Mutex // orders the changes of the local broker
-	restores int        // how often in a row it lacked settings; belongs to askLoop
+	altering sync.Mutex // serializes config changes on the local broker
+	restores int        // consecutive calls of restore, for backoff; owned by askLoop
 
 	mu       sync.Mutex // guards began and what follows, and orders the changes of state
 	nodes    map[int32]map[string]string
 	reports  map[int32]*report
-	kept     *fsm.Defaults // the catalog's; nil below fsm.MajorityLevel
-	caughtUp bool          // the catalog has been current
+	kept     *fsm.Defaults // the catalog's defaults; nil below feature level fsm.MajorityLevel
+	caughtUp bool          // the local catalog has caught up at least once
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -175,10 +173,9 @@ func (d *Defaults) askLoop(ctx context.Context) {
 	}
 }
 
-// ask reads the broker's settings once, and returns when to do it again. The last response
-// counts until the next one.
+// ask reads the broker's settings, and returns the delay until the next read. On failure the cached settings stay.
 func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
-	r, reportErr := d.askDynamic(ctx) // first, so that the settings are no older
+	r, reportErr := d.askDynamic(ctx) // read first, so that the settings are at least as new as the report
 	got, err := d.cfg.Ask(ctx)
 	if err != nil {
 		d.cfg.Logger.Debug("the broker does not return its settings", "error", err)
@@ -190,7 +187,7 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 		case known:
 			return askEvery
 		}
-		got = map[string]string{synonyms.RetentionUnknown: "true"} // else topics keep Kafka's defaults
+		got = map[string]string{synonyms.RetentionUnknown: "true"} // other configs fall back to Kafka's defaults
 	}
 	if refused := d.cfg.RefusedCodecs(); len(refused) > 0 {
 		got = maps.Clone(got)
@@ -231,14 +228,13 @@ func responded(err error) bool {
 	return errors.As(err, &code) || broker.IsPermanent(err)
 }
 
-// refusedCodecs is an entry among a broker's settings in the nodes' messages. Topics have no
-// such setting.
+// refusedCodecs is the key of a pseudo-entry in the settings that nodes exchange. It is not a topic config.
 const refusedCodecs = "lockstep.refused.codecs"
 
 func (d *Defaults) tellLoop(ctx context.Context) {
 	for {
 		d.tell(ctx)
-		d.publish() // the wait may be over, and members may have left
+		d.publish() // nodeTimeout may have passed, or members may have left
 		pause := tellEvery
 		if !d.State().Complete && d.awaitsNodes() {
 			pause = tellSoon

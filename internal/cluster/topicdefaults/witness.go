@@ -8,9 +8,9 @@ import (
 	"lockstep/internal/broker"
 )
 
-// A witness takes part in the exchange without settings of its own. It tells a node that starts
-// those of a broker that is away. And it makes a majority with one broker, which would otherwise
-// wait for the other one for ever.
+// A witness (a voter without a broker) joins the exchange of topic defaults without settings of its own. It gives a starting
+// node the defaults of a broker that is down. It also forms a majority with one broker, which would otherwise wait for the
+// other broker forever.
 
 // NewWitness is New for a witness. It needs only Self, Nodes, Call and Logger.
 func NewWitness(cfg Config) *Defaults {
