@@ -1,5 +1,5 @@
-// Package replica holds what keeps the local broker equal to the committed log. apply writes each batch to it exactly
-// once. repair copies what it lacks from a peer and checks what it has, at the rate that throttle allows. retention and
+// Package replica holds what keeps the local broker equal to the committed log. apply writes each batch to it exactly once.
+// repair copies missing batches from a peer and verifies the broker's logs, at the rate that throttle allows. retention and
 // timesearch delete and find records by time. foreigntopics reads the topics that are not replicated.
 //
 // This folder may import broker, fsm, kafkaconfig, kafkawire, raft, sys.

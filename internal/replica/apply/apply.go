@@ -35,18 +35,17 @@ import (
 type Config struct {
 	Self   int32 // this node's id
 	Broker Broker
-	// CopySession returns one of CopySessions connections for copies. nil: they use Broker.Session.
+	// CopySession returns one of CopySessions connections for batches copied from peers. nil: use Broker.Session.
 	CopySession func(ctx context.Context, n int) (Session, error)
 	// Refills throttles appends from the Raft log to a broker that has lost data. nil: no throttle.
 	Refills *throttle.Gate
 
-	DataDir    string // has bindings.db
+	DataDir    string // the directory of bindings.db
 	LaneBytes  int64  // memory limit of a partition's append queue (default 4 MiB)
 	GroupBytes int64  // the same for all partitions of a Raft group (default 64 MiB)
 
-	// LogDirs are the broker's log directories as this node sees them. Acknowledged batches are
-	// durable after the next flush of their file systems. Without directories they count as
-	// durable after TrustAfter (default 1m).
+	// LogDirs are the broker's log directories as this node sees them. Acknowledged batches are durable after the next flush of
+	// their file systems or, without directories, after TrustAfter (default 1m).
 	LogDirs    []string
 	TrustAfter time.Duration
 	// CheckpointSpacing is the distance between two candidate checkpoints, in bytes of Raft log (default 4 MiB).
@@ -61,8 +60,8 @@ type Config struct {
 	// backpressure then, so entries are given up as if the broker were down. nil: never. It is called like
 	// OthersDurable.
 	LagsAsFollower func(group uint32) bool
-	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a
-	// witness. Entries are then given up only for partitions that must be copied from a peer anyway. nil: never. It is
+	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness (a voter
+	// without a broker). Entries are then given up only for partitions that must be copied from a peer anyway. nil: never. It is
 	// called like OthersDurable.
 	Awaited func(group uint32) bool
 	// Transactions says whether the broker passed the test of transactions (package examine). nil: it is not tested.
@@ -161,8 +160,7 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	return nil
 }
 
-// Close stops all goroutines and returns when they are gone. Waiters get
-// ErrClosed. It may be called more than once.
+// Close stops all goroutines and waits for them. Waiters get ErrClosed. It may be called more than once.
 func (a *Applier) Close() error {
 	a.cancel(ErrClosed)
 	a.mu.Lock()
@@ -180,7 +178,7 @@ func (a *Applier) Close() error {
 	return a.notes.file.Close()
 }
 
-// bump wakes those who wait on Changes.
+// bump wakes the goroutines that wait on Changes.
 func (a *Applier) bump() { a.changes.Set(a.counts.changes.Add(1)) }
 
 // Changes grows whenever a partition becomes ready or stops being ready. A result of Ready is valid until then.
@@ -199,8 +197,7 @@ func (a *Applier) Ready(tp fsm.TP, required int64) bool {
 	return l != nil && l.ready(required)
 }
 
-// Served returns the offset up to which the local broker is known to have a partition's committed
-// log, and whether it is served.
+// Served returns the local broker's verified log end offset for a partition, and whether this node serves the partition.
 func (a *Applier) Served(tp fsm.TP) (end int64, serves bool) {
 	if l := a.lane(tp); l != nil {
 		return repairLane{l}.ServedEnd()
@@ -215,9 +212,9 @@ func (a *Applier) WhenVisible(tp fsm.TP, end int64, fn func(error)) {
 	a.await(tp, waiter{end: end, fn: fn})
 }
 
-// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at position at of the Raft
-// log. If the batch is truncated, fn gets a CutError, even if another batch has its offsets by now. If a leader's
-// snapshot replaced the entries that would tell, fn gets ErrSkipped.
+// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at position at of the Raft log. If
+// the batch is truncated, fn gets a CutError, even if another batch has its offsets by now. If a leader's snapshot replaced the
+// entries that may hold a truncation, fn gets ErrSkipped.
 func (a *Applier) WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error)) {
 	a.await(tp, waiter{end, at, fn})
 }
@@ -313,7 +310,6 @@ func (a *Applier) Status(group uint32) GroupStatus {
 	return f.status()
 }
 
-// startLane starts the lane of a new partition.
 func (a *Applier) startLane(l *lane, inCheckpoint bool) {
 	p := &pipe{l: l, inCheckpoint: inCheckpoint, oldRefusal: l.refusal.saved != nil}
 	a.mu.Lock()
@@ -322,7 +318,6 @@ func (a *Applier) startLane(l *lane, inCheckpoint bool) {
 	a.wg.Go((&worker{l: l, p: p, backoff: minBackoff}).run)
 }
 
-// dropLane stops the lane of a deleted partition.
 func (a *Applier) dropLane(tp fsm.TP) {
 	a.mu.Lock()
 	l := a.lanes[tp]

@@ -30,7 +30,7 @@ func (conn *connection) appendRest() error {
 	freed := backlog.Load{Bytes: it.Size() - rest.Size(), Pinned: int64(it.Pinned)}
 	p.pending[0] = rest
 	conn.noteAgreed()
-	p.last = nil // the batch before it is not a committed one
+	p.last = nil // the broker's last batch is only a part of a committed batch
 	p.advance(conn.end, freed)
 	return nil
 }

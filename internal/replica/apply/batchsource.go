@@ -8,8 +8,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// batchSource says where a lane's batches come from: the feeder, or a catch-up that reads the Raft log again after the
-// lane fell behind. A new lane follows the feeder. The lane's mu guards it.
+// batchSource says where the batches of a lane (a partition's append queue) come from: the feeder (the Raft group's log reader),
+// or a catch-up that reads the Raft log again after the lane fell behind. A new lane follows the feeder. The lane's mu guards
+// it.
 type batchSource struct {
 	following bool               // the lane takes the feeder's batches
 	resume    *resume            // where the next catch-up begins; nil: none is due
@@ -17,7 +18,7 @@ type batchSource struct {
 	cancel    context.CancelFunc // ends the running catch-up; nil if there was none
 }
 
-// stop ends the feeder's batches and the catch-up.
+// stop detaches the lane from the feeder and cancels the catch-up.
 func (s *batchSource) stop() {
 	s.resume, s.following = nil, false
 	s.gen++
@@ -26,8 +27,7 @@ func (s *batchSource) stop() {
 	}
 }
 
-// begin returns where the due catch-up begins, its number and its context. The caller calls cancel
-// when the catch-up ends.
+// begin returns the pending catch-up's context, start position and number. The caller calls cancel when it ends.
 func (s *batchSource) begin(parent context.Context) (ctx context.Context, cancel context.CancelFunc, from *resume, gen uint64) {
 	from, s.resume = s.resume, nil
 	s.gen++
@@ -46,8 +46,7 @@ type resume struct {
 	lostFrom  *int64          // where the log of a broker that has lost batches ends; nil: it only lags
 }
 
-// state returns the partition's state at the entry of from, nil if the partition begins empty. The
-// caller must not change it.
+// state returns the partition's state at index r.from.Index, nil if it begins empty. The caller must not modify it.
 func (r *resume) state(tp fsm.TP) *fsm.Partition {
 	if r.truncated != nil {
 		return r.truncated
@@ -76,8 +75,7 @@ func (r *resume) end(tp fsm.TP) int64 {
 	return 0
 }
 
-// oldest returns the first entry that the broker may lack. Batches that must be copied may be of
-// any entry up to the checkpoint.
+// oldest returns the first Raft entry that the broker may lack. Batches to copy may be from any entry up to the checkpoint.
 func (r *resume) oldest() uint64 {
 	for tp := range r.from.Partitions { // at most one; an adopted state belongs to an entry after the checkpoint
 		if r.pos < r.end(tp) {

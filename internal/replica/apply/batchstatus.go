@@ -10,7 +10,7 @@ import (
 // Whether a node's broker has a batch. Nodes ask each other when a broker refuses it.
 const (
 	BatchUnknown = "unknown" // unknown now: ask again
-	BatchPresent = "held"    // the broker has the batch, compared
+	BatchPresent = "held"    // the broker has the batch, and its log matches the committed log
 	BatchRefused = "refused" // the broker refuses it, and has no later batch
 	BatchMissing = "lacks"   // the broker never got it, and has no later batch
 )
@@ -23,12 +23,10 @@ type Batch struct {
 	Index  uint64 `json:"index,omitempty"`
 }
 
-// matches reports whether r is the refusal of this batch.
 func (b Batch) matches(r *Refusal) bool {
 	return r.Offset == b.Offset && (b.Index == 0 || r.Index == b.Index)
 }
 
-// truncatedBy reports whether c truncated the batch.
 func (b Batch) truncatedBy(c backlog.Truncation) bool {
 	return b.Index != 0 && b.Index < c.Index && b.Offset >= c.Offset
 }
@@ -36,11 +34,11 @@ func (b Batch) truncatedBy(c backlog.Truncation) bool {
 // BatchStatus reports whether the local broker has a batch. voteFor is the node that asks for a truncation vote, 0 for
 // none.
 //
-// A truncation must not remove a batch that was acknowledged to a client. But a lane retries a refused batch, because
-// an operator may have changed the broker's settings. If a retry succeeded after this node reported "refused", the
-// batch could be acknowledged and then truncated. So the node that wants to truncate asks for a vote. A lane that
-// reports "refused" then stops retrying, and one in the middle of a retry reports "unknown". Each asking node gets its
-// own vote, which only that node can release.
+// A truncation must not remove a batch that was acknowledged to a client. But a lane (a partition's append queue) retries a
+// refused batch, because an operator may have changed the broker's settings. If a retry succeeded after this node reported
+// "refused", the batch could be acknowledged and then truncated. So the node that wants to truncate asks for a vote. A lane that
+// reports "refused" then stops retrying, and one in the middle of a retry reports "unknown". Each asking node gets its own vote,
+// which only that node can release.
 //
 // Votes are kept in memory only. A restart also disconnects all waiting clients. After it, this node responds to
 // clients about that batch only as the leader of a later term. Such a leader has either applied the truncation, or the
@@ -82,11 +80,10 @@ func (l batchReporter) batchStatus(b Batch, voteFor int32) string {
 	return BatchUnknown
 }
 
-// neverHad reports whether the broker never got the batch nor a later one, in this process or
-// before. There are two cases: a leader's snapshot replaced the batch's entry, and no copy has
-// brought it since; or the broker refused the batch and has not taken it since. In both cases
-// no client got an acknowledgement from this node or read the batch here. The lane must have
-// compared the broker's log end, and no copy may have reached the batch.
+// neverHad reports whether the broker never got the batch nor a later one, in this process or before. There are two cases: a
+// leader's snapshot replaced the batch's entry, and the batch has not been copied from a peer since; or the broker refused the
+// batch and has not accepted it since. In both cases no client got an acknowledgement from this node or read the batch here. The
+// lane must have compared the broker's log end, and no copy may have reached the batch.
 func (l batchReporter) neverHad(b Batch) bool {
 	return l.progress.compared && l.copying.target > b.Offset && l.progress.maxQueued <= b.Offset &&
 		(b.Index > l.copying.completeIndex && l.f.log.Never(b.Index) || l.refusal.saved != nil && l.refusal.saved.Batch == b)
@@ -104,7 +101,7 @@ func (l batchReporter) rememberedRefusal() *Refusal {
 		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.shown.since}
 }
 
-// addVote gives a node a truncation vote, unless to is 0. It reports false if an append is in progress.
+// addVote grants node to (0: nobody) a truncation vote. It reports false if an append is in progress.
 func (l batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/replica/apply/topics"
 )
 
-// What the rest of the node asks about the broker's topics. Package topics describes the methods.
+// These methods expose the local broker's topics to the rest of the node. Package topics has the details.
 
 // BoundTopics returns the newest topics that the broker has; nil before Open.
 func (a *Applier) BoundTopics(limit int) []topics.Bound {
@@ -25,16 +25,16 @@ func (a *Applier) IsBound(info broker.TopicInfo) bool { return a.topics.IsBound(
 // HadTopic reports whether a topic of the catalog has or had that name on this node.
 func (a *Applier) HadTopic(name string) bool { return a.topics.HadName(name) }
 
-// TopicWarnings returns the warnings about topic bindings for lockstep status. The applier is open.
+// TopicWarnings returns the warnings about bindings (catalog topic to broker topic) for lockstep status. Call after Open.
 func (a *Applier) TopicWarnings() []string { return a.topics.Warnings() }
 
-// Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers.
+// Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers (placeholder batches).
 func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic) }
 
 // SetTopicDefaults sets the defaults of topic settings: the local broker's, and the cluster's.
 func (a *Applier) SetTopicDefaults(own, all map[string]string) { a.topics.SetDefaults(own, all) }
 
-// SetBrokerDeletes says whether the broker shall delete by the topics' retention itself.
+// SetBrokerDeletes says whether the broker enforces the topics' retention itself.
 func (a *Applier) SetBrokerDeletes(deletes bool) { a.topics.SetBrokerDeletes(deletes) }
 
 // AwaitConfigured returns when the broker has the newest settings of all its topics.
@@ -51,8 +51,7 @@ func (a *Applier) FreeEmptied(ctx context.Context, topic uint64, ends int64, wit
 	})
 }
 
-// HandBackSettings gives the broker's topics their own settings, until the next write. It returns the
-// topics that are being written to.
+// HandBackSettings restores the user's configs on the broker's topics, until the next write. It returns the busy topics.
 func (a *Applier) HandBackSettings(ctx context.Context) (busy []string, err error) {
 	b, able := a.cfg.Broker.(topics.OwnSettings)
 	if !able {

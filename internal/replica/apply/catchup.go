@@ -15,14 +15,14 @@ import (
 	"lockstep/kafkawire"
 )
 
-// catchUp reads the Raft log for one lane that fell behind, in a goroutine of its own, until the lane can take the
-// feeder's batches again.
+// catchUp reads the Raft log for a lane (a partition's append queue) that fell behind the feeder (the Raft group's shared log
+// reader). It runs in its own goroutine until it reaches the feeder's position.
 type catchUp struct {
 	l   *lane
 	gen uint64 // its number; only the lane's newest catch-up may push
 }
 
-// startCatchUp starts a catch-up if one is due and there is room. It ends with the lane.
+// startCatchUp starts a catch-up if one is pending and the lane's queue has room. It ends with the lane.
 func startCatchUp(l *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,8 +44,8 @@ func startCatchUp(l *lane) {
 	})
 }
 
-// run queues everything from r on. It copies from a peer what the Raft log no longer holds, then reads the Raft log. If
-// that is trimmed faster than it reads, it copies up to the newest checkpoint.
+// run queues everything from r on. It copies from a peer what the Raft log no longer holds, then reads the Raft log. If the log
+// is trimmed past its position, it copies up to the newest checkpoint.
 func (c catchUp) run(ctx context.Context, r *resume) error {
 	l, f := c.l, c.l.f
 	if r.last == nil && r.pos < r.end(l.tp) {
@@ -96,7 +96,6 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 // errSuperseded ends a catch-up whose lane has started another one.
 var errSuperseded = errors.New("superseded")
 
-// errGone means that the log no longer has an entry.
 var errGone = errors.New("the entry is not in the log any more")
 
 // readOn reads the Raft log from the state in r until it reaches the feeder's position.

@@ -9,7 +9,8 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// checkpointCache keeps the newest checkpoint, so that many lanes that start over read it once.
+// checkpointCache caches a Raft group's newest checkpoint (the state snapshot that reading resumes from), so that many
+// restarting lanes (per-partition append queues) decode it only once.
 type checkpointCache struct {
 	checkpointIndex atomic.Uint64 // of the newest known checkpoint
 
@@ -19,12 +20,11 @@ type checkpointCache struct {
 	loadedVersion uint64     // SnapshotsInstalled when the feeder loaded its newest checkpoint
 }
 
-// checkpoint returns the newest checkpoint, which the caller must not modify. Any goroutine may
-// call it.
+// checkpoint returns the newest checkpoint, which the caller must not modify. Any goroutine may call it.
 func (f *feeder) checkpoint() (*fsm.Group, error) {
 	f.cache.cacheMu.Lock()
 	defer f.cache.cacheMu.Unlock()
-	n := f.log.SnapshotsInstalled().Get() // first, so that one installed meanwhile is read again
+	n := f.log.SnapshotsInstalled().Get() // read first, so that a snapshot installed meanwhile invalidates the cache
 	if f.cache.cached != nil && f.cache.cachedVersion == n {
 		return f.cache.cached, nil
 	}
@@ -37,8 +37,7 @@ func (f *feeder) checkpoint() (*fsm.Group, error) {
 	return g, nil
 }
 
-// raiseCheckpointIndex notes a checkpoint at index. A leader's snapshot may be newer than this
-// node's own checkpoint.
+// raiseCheckpointIndex never lowers the index: a leader's snapshot may be newer than this node's own checkpoint.
 func (b *checkpointCache) raiseCheckpointIndex(index uint64) {
 	for {
 		old := b.checkpointIndex.Load()
@@ -48,7 +47,6 @@ func (b *checkpointCache) raiseCheckpointIndex(index uint64) {
 	}
 }
 
-// forgetCheckpoint clears the cache.
 func (f *feeder) forgetCheckpoint() {
 	f.cache.cacheMu.Lock()
 	defer f.cache.cacheMu.Unlock()
@@ -137,15 +135,14 @@ func (f *feeder) loadCheckpoint() error {
 	return nil
 }
 
-// skipEntries tells a lane that this node skips the entries up to index. Waiters for their
-// batches get ErrSkipped. f.mu is held.
+// skipEntries tells a lane that the Raft entries up to index are skipped. Their waiters get ErrSkipped. f.mu is held.
 func (f *feeder) skipEntries(l *lane, index uint64) {
 	skipped := laneInput{l}.skip(index)
 	f.callbacks = append(f.callbacks, func() { skipped.notify(ErrSkipped) })
 }
 
-// skipIfAhead calls skipEntries if a lane starts over at a checkpoint that the feeder has not
-// reached. A leader's snapshot brought it, and the feeder is about to load it.
+// skipIfAhead calls skipEntries if a lane starts over at a checkpoint that the feeder has not reached. That checkpoint came from
+// a leader's snapshot, and the feeder is about to load it.
 func (f *feeder) skipIfAhead(l *lane, index uint64) {
 	f.mu.Lock()
 	if index > f.cursor {
@@ -161,7 +158,7 @@ func (f *feeder) newestDispatched() uint64 {
 	return max(f.cursor, f.cache.checkpointIndex.Load())
 }
 
-// closeMissing closes the partitions that a newer state lacks. f.mu is held.
+// closeMissing stops the lanes and deletes the topics of partitions that the newer state lacks. f.mu is held.
 func (f *feeder) closeMissing(old, now *fsm.Group) {
 	over := make(map[uint64]string)
 	for tp, part := range old.Partitions {

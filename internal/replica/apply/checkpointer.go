@@ -13,12 +13,11 @@ import (
 // that, every second one is dropped, and new ones are spaced further apart.
 const maxPending = 8
 
-// stateFactor times the size of a state is the least distance between two of them in the log.
-// Otherwise encoding states would cost more than applying entries.
+// stateFactor times the size of a state is the minimum number of log bytes between two pending checkpoints. Otherwise encoding
+// states would cost more than applying entries.
 const stateFactor = 4
 
-// limitShare: a log over its limit gets a new pending checkpoint after 1/limitShare of the
-// limit.
+// A Raft log over its size limit gets a new pending checkpoint after every limit/limitShare bytes.
 const limitShare = 16
 
 // idleAfter is the time after which a pending checkpoint is made even if few entries came.
@@ -27,7 +26,8 @@ const idleAfter = 5 * time.Second
 // warnAgainAfter is the least time between two warnings that entries were given up.
 const warnAgainAfter = time.Minute
 
-// pendingCheckpoint is a saved state of the feeder. It becomes the checkpoint once the broker has its batches on disk.
+// pendingCheckpoint is a snapshot of the feeder (the Raft group's log reader). It becomes the checkpoint once the broker has its
+// batches on disk.
 type pendingCheckpoint struct {
 	index uint64
 	state []byte // nil: the checkpoint itself, which the broker may not hold durably yet
@@ -41,7 +41,7 @@ type pendingCheckpoint struct {
 // checkpointer advances a Raft group's checkpoint: where the feeder resumes after a restart, and up to where the Raft
 // log may be trimmed. Pending checkpoints become applied (the broker has their batches), then durable, in order.
 type checkpointer struct {
-	// blocker is the lane that holds up the oldest unapplied pending checkpoint, whose index is blockedAt.
+	// blocker is the lane (partition queue) that blocks the oldest unapplied pending checkpoint, whose index is blockedAt.
 	blocker       atomic.Pointer[lane]
 	blockedAt     atomic.Uint64
 	invalidations atomic.Uint64 // grows when the broker may have lost applied batches
@@ -67,9 +67,9 @@ func (h *checkpointer) addBytes(n int) bool {
 	return h.newBytes >= max(h.spacing, stateFactor*h.newestSize)
 }
 
-// needsPending reports whether a log over its limit needs another pending checkpoint: there is
-// none, or many entries came after the newest. More of them would replace each other. With
-// fewer, the log would stay over its limit after the newest becomes durable.
+// needsPending reports whether a log over its limit needs another pending checkpoint: there is none, or many entries came after
+// the newest. More frequent ones would only displace each other. With fewer, the log would stay over its limit after the newest
+// becomes durable.
 func (h *checkpointer) needsPending(limit int64) bool {
 	h.pendingMu.Lock()
 	defer h.pendingMu.Unlock()
@@ -78,15 +78,14 @@ func (h *checkpointer) needsPending(limit int64) bool {
 	return h.newBytes > 0 && (none || h.newBytes >= max(limit/limitShare, min(stateFactor*h.newestSize, limit/2)))
 }
 
-// hasNews reports whether an entry came after the newest pending checkpoint.
+// hasNews reports whether an entry was applied after the newest pending checkpoint.
 func (h *checkpointer) hasNews() bool {
 	h.pendingMu.Lock()
 	defer h.pendingMu.Unlock()
 	return h.newBytes > 0
 }
 
-// restart drops the pending checkpoints. There is a new checkpoint at index, and the broker may
-// hold nothing of it.
+// restart drops the pending checkpoints after loading a checkpoint at index, whose batches the broker may lack.
 func (h *checkpointer) restart(index uint64, spacing int64) {
 	h.pendingMu.Lock()
 	defer h.pendingMu.Unlock()
@@ -94,8 +93,7 @@ func (h *checkpointer) restart(index uint64, spacing int64) {
 	h.spacing, h.newBytes, h.durable = spacing, 0, 0
 }
 
-// markIncomplete notes that the broker lacks batches below the checkpoint. The durable index is
-// unknown until it has them.
+// markIncomplete resets the durable index to unknown, because the broker lacks batches below the checkpoint.
 func (f *feeder) markIncomplete() {
 	f.checkpoints.pendingMu.Lock()
 	f.checkpoints.durable = 0
@@ -106,8 +104,7 @@ func (f *feeder) markIncomplete() {
 	f.a.flusher.nudge()
 }
 
-// addPending makes a pending checkpoint of the feeder's state. Only the feeder's goroutine
-// calls it, because only that one changes the state.
+// addPending snapshots the state as a pending checkpoint. Only the feeder's goroutine, which owns the state, calls it.
 func (f *feeder) addPending() {
 	if !f.checkpoints.hasNews() {
 		return
@@ -148,7 +145,7 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 	defer f.mu.Unlock()
 	f.checkpoints.pendingMu.Lock()
 	defer f.checkpoints.pendingMu.Unlock()
-	doubts := f.checkpoints.invalidations.Load() // read before the lanes, so that a later one counts
+	doubts := f.checkpoints.invalidations.Load() // read before the lanes, so that a concurrent invalidation is not missed
 	some := false
 	for _, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
@@ -256,8 +253,7 @@ func (f *feeder) giveUpEntries() {
 	f.markIncomplete()
 }
 
-// stalledCandidates returns the pending checkpoints that could be used to give up entries,
-// newest first.
+// stalledCandidates returns the pending checkpoints that the broker will not reach soon, newest first.
 func (f *feeder) stalledCandidates(up, awaited bool) []*pendingCheckpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -272,8 +268,7 @@ func (f *feeder) stalledCandidates(up, awaited bool) []*pendingCheckpoint {
 	return out
 }
 
-// dropUpTo removes a pending checkpoint and those before it. It reports whether it was still
-// there.
+// dropUpTo removes the pending checkpoints up to and including c. It reports whether c was still pending.
 func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
 	f.checkpoints.pendingMu.Lock()
 	defer f.checkpoints.pendingMu.Unlock()

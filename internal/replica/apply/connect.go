@@ -16,8 +16,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// connection is a pipe's state for one connection to the broker. It reads the broker's log end offset once, and
-// compares it with the committed log. The pipe sends nothing until they agree.
+// connection is the state of one broker connection of a pipe (the sender of a lane, a partition's append queue). It reads the
+// broker's log end offset once, and compares it with the committed log. The pipe sends nothing until they agree.
 type connection struct {
 	p              *pipe
 	sess           Session
@@ -62,7 +62,6 @@ func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection
 	return conn, nil
 }
 
-// readBroker reads the broker's log end and last batch.
 func (conn *connection) readBroker(ctx context.Context) error {
 	l := conn.p.l
 	b := l.a.cfg.Broker
@@ -94,7 +93,7 @@ func (conn *connection) readBroker(ctx context.Context) error {
 	if diff := partlog.Foreign(l.tp.Topic, conn.last); diff != "" {
 		return repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", conn.last.BaseOffset(), diff)
 	}
-	if conn.last.IsControl() && !conn.last.ChecksumOK() { // its canonical form has another checksum
+	if conn.last.IsControl() && !conn.last.ChecksumOK() { // comparing markers ignores the checksum
 		return repair.CauseCorrupt.Errorf("the broker's last batch, a marker at offset %d, does not have the checksum that it names", conn.last.BaseOffset())
 	}
 	return nil
@@ -120,7 +119,7 @@ func (conn *connection) compareStart() error {
 		known = l.progress.prevBatch.End()
 	}
 	if conn.end > known {
-		return nil // the batches to come are compared instead
+		return nil // skipPresent compares the batches as they are queued
 	}
 	if p.last == nil && l.progress.prevBatch.Count > 0 {
 		p.last = l.progress.prevBatch.WithoutBytes()
@@ -258,8 +257,8 @@ func (conn *connection) skipPresent() error {
 	}
 }
 
-// checkExcess quarantines the partition if the broker's log is longer than the committed log, and this node is sure to
-// have read all of the latter. Until it is sure, the partition is not served.
+// checkExcess quarantines the partition if the broker's log is longer than the committed log, and this node is sure to have read
+// the whole committed log. Until it is sure, the partition is not served.
 func (conn *connection) checkExcess() error {
 	p, l := conn.p, conn.p.l
 	if len(p.pending) > 0 {

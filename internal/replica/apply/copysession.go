@@ -15,10 +15,10 @@ import (
 const (
 	// CopySessions is how many such connections there are.
 	CopySessions = 4
-	// Batches below smallCopy share the first connection, because a request costs the broker more than they do. The
-	// broker reads every record, so an offset counts as a byte.
+	// Batches below smallCopy share the first connection, because the per-request overhead dominates their cost. The broker
+	// reads every record, so an offset counts as a byte.
 	smallCopy = 8 << 10
-	// keepSession is how long a lane keeps the connection that it chose.
+	// keepSession is how long a lane (a partition's append queue) sticks to the connection that it chose.
 	keepSession = time.Second
 )
 
@@ -27,7 +27,7 @@ type copySession struct {
 	Session
 	small  bool
 	chosen time.Time
-	inUse  bool // the batches in flight went over it
+	inUse  bool // the batches in flight were sent on this connection
 }
 
 // inUse returns the session of the batches in flight.

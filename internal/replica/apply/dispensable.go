@@ -10,11 +10,10 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// A quarantine keeps a wrong replica from being served, and preserves it for diagnosis. A replica that is only
-// outdated, or has no records, is not worth preserving. One that is gone needs no quarantine.
+// A quarantine keeps a wrong replica from being served, and preserves it for diagnosis. A replica that is only outdated, or has
+// no records, is not worth preserving. A replica that the broker has lost needs no quarantine.
 
-// refillAgainAfter spaces the attempts to fill a replica that stays empty, as when its broker refuses
-// the first batch.
+// refillAgainAfter is the backoff for refilling a replica that stays empty, as when the broker rejects the first batch.
 const refillAgainAfter = time.Minute
 
 // Dispensable returns the partitions of a topic whose replica on this broker is outdated or holds no
@@ -48,7 +47,8 @@ func (l *lane) quarantineReason() string {
 	return l.quarantine.pending
 }
 
-// explain adds to the report on a replica that is not ready what another node must know before it rebuilds its own.
+// explain adds to the report on an unready replica whether it is dispensable or still catching up. Another node needs that to
+// decide whether it may rebuild (delete and re-replicate) its own replica.
 func (l *lane) explain(ctx context.Context, p repair.PartitionProof) repair.PartitionProof {
 	switch {
 	case p.Ready:
@@ -70,7 +70,7 @@ func (a *Applier) ReleaseEmpty(ctx context.Context, topic uint64) error {
 	if len(lanes) == 0 || a.notes.quarantines.Rebuilding(topic) {
 		return nil
 	}
-	// Create a lost topic first. If the old replica returns, its topic id then gives it away.
+	// Create a lost topic first. If the old replica returns, its different topic id identifies it.
 	permit, err := a.topics.Ensure(ctx, lanes[0].tp)
 	if _, foreign := errors.AsType[*repair.QuarantineError](err); foreign {
 		return nil

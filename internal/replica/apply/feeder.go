@@ -14,7 +14,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// feeder hands the batches of one Raft group's committed log to the lanes. Only its goroutine changes machine.
+// feeder reads one Raft group's committed log and dispatches its batches to the lanes (per-partition append queues). Only its
+// goroutine changes machine.
 type feeder struct {
 	a   *Applier
 	id  uint32
@@ -28,7 +29,7 @@ type feeder struct {
 	leaderApplied watch.Value[leaderReport]
 	leaderReports atomic.Uint64
 
-	dispatchedIndex watch.Index // the same as cursor, to wait for
+	dispatchedIndex watch.Index // mirrors cursor, for waiters
 
 	cache       checkpointCache
 	checkpoints checkpointer
@@ -39,7 +40,7 @@ type feeder struct {
 	lanes            map[fsm.TP]laneInput
 	overfull         map[laneInput]struct{} // lanes that may be over their memory limit
 	callbacks        []func()               // to be called after mu is released
-	closedPartitions []fsm.TP               // their notes are deleted after mu is released
+	closedPartitions []fsm.TP               // their rows in bindings.db are deleted after mu is released
 }
 
 // leaderReport is a leader's applied index; n counts the reports.
@@ -67,8 +68,7 @@ func (f *feeder) hasReadUpTo(m repair.Moment) bool {
 	return leader.n >= m.Reports+2 && time.Since(m.At) >= f.a.excessAfter && f.cursor >= max(leader.index, f.log.Applied().Get())
 }
 
-// run dispatches entries until the context ends. An entry that cannot be read stops the
-// applier, because no later one may be applied.
+// run dispatches entries until ctx ends. An unreadable entry stops the applier, because entries must not be skipped.
 func (f *feeder) run(ctx context.Context) {
 	defer f.stopLanes()
 	// Raft restores the checkpoint before it applies the first entry.
@@ -106,8 +106,7 @@ func (f *feeder) run(ctx context.Context) {
 	}
 }
 
-// follow dispatches entries up to applied, from a new checkpoint if a leader's snapshot brought
-// one.
+// follow dispatches the entries up to applied. After a leader's snapshot it continues from the new checkpoint.
 func (f *feeder) follow(ctx context.Context, applied uint64) error {
 	for ctx.Err() == nil {
 		if err := f.takeInstalled(); err != nil {
@@ -185,8 +184,8 @@ func (f *feeder) unlock() {
 	if len(closed) == 0 {
 		return
 	}
-	// One write for all, because a topic may have very many partitions. After a crash before
-	// it, notes remain about ids that are never used again.
+	// One write for all, because a topic may have very many partitions. A crash before it leaves stale rows, which are harmless:
+	// topic ids are never reused.
 	if err := f.a.notes.forgetClosed(closed); err != nil {
 		f.a.log.Error("cannot delete the notes about closed partitions: check the disk of data_dir", "error", err)
 	}
@@ -197,7 +196,7 @@ func (f *feeder) unlock() {
 func (f *feeder) dropOverfull() {
 	for l := range f.overfull {
 		delete(f.overfull, l)
-		if l.queuedBytes() > f.a.cfg.LaneBytes { // still true
+		if l.queuedBytes() > f.a.cfg.LaneBytes { // it may have drained meanwhile
 			l.fallBehind(f.machine)
 		}
 	}
@@ -274,8 +273,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 		return
 	}
 	c := backlog.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
-	// Store it first: a restart must know of the truncation before the broker gets later
-	// batches.
+	// Persist first: after a restart the truncation must be known before the broker gets later batches.
 	stored, _ := f.a.notes.truncations.Get(r.TP)
 	if all, news := stored.With(c); news {
 		if err := f.a.notes.truncations.Put(r.TP, all); err != nil {

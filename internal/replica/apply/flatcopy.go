@@ -14,10 +14,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A copy of a log with transactions begins with a flat part: committed records as non-transactional batches, written
-// under the copy producer's id (see internal/replica/repair/flat.go). The broker has seen no transaction there, so its
-// last stable offset may be higher than the committed one. notes.flat says where that part ends: the broker was sent
-// only the copy producer's batches below it, and none of them above it.
+// When a log with transactions is copied from a peer, the copy begins with a flat part: committed records as non-transactional
+// batches, written under a reserved producer id, the copy producer's (see internal/replica/repair/flat.go). The broker has seen
+// no transaction there, so its last stable offset may be higher than the committed one. notes.flat says where that part ends:
+// the broker was sent only the copy producer's batches below it, and none of them above it.
 
 // noteFlatEnd updates notes.flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
@@ -42,8 +42,8 @@ func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	return nil
 }
 
-// lastOfFlatPart returns a stand-in for the broker's last batch, if that was the copy producer's and is deleted. A lane
-// that connects deletes the filler batches of an interrupted copy.
+// lastOfFlatPart returns a substitute for the broker's last batch, if the copy producer wrote that batch and it has been
+// deleted. That happens on reconnect, which deletes the fillers (placeholder batches) of an interrupted copy.
 func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
 	if end == 0 || end > (repairLane{l}).FlatEnd() {
 		return nil
@@ -93,9 +93,8 @@ func (a *Applier) Transactions(tp fsm.TP) (had bool, flatEnd int64) {
 // MayHaveFillers reports whether the local broker's copy of a topic may have fillers above its log start.
 func (a *Applier) MayHaveFillers(topic uint64) bool { return a.topics.MayHaveFillers(topic) }
 
-// AwaitMarkers returns when the local broker has every marker that was committed before the call, and
-// no transaction is open in its partitions. away says which groups this node does not hold. Any goroutine
-// may call it after Open.
+// AwaitMarkers returns when the local broker has every marker that was committed before the call, and no transaction is open in
+// its partitions. away selects the Raft groups to skip, which this node does not host. Any goroutine may call it after Open.
 func (a *Applier) AwaitMarkers(ctx context.Context, away func(group uint32) bool) error {
 	type awaited struct {
 		repairLane

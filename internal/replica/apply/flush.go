@@ -17,8 +17,7 @@ const (
 	// flushGap is the least time between the starts of two flushes, because they defeat the broker's write-back
 	// caching. A Raft log over its size limit does not wait.
 	flushGap = time.Second
-	// foundDirsFactor multiplies flushGap for directories that were found, not configured. Their disk may serve other
-	// programs too.
+	// foundDirsFactor multiplies flushGap for directories that were auto-detected. Their disk may serve other programs too.
 	foundDirsFactor = 15
 	// healedBytes of re-replicated data are flushed at once while there are clients. Left for the next regular flush,
 	// they would stall a Raft log on the same disk for up to a second.
@@ -46,7 +45,7 @@ type flusher struct {
 
 	healed atomic.Int64 // bytes since the newest flush began; see noteHealed
 
-	dirs       []string      // the broker's log directories; none: batches are durable by age
+	dirs       []string      // the broker's log directories; none: batches count as durable after TrustAfter
 	searchDone chan []string // directories that a search found; capacity 1
 	searching  bool          // a search is running
 	searchedAt time.Time
@@ -55,7 +54,7 @@ type flusher struct {
 	running   bool      // a flush is running
 	startedAt time.Time // start of the newest flush
 	err       error     // of the newest flush
-	broken    bool      // a write-back failed, so a later successful flush does not mean that the data is on disk
+	broken    bool      // a write-back failed, so later successful flushes prove nothing
 }
 
 func newFlusher(a *Applier) *flusher {
@@ -66,8 +65,7 @@ func newFlusher(a *Applier) *flusher {
 // nudge makes the flusher run another round. Any goroutine may call it.
 func (fl *flusher) nudge() { watch.Signal(fl.wake) }
 
-// noteHealed counts a batch that the broker gets because it had lost it, or never had it. Any goroutine
-// may call it.
+// noteHealed counts re-replicated bytes, which the broker had lost or never had. Any goroutine may call it.
 func (fl *flusher) noteHealed(bytes int) {
 	if fl.a.cfg.Refills.Rate() > 0 && fl.healed.Add(int64(bytes)) >= healedBytes {
 		fl.nudge()
@@ -97,8 +95,7 @@ func (fl *flusher) run(ctx context.Context) {
 	}
 }
 
-// round does everything that is due, and returns the time until the next round; 0: wait for a
-// nudge.
+// round advances checkpoints and starts a flush if due. It returns the time until the next round; 0: wait for a nudge.
 func (fl *flusher) round(now time.Time) time.Duration {
 	var wait time.Duration
 	sooner := func(d time.Duration) {
@@ -163,8 +160,7 @@ func (fl *flusher) search(now time.Time) {
 	fl.a.wg.Go(func() { fl.searchDone <- fl.a.findLogDirs(fl.a.ctx) })
 }
 
-// flush starts a flush in its own goroutine. It may hang as long as the disk does, so Close
-// does not wait for it.
+// flush starts a flush in its own goroutine. Close does not wait for it, because a bad disk can block it forever.
 func (fl *flusher) flush(now time.Time) {
 	fl.count++
 	fl.healed.Store(0)
@@ -198,7 +194,7 @@ func (fl *flusher) flushed(err error) {
 		}
 		return
 	}
-	if !fl.searchedAt.IsZero() && !brokerdisk.IsWriteError(err) { // found by a search, and moved since
+	if !fl.searchedAt.IsZero() && !brokerdisk.IsWriteError(err) { // auto-detected, and moved since
 		fl.a.log.Info("the broker's log directories are not where they were", "error", err)
 		fl.dirs, fl.err = nil, nil
 		fl.a.counts.unflushed.Store(false)
@@ -214,7 +210,7 @@ func (fl *flusher) flushed(err error) {
 	if again && !fl.broken { // retries come sooner than TrustAfter, so nothing would ever be old enough
 		return
 	}
-	for _, f := range fl.a.feeders { // their age counts from now, because the failed write may be lost
+	for _, f := range fl.a.feeders { // restart the TrustAfter timers, because the failed write may be lost
 		f.checkpoints.invalidations.Add(1)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// laneInput is the feeder's side of a lane: it passes on what the Raft log says about the partition. Only the feeder's
-// methods use it, with the feeder's mu held.
+// laneInput is how the feeder (a Raft group's log reader) passes committed changes to a lane (a partition's append queue). Only
+// the feeder uses it, with the feeder's mu held.
 type laneInput struct{ *lane }
 
 // push queues a batch from the feeder. It reports whether the lane is now over its memory limit.
@@ -36,8 +36,8 @@ func (l laneInput) queuedBytes() int64 {
 	return l.queue.Load.Bytes
 }
 
-// fallBehind stops the feeder's batches for this lane. A catch-up will read the Raft log from
-// the state that machine has now. The feeder calls it between two entries.
+// fallBehind detaches the lane from the feeder. A catch-up will read the Raft log from the state that machine has now. The
+// feeder calls it between two entries.
 func (l laneInput) fallBehind(machine *fsm.Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +69,7 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *CutError) 
 		l.a.bump()
 	}
 	l.queue.Drop(offset)
-	if l.copying.target > offset { // no broker has the rest of that copy
+	if l.copying.target > offset { // the copy's target was truncated, so no peer has it
 		l.requests.restart = true
 	}
 	l.requests.truncate(offset)
@@ -112,8 +112,8 @@ func (l laneInput) installState(now *fsm.Partition) {
 	}
 }
 
-// skip notes that this node does not read the entries up to index. It returns the waiters whose
-// batch may have been truncated in them: other records may have its offsets.
+// skip records that a snapshot replaced the Raft entries up to index. It returns the waiters whose batch those entries may have
+// truncated, in which case other records may have its offsets.
 func (l laneInput) skip(index uint64) waiters {
 	l.mu.Lock()
 	defer l.mu.Unlock()

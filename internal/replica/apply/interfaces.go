@@ -16,7 +16,7 @@ import (
 type Session interface {
 	// Append queues one batch or marker without blocking. Another goroutine calls done exactly once.
 	Append(a broker.Append, done func(broker.Result))
-	// Hurry ends the wait of the batches that were queued with MayWait. It does not block.
+	// Hurry flushes the batches that were queued with MayWait (linger). It does not block.
 	Hurry()
 	// Fences reports whether the broker checks sequence numbers: it refuses gaps and recognises duplicates.
 	Fences() bool
@@ -44,20 +44,19 @@ type Log interface {
 	Entry(index uint64) ([]byte, error)
 	// Applied is the applied index of the group's state machine.
 	Applied() *watch.Index
-	// Checkpoint returns the newest checkpoint, which the caller owns. Reading resumes at the entry after its index.
+	// Checkpoint returns the newest checkpoint (state snapshot), which the caller owns. Reading resumes after its index.
 	Checkpoint() (*fsm.Group, error)
 	// SetCheckpoint moves the checkpoint. The local broker has every entry up to index on disk, or is known to need a
 	// copy from a peer. state is the encoded state machine at index.
 	SetCheckpoint(index uint64, state []byte)
-	// Gone reports whether an error of Entry means that the log no longer has the entry. The
-	// checkpoint is at or after it then.
+	// Gone reports whether an error of Entry means that the log no longer has the entry. The checkpoint then covers that entry.
 	Gone(err error) bool
 	// Bytes returns the size of the log after the checkpoint, which cannot be trimmed, and its limit; 0 means no limit.
 	Bytes() (held, limit int64)
 	// Never reports whether this node's log never had an entry, because a leader's snapshot
 	// replaced it. If that is uncertain, it returns false.
 	Never(index uint64) bool
-	// Missing returns the newest such entry, 0 if there is none.
+	// Missing returns the newest entry for which Never is true, 0 if there is none.
 	Missing() uint64
 	// SnapshotsInstalled grows when a leader's snapshot replaced the checkpoint.
 	SnapshotsInstalled() *watch.Index

@@ -12,18 +12,18 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A broker refuses records without a key in a compacted topic. The committed log may have such records: from before the
-// topic was compacted, or from a node that did not know the new setting yet. Kafka's cleaner would remove them, so the
-// broker gets fillers in their place: batches that only take up the offsets, and that clients never see. When the topic
-// is no longer compacted, such records stay. The parts of a transactional batch stay in its transaction, fillers too:
-// its records may be aborted, and its sequence numbers must continue.
+// A broker rejects records without a key in a compacted topic. The committed log may have such records: from before the topic
+// was compacted, or from a node that did not know the new setting yet. Kafka's cleaner would remove them, so the broker gets
+// fillers in their place: batches that only take up the offsets, and that clients never see. When the topic is no longer
+// compacted, such records stay. The parts of a transactional batch stay in its transaction, fillers too: its records may be
+// aborted, and its sequence numbers must continue.
 
 // keylessCheckCount is how many more batches are checked after the last one that had such records.
 const keylessCheckCount = 1000
 
-// replaceKeyless replaces the first pending batch if the broker refuses it for records without
-// a key. If the topic is no longer compacted, it leaves the batch until the broker knows that.
-// It reports false if the refusal has another reason.
+// replaceKeyless replaces the first pending batch if the broker refuses it for records without a key. If the topic is no longer
+// compacted, the batch is retried unchanged until the broker has the new config. It reports false if the refusal has another
+// reason.
 func (p *pipe) replaceKeyless(ref *appendError, conn *connection) bool {
 	if ref.code != kerr.InvalidRecord.Code || !p.l.compacted.Load() {
 		return false
@@ -48,7 +48,7 @@ func (p *pipe) dropKeyless(i int) bool {
 	}
 	it := &p.pending[i]
 	parts, err := keyed(it, p.l.tp.Topic)
-	if err != nil || len(parts) == 0 { // the broker decides about a batch that cannot be read
+	if err != nil || len(parts) == 0 { // an unparsable batch is left for the broker to reject
 		p.keylessChecks--
 		return false
 	}
@@ -65,8 +65,7 @@ func (p *pipe) dropKeyless(i int) bool {
 	return true
 }
 
-// keyed returns a batch in parts, with fillers in place of records without a key; nil if all
-// records have one.
+// keyed splits a batch, with fillers in place of records without a key. It returns nil if all records have a key.
 func keyed(it *backlog.Item, topic uint64) ([]backlog.Item, error) {
 	b, _, err := kafkawire.ParseBatch(it.WireBytes(topic))
 	if err != nil {
@@ -114,7 +113,7 @@ func (c *keyedParts) add(r kafkawire.Record) error {
 	return nil
 }
 
-// close makes a batch of the run.
+// close turns the current run of records into a batch.
 func (c *keyedParts) close() error {
 	if c.count == 0 {
 		return nil

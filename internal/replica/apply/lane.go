@@ -43,8 +43,8 @@ func (s State) quarantined() bool { return s == StateQuarantined || s == StateRe
 // inactive reports whether the lane takes no batches.
 func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
-// lane is one partition's append queue to the local broker. This struct is the state that its parts share under one
-// lock; its methods keep the rules that concern more than one part.
+// lane is one partition's append queue to the local broker. This struct is the state that its parts share under one lock; its
+// methods maintain the invariants across parts. The feeder is the Raft group's log reader.
 //
 //	laneInput      takes committed batches, truncations and snapshots from the feeder (input.go)
 //	catchUp        reads the Raft log or a peer's broker while the lane is behind the feeder (catchup.go)
@@ -114,8 +114,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	return l
 }
 
-// lastBatchOf returns the last batch of a partition. If it is unknown, the result has only the
-// offset and the stable offset.
+// lastBatchOf returns a partition's last batch. If that is unknown, only the offset and the last stable offset are set.
 func lastBatchOf(p *fsm.Partition) backlog.Item {
 	last := backlog.Known(partlog.Header{Base: p.NextOffset})
 	if p.LastBatch.Count > 0 {
@@ -164,8 +163,7 @@ func (l *lane) whenVisible(w waiter) {
 	w.fn(err)
 }
 
-// whyNoWait returns the error for new waiters of an inactive lane, nil if it is active. l.mu is
-// held.
+// whyNoWait returns the error for new waiters of an inactive lane, nil if it is active. l.mu is held.
 func (l *lane) whyNoWait() error {
 	switch {
 	case l.shown.state == StateClosed:
@@ -176,8 +174,8 @@ func (l *lane) whyNoWait() error {
 	return nil
 }
 
-// ready reports whether clients may read the broker's replica: it is not known to be wrong, it reaches offset required,
-// and it has all that it ever had or must copy from a peer.
+// ready reports whether clients may read the broker's replica: it is not known to be wrong, it reaches offset required, and it
+// is not still recovering lost records or copying from a peer.
 func (l *lane) ready(required int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -213,7 +211,7 @@ func (l *lane) setState(s State, reason string) {
 	}
 }
 
-// showOffline shows why the lane does not serve. It reports whether a refused batch is the reason.
+// showOffline sets the lane's status to offline, with a reason. It reports whether a refused batch is the reason.
 func (l *lane) showOffline(reason string) (refused bool) {
 	l.mu.Lock()
 	s := l.shown.state
@@ -247,15 +245,15 @@ func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 		State: string(state), Reason: reason, Since: since})
 }
 
-// enqueue gives the pipe a batch. l.mu is held.
+// enqueue queues a batch and wakes the pipe. l.mu is held.
 func (l *lane) enqueue(it backlog.Item) {
 	l.queue.Push(it)
 	l.progress.queue(&it)
 	watch.Signal(l.requests.wake)
 }
 
-// stopInput drops the queue, and stops both the feeder's batches and the catch-up. Batches that the pipe has taken
-// still count as load. l.mu is held.
+// stopInput drops the queue, detaches from the feeder and cancels the catch-up. Batches that the pipe has taken still count as
+// load. l.mu is held.
 func (l *lane) stopInput() {
 	l.queue.Drop(0)
 	l.source.stop()
@@ -270,7 +268,7 @@ func (l *lane) restartAtCheckpoint(why error) {
 	l.requests.interrupt(why)
 }
 
-// setCopyError notes why copying waits, empty if it does not.
+// setCopyError records why the copy from a peer is stalled, empty if it is not.
 func (l *lane) setCopyError(why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

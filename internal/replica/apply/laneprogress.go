@@ -6,7 +6,7 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// laneProgress says how much of the committed log the broker has. The lane's mu guards it.
+// laneProgress is the broker's position in a partition's committed log. The mu of the lane (its append queue) guards it.
 type laneProgress struct {
 	acked     int64        // the broker is verified to have every batch below it
 	required  int64        // highest acked so far, or the end of a copy; below it the lane is not ready
@@ -14,9 +14,9 @@ type laneProgress struct {
 	maxQueued int64        // highest offset ever queued for the broker; a truncation lowers it
 	lingerEnd int64        // end of the newest batch that was allowed to linger
 	prevBatch backlog.Item // the batch before the lane's first one
-	oldest    uint64       // entry of the oldest batch that the broker lacks, 0 if none
+	oldest    uint64       // Raft index of the oldest batch that the broker lacks, 0 if none
 	compared  bool         // the broker's log end was compared on this connection, so oldest is valid
-	barred    bool         // the partition has transactions and the broker lacks support, so it gets nothing
+	barred    bool         // the partition has transactions and the broker lacks support: no appends
 }
 
 // ack notes that the broker has every batch below end.
@@ -25,7 +25,6 @@ func (p *laneProgress) ack(end int64) {
 	p.required, p.maxAcked = max(p.required, p.acked), max(p.maxAcked, p.acked)
 }
 
-// queue notes that a batch was queued for the broker.
 func (p *laneProgress) queue(it *backlog.Item) {
 	p.maxQueued = max(p.maxQueued, it.End())
 	if p.oldest == 0 {
@@ -33,7 +32,6 @@ func (p *laneProgress) queue(it *backlog.Item) {
 	}
 }
 
-// truncate notes that the log was truncated at an offset.
 func (p *laneProgress) truncate(offset int64) {
 	p.required, p.maxAcked, p.maxQueued = min(p.required, offset), min(p.maxAcked, offset), min(p.maxQueued, offset)
 }
@@ -46,10 +44,10 @@ func (p *laneProgress) blocks(index uint64) bool {
 // laneCopy is a lane's copy from a peer's broker. The lane's mu guards it.
 type laneCopy struct {
 	target        int64  // the lane does not serve before everything below it is copied; 0: nothing to copy
-	err           string // why copying waits, empty if it does not
-	startIndex    uint64 // the lane's batches begin after this entry, or with a copy of the state there
-	completeIndex uint64 // a copy may have brought the batches of skipped entries up to it
-	flatEnd       int64  // as in notes.flat
+	err           string // why the copy is stalled, empty if it is not
+	startIndex    uint64 // Raft index of the checkpoint or entry that the lane started from
+	completeIndex uint64 // batches of skipped Raft entries up to it may have been copied
+	flatEnd       int64  // end of the part copied without its transactions; see flatcopy.go
 	keys          keyProof
 }
 

@@ -14,7 +14,7 @@ import (
 // wait once somebody needs them.
 
 const (
-	// maxLaneLingering is how many batches a lane may hold and still let them wait. With more it has a
+	// maxLaneLingering is how many batches a lane (a partition's append queue) may hold and still linger. With more it has a
 	// backlog, and needs all of backlog.MaxInFlight.
 	maxLaneLingering = 3
 	// lingerEntries is how many Raft entries may overtake a lingering batch. Other nodes measure a broker's lag in
@@ -28,7 +28,7 @@ const (
 // groupLinger is what a group's lanes share about lingering batches. Any goroutine may use it.
 type groupLinger struct {
 	allowed atomic.Bool
-	session atomic.Pointer[Session] // that got the newest lingering batch; nil: none yet
+	session atomic.Pointer[Session] // the session of the newest lingering batch; nil: none yet
 }
 
 // hurry sends all lingering batches now.
@@ -90,7 +90,7 @@ func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool
 	return true
 }
 
-// checkLinger sends a lingering batch now if a waiter arrived before the session had the batch.
+// checkLinger sends a lingering batch now if a waiter arrived between mayLinger and the append.
 func (p *pipe) checkLinger(conn *connection, now time.Time) {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
@@ -99,7 +99,7 @@ func (p *pipe) checkLinger(conn *connection, now time.Time) {
 	}
 }
 
-// endLinger ends the wait of the lane's lingering batches, because the next item must wait for their responses.
+// endLinger flushes the lane's lingering batches, because the next item must wait for their responses.
 func (p *pipe) endLinger() {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()

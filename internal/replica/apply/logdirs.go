@@ -15,13 +15,13 @@ const (
 	findLimit = 10 * time.Second
 	// findAmong is how many topics a search tries.
 	findAmong = 8
-	// lookAt is how many partitions of a topic are looked for after each flush of configured directories.
+	// lookAt is how many partitions of a topic are checked on disk after each flush of configured directories.
 	lookAt = 2
 )
 
-// findLogDirs returns the log directories of a broker on this machine, nil if it does not find
-// them. The broker names its directories, and findLogDirs checks that they hold the broker's
-// topics: in a container the same paths may be other directories.
+// findLogDirs returns the log directories of a broker on this machine, nil if it does not find them. The broker reports its
+// directories (DescribeLogDirs), and findLogDirs checks that they hold the broker's topics: in a container the same paths may be
+// other directories.
 func (a *Applier) findLogDirs(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, findLimit)
 	defer cancel()
@@ -43,9 +43,9 @@ func (a *Applier) findLogDirs(ctx context.Context) []string {
 	return nil
 }
 
-// foreignLogDirs reports whether the configured directories are known to be another broker's. It checks twice, because
-// the topic may be deleted between the broker's response and the look at the disk. While the broker does not say, the
-// previous result stands.
+// foreignLogDirs reports whether the configured directories are known to be another broker's. It checks twice, because the topic
+// may be deleted between the broker's response and the look at the disk. If the broker does not respond, it returns were, the
+// previous result.
 func (a *Applier) foreignLogDirs(ctx context.Context, configured []string, were bool) bool {
 	if !a.brokerUp() {
 		return were

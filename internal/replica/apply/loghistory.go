@@ -7,8 +7,7 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// logHistory says what a partition's log has had, and which batches are gone from it. The lane's mu
-// guards it.
+// logHistory records a partition's truncations, skipped Raft entries and use of transactions. Guarded by lane.mu.
 type logHistory struct {
 	truncations  backlog.Truncations
 	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none

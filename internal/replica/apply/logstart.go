@@ -12,20 +12,19 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// logStart is a partition's log start offset, as committed and on the broker. The lane's mu guards
-// it.
+// logStart is a partition's log start offset, as committed in Raft and on the broker. Guarded by lane.mu.
 type logStart struct {
 	want    int64   // as committed
 	have    int64   // the broker was told to start there or above; 0: unknown on this connection
-	waiters waiters // for have
+	waiters waiters // wait until have reaches their offset
 	refused bool    // the broker refused the last DeleteRecords
 
-	// ahead is where the broker's log was seen to start, if that is above want. Either this node has
-	// not read the entry that says so yet, or the broker has deleted records by itself.
+	// ahead is where the broker's log was seen to start, if that is above want. Either this node has not yet read the Raft entry
+	// that raised it, or the broker has deleted records by itself.
 	ahead   int64
 	aheadAt repair.Moment
-	// atConnect says that the lane found this on connecting, and so is not ready. A lane that is already ready stays so:
-	// consumers have seen this log start offset.
+	// atConnect is set if the lane (the partition's append queue) found ahead while connecting, which keeps it unready. A ready
+	// lane stays ready, because consumers have already seen this log start offset.
 	atConnect bool
 }
 
@@ -57,7 +56,7 @@ func (l *lane) noteBrokerStart(start int64, connecting bool) {
 		start = 0
 	}
 	before := s.inDoubt()
-	if s.ahead <= s.want || connecting { // an earlier finding is resolved first
+	if s.ahead <= s.want || connecting { // otherwise keep the unresolved earlier observation
 		s.ahead, s.aheadAt, s.atConnect = start, now, connecting
 	}
 	if s.inDoubt() != before {
@@ -65,9 +64,8 @@ func (l *lane) noteBrokerStart(start int64, connecting bool) {
 	}
 }
 
-// StartsAhead returns the partitions whose broker has deleted records by itself, with its log
-// start. AcceptStart or QuarantineStart ends that, as does a committed log start. Any goroutine may
-// call it after Open.
+// StartsAhead returns the partitions whose broker has deleted records by itself, with its log start. A partition is listed until
+// AcceptStart, QuarantineStart, or a commit of that offset. Any goroutine may call it after Open.
 func (a *Applier) StartsAhead() map[fsm.TP]int64 {
 	out := make(map[fsm.TP]int64)
 	for _, f := range a.feeders {
@@ -119,8 +117,8 @@ func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64
 	return a.fetcher.Peek(ctx, node, tp, from, maxBytes)
 }
 
-// restoreLogStart raises the broker's log start to the committed one, and above the fillers of a
-// copy. start and end are the broker's; the result is the new log start.
+// restoreLogStart raises the broker's log start to the committed one, and past the fillers (placeholder batches) that begin a
+// copied log. start and end are the broker's; the result is the new log start.
 func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
 	l := conn.p.l
 	if l.a.fetcher == nil {
@@ -135,8 +133,9 @@ func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (
 	return l.a.fetcher.RestoreLogStart(ctx, repairLane{l}, committed, start, end)
 }
 
-// deleteRecords raises the broker's log start offset to the committed one, once the broker has the records below it. If
-// the broker refuses, the lane goes on, because the proxy hides those records. The scrub triggers a retry.
+// deleteRecords raises the broker's log start offset to the committed one, once the broker has the records below it. If the
+// broker refuses, the lane goes on, because the proxy hides those records. The scrub (the periodic replica check) triggers a
+// retry.
 func (p *pipe) deleteRecords(ctx context.Context) error {
 	l := p.l
 	l.mu.Lock()

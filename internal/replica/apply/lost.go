@@ -14,12 +14,12 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A node that was written off may return with records whose loss an operator accepted. The other replicas have an
-// offset gap there, so this one is quarantined. It may be the only copy of those records: see GivenUp.
+// A node that was declared lost may return with records whose loss an operator accepted (lockstep accept-loss). The other
+// replicas have an offset gap there, so this replica is quarantined. It may be the only copy of those records: see GivenUp.
 
 // lostRanges are the offset ranges that the catalog records as lost.
 type lostRanges struct {
-	setting sync.Mutex // held while they are read from the catalog, so that they never get older
+	setting sync.Mutex // serializes ReadLost, so that an older read never replaces a newer one
 	all     atomic.Pointer[fsm.LostRanges]
 }
 
@@ -30,7 +30,7 @@ func (r *lostRanges) get() fsm.LostRanges {
 	return nil
 }
 
-// ReadLost takes the lost ranges that read returns. Any goroutine may call it, also before Open.
+// ReadLost replaces the lost ranges with the result of read. Any goroutine may call it, also before Open.
 func (a *Applier) ReadLost(read func() fsm.LostRanges) {
 	a.lost.setting.Lock()
 	defer a.lost.setting.Unlock()
@@ -63,8 +63,8 @@ func (r repairLane) Gaps() repair.Gaps {
 
 // lostCheck is how far a connection has looked for records in lost ranges.
 type lostCheck struct {
-	of     *fsm.LostRanges // all that the applier had
-	ranges fsm.LostRanges  // the partition's
+	of     *fsm.LostRanges // the applier's ranges when the check began
+	ranges fsm.LostRanges  // the ranges of this partition
 	below  int64
 }
 
@@ -90,7 +90,7 @@ func (conn *connection) checkLost(ctx context.Context) error {
 	return nil
 }
 
-// firstRecord looks for a record that clients could see, from from to below to.
+// firstRecord returns the offset of the first record in [from, to) that clients could see.
 func (l *lane) firstRecord(ctx context.Context, from, to int64) (offset int64, found bool, err error) {
 	if from >= to || l.a.fetcher == nil {
 		return 0, false, nil
@@ -101,8 +101,8 @@ func (l *lane) firstRecord(ctx context.Context, from, to int64) (offset int64, f
 	return l.a.fetcher.FirstRecord(ctx, repairLane{l}, from, to)
 }
 
-// GivenUp reports whether the local broker has records in some lost ranges, whatever their partitions are
-// quarantined for. Any goroutine may call it after Open.
+// GivenUp reports whether the local broker has records in any of the ranges, regardless of the quarantine reason. Any goroutine
+// may call it after Open.
 func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error) {
 	for _, lost := range ranges {
 		l := a.lane(lost.TP)
@@ -120,7 +120,7 @@ func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, err
 func (a *Applier) checkpointsPassLost(topic uint64) error {
 	for _, lost := range a.lost.get().OfTopic(topic) {
 		l := a.lane(lost.TP)
-		if l == nil || !l.isQuarantined() { // only then does the checkpoint not wait for this lane
+		if l == nil || !l.isQuarantined() { // the checkpoint advances regardless only of quarantined partitions
 			continue
 		}
 		checkpoint, err := l.f.checkpoint()

@@ -17,9 +17,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A broker does not deduplicate markers, and may still write one that came over a connection that is now dead. So each
-// attempt to write a marker has other epochs, and the first to land fences the others (partlog.Writer.MarkerEpochs). An
-// attempt that got no response is never reused.
+// A broker does not deduplicate transaction markers, and may still write one that came over a connection that is now dead. So
+// each attempt to write a marker uses different epochs, and the first one written fences the others
+// (partlog.Writer.MarkerEpochs). An attempt that got no response is never reused.
 //
 // A marker is sent alone, when the broker has everything before it. So at most one marker of a partition is in doubt,
 // the one at the broker's log end:
@@ -33,28 +33,28 @@ const (
 	// its log does not show it. After that, the broker's epochs are taken to differ from the committed log's.
 	maxFencedMarkers = 10
 
-	// endCheckAfter is how long a marker may be a lane's newest item before the broker's log end offset is read. The
+	// endCheckAfter is how long a marker may be the partition's last append before the broker's log end offset is read. The
 	// response to a marker has no offset. The next batch's response confirms both, and costs no extra request.
 	endCheckAfter = time.Second
 )
 
-// storedAttempt is the newest attempt above 0 that a partition's broker may have got.
+// storedAttempt is the persisted number of the newest retry that the broker may have received for a marker.
 type storedAttempt struct {
 	partlog.Writer
 	Attempt int `json:"attempt"`
 }
 
-// markerAttempts is what a pipe knows of the newest marker that it was about to send.
+// markerAttempts is the retry state of a partition's newest marker.
 type markerAttempts struct {
 	storedAttempt
-	spent     bool        // the attempt may still land
+	spent     bool        // the broker may still write this attempt
 	inFlight  bool        // the next response is the marker's
 	fenced    int         // how often the broker rejected it as fenced
 	pastStart bool        // the broker accepted an item from this process, so no marker of an earlier process is in doubt
 	endCheck  *time.Timer // wakes the pipe for checkEnd; nil before the first marker
 }
 
-// inDoubt reports whether an item is a marker that may be under way.
+// inDoubt reports whether an item is a marker that the broker may still write from an earlier request.
 func (m *markerAttempts) inDoubt(it *backlog.Item) bool {
 	if it.Kind == partlog.Marker && it.Writer() == m.Writer {
 		return m.spent
@@ -62,7 +62,7 @@ func (m *markerAttempts) inDoubt(it *backlog.Item) bool {
 	return it.Kind == partlog.Marker && !m.pastStart
 }
 
-// note records the response to the oldest item in flight. An attempt that can no longer land may be reused: after
+// note records the response to the oldest item in flight. An attempt that the broker can no longer write may be reused: after
 // reconnecting, the broker's log shows whether it was written.
 func (m *markerAttempts) note(r *broker.Result) {
 	if !m.inFlight {
@@ -93,7 +93,7 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
 	return nil
 }
 
-// nextAttempt returns an attempt for the marker that cannot be in flight. An attempt above 0 is stored first.
+// nextAttempt returns an attempt number that cannot be in flight. A number above 0 is persisted first.
 func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	l, m := p.l, &p.markers
 	if w := it.Writer(); w != m.Writer {
@@ -119,8 +119,8 @@ func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	return next.Attempt, nil
 }
 
-// handleMarkerResponse handles the broker's response to a marker. No error leads to a truncation, as a refused batch
-// may: the transaction is already decided.
+// handleMarkerResponse handles the broker's response to a marker. Unlike a rejected batch, a rejected marker is never truncated:
+// the transaction is already decided.
 func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 	failpoint.Hit(failpoint.MarkerResponded)
 	m := &p.markers

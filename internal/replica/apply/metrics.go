@@ -5,7 +5,7 @@ import "sync/atomic"
 // Path is the way in which a replica recovers. The values are metric labels.
 type Path string
 
-// The paths. docs/internals/recovery.md explains when each is taken.
+// The paths. docs/internals/recovery.md explains when each is taken. A lane is a partition's append queue.
 const (
 	PathReplay     Path = "replay"     // after a start: the lane skips batches that the broker has, and appends the rest from the log
 	PathShorter    Path = "shorter"    // the broker lost acknowledged batches: the lane appends them again from the log
@@ -18,7 +18,6 @@ const (
 	PathQuarantine Path = "quarantine" // the broker's replica differs from the committed log
 )
 
-// Paths lists every path.
 func Paths() []Path {
 	return []Path{PathReplay, PathShorter, PathCopy, PathWiped, PathAdopt, PathSnapshot, PathGiveUp, PathTruncate, PathQuarantine}
 }
@@ -29,13 +28,16 @@ type counts struct {
 	flushes     atomic.Uint64
 	flushErrors atomic.Uint64
 	unflushed   atomic.Bool
-	changes     atomic.Uint64 // of lanes; see bump
+	changes     atomic.Uint64 // state changes of lanes, for Changes; not a metric
 }
 
-// Metrics are counters since the start.
+// Metrics are counters since the process started. monitor.Report (internal/cluster/monitor/recovery.go) copies them into the
+// RecoveryReport of the node's announcement, the status that it sends to its peers. collectRecovery
+// (internal/ops/admin/metrics.go) exports them to Prometheus as lockstep_recoveries_total, lockstep_broker_flushes_total and
+// lockstep_broker_flush_errors_total. Unflushed is not exported: lockstep status reports it.
 type Metrics struct {
 	Recoveries  map[Path]uint64 // how often a partition or a group took each path
-	Flushes     uint64          // of the broker's log directories
+	Flushes     uint64          // flushes of the broker's log directories
 	FlushErrors uint64          // failed flushes
 	Unflushed   bool            // the newest flush failed; not a counter
 }
@@ -67,7 +69,6 @@ var recoveryMessages = map[Path]string{
 	PathAdopt:   "another broker held the adopted topic: copying it from there",
 }
 
-// countRecovery counts and logs a path that a lane takes.
 func (a *Applier) countRecovery(l *lane, path Path, args ...any) {
 	a.countPath(path)
 	args = append([]any{"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "path", path}, args...)

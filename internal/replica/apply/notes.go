@@ -10,22 +10,21 @@ import (
 	"lockstep/internal/replica/apply/store"
 )
 
-// notes are the tables in bindings.db: what a node must remember about partitions across a restart.
+// notes are the tables in bindings.db: the per-partition state that must survive a restart.
 type notes struct {
 	file *store.File
 
-	// truncations of each partition. After a restart, the feeder reads a refused batch before its
+	// truncations of each partition. After a restart, the Raft log is replayed, so a rejected batch is read before its
 	// truncation. The broker must not get that batch, even if it would accept it now.
 	truncations *store.Table[fsm.TP, backlog.Truncations]
-	// refusals are the newest refused batches. A leader's snapshot may carry the node past such a batch before its
-	// truncation. Then only this table says that the broker never had it. The row is deleted before the lane reports
-	// that the broker accepted the batch after all.
+	// refusals has each partition's newest rejected batch. A leader's snapshot may skip that batch's entry before it is
+	// truncated. Then only this table says that the broker never had it. The row is deleted before this node reports that the
+	// broker accepted the batch after all.
 	refusals *store.Table[fsm.TP, *storedRefusal]
-	// copied says up to which entry a partition's copy was complete. It matters if a leader's
-	// snapshot replaced entries: a copy may have brought their batches to the broker. It is written
-	// before the partition is served.
+	// copied is the Raft index up to which a copy from a peer was complete. If a leader's snapshot replaced entries, the broker
+	// may have got their batches by that copy. It is written before the partition is served.
 	copied      *store.Table[fsm.TP, uint64]
-	flat        *store.Table[fsm.TP, uint64] // where the flat part of a copy ends; see flatcopy.go
+	flat        *store.Table[fsm.TP, uint64] // end of the part copied without its transactions; see flatcopy.go
 	quarantines *store.Quarantines
 	// attempts are the newest attempts of markers that were in doubt; see markers.go.
 	attempts *store.Table[fsm.TP, storedAttempt]

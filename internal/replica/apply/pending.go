@@ -5,7 +5,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// take returns the batches of the queue. Their load stays counted until release.
+// take removes all batches from the lane (the partition's append queue). They count as used memory until released.
 func (p *pipe) take() []backlog.Item {
 	l := p.l
 	l.mu.Lock()
@@ -16,7 +16,7 @@ func (p *pipe) take() []backlog.Item {
 	return l.queue.Take()
 }
 
-// oldest returns the oldest entry of which the broker lacks a batch, 0 if none. The lane's mu is held.
+// oldest returns the Raft index of the oldest batch that the broker lacks, 0 if none. The lane's mu is held.
 func (p *pipe) oldest() uint64 {
 	switch l := p.l; {
 	case len(p.pending) > 0:
@@ -38,8 +38,7 @@ func (p *pipe) hasRequests() bool {
 	return p.l.requests.due()
 }
 
-// handleRequests starts over and drops truncated batches if requested. It reports whether there
-// was a request.
+// handleRequests performs a requested restart or truncation, and reports whether there was a request.
 func (p *pipe) handleRequests() bool {
 	l := p.l
 	l.mu.Lock()

@@ -16,9 +16,9 @@ import (
 // maxSequenceRefusals sequence errors in a row, without progress, show that reconnecting does not help.
 const maxSequenceRefusals = 5
 
-// lateAppends is how long a lane waits after a lost connection if the broker does not recognise duplicates: it may
-// still append what it received. If it appends even later, the next batch gets a wrong offset and the lane quarantines
-// the partition.
+// lateAppends is how long a lane (a partition's append queue) waits after a lost connection if the broker does not recognise
+// duplicates: it may still append what it received. If it appends even later, the next batch gets a wrong offset and the lane
+// quarantines the partition.
 const lateAppends = 500 * time.Millisecond
 
 const (
@@ -95,8 +95,8 @@ func (p *pipe) flow(ctx context.Context, conn *connection) error {
 	}
 }
 
-// step does what is due now. If the next step depends on a leader's applied index, the topic's settings or the test of
-// the broker's transaction support, awaited is closed when that changes.
+// step compares logs or sends batches, as far as it can without waiting for a response. If the next step depends on a leader's
+// applied index, the topic's settings or the test of the broker's transaction support, awaited is closed when that changes.
 func (p *pipe) step(ctx context.Context, conn *connection) (awaited <-chan struct{}, err error) {
 	if p.hasRequests() {
 		return nil, errReconnect
@@ -144,8 +144,8 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 	return awaited, conn.checkEnd(ctx)
 }
 
-// updateState shows the lane as ready, copying or refused, or why the broker may not hold the partition (barred). After
-// a copy from a peer it may ask to reconnect, which deletes the leading fillers and compares the last stable offset.
+// updateState sets the lane's state. barred, if not empty, is why the broker must not host the partition. After a copy from a
+// peer it may ask to reconnect, which deletes the leading fillers (placeholder batches) and compares the last stable offset.
 func (p *pipe) updateState(ctx context.Context, barred string) error {
 	l := p.l
 	missing := l.f.log.Missing()
@@ -322,7 +322,7 @@ func (p *pipe) drain(conn *connection) {
 			}
 		case <-conn.inUse().Done():
 			if len(conn.results) > 0 {
-				p.markers.note(new(<-conn.results)) // a marker that never left keeps its attempt
+				p.markers.note(new(<-conn.results)) // an unsent marker can reuse its attempt number
 			}
 			p.sent, p.noLateAppends = 0, false
 			return
@@ -333,8 +333,7 @@ func (p *pipe) drain(conn *connection) {
 	}
 }
 
-// noteCopied stores that the lane is about to serve a copy. It may hold the batches of entries
-// up to missing, which this node's log never had.
+// noteCopied persists, before a copied log is served, that it may hold batches of the skipped Raft entries up to missing.
 func (p *pipe) noteCopied(missing uint64) error {
 	l := p.l
 	if err := l.a.notes.copied.PutTogether(l.tp, missing); err != nil {
@@ -346,8 +345,7 @@ func (p *pipe) noteCopied(missing uint64) error {
 	return nil
 }
 
-// drop removes the first pending batch, which the broker has. The broker's log was compared up
-// to end; 0: not yet.
+// drop removes the first pending batch, which the broker has. The broker's log is verified up to end; 0: not yet.
 func (p *pipe) drop(end int64) {
 	it := p.pending[0]
 	p.pending[0] = backlog.Item{}

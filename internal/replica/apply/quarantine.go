@@ -11,10 +11,11 @@ import (
 // ErrNotQuarantined is returned when a partition that is not quarantined is rebuilt.
 var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 
-// laneQuarantine is the quarantine of a lane. The lane's mu guards it, but not the channel.
+// laneQuarantine is the quarantine state of a lane (a partition's append queue). A quarantined replica differs from the
+// committed log and is not served. The lane's mu guards the fields, but not the channel.
 type laneQuarantine struct {
 	pending string        // reason of a quarantine that the lane's goroutine has not begun yet
-	index   uint64        // the broker got no batch of later entries; 0: unknown
+	index   uint64        // the broker has no batch from Raft entries after it; 0: unknown
 	over    chan struct{} // ends the quarantine; capacity 1
 	refill  time.Time     // when it last ended because the replica was empty
 
@@ -60,7 +61,6 @@ func (a *Applier) Quarantines() map[repair.Cause]uint64 {
 	return out
 }
 
-// isQuarantined reports whether the lane waits in quarantine.
 func (l *lane) isQuarantined() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

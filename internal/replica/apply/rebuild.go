@@ -11,11 +11,11 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot
-// be truncated. Then its lanes copy everything from a peer. That is safe only while the other
-// copies are complete. The caller ensures that, under the topic's rebuild lock in the catalog.
+// A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot be truncated. Then its lanes
+// (per-partition append queues) copy everything from a peer. That is safe only while the other copies are complete. The caller
+// ensures that, under the topic's rebuild lock in the catalog.
 //
-// What a restart finds after a crash:
+// What a restart finds after a crash (the mark is the stored flag that a rebuild began):
 //
 //	before the mark       the quarantine; this node may still have the rebuild lock
 //	mark written          the quarantine and the mark: the old copy may be deleted; the rebuild runs again
@@ -63,11 +63,10 @@ func (a *Applier) Damaged() []Damage {
 	return out
 }
 
-// Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from
-// the other nodes' brokers. It returns when the new topic is bound, before the copies. After an
-// error it may be called again. The caller holds the topic's rebuild lock (fsm.TakeRebuild),
-// and has checked that the other copies are complete. If force is set, it also deletes a topic
-// with records that this node did not create.
+// Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from the other nodes' brokers. It
+// returns once the new topic's id is stored, before any copying. After an error it may be called again. The caller holds the
+// topic's rebuild lock (fsm.TakeRebuild), and has checked that the other copies are complete. If force is set, it also deletes a
+// non-empty topic that this node did not create.
 func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer context.AfterFunc(a.ctx, func() { cancel(ErrClosed) })()

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	// errReconnect makes the lane reconnect, and so compare the broker's log again.
+	// errReconnect makes a lane (a partition's append queue) reconnect, and so compare the broker's log again.
 	errReconnect = errors.New("reconnect")
 	// errConnectionLost is a lost connection. The broker may come back without the batches that
 	// it had not flushed.
@@ -63,7 +63,7 @@ type failureStreak struct {
 	times int
 }
 
-// isPermanent counts the refusal of a batch, and reports whether it is permanent.
+// isPermanent records that the broker rejected a batch, and reports whether it is permanent.
 func (s *failureStreak) isPermanent(ref *appendError, it *backlog.Item) bool {
 	if !ref.unexplained() {
 		*s = failureStreak{}

@@ -13,15 +13,15 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// laneRefusal is what a lane knows about batches that its broker refused. The lane's mu guards it.
+// laneRefusal tracks the committed batches that the broker rejected in a lane (a partition's append queue). Guarded by lane.mu.
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
 	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
 	votes   backlog.TruncationVotes
 }
 
-// Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are
-// the partition's before the batch: a truncation at Offset needs them.
+// Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are the partition's log hash and
+// producer sequence before the batch: a truncation at Offset needs them.
 type Refusal struct {
 	Group    uint32
 	TP       fsm.TP
@@ -35,16 +35,13 @@ type Refusal struct {
 	Since    time.Time
 }
 
-// String describes the refusal for an operator.
 func (r *Refusal) String() string {
 	return fmt.Sprintf("the broker refuses the batch at offset %d with error %d %s", r.Offset, r.Code, r.Message)
 }
 
-// Batch returns the refused batch.
 func (r *Refusal) Batch() Batch { return Batch{TP: r.TP, Offset: r.Offset, Index: r.Index} }
 
-// Unexplained reports whether the broker gave no reason. The fault may be the broker's, so the
-// lane keeps trying.
+// Unexplained reports whether the error is UNKNOWN_SERVER_ERROR. The broker may be at fault, so the lane retries.
 func (r *Refusal) Unexplained() bool { return r.Code == kerr.UnknownServerError.Code }
 
 // holdRefused keeps only the refused batch, to try it again, and stops all input. A truncation
@@ -116,8 +113,8 @@ func (a *Applier) QuarantineRefused(b Batch, reason string) bool {
 	return refused
 }
 
-// forgetRefusal deletes the stored refusal if the broker holds the batch below end. It does so
-// before any other goroutine learns that the broker has the batch.
+// forgetRefusal deletes the stored refusal if the broker's log, which ends at end, now has that batch. It does so before any
+// other goroutine learns that the broker has the batch.
 func (p *pipe) forgetRefusal(end int64) error {
 	l := p.l
 	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
@@ -151,7 +148,7 @@ type storedRefusal struct {
 }
 
 type refusalDetails struct {
-	Hash     uint64 `json:"hash"` // and Sequence: the partition's before the batch
+	Hash     uint64 `json:"hash"` // Hash and Sequence are as in Refusal
 	Sequence int32  `json:"sequence"`
 	Code     int16  `json:"code"`
 	Message  string `json:"message,omitempty"`

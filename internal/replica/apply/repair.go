@@ -25,12 +25,12 @@ type fetcher interface {
 	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
 }
 
-// CopyFrom sets up copying. It is called at most once, before Open.
+// CopyFrom sets up copying from peers' brokers. It is called at most once, before Open.
 func (a *Applier) CopyFrom(cfg repair.CopyConfig) {
 	a.fetcher = repair.NewFetcher(a.ctx, cfg, a.log.Named("copy"))
 }
 
-// ScrubWith sets up the scrub. It is called at most once, before Open.
+// ScrubWith sets up the scrub (the periodic check of replicas). It is called at most once, before Open.
 func (a *Applier) ScrubWith(cfg repair.ScrubConfig) {
 	a.scrubber = repair.NewScrubber(scrubHost{a}, cfg, a.log.Named("scrub"))
 }
@@ -50,7 +50,7 @@ func (a *Applier) copySource(tp fsm.TP) repair.CopySource {
 	return nil
 }
 
-// Read returns a part of a log that a node serves. Any goroutine may call it after CopyFrom and Open.
+// Read fetches batches of a partition from the given node. Any goroutine may call it after CopyFrom and Open.
 func (a *Applier) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
 	return a.fetcher.Read(ctx, node, tp, from, a.copySource)
 }

@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// repairLane is a lane as package repair sees it. Any goroutine may call its methods.
+// repairLane adapts a lane (a partition's append queue) to package repair. Any goroutine may call its methods.
 type repairLane struct{ l *lane }
 
 var (
@@ -32,7 +32,7 @@ func (r repairLane) NoteGap() error                { return r.l.noteGap() }
 func (r repairLane) NoteLogStart(start int64)      { r.l.noteBrokerStart(start, false) }
 func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason) }
 
-// settings returns the topic's settings, nil if the log closed the topic.
+// settings returns the topic's settings, nil if the topic was deleted.
 func (r repairLane) settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
 
 func (r repairLane) AllowGaps(anywhere bool) error {
@@ -123,7 +123,7 @@ func (r repairLane) Reconnect(reason string) {
 	r.l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReconnect))
 }
 
-// scrubHost is the applier as the scrub sees it.
+// scrubHost adapts the applier to the scrub (the periodic check of replicas).
 type scrubHost struct{ a *Applier }
 
 func (h scrubHost) Partitions() []repair.ScrubTarget {

@@ -7,12 +7,12 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// laneRequests is what other goroutines request of the lane's goroutine. The lane's mu guards it,
-// but not the channels.
+// laneRequests holds requests to the goroutine of a lane (a partition's append queue), whose pipe sends the batches. The lane's
+// mu guards it, but not the channels.
 type laneRequests struct {
 	restart       bool                    // start over at the newest checkpoint
 	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none
-	cancelAttempt context.CancelCauseFunc // ends the current attempt; nil between two attempts
+	cancelAttempt context.CancelCauseFunc // ends the current connection attempt; nil during backoff
 	readUntil     time.Time               // until then consumers read the partition from this follower
 	wake          chan struct{}           // the pipe has something to do; capacity 1
 	retryNow      chan struct{}           // ends a pause between two attempts; capacity 1
@@ -35,8 +35,7 @@ func (r *laneRequests) truncate(offset int64) {
 // clear drops the requests, because the pipe has no batches.
 func (r *laneRequests) clear() { r.restart, r.truncateFrom = false, nil }
 
-// interrupt ends the current attempt, or the pause before the next one, so that the lane's
-// goroutine handles the requests.
+// interrupt cancels the current attempt or backoff, so that the lane's goroutine handles the requests.
 func (r *laneRequests) interrupt(cause error) {
 	if r.cancelAttempt != nil {
 		r.cancelAttempt(cause)

@@ -6,17 +6,17 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// Salvage is what is left of a partition of which no other node has a complete replica.
+// Salvage describes the intact part of the local replica when no other node has a complete one.
 type Salvage struct {
 	repair.Salvage
-	// Short: the broker no longer has all that it acknowledged since this node started.
+	// Short is set if the broker has lost batches that it acknowledged since this node started.
 	Short bool `json:"short,omitempty"`
 }
 
 // lastReplica is appended to the status reason of such a partition.
 const lastReplica = "; no other node has a complete replica: bring back one that has, or see lockstep accept-loss"
 
-// addSalvage completes the status of a lane. l.mu is held.
+// addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition. l.mu is held.
 func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {
 	if s := State(p.State); l.a.fetcher == nil || s != StateQuarantined && s != StateCopying {
 		return p

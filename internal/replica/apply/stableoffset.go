@@ -11,10 +11,10 @@ import (
 // stableFinding is a broker's last stable offset that differs from the committed one at the same log end offset.
 type stableFinding struct{ end, stable int64 }
 
-// compareStable compares the broker's last stable offset with the state machine's, once, before anything is sent. A
-// broker that ended a transaction by itself, or missed its marker, has the right batches and still shows consumers the
-// wrong records. A late append may land between the reads of the two offsets, and a broker does not move them
-// atomically. So a difference counts only if two connections find the same.
+// compareStable compares the broker's last stable offset with the state machine's, once, before anything is sent. A broker that
+// ended a transaction by itself, or missed its marker, has the right batches and still shows consumers the wrong records. A late
+// append may land between the reads of the two offsets, and a broker does not move them atomically. So a difference counts only
+// if it is seen again after a reconnect.
 func (conn *connection) compareStable(ctx context.Context) error {
 	p, l := conn.p, conn.p.l
 	if conn.stableCompared {
@@ -54,9 +54,9 @@ func (conn *connection) committedStable() backlog.StableAfter {
 	return backlog.StableAfter{}
 }
 
-// whyBarred says why the broker may not hold the partition, empty if it may. A broker that failed the test of
-// transactions could write a marker twice, or show aborted records. examined is closed when the result may have
-// changed; it is nil for a partition without transactions.
+// whyBarred returns why the broker must not host the partition, or "". A broker that failed the transaction self-test (package
+// examine) could write a marker twice, or show aborted records. examined is closed when the result may have changed; it is nil
+// for a partition without transactions.
 func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
 	l.mu.Lock()
 	transactions := l.history.transactions

@@ -18,11 +18,10 @@ func (w *waiter) truncatedBy(c backlog.Truncation) bool {
 	return w.end > c.Offset && w.at.Before(c.Place())
 }
 
-// skippedBy reports whether this node skipped the entry of the awaited batch, and with it a
-// possible truncation.
+// skippedBy reports whether a Raft snapshot replaced the awaited batch's entry, which may hide a truncation.
 func (w *waiter) skippedBy(skipped uint64) bool { return w.at.Index > 0 && w.at.Index <= skipped }
 
-// waiters are guarded by their lane's mu, until they are taken out.
+// waiters are guarded by the mu of their lane (the partition's append queue) until take removes them.
 type waiters []waiter
 
 // take removes and returns the waiters that match.

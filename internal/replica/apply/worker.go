@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// worker is a lane's goroutine. It connects and appends until an error (one attempt), backs off, and tries again. It
-// also waits out a quarantine.
+// worker is the goroutine of a lane (a partition's append queue). It connects and appends until an error (one attempt), backs
+// off, and tries again. It also waits out a quarantine.
 type worker struct {
 	l       *lane
 	p       *pipe
@@ -38,8 +38,7 @@ func (w *worker) run() {
 	}
 }
 
-// afterAttempt handles the error of an attempt, and pauses if needed. It reports false when the
-// lane is stopped.
+// afterAttempt handles the error of an attempt, and backs off if needed. It reports false when the lane is stopped.
 func (w *worker) afterAttempt(err error) bool {
 	l := w.l
 	var d *repair.QuarantineError
@@ -82,8 +81,7 @@ func (w *worker) afterAttempt(err error) bool {
 	return true
 }
 
-// waitRetry waits before the next attempt. It reports false if another goroutine ends the
-// pause, or the lane is stopped.
+// waitRetry sleeps before the next attempt. It reports false if it is interrupted or the lane is stopped.
 func (w *worker) waitRetry(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -108,7 +106,7 @@ func (w *worker) attempt() error {
 	return w.end(err)
 }
 
-// begin reports whether the lane may serve. err is set if a truncation vote forbids it.
+// begin reports whether the lane may serve. err is set if it promised another node to pause for a truncation.
 func (w *worker) begin(cancel context.CancelCauseFunc) (may bool, err error) {
 	l := w.l
 	l.mu.Lock()
@@ -139,7 +137,7 @@ func (w *worker) end(err error) error {
 // waitInQuarantine waits until the quarantine ends. It reports false when the lane is stopped.
 func (w *worker) waitInQuarantine(reason string) bool {
 	l, p := w.l, w.p
-	stored, known, err := l.a.notes.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // before the lane shows it
+	stored, known, err := l.a.notes.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // persist before publishing
 	if err != nil {
 		l.a.log.Error("cannot store that a partition is quarantined, so a restart forgets it: check the disk of data_dir",
 			"partition", l.tp, "error", err)

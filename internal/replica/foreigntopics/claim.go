@@ -8,10 +8,10 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Claimed returns a topic that shows the broker to be part of a Lockstep cluster, "" if there is none. empty says that
-// the broker has no topics. Every topic of a cluster has the settings of broker.HasPermissive until lockstep leave,
-// also one that was adopted and never written. If the broker does not store topic settings, the producer ids of the
-// last batches decide; those remain after lockstep leave.
+// Claimed returns a topic that shows the broker to be part of a Lockstep cluster, "" if there is none. empty says that the
+// broker has no topics. Until lockstep leave, every topic of a cluster has the settings of broker.HasPermissive, even an
+// imported one that was never written to. If the broker does not store topic settings, the producer ids of the last batches
+// decide; those remain after lockstep leave.
 func (s *Scanner) Claimed(ctx context.Context) (topic string, empty bool, err error) {
 	infos, err := s.b.Topics(ctx)
 	if err != nil {
@@ -19,7 +19,7 @@ func (s *Scanner) Claimed(ctx context.Context) (topic string, empty bool, err er
 	}
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
 	slices.SortFunc(infos, func(a, b broker.TopicInfo) int { return strings.Compare(a.Name, b.Name) })
-	scratch, _ := s.b.OwnTopicConfig(ctx, broker.ScratchTopic) // without it both signs count
+	scratch, _ := s.b.OwnTopicConfig(ctx, broker.ScratchTopic) // on error, check both settings and producer ids
 	for _, info := range infos {
 		if claimed, err := s.claimed(ctx, info, broker.HasPermissive(scratch)); err != nil {
 			return "", false, err

@@ -16,7 +16,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Content is one topic on a broker, read completely.
+// Content is the result of scanning a whole topic on a broker for its adoption (import into the cluster).
 type Content struct {
 	CopyID       string                  `json:"uuid"`             // see CopyID
 	Config       map[string]string       `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
@@ -26,23 +26,24 @@ type Content struct {
 	ShareDoubts  []broker.ShareDoubt     `json:"share_doubts,omitempty"`
 	// LogAppendTime says that some records have the broker's time (LogAppendTime).
 	LogAppendTime bool `json:"stamped,omitempty"`
-	// Transactions says that it has transactions or fillers, so copies get only its committed records; see fsm.Adopted.
+	// Transactions says that the topic has transactions or fillers (placeholder batches), so new replicas get only its committed
+	// records; see fsm.Adopted.
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
 	Open string `json:"open,omitempty"`
-	// IDTaken says that an earlier cluster wrote it under the same catalog topic id, so the new applier would have the
-	// old one's producer id.
+	// IDTaken says that an earlier cluster wrote the topic under the same catalog topic id, so this cluster would reuse its
+	// producer id.
 	IDTaken bool `json:"id_taken,omitempty"`
 	// Problem is why the topic cannot be adopted, empty if it can.
 	Problem string `json:"problem,omitempty"`
 
 	KnownAs      fsm.KnownAs `json:"known_as,omitzero"`
-	LastProducer int64       `json:"last_producer,omitempty"` // the highest id of a client
-	// Senders are the last batches of each partition's idempotent producers, and Bytes what was read.
-	// Only the node that read the topic has them.
+	LastProducer int64       `json:"last_producer,omitempty"` // the highest producer id of a client
+	// Senders are the last batches of each partition's idempotent producers, and Bytes the size read. They are not sent to other
+	// nodes.
 	Senders [][]fsm.AdoptedBatch `json:"-"`
 	Bytes   int64                `json:"-"`
-	// Batches counts the batches read, and Fillers the offsets without a record. Only that node has them, too.
+	// Batches counts the batches read, and Fillers the offsets without a record. They are not sent either.
 	Batches int64 `json:"-"`
 	Fillers int64 `json:"-"`
 }
@@ -73,7 +74,7 @@ func (s *Scanner) Scan(ctx context.Context, name string, topic uint64) (*Content
 	}
 }
 
-// maxScans is how often a topic is read that grows meanwhile.
+// maxScans bounds the attempts to scan a topic that keeps growing.
 const maxScans = 3
 
 func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Content, error) {
@@ -156,7 +157,8 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	return out, s.noteProducers(ctx, info.Name, topic, out, read)
 }
 
-// beginHashAtEnd drops what copies without transactions cannot match: the last batch, and the hashes in the log.
+// beginHashAtEnd drops the last batch and the hash points (offsets with the hash of the log below them) inside the log. Replicas
+// that get only the committed records could not match them.
 func beginHashAtEnd(p *fsm.AdoptedPartition) {
 	if p.Last, p.HashPoints = (partlog.Header{}), nil; p.End > 0 {
 		p.HashPoints = []partlog.HashPoint{partlog.Position{Offset: p.End, Next: partlog.Adopted(p.End), Hash: p.Hash}.Point()}
@@ -177,7 +179,6 @@ func (s *Scanner) addOffsets(ctx context.Context, out *Content, name string, par
 	return nil
 }
 
-// read reads one partition.
 func (s *Scanner) read(ctx context.Context, name string, topic uint64, n int32, compacted bool) (*partitionScan, error) {
 	start, end, err := s.b.LogEnd(ctx, name, n)
 	if err != nil {
@@ -224,7 +225,7 @@ type partitionScan struct {
 // maxAdoptedBatch is the largest batch that can be copied (configs.MaxEntryBytesCeiling).
 const maxAdoptedBatch = 30 << 20
 
-// take takes the next batch. It returns why the batch cannot be adopted, empty if it can.
+// take validates and hashes the next batch. It returns why the batch cannot be adopted, empty if it can.
 func (r *partitionScan) take(raw []byte) string {
 	b, _, err := kafkawire.ParseBatch(raw)
 	switch {
@@ -255,7 +256,7 @@ func (r *partitionScan) take(raw []byte) string {
 	}
 	r.logAppendTime = r.logAppendTime || b.TimestampTypeAppend()
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
-	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a flat copy makes its own batches of these
+	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // transactional records are re-batched when they are copied
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
 	}
 	it := partlog.Of(b)
@@ -271,14 +272,14 @@ func (r *partitionScan) take(raw []byte) string {
 	return ""
 }
 
-// emptiedFiller reports whether lockstep leave has emptied the batch, in a flat copy or after a loss.
+// emptiedFiller reports whether the batch is a filler whose records lockstep leave removed.
 func emptiedFiller(b kafkawire.Batch) bool {
 	_, ours := partlog.TopicOf(b)
 	return b.Count() == 0 && ours
 }
 
-// addHashPoint adds a hash point at pos, unless there is one. If the list is full but for the
-// last place, which is for the log end, it drops every second one.
+// addHashPoint adds a hash point at pos, unless there is one. If the list is full, it drops every second point. One slot is
+// reserved for the log end.
 func (r *partitionScan) addHashPoint() {
 	r.bytes = 0
 	c := &r.p.HashPoints

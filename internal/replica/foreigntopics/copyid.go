@@ -10,9 +10,9 @@ import (
 	"lockstep/fsm"
 )
 
-// CopyID names one broker's copy of a topic in fsm.Adopted. It is the broker's topic id. If the
-// broker has no ids, it is the node and a digest of the log end offsets. Then a copy that has grown
-// has another id, and one without records has none.
+// CopyID identifies one broker's copy of a topic in fsm.Adopted (the record of an import). It is the broker's topic id or,
+// without topic ids, the node plus a digest of the log end offsets. Such an id changes as the copy grows, and is "" if it is
+// empty.
 func CopyID(node int32, uuid [16]byte, ends []int64) string {
 	if uuid != [16]byte{} {
 		return hex.EncodeToString(uuid[:])
@@ -34,7 +34,7 @@ const nodePrefix = "node-"
 // OfNode is the prefix of all ids of a node's copies, if its broker has no topic ids. IsSource accepts it as an id.
 func OfNode(node int32) string { return fmt.Sprint(nodePrefix, node) }
 
-// NamesNode reports whether an id is of a copy without a topic id.
+// NamesNode reports whether a CopyID has the node form, used for brokers without topic ids.
 func NamesNode(id string) bool { return strings.HasPrefix(id, nodePrefix) }
 
 // IsSource reports whether the copy with that id was adopted. It may have grown since.

@@ -16,14 +16,14 @@ type Coordinators interface {
 	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
 }
 
-// Handover reads what running clients need of a broker that no client reaches any longer. Any goroutine
-// may call its methods.
+// Handover reads a standalone broker's coordinator state, once its clients are cut off, so that they can continue on the
+// cluster. Any goroutine may call its methods.
 type Handover struct {
 	*Scanner
 	Coordinators Coordinators
 }
 
-// TransactionalIDs returns the coordinator's ids as their producers know them. Call it before AbortAndReadOffsets.
+// TransactionalIDs returns each transactional id with its producer id, epoch and state. Call it before AbortAndReadOffsets.
 func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTransactionalID, err error) {
 	ids, err := h.Coordinators.TransactionalIDs(ctx)
 	if err != nil || len(ids) == 0 {
@@ -72,8 +72,8 @@ func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch
 	return raised, nil
 }
 
-// AbortAndReadOffsets aborts the open transactions, and reads all committed offsets. Scans use these until done is
-// called: asking each consumer group about each topic would take long.
+// AbortAndReadOffsets aborts the open transactions, and reads all committed offsets. Scans use these cached offsets until done
+// is called: asking each consumer group about each topic would take long.
 func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err error) {
 	if err := h.Coordinators.AbortCoordinated(ctx); err != nil && !errors.Is(err, broker.ErrUnsupported) {
 		return nil, err

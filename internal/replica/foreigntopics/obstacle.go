@@ -14,7 +14,7 @@ import (
 type Obstacle struct {
 	Code    int16  `json:"code"` // Kafka error code
 	Message string `json:"message"`
-	// CollidesWith is a foreign topic on that broker whose name is the same to Kafka.
+	// CollidesWith is a foreign topic on that broker whose name collides in Kafka ('.' and '_' count as equal).
 	CollidesWith string `json:"held,omitempty"`
 }
 

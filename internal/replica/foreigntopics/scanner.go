@@ -1,6 +1,6 @@
-// Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and
-// extents, their whole content for an adoption, and whether one stands in the way of a new topic.
-// It changes nothing, unless it is told to abort open transactions.
+// Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and offsets, their whole
+// content for an adoption (import), and whether one collides with a new topic. It changes nothing, unless it is told to abort
+// open transactions.
 package foreigntopics
 
 import (
@@ -63,14 +63,14 @@ type ForeignTopic struct {
 	// Deleted says that the broker has no topic ids, and that Lockstep deleted a topic of that name.
 	// This may be the same one, from a backup.
 	Deleted bool `json:"deleted,omitempty"`
-	// Restoring says that its node writes it from the backup. Only the name is set then.
+	// Restoring says that the node is restoring the topic from a backup. Only the name is set then.
 	Restoring bool `json:"restoring,omitempty"`
-	// Unfinished says that a restore began it, and that its node no longer knows that restore. All fields are set
-	// then, also Restoring: it keeps an older build from adopting the topic.
+	// Unfinished says that a restore created the topic, and the node has lost track of that restore. All fields are set then,
+	// also Restoring: it keeps an older build from adopting the topic.
 	Unfinished bool `json:"unfinished,omitempty"`
 }
 
-// ForeignPartition is the log start and log end of one of its partitions.
+// ForeignPartition is the log start and log end of a ForeignTopic's partition.
 type ForeignPartition struct {
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
@@ -81,8 +81,7 @@ func (t *ForeignTopic) Empty() bool {
 	return !slices.ContainsFunc(t.Partitions, func(p ForeignPartition) bool { return p.End > 0 })
 }
 
-// Foreign lists the broker's topics that are not bound to one of the catalog's, by name,
-// without Kafka's internal ones.
+// Foreign lists the broker's topics that do not belong to the catalog, sorted by name, without Kafka's internal ones.
 func (s *Scanner) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 	all, err := listTopics(ctx, s.b, s.self, s.owner.IsBound)
 	if err != nil {
@@ -95,11 +94,10 @@ func (s *Scanner) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 	return all, s.noteUnfinished(ctx, all)
 }
 
-// leftOver reports whether this node may have created the topic, and not bound it.
+// leftOver reports whether this node may have created the topic and crashed before storing its id.
 func (s *Scanner) leftOver(t ForeignTopic) bool { return t.Empty() && s.owner.HadTopic(t.Name) }
 
-// Former reports whether the applier of an earlier cluster wrote the last batch of a foreign
-// topic.
+// Former reports whether an earlier Lockstep cluster wrote the last batch of a foreign topic.
 func (s *Scanner) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
 	for n, p := range t.Partitions {
 		if p.End == p.Start {
@@ -159,7 +157,7 @@ func (s *Scanner) Named(ctx context.Context, name string) (*ForeignTopic, error)
 	return &one[0], s.noteUnfinished(ctx, one)
 }
 
-// Unbound is Named, also for an empty topic that this node may have created itself.
+// Unbound is like Named, but also returns an empty topic that this node may have created itself.
 func (s *Scanner) Unbound(ctx context.Context, name string) (*ForeignTopic, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil || info.Internal || s.owner.IsBound(info) {

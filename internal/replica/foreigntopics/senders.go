@@ -12,19 +12,19 @@ import (
 const (
 	// repeatable is how many batches a producer may have in flight to a partition, and so may retry.
 	repeatable = 5
-	// maxSenders bounds the producers of a partition that are adopted. They are those that wrote last.
+	// maxSenders bounds the producers per partition whose state is imported. The most recent writers are kept.
 	maxSenders = 1000
-	// sendersOfTopic is about how many batches KeepSenders leaves to a topic. The catalog has them for ever.
+	// sendersOfTopic is about how many batches KeepSenders keeps per topic. The catalog stores them for ever.
 	sendersOfTopic = 2000
 )
 
 // senders collects the last batches of a log's idempotent producers. The zero value is ready.
 type senders struct {
 	last    map[int64][]fsm.AdoptedBatch // by producer, without gaps between their sequences
-	highest int64                        // id of a client
+	highest int64                        // the highest producer id of a client
 }
 
-// clientsBelow is above every id that a broker or a cluster gives to clients.
+// clientsBelow is above every producer id that a broker or a cluster gives to clients.
 const clientsBelow = 1 << 60
 
 func (s *senders) note(b kafkawire.Batch) {
@@ -34,7 +34,7 @@ func (s *senders) note(b kafkawire.Batch) {
 		return
 	}
 	s.highest = max(s.highest, id)
-	// An open transaction is aborted, so none of its batches may pass for a duplicate.
+	// An open transaction is aborted, so its batches must not be used for deduplication.
 	if b.IsTransactional() || sender.Sequence < 0 {
 		return
 	}
@@ -67,7 +67,7 @@ func (s *senders) trim() {
 
 func byOffset(a, b fsm.AdoptedBatch) int { return cmp.Compare(a.Offset, b.Offset) }
 
-// inTheLog returns the producers as the log shows them, for a broker that does not say which it remembers.
+// inTheLog derives the producer state from the log, for a broker without DescribeProducers.
 func (s *senders) inTheLog(partition int32) (all []broker.Producer) {
 	for id, kept := range s.last {
 		last := kept[len(kept)-1]
@@ -76,8 +76,8 @@ func (s *senders) inTheLog(partition int32) (all []broker.Producer) {
 	return all
 }
 
-// batches returns the last batches of the producers that the broker remembers at the same sequence. The
-// cleaner may have removed newer ones of the others, and they would be refused for a gap.
+// batches returns the last batches of each producer whose sequence in the log matches the broker's producer state. For the
+// others the cleaner may have removed newer batches, so their next batch would be rejected as out of order.
 func (s *senders) batches(partition int32, remembered []broker.Producer) (all []fsm.AdoptedBatch) {
 	s.trim()
 	for _, p := range remembered {
@@ -90,7 +90,7 @@ func (s *senders) batches(partition int32, remembered []broker.Producer) (all []
 	return all
 }
 
-// KeepSenders puts the producers that wrote last into the partitions' descriptions. A batch that a producer may still
+// KeepSenders copies the most recent batches of Senders into Partitions, for deduplication. A batch that a producer may still
 // retry is among the last of its log.
 func (c *Content) KeepSenders() {
 	for n, batches := range c.Senders {

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/broker"
 )
 
-// noteProducers adds the broker's producer state. It may know a producer whose batches are deleted. A broker without
-// transactions need not support that request.
+// noteProducers adds the broker's producer state (DescribeProducers), which may include producers whose batches are deleted. If
+// that request fails, it is an error only for a topic with transactions.
 func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, out *Content, read []*partitionScan) error {
 	producers, err := s.b.Producers(ctx, name, int32(len(out.Partitions)))
 	unsupported := err != nil
@@ -23,7 +23,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 	}
 	for n, r := range read {
 		remembered := producers
-		if unsupported { // without them, a retried batch would be appended twice
+		if unsupported { // without producer state, a retried batch would be appended twice
 			remembered = r.senders.inTheLog(int32(n))
 		}
 		out.Senders = append(out.Senders, r.senders.batches(int32(n), remembered))

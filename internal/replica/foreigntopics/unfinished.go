@@ -12,18 +12,17 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A restore marks each topic on the broker before it creates it, and until the catalog has it. So half a topic
-// is known as that also when its node has lost data_dir. Some brokers keep no topic configs and delete no
-// topics, so the marks are records.
+// A restore marks each topic as unfinished, from before it creates the topic until the catalog has it. So a partly restored
+// topic is recognised even if the node loses data_dir. The marks are records, because some brokers keep no topic configs and
+// delete no topics.
 
-// MarksTopic has them in partition 0. The key is a topic's name, and a record without a value ends its mark.
+// MarksTopic holds the marks in partition 0. The key is a topic's name, and a tombstone clears its mark.
 const MarksTopic = kafkawire.ScratchTopic + "-restore"
 
-// RestoreWriter is the topic id in a restore's copy producer id. The catalog counts from 1, so no broker ever takes an
-// applier for it.
+// RestoreWriter is the topic id encoded in the producer id of restored batches. Catalog ids start at 1, so it never collides.
 const RestoreWriter = 0
 
-// MarkRecord begins or ends the mark of a topic.
+// MarkRecord returns the record that sets or clears the mark of a topic.
 func MarkRecord(name string, unfinished bool) kafkawire.Record {
 	payload := append(binary.AppendVarint(nil, int64(len(name))), name...)
 	if unfinished {
@@ -73,7 +72,7 @@ func Marks(ctx context.Context, b LogReader) (map[string]bool, error) {
 	return marked, nil
 }
 
-// OnlyRestored reports whether the last batch of each partition, if it has any, is a restore's.
+// OnlyRestored reports whether the last batch of each partition, if it has any, was written by a restore.
 func OnlyRestored(ctx context.Context, b LogReader, topic string, partitions []ForeignPartition) (bool, error) {
 	for n, p := range partitions {
 		if p.End == p.Start {
@@ -87,7 +86,7 @@ func OnlyRestored(ctx context.Context, b LogReader, topic string, partitions []F
 	return true, nil
 }
 
-// noteUnfinished sets Unfinished. The mark of a topic that has been served since, or was made again, is stale.
+// noteUnfinished sets Unfinished. A mark is stale if anything but a restore wrote the topic's last batches.
 func (s *Scanner) noteUnfinished(ctx context.Context, topics []ForeignTopic) error {
 	if len(topics) == 0 {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Cause is why a partition is quarantined, as in the metric's label. The reason that operators
-// read begins with the cause and a colon.
+// Cause is why a replica is quarantined (taken out of service). It is a metric label. The reason that operators read begins with
+// the cause and a colon.
 type Cause string
 
 // The causes.
@@ -32,8 +32,7 @@ func (c Cause) Reasonf(format string, args ...any) string {
 	return string(c) + ": " + fmt.Sprintf(format, args...)
 }
 
-// CauseOf returns the cause that a reason begins with. Reasons without a cause are about bytes
-// that differ.
+// CauseOf returns the cause that a reason begins with. The default is CauseDivergent.
 func CauseOf(reason string) Cause {
 	word, _, _ := strings.Cut(reason, ": ")
 	if c := Cause(word); slices.Contains(Causes(), c) {

@@ -43,8 +43,8 @@ const (
 	copyNotReady              // the peer does not serve the partition now
 	copyBelowStart            // the offset is below the peer's log start
 	copyUnknown               // the peer does not have the partition
-	copyGaps                  // copyOK, of a compacted log; see responseStatus
-	copyLost                  // copyOK, of a log whose only gaps are lost ranges; from fsm.LostRangesLevel on
+	copyGaps                  // like copyOK, but the log is compacted; see responseStatus
+	copyLost                  // like copyOK, but with gaps of accepted data loss; from fsm.LostRangesLevel on
 )
 
 // hasGaps reports whether the status is that of a served log that may have gaps.
@@ -89,8 +89,8 @@ type copyResponse struct {
 	start, end int64
 	batches    []byte
 
-	transactions bool               // the log has had some
-	txnStatuses  broker.TxnStatuses // only then
+	transactions bool               // the log has had transactions
+	txnStatuses  broker.TxnStatuses // set only with transactions
 }
 
 func (a copyResponse) encode() []byte {
@@ -102,7 +102,7 @@ func (a copyResponse) encode() []byte {
 		b[0] = transactionsVersion
 		b = appendTxnStatuses(b, &a.txnStatuses)
 	}
-	return bytes.Join([][]byte{b, a.batches}, nil) // it does not clear the memory first
+	return bytes.Join([][]byte{b, a.batches}, nil) // unlike make, Join does not zero the buffer
 }
 
 func appendTxnStatuses(b []byte, f *broker.TxnStatuses) []byte {

@@ -23,7 +23,7 @@ type PartitionCopy struct {
 // CopyProgress is the progress of all copies to this node's broker.
 type CopyProgress struct {
 	Partitions     []PartitionCopy `json:"partitions,omitempty"` // ordered by topic and partition
-	Percent        float64         `json:"percent"`              // of the offsets of the copies since none ran
+	Percent        float64         `json:"percent"`              // of all offsets to copy since the fetcher was last idle
 	BytesPerSecond float64         `json:"bytes_per_second"`     // over the last 10 s
 	Left           time.Duration   `json:"left"`                 // see timeLeft; -1 if unknown
 	TotalBytes     int64           `json:"total_bytes"`          // received since the start of the process

@@ -13,7 +13,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// copyRun is one partition's copy. It belongs to the goroutine of Fill, except what c.mu guards.
+// copyRun copies one partition from peers, and verifies it against hash points (offsets with the committed hash of the log below
+// them). It belongs to the goroutine of Fill, except what c.mu guards.
 type copyRun struct {
 	c    *Fetcher
 	p    CopyTarget
@@ -24,17 +25,17 @@ type copyRun struct {
 	failed map[int32]bool // nodes from which copying has failed
 
 	at        logPoint          // after the last pushed batch
-	hashPoint partlog.HashPoint // the newest one at or below at.Offset; at.Hash continues it
+	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it
 	proved    bool              // everything between hashPoint and at.Offset is verified
 
 	// c.mu guards what follows.
 	shown           PartitionCopy
-	logStart        int64 // the committed one
+	logStart        int64 // the committed log start offset
 	read, committed sample
 }
 
-// whenRoom makes push wait for the throttle, and while the disk is low on space. A waiting copy holds nothing that a
-// deletion needs.
+// whenRoom wraps push to wait for the throttle, and while the disk is low on space. While it waits, it does not block the
+// deletions that free space.
 func (r *copyRun) whenRoom(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
 	show := func(why string) {
 		r.showPeer(r.shown.Peer, why)
@@ -67,7 +68,7 @@ func (r *copyRun) anchor(ctx context.Context, at partlog.Position) error {
 		r.at.Next = partlog.Of(r.last).After().Next
 	}
 	if r.p.Compacted() || at.Flat {
-		return nil // no hash describes such a log
+		return nil // compacted logs and flat copies (flat.go) have no committed hash
 	}
 	for _, cp := range r.want.HashPoints {
 		if cp.Offset <= from {
@@ -198,7 +199,7 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
 	}
 	a, b := partlog.Of(theirs), partlog.Of(r.last)
-	if a.Header == b.Header && a.Length == b.Length || a.ByCopyProducer() { // a flat part has nothing to compare
+	if a.Header == b.Header && a.Length == b.Length || a.ByCopyProducer() { // the peer re-batched these records (flat.go)
 		return nil
 	}
 	if a.IsRestOf(b.Header) || b.IsRestOf(a.Header) { // one of the logs starts inside the batch
@@ -212,8 +213,8 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	return r.findFault(ctx, node, r.want.End().Point())
 }
 
-// findFault is called if the local log, continued with a peer's batches, misses the hash at a
-// hash point. It reads the peer's own log up to there to find out which of the two is wrong.
+// findFault is called if the local log, continued with a peer's batches, does not match the hash at a hash point. It reads the
+// peer's own log up to there to find out which of the two is wrong.
 func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoint) error {
 	if !r.at.anchored {
 		return errUndecided

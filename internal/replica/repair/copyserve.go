@@ -10,10 +10,10 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// Serve responds to another node's request for a part of a partition's log with the local broker's batches. It does so
-// only if this node serves the partition, because only then the log is known to be right, or after an accepted loss. It
-// waits while many other requests are being served. find returns a partition, nil if this node does not hold it. Any
-// goroutine may call Serve.
+// Serve responds to another node's request for a part of a partition's log with the local broker's batches. It does so only if
+// this node serves the partition, because only then the log is known to be right, or if an operator accepted a data loss and
+// this replica is what is left. It waits while many other requests are being served. find returns a partition, nil if this node
+// does not hold it. Any goroutine may call Serve.
 func (c *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
 	req, err := decodeCopyRequest(payload)
 	if err != nil {
@@ -64,10 +64,9 @@ func (c *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (
 	return a, nil
 }
 
-// responseStatus tells a peer whether the log may have offset gaps. The peer may not know the topic's settings yet, and
-// would take gaps for faults. An older build that does not know this status gets copyOK if the topic's own settings
-// name compaction. The topic is marked as compacted before the broker compacts, so the mark covers what was read before
-// this call.
+// responseStatus tells a peer whether the log may have offset gaps. The peer may not know the topic's settings yet, and would
+// take gaps for faults. An older build that does not know this status gets copyOK if the topic's own settings name compaction.
+// The topic is marked as compacted before the broker compacts, so any batch read before this call is covered.
 func (c *Fetcher) responseStatus(p CopySource) copyStatus {
 	if !p.Compacted() {
 		return copyOK

@@ -44,18 +44,19 @@ type CopyConfig struct {
 	Reads, Writes *throttle.Gate
 	// Memory is for the batches of all copies, until they are pushed. 0: nothing is read ahead.
 	Memory int64
-	// Room returns when the broker's disk may get that many bytes. It tells show why it waits, and "" afterwards.
-	// nil: there is always room. Any goroutine may call it.
+	// Room blocks until the broker's disk has room for bytes. It calls show with the reason for waiting, then with "". nil:
+	// there is always room. Any goroutine may call it.
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
 	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
 	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
-	// Loss returns the accepted loss of a partition. nil: none is ever accepted. Any goroutine may call it.
+	// Loss returns the data loss that an operator accepted for a partition. nil: none is ever accepted. Any goroutine may call
+	// it.
 	Loss func(fsm.TP) (fsm.Loss, bool)
-	// Forget commits fsm.ForgetLostBatches. It is set with Loss.
+	// Forget clears the deduplication state of lost batches (fsm.ForgetLostBatches). It is set with Loss.
 	Forget func(context.Context, fsm.Loss) error
-	// KeepsLost reports whether the catalog keeps lost ranges, and Lose adds one. They are set with Loss.
+	// KeepsLost reports whether the catalog can record lost ranges, and Lose records one. They are set with Loss.
 	KeepsLost func() bool
 	Lose      func(context.Context, fsm.Loss) error
 	Self      int32
@@ -79,20 +80,20 @@ type Fetcher struct {
 	cfg       CopyConfig
 	log       hclog.Logger
 	limiter   *rateLimiter
-	slots     chan struct{} // one token for each lane that copies
-	large     chan struct{} // one token for each of largeLanes
+	slots     chan struct{} // one token for each partition being copied
+	large     chan struct{} // one token for each copy that may get an oversized response
 	serving   chan struct{} // one token for each request that is being served
 	comparing chan struct{} // a token while keys are compared
 
 	mu        sync.Mutex // guards what follows
 	runs      map[fsm.TP]*copyRun
 	salvaged  map[fsm.TP]*salvaged
-	logStarts map[fsm.TP]int64 // where copied logs began at the peer, since the start
+	logStarts map[fsm.TP]int64 // the peers' log start offsets, for logs that this process copied
 	total     int64            // bytes received since the start
 	ended     int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
 	byteRate  meter            // of received bytes
 	costRate  meter            // of pushed batches, by throttle.Cost
-	read      sample           // of all responses since no copy ran
+	read      sample           // of all responses since the fetcher was last idle
 }
 
 // NewFetcher returns a Fetcher that serves other nodes until ctx ends.
@@ -108,10 +109,10 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 // errRetry means that the copy must begin again.
 var errRetry = errors.New("the copy begins again")
 
-// Fill calls push for every batch of a partition from offset from up to want.NextOffset, in order, as a peer's broker
-// has it, and with its base offset. It verifies the batches against the hashes in want. last is the last batch on the
-// local broker, nil if there is none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx
-// ends. It returns a QuarantineError if the local broker's log is wrong.
+// Fill calls push for every batch of a partition in [from, want.NextOffset), in order, as a peer's broker has it, and with its
+// base offset. It verifies the batches against the hashes in want. last is the last batch on the local broker, nil if there is
+// none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It returns a QuarantineError if
+// the local broker's log is wrong.
 func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
 	err := c.fillFrom(ctx, p, from, last, want, push)
@@ -124,7 +125,7 @@ func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafka
 func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	flat := last != nil && partlog.Of(last).ByCopyProducer()
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
-		last = nil // a batch made here
+		last = nil // generated locally, so no peer has it to compare
 	}
 	r := &copyRun{c: c, p: p, want: want, last: last, failed: make(map[int32]bool)}
 	r.push = r.whenRoom(ctx, push)
@@ -236,7 +237,7 @@ type pushError struct{ err error }
 
 func (e *pushError) Error() string { return e.err.Error() }
 
-// copyFrom copies from one node, after it got a slot.
+// copyFrom waits for a slot, then copies from one node.
 func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 	select {
 	case r.c.slots <- struct{}{}:
@@ -264,7 +265,7 @@ func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (
 	return response, r.received(ctx, &response)
 }
 
-// received counts a response, and notes what it says of gaps.
+// received applies the rate limit to a response, and records whether the peer's log may have offset gaps.
 func (r *copyRun) received(ctx context.Context, response *copyResponse) error {
 	size := copyResponseLen + len(response.batches)
 	r.showBytes(size)

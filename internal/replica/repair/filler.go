@@ -31,7 +31,7 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 	return nil
 }
 
-// checkGap blames the peer for a gap below an offset that neither its log start nor a loss explains.
+// checkGap returns a badPeerLog if neither the peer's log start nor an accepted data loss explains the gap below to.
 func (s *peerCopy) checkGap(to int64) error {
 	if to <= s.at.Offset || s.at.Offset == 0 || s.at.Flat || !s.r.p.Compacted() {
 		return nil
@@ -43,7 +43,7 @@ func (s *peerCopy) checkGap(to int64) error {
 	return nil
 }
 
-// noteGap notes that the copy goes on with offsets that no record has.
+// noteGap records that the copy skips offsets, which may have held tombstones, so its keys must be compared later.
 func (s *peerCopy) noteGap() error {
 	if s.at.Offset == 0 || !s.r.p.Gaps().Anywhere || mutant.On(mutant.ContinueCopy) {
 		return nil
@@ -54,7 +54,7 @@ func (s *peerCopy) noteGap() error {
 	return nil
 }
 
-// fillers holds the fillers of a run, and pushes them if they become too many.
+// fillers buffers the fillers for a range of offsets, and flushes when the buffer is full.
 func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 	for here := run.From; here.Offset < run.To; here = s.at.Position {
 		count := int32(min(run.To-here.Offset, kafkawire.MaxFillerCount))
@@ -75,10 +75,9 @@ func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 	return nil
 }
 
-// takeSurvivors takes the records that compaction left of a batch. Runs of records become
-// batches of their own, with fillers between them. A batch that ends above the copy's end is
-// taken up to there. If a broker set the records' timestamps, each record keeps its own:
-// otherwise the others would change when the cleaner removes one.
+// takeSurvivors buffers the records that compaction left of a batch. Runs of records become batches of their own, with fillers
+// between them. A batch that ends above the copy's end is cut off there. If a broker set the records' timestamps, each record
+// keeps its own: otherwise the other records' timestamps would change when the cleaner removes one.
 func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, s.r.want.NextOffset
 	if it.Kind == partlog.Filler { // the peer's log is a copy, too
@@ -99,9 +98,9 @@ func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	return s.takeRecords(ctx, it)
 }
 
-// takeRecords makes batches of an item's records that the copy lacks.
+// takeRecords re-batches those records of it that the copy lacks.
 func (s *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
-	var failed error // not by the peer's fault
+	var failed error // from advanceTo; returned unwrapped
 	err := it.Runs(s.at.Offset, s.r.want.NextOffset, s.r.p.UsesLogAppendTime(), func(base int64, records []kafkawire.Record) error {
 		here := it.At(base)
 		here.Flat = s.at.Flat

@@ -16,10 +16,10 @@ import (
 // marker would keep a transaction open, or end it with the next one's outcome. So a replay never passes missing data:
 // offsets below the peer's log start, an offset gap, or anything that its log cleaner has changed.
 //
-// Only the beginning of a copy, its flat part, may have gaps. There the copy producer writes what a read_committed
-// consumer gets as non-transactional records, and fillers for all else. If the log has a committed hash, that part ends
-// at the peer's log start. Otherwise it ends at the first batch whose transaction is still open at the peer. The peer's
-// cleaner has not got that far.
+// Only the beginning of a copy, its flat part, may have gaps. There the copy producer (a reserved producer id) writes what a
+// read_committed consumer gets as non-transactional records, and fillers (placeholder batches) for all other offsets. If the log
+// has a committed hash, that part ends at the peer's log start. Otherwise it ends at the first batch whose transaction is still
+// open at the peer. The peer's cleaner has not got that far.
 
 // errGap means that a replay cannot go on with this peer.
 var errGap = errors.New("its log has a gap, and a log with transactions is not continued over one")
@@ -29,24 +29,23 @@ func (r *copyRun) outdated() error {
 	return CauseOutdated.Errorf("offset %d: the broker's log ends there, and the other brokers have deleted or compacted what follows, which may have ended transactions", r.at.Offset)
 }
 
-// hasTransactions reports whether the wanted log had any. The applier's sequence is then unknown in its gaps.
+// hasTransactions reports whether the target log has had transactions. Producer sequences in its gaps are then unknown.
 func (r *copyRun) hasTransactions() bool { return r.want.HadTransactions() || r.p.Unhashed() > 0 }
 
-// beginFlat lets a new copy begin with a flat part. The peer's log may have one although the wanted
-// state is older than the first transaction.
+// beginFlat lets a new copy begin with a flat part. The peer's log may have one even if the target state predates the first
+// transaction.
 func (s *peerCopy) beginFlat(response *copyResponse) {
 	if s.at.Offset == 0 && (response.transactions || s.r.hasTransactions()) {
 		s.at.Flat = true
 	}
 }
 
-// fillFirst pushes the fillers below the peer's first batch, and reports whether there were any. Then
-// the peer is asked again: fillers may take minutes, and its log start may have moved meanwhile. Only
-// the flat part can follow that.
+// fillFirst pushes the fillers below the peer's first batch, and reports whether there were any. Then the peer is asked again:
+// fillers may take minutes, and its log start may have moved meanwhile. Only the flat part can skip to the new log start.
 func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
 	first, _, malformed := kafkawire.ParseBatch(batches)
 	if malformed != nil || !s.at.Flat || !s.gapBelow {
-		return false, nil // takeAll names what is wrong
+		return false, nil // takeAll reports a malformed batch
 	}
 	to := min(first.BaseOffset(), s.nextAsk)
 	if to <= s.at.Offset {
@@ -58,13 +57,13 @@ func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, 
 	return true, s.flush()
 }
 
-// takeItem takes the peer's next item in the way that its part of the log allows.
+// takeItem flattens, replays, copies or skips the peer's next batch, depending on the part of the log.
 func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
 	compacted, unhashed := s.r.p.Compacted(), s.r.p.Unhashed()
 	switch adopted := it.Base < unhashed; {
 	case !compacted && it.Base > s.nextAsk && !s.gapBelow:
 		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, s.nextAsk)
-	case compacted && s.lost.Cover(it.Base, it.End()): // the peer may have returned with them
+	case compacted && s.lost.Cover(it.Base, it.End()): // a returning peer may still have records declared lost
 		return nil
 	case s.at.Flat && (compacted || adopted):
 		return s.flatten(ctx, it, txnStatus)
@@ -119,7 +118,7 @@ func (s *peerCopy) replay(ctx context.Context, it partlog.Item) error {
 	if !intact || it.Base != s.at.Offset || it.End() > s.r.want.NextOffset {
 		return errGap
 	}
-	if it.Kind == partlog.Filler { // the applier's, from before the first transaction
+	if it.Kind == partlog.Filler { // replaced keyless records before the first transaction
 		if err := s.noteGap(); err != nil {
 			return err
 		}
@@ -142,7 +141,7 @@ func (o openWriters) note(it partlog.Item) {
 	}
 }
 
-// check blames the peer for a transaction whose marker the Raft log will not bring.
+// check returns a badPeerLog if the copy leaves a transaction open that the committed log has already ended.
 func (o openWriters) check(want *fsm.Partition) error {
 	open := want.OpenTransactions()
 	for _, w := range o {

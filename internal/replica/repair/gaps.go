@@ -15,20 +15,20 @@ import (
 
 // Gaps says where a partition's log may have offsets without a record.
 type Gaps struct {
-	// Some is Partition.Compacted. A copy of such a log with transactions is flat; see flat.go.
+	// Some: the log may have gaps at all (Partition.Compacted). With transactions, only committed records are copied (flat.go).
 	Some bool
-	// Anywhere: the topic is or was compacted, or lost offsets that the catalog does not have.
+	// Anywhere: the topic is or was compacted, or has lost offsets that the catalog does not record.
 	Anywhere bool
 	// Growing: the broker compacts it now.
 	Growing bool
-	// Lost are the offsets whose loss was accepted. The log must have no record there.
+	// Lost are the offsets whose loss an operator accepted. The log must have no record there.
 	Lost fsm.LostRanges
-	// AdoptedEnd is the end of the part that was adopted. An earlier cluster may have left fillers there.
+	// AdoptedEnd is the end of the part that was imported. An earlier cluster may have left fillers (placeholder batches) there.
 	AdoptedEnd int64
 }
 
-// FirstRecord returns the first offset from from to below to at which the local broker has a record or a
-// marker. Any goroutine may call it.
+// FirstRecord returns the first offset in [from, to) at which the local broker has a record or a marker. Any goroutine may call
+// it.
 func (c *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
 	b, topic, partition := c.cfg.Broker, p.Topic(), p.TP().Partition
 	start, end, err := b.LogEnd(ctx, topic, partition)
@@ -60,17 +60,17 @@ func (c *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) 
 	return 0, false, nil
 }
 
-// A loss that was accepted below fsm.LostRangesLevel left a gap that looks like one of compaction. But a
-// peer whose log may not have gaps anywhere proves that the topic was never compacted. That peer has the
-// records, so this replica is filled again from it.
+// A loss accepted before feature level fsm.LostRangesLevel is not recorded, so its gap looks like compaction. But a peer whose
+// log is not marked as compacted proves that the topic never was. If that peer has the records, this replica is rebuilt from it.
 
-// askedPeers is when, and whom, the scrub last asked about a gap.
+// askedPeers records when the scrub (the periodic replica check) last asked about a gap, and which peers.
 type askedPeers struct {
 	at    time.Time
 	nodes []int32
 }
 
-// RunGaps looks for such peers, once per interval and when one returns, until the context ends.
+// RunGaps looks for peers with records in local gaps, once per interval and when the set of peers changes, until the context
+// ends.
 func (s *Scrubber) RunGaps(ctx context.Context, c *Fetcher) {
 	asked := make(map[ScrubTarget]askedPeers)
 	for s.cfg.Interval > 0 && watch.Pause(ctx, s.pace()) {
@@ -90,7 +90,7 @@ func (s *Scrubber) RunGaps(ctx context.Context, c *Fetcher) {
 	}
 }
 
-// scrubGap quarantines a partition if such a peer has records in its first gap. It reports false if that could not be
+// scrubGap quarantines a partition if a never-compacted peer has records in its first gap. It reports false if that could not be
 // found out now.
 func (s *Scrubber) scrubGap(ctx context.Context, c *Fetcher, p ScrubTarget, peers []int32) bool {
 	sl := s.logOf(p)

@@ -31,7 +31,7 @@ type localKeys struct {
 	broker  CopyBroker
 	p       KeySource
 	limiter *rateLimiter
-	isCopy  bool // it is not served until its keys are compared
+	isCopy  bool // a new copy, not served until its keys are compared
 }
 
 func (l localKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
@@ -71,14 +71,13 @@ func (c *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, m
 	return response.start, response.batches, err
 }
 
-// CompareKeys returns how the last values of a served partition's keys differ from those on a node's
-// broker, nil if they do not. An operator waits for it, so it has no rate, and takes none from a copy.
-// Any goroutine may call it.
+// CompareKeys returns how the last values of a served partition's keys differ from those on a node's broker, nil if they do not.
+// An operator waits for it, so it bypasses the rate limit of copies. Any goroutine may call it.
 func (c *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
 	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, newRateLimiter(0), false}, node)
 }
 
-// compareInTurn waits for other comparisons, to bound the memory. Only the scrub's runs beside it.
+// compareInTurn runs one comparison at a time, to bound memory. Only the scrub (the periodic replica check) bypasses it.
 func (c *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
 	select {
 	case c.comparing <- struct{}{}:
@@ -156,8 +155,8 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 	}
 }
 
-// scrubKeys quarantines a partition whose keys differ from those of all peers, if they are a
-// majority. It reports false if that could not be found out now.
+// scrubKeys quarantines a partition whose keys differ from those of all peers, if there are at least two. It reports false if
+// that could not be found out now.
 func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget) bool {
 	view, _, serves := p.View()
 	peers := c.cfg.Peers.Complete(p.TP())
@@ -165,7 +164,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget) boo
 		return false
 	}
 	var found *finding
-	cause := CauseOutdated // while it only has values that the others have deleted
+	cause := CauseOutdated // as long as the only difference is values that the peers deleted
 	for _, node := range peers {
 		d, err := c.compare(ctx, localKeys{c.cfg.Broker, p, s.limiter, false}, node)
 		if err != nil {

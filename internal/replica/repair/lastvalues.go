@@ -11,9 +11,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Brokers compact at their own times, so their logs differ in overwritten values and in tombstones.
-// They must agree in each key's last value. Both logs are parts of the committed one, so an offset
-// identifies a value. They are compared while they grow and are cleaned:
+// Brokers compact at their own times, so their logs differ in overwritten values and in tombstones. They must agree on each
+// key's last value. Both logs are subsets of the committed log, so an offset identifies a value. They are compared while they
+// grow and are cleaned:
 //
 //  1. Read both up to their common end E. Remember a key while its newest record is in one log only.
 //     Most keys cost no memory.
@@ -29,14 +29,14 @@ import (
 // A difference that is found is real. One is missed only if a read passes a value, and takes longer
 // than delete.retention.ms to reach its tombstone.
 
-// maxKeys bounds the remembered keys, to about 30 MiB. If more differ, the logs are read once for
-// each part of the keys.
+// maxKeys bounds the remembered keys, to about 30 MiB. If more differ, the logs are read once for each slice of the key hash
+// space.
 const maxKeys = 1 << 19
 
 // keyLog is one broker's log of a partition.
 type keyLog interface {
-	// read returns batches from an offset on, where the log starts, and up to where it is right. If
-	// from is below start, there are no batches.
+	// read returns batches from an offset on, where the log starts, and up to where it is verified. If from is below start,
+	// there are no batches.
 	read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error)
 }
 
@@ -86,7 +86,7 @@ type keyComparison struct {
 	keys       map[uint64][2]int64 // offsets of the last values, −1 for none
 }
 
-// compareKeys returns a difference, nil if there is none. It prefers one in which here is outdated.
+// compareKeys returns a difference, nil if there is none. It prefers one that shows the log here to be outdated.
 func compareKeys(ctx context.Context, here, there keyLog, limit int) (found *KeyDifference, err error) {
 	c := &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}}
 	for len(c.rest) > 0 && (found == nil || !found.outdated()) {
@@ -196,7 +196,7 @@ func (c *keyComparison) stillThere(ctx context.Context, values [2]int64, start i
 	return true, nil
 }
 
-// merge calls visit for the records of both logs between two offsets, in order. in says which log has one.
+// merge calls visit for the records of both logs between two offsets, in order. in says which logs have the record.
 func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(r keyed, in [2]bool)) error {
 	var cursors [2]keyCursor
 	for side, l := range c.logs {

@@ -28,8 +28,7 @@ func (c *Fetcher) forgetLogStart(tp fsm.TP) {
 	delete(c.logStarts, tp)
 }
 
-// errStartsLater means that a peer lacks records which another one has. Its broker may have deleted them
-// by itself.
+// errStartsLater means that a peer's log starts later than another peer's. Its broker may have deleted them by itself.
 var errStartsLater = errors.New("another node's log starts earlier")
 
 // anotherStartsBelow reports whether the log of another peer than node starts below an offset.
@@ -43,23 +42,22 @@ func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int
 	})
 }
 
-// StartsAboveZero reports whether the partition was copied, since the start, from a log that began
-// above offset 0.
+// StartsAboveZero reports whether the partition was copied by this process from a log that began above offset 0.
 func (c *Fetcher) StartsAboveZero(tp fsm.TP) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.logStarts[tp] > 0
 }
 
-// RestoreLogStart raises the broker's log start above the fillers at the beginning of a copy, and to the committed log
-// start. If the broker crashes within a minute, it forgets its log start. start and end are the broker's; the result is
-// the new log start. A lane calls it whenever it connects, before the partition is served.
+// RestoreLogStart raises the broker's log start past the fillers (placeholder batches) at the beginning of a copy, and to the
+// committed log start. The broker checkpoints its log start once a minute, so a crash may lower it. start and end are the
+// broker's; the result is the new log start. The applier calls it on every reconnect, before the partition is served.
 func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, start, end int64) (int64, error) {
 	c.mu.Lock()
 	least := max(c.logStarts[p.TP()], committed)
 	c.mu.Unlock()
 	least = min(max(least, start), end)
-	if !p.Compacted() && least >= p.Unhashed() { // other logs have fillers anywhere
+	if !p.Compacted() && least >= p.Unhashed() { // compacted and imported logs may have fillers anywhere
 		found, err := c.afterFillers(ctx, p, least, end)
 		if err != nil {
 			return start, err
@@ -80,8 +78,8 @@ func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, s
 	return now, nil
 }
 
-// afterFillers returns the first offset from start on that is not in a filler. What lies below it is deleted,
-// so every batch there is read: an adopted log may have records between fillers.
+// afterFillers returns the first offset from start on that is not in a filler. The caller deletes everything below it, so every
+// batch is checked: an adopted log may have records between fillers.
 func (c *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
 	at := start
 	for size := int32(1); at < end; size = copyBytes { // nearly every log has no filler, and one batch shows that

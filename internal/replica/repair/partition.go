@@ -11,10 +11,10 @@ type Partition interface {
 	Topic() string // name on the broker
 	// Compacted reports whether the log may have gaps where records were removed.
 	Compacted() bool
-	// Gaps says which gaps those may be.
+	// Gaps says where such gaps are allowed.
 	Gaps() Gaps
-	// Unhashed returns the end of the part that was adopted with transactions, 0 if there is none.
-	// Brokers differ in its batches, and may have fillers there.
+	// Unhashed returns the end of the part that was adopted (imported) with transactions, 0 if there is none. No hash covers it:
+	// brokers batch its records differently, and may have fillers (placeholder batches) there.
 	Unhashed() int64
 	// AsCommitted converts batches of the local broker's log to the form in which they are
 	// compared.
@@ -31,7 +31,7 @@ type CopyTarget interface {
 	AllowGaps(anywhere bool) error
 	// UsesLogAppendTime reports whether the topic has LogAppendTime.
 	UsesLogAppendTime() bool
-	// ShowCopyError notes why copying waits, empty if it does not.
+	// ShowCopyError records why the copy is stalled, empty if it is not.
 	ShowCopyError(reason string)
 }
 

@@ -11,7 +11,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// peerCopy copies from one peer. It buffers (holds) the batches until a hash point verifies them.
+// peerCopy copies from one peer. It buffers (holds) the batches until a hash point (an offset with the committed hash of the log
+// below it) verifies them.
 type peerCopy struct {
 	r        *copyRun
 	node     int32
@@ -85,7 +86,7 @@ func (s *peerCopy) passRest(ctx context.Context, response *copyResponse) error {
 	return nil
 }
 
-// takeAll takes the batches of one response.
+// takeAll validates and buffers the batches of one response.
 func (s *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 	for raw := response.batches; len(raw) > 0; {
 		b, rest, err := kafkawire.ParseBatch(raw)
@@ -113,7 +114,7 @@ func (s *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 	return nil
 }
 
-// take takes one batch of a log without gaps.
+// take validates and buffers one batch of a log without gaps.
 func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
 	b := it.Batch
 	switch base := it.Base; {
@@ -170,7 +171,7 @@ func (s *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
 	return nil
 }
 
-// hold appends a complete item, which begins at s.at, to the held ones.
+// hold buffers a complete item, which begins at s.at.
 func (s *peerCopy) hold(it partlog.Item) {
 	s.at.Position = s.at.Advance(it)
 	s.buffered = append(s.buffered, bufferedBatch{it, s.at})
@@ -178,7 +179,7 @@ func (s *peerCopy) hold(it partlog.Item) {
 	s.open.note(it)
 }
 
-// compareHash compares the hash with a hash point, or begins it there.
+// compareHash checks the running hash against a hash point, or starts hashing there, and flushes the buffer.
 func (s *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error {
 	if s.at.anchored && s.at.Hash != cp.Hash {
 		return s.r.findFault(ctx, s.node, cp)
@@ -192,7 +193,6 @@ func (s *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error 
 	return nil
 }
 
-// flush pushes the held batches.
 func (s *peerCopy) flush() error {
 	for i := range s.buffered {
 		h := &s.buffered[i]

@@ -12,13 +12,13 @@ import (
 type PartitionProof struct {
 	Partition int32 `json:"partition"`
 	Ready     bool  `json:"ready"`
-	// Verified is the offset below which the broker's log was read not long ago and is right.
+	// Verified is the offset below which the broker's log was recently read and matched the committed log.
 	Verified int64  `json:"verified"`
 	Reason   string `json:"reason,omitempty"` // why Verified is not higher
 	// Start is the broker's log start offset. It is read for each report, however old the verification is.
 	Start int64 `json:"start,omitempty"`
-	// Filling and Dispensable say more of a copy that is not ready: it is being copied, or it is
-	// quarantined and only outdated or without records.
+	// For a replica that is not ready: Filling means that it is catching up, Dispensable that it is quarantined but only
+	// outdated or empty, and so safe to delete.
 	Filling     bool `json:"filling,omitempty"`
 	Dispensable bool `json:"dispensable,omitempty"`
 }

@@ -9,12 +9,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// rateLimiter limits bytes per second. If a caller takes more bytes than there are, it waits
-// for the refill. Rate 0 means no limit.
+// rateLimiter is a token bucket of bytes per second. Rate 0 means no limit.
 type rateLimiter struct {
 	rate int64
 	now  func() time.Time
-	gate *throttle.Gate // is passed too; may be nil
+	gate *throttle.Gate // an additional, adaptive limit; may be nil
 
 	mu   sync.Mutex // guards what follows
 	have float64    // bytes; negative after a large request

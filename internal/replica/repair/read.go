@@ -9,16 +9,16 @@ import (
 
 // Stretch is a part of a served partition's log.
 type Stretch struct {
-	// Start and End are those of the log, as far as it was compared with the committed one.
+	// Start and End are the log's start offset and verified end offset.
 	Start, End int64
 	// Batches are empty if the offset lies outside the log, or if compaction has removed the rest.
 	Batches     []byte
-	Gaps        bool // the log may have some
+	Gaps        bool // the log may have offset gaps
 	TxnStatuses broker.TxnStatuses
 }
 
-// Read returns what a copy would get of a node's log, from an offset on. The node may be this one: find is
-// as for Serve. Any goroutine may call it.
+// Read fetches batches of a node's log from an offset on, as the replica fetcher does. The node may be this one: find is as for
+// Serve. Any goroutine may call it.
 func (c *Fetcher) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
 	req := copyRequest{tp: tp, from: from, max: copyBytes}
 	var a copyResponse

@@ -25,8 +25,8 @@ const (
 	laneBytes = maxBufferedBytes + 2*copyBytes
 	// A Produce request takes one batch of each partition, so small batches need many partitions at once.
 	leastLanes, mostLanes = 4, 32
-	// A response has at least one batch, however large. So only largeLanes copies may wait for one that could exceed
-	// their memory: the first with batches, and the one after a response above largeResponse.
+	// A response has at least one batch, however large. So at most largeLanes copies at a time may request one that could exceed
+	// their memory: a copy's first response with batches, and the one after a response above largeResponse.
 	largeLanes, largeResponse = 4, 2 * copyBytes
 )
 
@@ -39,7 +39,7 @@ type readAhead struct {
 	node  int32
 	size  int64
 	next  *request // nil: none is under way
-	small bool     // the batches so far fit a lane
+	small bool     // the last response fit the memory of one copy
 	holds bool     // it has a token of Fetcher.large
 }
 
@@ -111,7 +111,6 @@ func (a *readAhead) begin(ctx context.Context, from int64) {
 	}()
 }
 
-// close is called at the end of the copy from this peer.
 func (a *readAhead) close() {
 	a.stop()
 	a.release()
@@ -133,8 +132,8 @@ func (a *readAhead) stop() {
 	}
 }
 
-// mostToAsk returns the size of a response that a lane's part of the memory has room for. Under a
-// limit it is less, so that the peer works evenly.
+// mostToAsk returns the largest response that fits one copy's share of the memory. Under a rate limit it is smaller, to smooth
+// the peer's load.
 func (c *Fetcher) mostToAsk() int64 {
 	most := min(max((c.cfg.Memory/int64(max(len(c.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
 	for _, rate := range []int64{c.cfg.BytesPerSecond, c.cfg.Reads.Rate()} {
@@ -148,7 +147,8 @@ func (c *Fetcher) mostToAsk() int64 {
 // sample is what some offsets of a log cost to copy.
 type sample struct{ offsets, cost, bytes, end int64 }
 
-// sampleOf reads the headers of batches that are not checked yet. The gaps between them get fillers.
+// sampleOf reads the headers of batches that are not checked yet. Offset gaps count too, as placeholder batches are written for
+// them.
 func sampleOf(raw []byte) (s sample) {
 	for len(raw) > 0 {
 		b, rest, err := kafkawire.ParseBatch(raw)

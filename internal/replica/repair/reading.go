@@ -17,7 +17,7 @@ type finding struct {
 	offset        int64
 	text          string
 	confirmations int  // how often it must be found in a row to count
-	lateStart     bool // a deletion of the log's beginning would explain it
+	lateStart     bool // a higher committed log start offset would explain it
 	gap           bool // a newer catalog might list it as a lost range
 }
 
@@ -34,23 +34,23 @@ func newFinding(cause Cause, offset int64, format string, args ...any) *finding 
 	return &finding{cause: cause, offset: offset, text: fmt.Sprintf(format, args...), confirmations: confirmations}
 }
 
-// reading is one pass of the scrub over a partition's log, from its start on. Everything below its position was
-// checked.
+// reading is one pass of the scrub (the periodic replica check) over a partition's log, from its start on. Everything below its
+// position was checked.
 type reading struct {
 	began   time.Time
 	first   bool   // nothing was read yet
 	size    int64  // in bytes
-	records bool   // a batch other than a filler was read
+	records bool   // a batch other than a filler (a placeholder batch) was read
 	gap     *int64 // the first gap of a compacted log that is no lost range; nil: none
 	partlog.Position
 
-	chained  bool  // the hash began with a committed one
+	chained  bool  // the running hash started from a committed hash
 	anchor   int64 // below it the log has the committed hash; 0: unknown
 	unhashed int64 // see Partition
 }
 
-// newReading begins at a log's start. The hash begins with the empty log, or at the first hash
-// point.
+// newReading begins at a log's start. The hash begins with the empty log, or at the first hash point (an offset with the
+// committed hash of the log below it).
 func newReading(start, unhashed int64, want *fsm.Partition) *reading {
 	r := &reading{began: time.Now(), first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
 	for _, c := range want.HashPoints {
@@ -77,8 +77,7 @@ func (r *reading) missing(format string, args ...any) *finding {
 	return f
 }
 
-// checkBatch checks the broker's batch at the position, and moves behind it. Batches at or above
-// offset to are not checked yet.
+// checkBatch checks the broker's batch at the position, and advances past it. Batches at or above offset to are not checked yet.
 func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, gaps Gaps) *finding {
 	base, next, compacted := b.BaseOffset(), partlog.LastOffset(b)+1, gaps.Anywhere
 	switch {
@@ -115,9 +114,8 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	return nil
 }
 
-// gapUpTo returns the first offset from the position to the end of an item that has no record, if no loss
-// explains that. A copy also has fillers in a flat or an adopted part, and those below its first record
-// are no proof of a fault.
+// gapUpTo returns the first offset without a record between the position and the end of it, and whether no accepted data loss
+// explains it. Fillers of the copy producer (flat.go), in an imported part, or before the first record are not faults.
 func (r *reading) gapUpTo(it partlog.Item, gaps Gaps) (offset int64, unexplained bool) {
 	end := it.Base
 	if it.Kind == partlog.Filler && !it.ByCopyProducer() && (r.records || gaps.Anywhere) {
@@ -134,7 +132,7 @@ func (r *reading) gapUpTo(it partlog.Item, gaps Gaps) (offset int64, unexplained
 // checkOrder checks the sequence and the hash, which only logs without compaction have.
 func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat bool) *finding {
 	if !it.Kind.Committed() || it.Base < r.unhashed || mayBeFlat && it.ByCopyProducer() {
-		// A copy filled offsets that its source lacked, or has batches of its own. They may pass hash points.
+		// A copy filled offsets that its source lacked, or re-batched records. Such batches may span hash points.
 		r.chained, r.Next = false, partlog.EpochSequence{}
 		return r.compareHash(want, it.End()-1, it.End())
 	}

@@ -14,16 +14,15 @@ import (
 	"lockstep/kafkawire"
 )
 
-// If no node has a complete replica of a partition, each finds out what its own is still good for. An
-// operator may then accept the loss of the rest (fsm.Loss). The lost offsets become a gap, and the
-// catalog keeps them (fsm.LostRanges):
+// If no node has a complete replica of a partition, each node determines how much of its own replica is intact. An operator may
+// then accept the loss of the rest (fsm.Loss). The lost offsets become a gap, and the catalog records them (fsm.LostRanges):
 //
 //	a replica that waits for a copy   fills the gap itself, and goes on with the Raft log
 //	a quarantined one                 gives its intact part to another broker, and is rebuilt from that
 //
-// A log with transactions is not continued over a gap, so it goes the second way unless it is empty.
+// A log with transactions is not continued over a gap, so it is quarantined and rebuilt unless it is empty.
 
-// salvageEvery is how often a quarantined replica checks whether it is the last one.
+// salvageEvery is how often a quarantined replica checks whether any peer still has a complete replica.
 const salvageEvery = 500 * time.Millisecond
 
 // Salvage is what is left of a partition on the local broker.
@@ -34,7 +33,7 @@ type Salvage struct {
 	Resumes int64 `json:"resumes"`
 }
 
-// salvaged is a Salvage that holds until ctx ends.
+// salvaged is a Salvage that is valid until ctx ends.
 type salvaged struct {
 	Salvage
 	ctx         context.Context
@@ -66,8 +65,8 @@ func (c *Fetcher) forgetSalvage(tp fsm.TP) {
 	delete(c.salvaged, tp)
 }
 
-// Salvage returns what is left of a partition, nil unless no peer had it and that was found out. Any
-// goroutine may call it.
+// Salvage returns what is left of a partition, nil unless it is known that no peer has a complete replica. Any goroutine may
+// call it.
 func (c *Fetcher) Salvage(tp fsm.TP) *Salvage {
 	if s := c.salvageOf(tp); s != nil {
 		return new(s.Salvage)
@@ -82,7 +81,7 @@ func (c *Fetcher) loss(tp fsm.TP) (fsm.Loss, bool) {
 	return c.cfg.Loss(tp)
 }
 
-// sources returns the nodes to copy from. What is left after a loss counts only if none is complete.
+// sources returns the nodes to copy from. The survivor of an accepted loss is used only if no peer is complete.
 func (c *Fetcher) sources(tp fsm.TP) []int32 {
 	complete := c.cfg.Peers.Complete(tp)
 	if l, accepted := c.loss(tp); len(complete) == 0 && accepted && l.Node != c.cfg.Self {
@@ -101,7 +100,7 @@ func (c *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 			continue
 		}
 		if kept < 0 {
-			if !p.ReadUpTo(began) { // a node that replays its log knows less than its broker has
+			if !p.ReadUpTo(began) { // during Raft log replay the broker is ahead of the state machine
 				continue
 			}
 			end, err := c.intactEnd(ctx, p, cause)
@@ -115,7 +114,7 @@ func (c *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 	}
 }
 
-// intactEnd reads the local log as the scrub does, and returns the offset from which it differs from the committed log.
+// intactEnd verifies the local log batch by batch, and returns the offset from which it differs from the committed log.
 func (c *Fetcher) intactEnd(ctx context.Context, p ScrubTarget, cause Cause) (int64, error) {
 	want := p.Committed()
 	if want == nil {
@@ -179,7 +178,7 @@ func (c *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64
 	return min(end, stable), err
 }
 
-// passLoss is for a copy without a complete peer. It fills the rest of the copy if that loss was accepted.
+// passLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with placeholder batches.
 func (r *copyRun) passLoss(ctx context.Context) error {
 	c, tp := r.c, r.p.TP()
 	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
@@ -215,8 +214,8 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 	return err
 }
 
-// lose is called before the rest of the copy, from an offset on, is filled because of an accepted loss. The
-// catalog gets those offsets first. If it keeps none yet, nothing tells this gap from others.
+// lose records the lost range in the catalog, before the rest of the copy is padded from offset from. If the catalog cannot
+// record ranges yet, the topic is marked as having gaps anywhere.
 func (r *copyRun) lose(ctx context.Context, accepted fsm.Loss, from int64) error {
 	l := accepted
 	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
@@ -253,7 +252,7 @@ func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySo
 	if end < l.From || s.ctx.Err() != nil { // a lost replica must not pass for a gap
 		return copyResponse{status: copyNotReady}, nil
 	}
-	// Only now is the gap certain. A peer that gets these batches from a Raft log never asks for them.
+	// Only now is the gap certain. A peer that still has these batches in its Raft log would not have asked.
 	if len(a.batches) == 0 && l.From < l.To {
 		if err := c.cfg.Forget(ctx, l); err != nil {
 			return copyResponse{}, fmt.Errorf("give up the lost batches (see lockstep accept-loss at that node): %w", err)

@@ -13,10 +13,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// The scrub reads the local broker's logs in the background and compares them with the
-// committed logs. It must never report a fault that is none, while appends continue, logs are
-// deleted from the front, topics come and go and the broker restarts. Therefore each step reads
-// in this order:
+// The scrub reads the local broker's logs in the background and compares them with the committed logs. It must never report a
+// false positive, while appends continue, logs are deleted from the front, topics come and go and the broker restarts. A lane is
+// a partition's append queue, and the feeder reads the Raft log for the lanes. Each step reads in this order:
 //
 //  1. The lane's view: whether it serves, since when, and the number of truncations.
 //  2. The feeder's state machine: the log end N, and the hashes below it.
@@ -58,7 +57,7 @@ type ScrubTarget interface {
 	Committed() *fsm.Partition
 	// Stability returns the committed stable offset and log end.
 	Stability() Stability
-	// FlatEnd returns where the flat part of the broker's copy ends at the latest, 0 if it has none.
+	// FlatEnd returns an upper bound of the part that was copied without its transactions (flat.go), 0 if there is none.
 	FlatEnd() int64
 	// NoteLogStart notes where the broker's log starts. The applier compares it with the committed one.
 	NoteLogStart(start int64)
@@ -76,7 +75,7 @@ type ScrubTarget interface {
 	Quarantine(reason string)
 }
 
-// View must not change while a partition's log is read.
+// View identifies a period of uninterrupted serving. A read is discarded if the view changed meanwhile.
 type View struct {
 	Since       time.Time // start of the current state
 	Truncations int
@@ -103,13 +102,13 @@ type ScrubConfig struct {
 	Broker         ScrubBroker
 	Interval       time.Duration // time to read every log once; 0: only on demand
 	BytesPerSecond int64         // 0: no limit
-	// AwaitLost returns when the partitions know the lost ranges that the catalog had at the call. nil: they do.
+	// AwaitLost waits until this node has applied all lost ranges that the catalog had at the call. nil: no wait.
 	AwaitLost func(context.Context) error
 }
 
 const (
 	scrubBytes    = 1 << 20 // size of one read
-	checkEndsRest = 50      // pause between two rounds of checkEnds, in times of its duration
+	checkEndsRest = 50      // pause between two rounds of checkEnds, as a multiple of a round's duration
 
 	// A verification is valid for momentHolds if reading the log again takes no longer than cheapRead. Otherwise it is
 	// valid for proofHolds or two intervals: a topic may take hours, and all its partitions must count as verified at
@@ -134,8 +133,7 @@ type Scrubber struct {
 	stats ScrubStatus
 }
 
-// scrubbedLog is one partition's log, with the progress of its scrub. A goroutine owns it after it
-// put a token into busy, except proof.
+// scrubbedLog is one partition's log, with the progress of its scrub. The token in busy guards all fields but proof.
 type scrubbedLog struct {
 	p    ScrubTarget
 	busy chan struct{} // capacity 1
@@ -149,7 +147,7 @@ type scrubbedLog struct {
 	timesFound int       // how often suspicion was found in a row
 	excess     Moment    // when the log end was first found above the committed log; zero: it is not
 	lateStart  Moment    // when the log was first found to lack its beginning; zero: it does not
-	stability  Stability // what the broker must reach; zero: not noted yet
+	stability  Stability // the last stable offset that the broker must reach; zero: not noted yet
 	begun      time.Time // start of the newest read
 	pause      time.Time // no next read before it
 
@@ -212,7 +210,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 	}
 }
 
-// pace is the shortest pause between two looks at all partitions.
+// pace is the minimum pause between two rounds over all partitions.
 func (s *Scrubber) pace() time.Duration {
 	return min(max(s.cfg.Interval/20, 10*time.Millisecond), 10*time.Second)
 }
@@ -352,7 +350,7 @@ func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 // ScrubStatus is the progress of the scrub.
 type ScrubStatus struct {
 	Partitions int    `json:"partitions"` // served by this node
-	Verified   int    `json:"verified"`   // of those, read completely not long ago
+	Verified   int    `json:"verified"`   // served partitions that were recently read in full
 	Bytes      uint64 `json:"bytes"`      // read since the start
 	Findings   uint64 `json:"findings"`   // since the start
 	// LastFinding is empty if there was none since the start.

@@ -17,11 +17,11 @@ import (
 // errNotServed means that this node does not serve the partition, so nothing can be compared.
 var errNotServed = errors.New("the partition is not served at the moment")
 
-// errMayBeDeleted means that the log lacks its beginning, and it is not known yet whether it should.
+// errMayBeDeleted means that the log lacks its beginning, and it is not known yet whether that deletion was committed.
 var errMayBeDeleted = errors.New("the node has not read whether the first records were deleted")
 
-// step checks a log's ends and reads about budget bytes of it. With budget 0 it reads only new
-// batches of a log that was read completely. It reports whether there is more. After an error
+// step is one step of the scrub (see scrub.go). It checks a log's start and end offsets, and reads about budget bytes of it.
+// With budget 0 it reads only new batches of a log that was read completely. It reports whether there is more. After an error
 // nothing is known about the log.
 func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (more bool, err error) {
 	p := sl.p
@@ -68,7 +68,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	}
 	sl.start = start
 	p.NoteLogStart(start)
-	if f != nil && f.gap { // the read that confirms it then knows every lost range
+	if f != nil && f.gap { // refresh the lost ranges before the confirming read
 		if err := s.cfg.AwaitLost(ctx); err != nil {
 			return false, err
 		}
@@ -83,8 +83,8 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	return sl.read != nil && sl.read.Offset < to, nil
 }
 
-// mayBeDeleted reports whether the committed log may start above an offset. A node that replays its Raft
-// log knows less than its broker has done.
+// mayBeDeleted reports whether the committed log may start above an offset. During Raft log replay, the broker is ahead of the
+// state machine.
 func (sl *scrubbedLog) mayBeDeleted(offset int64) bool {
 	if sl.lateStart.At.IsZero() {
 		sl.lateStart = sl.p.Now()
@@ -105,7 +105,7 @@ func (s *Scrubber) reset(sl *scrubbedLog, view View) {
 	sl.proof = proof{}
 }
 
-// noteProgress updates the proof if the read has reached offset to.
+// noteProgress records the log as verified if the read has reached offset to.
 func (s *Scrubber) noteProgress(sl *scrubbedLog, to int64) {
 	if sl.read == nil || sl.read.Offset < to {
 		return

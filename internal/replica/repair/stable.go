@@ -2,8 +2,8 @@ package repair
 
 import "context"
 
-// StableFits reports whether a broker's last stable offset agrees with the committed one at the same log end. Below
-// unopened the broker may never have seen a transaction open: that is its log start, or the end of a copy's flat part
+// StableFits reports whether a broker's last stable offset agrees with the committed one at the same log end. The broker may
+// have missed the start of a transaction below unopened: its log start, or the end of the part copied without transactions
 // (flat.go).
 func StableFits(onBroker, committed, unopened int64) bool {
 	return onBroker == committed || onBroker > committed && committed < unopened
@@ -12,8 +12,8 @@ func StableFits(onBroker, committed, unopened int64) bool {
 // Stability is a partition's committed stable offset, at a log end.
 type Stability struct{ Stable, End int64 }
 
-// checkStable compares the broker's stable offset while appends go on. It only grows. So it is at least
-// what was committed at a log end that the broker has reached, and at most what is committed afterwards.
+// checkStable compares the broker's stable offset while appends go on. That offset only grows, so it must be at least what was
+// committed at a log end that the broker has reached, and at most what is committed afterwards.
 func (s *Scrubber) checkStable(ctx context.Context, sl *scrubbedLog, start int64) (*finding, error) {
 	p := sl.p
 	if !p.HadTransactions() {

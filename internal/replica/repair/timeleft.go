@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/replica/throttle"
 )
 
-// density is what an offset of a log takes on average.
+// density is the average throttle cost and size per offset of a log.
 type density struct{ cost, bytes float64 }
 
 func (s sample) density() (d density, known bool) {
@@ -33,9 +33,9 @@ func committedSample(p *fsm.Partition) (s sample) {
 	return s
 }
 
-// timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's
-// start there are only fillers. Above it, offsets count like those that were read of the log, or else
-// by its committed size, or else like those of the other logs. The caller holds mu.
+// timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers
+// (placeholder batches) are written. Above it, the size per offset is estimated from what was read of this log, else from its
+// committed size, else from the other logs. The caller holds mu.
 func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes float64
 	for tp, r := range c.runs {

@@ -9,9 +9,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// emptyAfter is how often a topic must be found without records before the broker frees its last
-// segments. The next batch would have to wait for that to end, and Kafka Streams empties its own topics
-// all the time.
+// emptyAfter is in how many consecutive checks a topic must be empty before the broker deletes its active segments. That blocks
+// appends for a while, and Kafka Streams empties its repartition topics all the time.
 const (
 	emptyAfter     = 6
 	lookEmptyEvery = 5 * time.Second

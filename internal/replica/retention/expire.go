@@ -12,9 +12,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// The state machine knows the size and timestamps of each span (offset range) of a log, which mostly tells what has
-// expired. The broker's log is read if the oldest span is unread, if keeping it would exceed the retention by an eighth
-// (as after the retention was lowered), or if compaction has made the log smaller than its spans say.
+// The state machine knows the size and timestamps of each span (offset range) of a log, which mostly tells what has expired. The
+// broker's log is read if the oldest span's size and timestamps are unknown (Unread), if keeping it would exceed the retention
+// by an eighth (as after the retention was lowered), or if compaction has made the log smaller than its spans say.
 const (
 	leeway = 8
 
@@ -36,23 +36,22 @@ type partitionLog struct {
 	stable    int64      // committed
 	compacted bool
 
-	transactions bool // the log has had some
+	transactions bool // the log has had transactions
 }
 
 // piece is a stretch of a log that ends at an offset, and its size.
 type piece struct{ end, bytes int64 }
 
-// readings are what the leader has read of a partition, so that it need not read it again. They stay
-// true, because only what a broker has is read, and that is never truncated.
+// readings cache what the leader has read of a partition. They stay valid, because batches on a broker are never truncated.
 type readings struct {
 	// The oldest batch that had not expired: its offsets, and its max timestamp.
 	firstFrom, firstEnd, firstMs int64
 
 	pieces []piece // from the log start on
-	sizing sizing  // for which they were read
+	sizing sizing  // the settings under which pieces were measured
 	stale  bool    // compaction may have made them smaller since
 
-	waitingSinceMs int64 // since when retention waits for a copy; 0: it does not
+	waitingSinceMs int64 // since when retention waits for a peer to copy the log; 0: it does not
 }
 
 type sizing struct {
@@ -80,8 +79,8 @@ var errMore = errors.New("more is to be read")
 // maxHoldMs bounds the wait for a copy that does not end.
 const maxHoldMs = 60 * 60 * 1000
 
-// waitsForCopy reports whether nothing is deleted now. A copy of a log with transactions cannot go on
-// once the log start has passed it, and its whole topic would be copied again.
+// waitsForCopy reports whether retention is paused because a peer is copying the log. A copy of a log with transactions cannot
+// go on once the log start has passed it, and its whole topic would be copied again.
 func (x *expiry) waitsForCopy(beingCopied func(fsm.TP) bool) bool {
 	if !x.transactions || !beingCopied(x.tp) {
 		x.waitingSinceMs = 0
@@ -122,7 +121,7 @@ func (x *expiry) byTime(ctx context.Context) (start int64, err error) {
 	return start, err
 }
 
-// readByTime returns where the first batch of a span begins that has not expired.
+// readByTime returns the start of a span's first unexpired batch.
 func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64, error) {
 	if x.firstFrom <= start && start < x.firstEnd && !x.limits.expired(x.firstMs, x.now) {
 		return start, nil
@@ -174,7 +173,7 @@ func (x *expiry) bySize(ctx context.Context) (int64, error) {
 	return start, err
 }
 
-// compactedBySize deletes only by sizes that were just read. Older ones tell when to read again.
+// compactedBySize deletes only by sizes that were just read. Cached sizes only decide when to read again.
 func (x *expiry) compactedBySize(ctx context.Context) (int64, error) {
 	limit := x.limits.bytes
 	if err := x.measure(ctx, x.start, x.end); err != nil {
@@ -216,7 +215,7 @@ func (x *expiry) measure(ctx context.Context, from, to int64) error {
 // maxPieces is more than a log within its limit has.
 const maxPieces = 8 * leeway
 
-// joinOldest makes one piece of all that the limit does not keep.
+// joinOldest merges all pieces that exceed retention.bytes into one.
 func joinOldest(pieces []piece, limit int64) []piece {
 	end, kept := cut(0, pieces, limit)
 	if len(kept) == len(pieces) {
@@ -241,8 +240,8 @@ func size(pieces []piece) (bytes int64) {
 	return bytes
 }
 
-// read calls visit for the local broker's batches between two offsets, until it returns false. It
-// returns the offset after the last batch that visit took.
+// read calls visit for the local broker's batches between two offsets, until it returns false. It returns the offset after the
+// last batch that visit accepted.
 func (x *expiry) read(ctx context.Context, from, to int64, visit func(kafkawire.Batch) bool) (int64, error) {
 	for most := int32(firstBytes); from < to; most = readBytes {
 		if x.budget <= 0 {

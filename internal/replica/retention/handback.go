@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/broker"
 )
 
-// takeBackAfter is how long the brokers keep applying retention although the cluster is written to. Operators also run
+// takeBackAfter is how long the brokers keep applying retention after a hand-back if clients still produce. Operators also run
 // lockstep leave before a backup that reads the topics' settings from a broker.
 const takeBackAfter = 10 * time.Minute
 
@@ -18,10 +18,11 @@ const takeBackAfter = 10 * time.Minute
 type handBack struct {
 	mu      sync.Mutex
 	since   time.Time // zero: the leaders apply retention
-	offsets int64     // sum of the log end offsets then
+	offsets int64     // sum of the log end offsets at the hand-back
 }
 
-// end ends the state if the cluster is still in use, and reports whether it did. h.mu is held.
+// end returns retention to the leaders if the cluster is still written to after takeBackAfter, and reports whether it did. h.mu
+// is held.
 func (h *handBack) end(now time.Time, sumOfEnds func() int64) bool {
 	if h.since.IsZero() || now.Sub(h.since) < takeBackAfter || sumOfEnds() == h.offsets {
 		return false
@@ -45,7 +46,7 @@ func (e *Enforcer) HandBack(ctx context.Context) error {
 	return nil
 }
 
-// tellBroker says who applies retention.
+// tellBroker turns the broker's own retention on or off.
 func (e *Enforcer) tellBroker(now time.Time) {
 	h := &e.handBack
 	h.mu.Lock()

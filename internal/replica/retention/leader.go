@@ -45,7 +45,8 @@ func (l *leader) run(ctx context.Context) {
 	}
 }
 
-// keepSpans turns on the Raft group's record of spans once every node supports it, and advances the group's clock.
+// keepSpans turns on the Raft group's record of spans (offset ranges with size and timestamps) once every node supports it, and
+// advances the group's clock.
 func (l *leader) keepSpans(ctx context.Context) {
 	due := l.needsClock.Load() && time.Since(l.ticked) >= clockStep
 	l.g.Read(func(s *fsm.Group) { due = due || !s.KeepsSpans })
@@ -117,7 +118,7 @@ func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
 		return readErr
 	}
 	order := fsm.LogStart{TP: x.tp, Offset: start, Revision: &x.revision}
-	if !fenced { // older builds cannot read the revision, so the catalog is asked at the last moment
+	if !fenced { // older builds cannot read the revision, so check it in the catalog just before proposing
 		order.Revision = nil
 		if t, err := l.e.currentTopic(ctx, x.tp.Topic); err != nil || t.Revision != x.revision {
 			return err

@@ -8,17 +8,17 @@ import (
 	"lockstep/kafkawire"
 )
 
-// kafkasCheckIntervalMs is Kafka's default, for brokers that do not tell theirs.
+// kafkasCheckIntervalMs is Kafka's default, for brokers that do not report theirs.
 const kafkasCheckIntervalMs = 5 * 60 * 1000
 
 // maxCheckIntervalMs keeps the interval within a time.Duration.
 const maxCheckIntervalMs = 1 << 40
 
-// limits are a topic's retention. A negative one is none.
+// limits are a topic's retention. Negative means unlimited.
 type limits struct{ ms, bytes int64 }
 
-// limitsOf returns the retention of a topic with its own settings and the brokers' defaults. A default
-// that no broker tells deletes nothing.
+// limitsOf returns the retention of a topic with its own settings and the brokers' defaults. A default that no broker reports
+// counts as unlimited.
 func limitsOf(own, defaults map[string]string) limits {
 	if policy, set := setting(kafkaconfig.CleanupPolicy, own, defaults); set && !strings.Contains(policy, "delete") {
 		return limits{-1, -1}
@@ -38,7 +38,7 @@ func setting(name string, sources ...map[string]string) (value string, set bool)
 	return "", false
 }
 
-// number is setting for a limit. One that cannot be read is no limit.
+// number parses a numeric setting. An unparsable value gives -1, unlimited.
 func number(name string, unset int64, sources ...map[string]string) int64 {
 	value, set := setting(name, sources...)
 	if !set {
@@ -54,7 +54,7 @@ func number(name string, unset int64, sources ...map[string]string) int64 {
 // moment is the time of a check on both clocks.
 type moment struct {
 	wallMs  int64 // for records with timestamps; 0 while no majority of the nodes agrees on the time
-	clockMs int64 // of the Raft group, for those without
+	clockMs int64 // the Raft group's clock, for records without timestamps
 }
 
 // expired reports whether a timestamp is older than retention.ms.
@@ -62,8 +62,8 @@ func (l limits) expired(timestampMs int64, now moment) bool {
 	return l.ms >= 0 && now.wallMs-timestampMs > l.ms
 }
 
-// untimedExpired reports whether the batches of a span that have no timestamp are older than
-// retention.ms. See fsm.Span.UntimedMs.
+// untimedExpired reports whether the batches without timestamps in a span (an offset range) are older than retention.ms. See
+// fsm.Span.UntimedMs.
 func (l limits) untimedExpired(untimedMs int64, now moment) bool {
 	return untimedMs == 0 || l.ms >= 0 && now.clockMs-untimedMs >= l.ms
 }

@@ -15,9 +15,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A broker may have deleted records by itself: beside an older build, after lockstep leave, or
-// because somebody told it to. Then its log starts above the committed one, and consumers would see
-// records vanish or return whenever the leader changes. Such a deletion is committed if
+// A broker may have deleted records by itself: under an older Lockstep build, after lockstep leave, or after a direct
+// DeleteRecords. Then its log starts above the committed one, and consumers would see records vanish or return whenever the
+// leader changes. Such a deletion is committed if
 //
 //   - the records have expired by today's settings, or
 //   - no broker has them any more, or
@@ -33,15 +33,15 @@ const reconcileAgain = time.Second
 type unreconciled struct {
 	partitionLog
 	group  uint32
-	voters []int32 // with a broker
+	voters []int32 // the Raft voters that have a broker
 	// ahead is the local broker's log start if that is surely above the committed one, else 0.
 	ahead int64
-	// brokersJob is the offset below which the brokers were to apply retention.
+	// brokersJob is the offset below which the brokers, not the leader, were responsible for retention.
 	brokersJob int64
 }
 
 func (e *Enforcer) reconcileLoop(ctx context.Context) {
-	checked := make(map[fsm.TP]time.Time) // of the partitions of groups without spans
+	checked := make(map[fsm.TP]time.Time) // last check, for Raft groups that keep no spans (per-range sizes and timestamps)
 	for watch.Pause(ctx, reconcileAgain) {
 		defaults, known := e.cfg.Defaults()
 		if !known {
@@ -73,8 +73,8 @@ func (e *Enforcer) reconcileLoop(ctx context.Context) {
 	}
 }
 
-// unreconciledOf returns a group's partitions that are ahead on the local broker. While the group keeps
-// no spans it returns all that have records, because brokers beside older builds delete by themselves.
+// unreconciledOf returns a group's partitions that are ahead on the local broker. While the group keeps no spans it returns all
+// that have records, because the brokers of older builds delete by themselves.
 func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unreconciled) {
 	voters := e.node.WithBroker(g.Voters())
 	g.Read(func(s *fsm.Group) {
@@ -127,7 +127,7 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	}
 	u.limits = limitsOf(t.Config, defaults)
 	now := e.now()
-	if now.wallMs == 0 { // what has expired would be taken for lost
+	if now.wallMs == 0 { // without an agreed time, expired records would look lost
 		return false, nil
 	}
 	start, err := s.rightStart(ctx, now)
@@ -198,7 +198,7 @@ func (s *reconciliation) askStarts(ctx context.Context) error {
 
 func (s *reconciliation) highest() int64 { return slices.Max(slices.Collect(maps.Values(s.starts))) }
 
-// longest returns the node whose broker has most, this one if it can.
+// longest returns the node with the lowest log start offset, preferring this node.
 func (s *reconciliation) longest() int32 {
 	node := s.self
 	for _, id := range s.voters {
@@ -213,7 +213,7 @@ func (s *reconciliation) longest() int32 {
 func (s *reconciliation) rightStart(ctx context.Context, now moment) (int64, error) {
 	var ofVoters []int64 // descending
 	for _, id := range s.voters {
-		ofVoters = append(ofVoters, s.starts[id]) // unknown: it may have everything
+		ofVoters = append(ofVoters, s.starts[id]) // 0 if unknown: that broker may have everything
 	}
 	slices.Sort(ofVoters)
 	slices.Reverse(ofVoters)
@@ -236,8 +236,8 @@ func (s *reconciliation) rightStart(ctx context.Context, now moment) (int64, err
 	return right, nil
 }
 
-// expiredUpTo returns where the first batch from an offset on begins that has not expired by time. It
-// reads no further than to the highest log start.
+// expiredUpTo returns the start of the first batch at or after from that is within retention.ms. It reads no further than to the
+// highest log start.
 func (s *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
 	node := s.longest()
 	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
@@ -246,7 +246,7 @@ func (s *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment
 	}
 	begin := max(from, s.starts[node])
 	end, err := x.read(ctx, begin, s.highest(), func(b kafkawire.Batch) bool { return s.limits.batchExpired(b, 0, now) })
-	if end == begin { // nothing is known of what lies before it
+	if end == begin { // no batch expired, so the offsets below begin are not proven expired
 		return from, err
 	}
 	return end, err

@@ -1,8 +1,8 @@
 // Package retention turns retention.ms and retention.bytes into committed log start offsets.
 //
-// Brokers do not delete by time or size: they would each do it at their own moment, by the settings that they happen to
-// have. A Raft group's leader finds what has expired (expire.go) and proposes it. Every node reconciles what its broker
-// has deleted nevertheless (reconcile.go).
+// Brokers do not delete by time or size: they would each do it at their own moment, by the settings that they happen to have. A
+// Raft group's leader finds what has expired (expire.go) and proposes it. Every node reconciles deletions that its broker made
+// anyway (reconcile.go).
 package retention
 
 import (
@@ -50,7 +50,7 @@ type Proposer interface {
 // Config of an Enforcer. Its functions may be called from any goroutine.
 type Config struct {
 	Self int32
-	// CheckInterval is topics.retention_check_interval; 0: that of the brokers.
+	// CheckInterval is topics.retention_check_interval; 0: the brokers' log.retention.check.interval.ms.
 	CheckInterval time.Duration
 	// Defaults returns the settings of topics that do not set them; known is false at first.
 	Defaults func() (all map[string]string, known bool)
@@ -137,7 +137,7 @@ func (e *Enforcer) now() moment {
 	return moment{}
 }
 
-// checkInterval is the time between two looks for expired records.
+// checkInterval is the time between two checks for expired records.
 func (e *Enforcer) checkInterval(defaults map[string]string) time.Duration {
 	return cmp.Or(e.cfg.CheckInterval, brokersInterval(defaults))
 }

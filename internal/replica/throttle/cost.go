@@ -1,10 +1,9 @@
 package throttle
 
-// A broker works for each batch and each record, whatever their size. These are the bytes that take
-// it about as long.
+// A broker has a fixed overhead per batch and per record. These constants express it in bytes.
 const (
 	batchCost = 1 << 10
-	// OffsetCost is that of a record, and so of a filler's offset.
+	// OffsetCost is the overhead of a record, also of a placeholder record for a missing offset.
 	OffsetCost = 16
 )
 

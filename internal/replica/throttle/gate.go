@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// burst is the time whose rate may be saved up. It also makes up for timers that are late.
+	// burst is the bucket's capacity, as time at the current rate. It also makes up for timers that are late.
 	burst = 10 * time.Millisecond
-	// longestPause is when a caller that waits looks at the rate again.
+	// longestPause is how often a waiting caller rereads the rate.
 	longestPause = 100 * time.Millisecond
 )
 
-// Gate lets work pass at the Throttle's rate, in the order in which it came. A nil Gate has no limit.
+// Gate is a first-come, first-served token bucket at the Throttle's rate. A nil Gate has no limit.
 type Gate struct {
 	rate *atomic.Int64
 	used atomic.Int64
@@ -36,7 +36,7 @@ func (g *Gate) Rate() int64 {
 	return g.rate.Load()
 }
 
-// Take returns when the work before this one is paid for.
+// Take waits until the bucket is out of debt, then subtracts cost.
 func (g *Gate) Take(ctx context.Context, cost int64) error {
 	if g == nil {
 		return nil

@@ -10,29 +10,29 @@ import (
 const (
 	// A node counts as having clients for this many steps after its last Produce response.
 	clientSteps = 6
-	// The baseline latency is taken from the newest usualSteps steps without healing. At least leastSteps of them must
-	// have had responses.
+	// The baseline latency is taken from the newest usualSteps steps without healing (re-replication or restore). At least
+	// leastSteps of them must have had responses.
 	usualSteps, leastSteps = 60, 4
 	recentSteps            = 20
-	// A rise below this is nothing that a client notices.
+	// Clients do not notice a smaller rise in latency.
 	leastRise = 2 * time.Millisecond
-	// The median of fewer responses than this says no more than their p99.
+	// With fewer responses in a step, only the p99 is judged.
 	leastResponses = 20
 
 	bucketsPerDoubling = 8
 	buckets            = 26 * bucketsPerDoubling // of microseconds: up to a minute
 )
 
-// latency judges whether a node's Produce latency is above its baseline. Any goroutine may call observe, and one judge.
+// latency judges whether a node's Produce latency is above its baseline. Any goroutine may call observe; only one calls judge.
 type latency struct {
 	counts  [buckets]atomic.Int64
 	written atomic.Int64
 
 	usual   []waits // oldest first
-	clients int     // steps until the node has none
+	clients int     // steps left until the node counts as having no clients
 }
 
-// waits are those of one step.
+// waits are the Produce latencies of one step (one measuring interval).
 type waits struct {
 	responses int64
 	p50, p99  time.Duration
@@ -61,9 +61,9 @@ func (l *latency) judge(calm, waiting bool) Report {
 	return r
 }
 
-// isSlow compares with quantiles of the baseline steps, so that an election before the copy does not count. The p99
-// varies much by itself, and so has a wide limit. The p50 does not, and is compared with that of the better steps.
-// Neither is slow if it often was as long without healing.
+// isSlow compares with quantiles of the baseline steps, so that an election before the copy does not count. The p99 varies much
+// by itself, and so has a wide limit. The p50 is steadier, and is compared with the baseline's lower quartile. Neither is slow
+// if the baseline often reached the same value.
 func (l *latency) isSlow(w waits) bool {
 	var p50s, p99s []time.Duration
 	for _, u := range l.usual {

@@ -14,9 +14,9 @@ const (
 	// step is how often the latency is judged and the rate is set.
 	step = 500 * time.Millisecond
 
-	// leastRate is what healing always gets, beyond what the clients write. Latency rises for many
-	// reasons, and a copy that gave way to all of them would leave the cluster with one replica less for
-	// days. It is also the default of the builds that do not report on their clients.
+	// leastRate is what healing always gets, beyond what the clients write. Latency rises for many reasons, and a copy that gave
+	// way to all of them would leave the cluster with one replica less for days. It is also the default rate of older builds,
+	// which report no latency.
 	leastRate = 32 << 20
 
 	// With these the rate stays level if one step in four is slow.
@@ -26,13 +26,13 @@ const (
 // Report is what a node announces.
 type Report struct {
 	Clients bool  `json:"clients,omitempty"` // it has responded to producers in the last seconds
-	Slow    bool  `json:"slow,omitempty"`    // they waited longer than usual, or what is usual is not known yet
-	Written int64 `json:"written,omitempty"` // the Cost of their batches in a second
-	Healing bool  `json:"healing,omitempty"` // it heals above the least rate, so no latency is usual now
+	Slow    bool  `json:"slow,omitempty"`    // Produce latency is above the baseline, or there is no baseline yet
+	Written int64 `json:"written,omitempty"` // Cost of the produced batches per second
+	Healing bool  `json:"healing,omitempty"` // it heals above leastRate, so baselines are not updated
 	Holds   bool  `json:"holds,omitempty"`   // the rate has made its healing wait
 }
 
-// Throttle is one node's. Any goroutine may use it.
+// Throttle sets one node's healing rate. Any goroutine may use it.
 type Throttle struct {
 	// Reads and Writes both have the rate. The first spares the peers, the second the local broker.
 	Reads, Writes *Gate
@@ -110,7 +110,7 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 	t.report = own
 }
 
-// maxWritten bounds what one report adds to the rate, so that a wrong one overflows nothing.
+// maxWritten bounds what one report adds to the rate, so that a bad report cannot overflow it.
 const maxWritten = 1 << 40
 
 func (r *Report) add(o *Report) {
@@ -118,7 +118,7 @@ func (r *Report) add(o *Report) {
 	r.Written += min(max(o.Written, 0), maxWritten)
 }
 
-// nextRate lowers what was used, because a rate far above that would take many steps to be felt.
+// nextRate backs off from the measured throughput, because lowering a limit far above it would take many steps to act.
 func nextRate(rate, used int64, held, slow bool) int64 {
 	if rate == 0 {
 		rate = used

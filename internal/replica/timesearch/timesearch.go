@@ -1,8 +1,8 @@
 // Package timesearch finds the first record at or after a time, in a log whose beginning is deleted.
 //
-// Kafka searches only the first segment that has such a record, deleted or not. If all of those lie below the log start
-// offset, it reports that there is none. A broker frees deleted segments minutes later, and a segment with the log
-// start in it stays. The timestamps in the state machine's spans say where to read instead.
+// Kafka searches only the first segment that has such a record, deleted or not. If all its matches lie below the log start
+// offset, it reports that there is none. A broker frees deleted segments minutes later, and a segment with the log start in it
+// stays. The timestamps in the state machine's spans (offset ranges) say where to read instead.
 package timesearch
 
 import (
@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	firstBytes = 16 << 10 // mostly the first batch has the record
+	firstBytes = 16 << 10 // usually the first batch has the record
 	readBytes  = 1 << 20
 
 	// A search for a time after the last record is common, and must not read much. So there is a limit
@@ -39,7 +39,7 @@ type Log struct {
 	Partition  int32
 	Start, End int64
 	Spans      []fsm.Span
-	Thorough   bool // no part is left unread
+	Thorough   bool // ignore the read limits
 }
 
 // LogOf copies what a search needs of a partition. With committed the log ends at the stable offset.
@@ -57,7 +57,7 @@ func LogOf(topic string, p *fsm.Partition, committed bool) Log {
 // Found is the result of a search.
 type Found struct {
 	Offset, TimestampMs int64 // -1 if no record was found
-	// Partial says that a part of the log before Offset, or anywhere without one, was not read.
+	// Partial says that a part of the log before Offset, or any part if nothing was found, was not read.
 	Partial bool
 }
 

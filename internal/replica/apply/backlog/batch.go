@@ -19,8 +19,8 @@ type Item struct {
 	HashBefore uint64 // hash of the partition's log before the batch
 	Stable     StableAfter
 	SeqBefore  int32 // the applier's next sequence number before the batch; a transactional batch has its own
-	Pinned     int32 // the rest of the Raft entry, which Batch keeps in memory if it is a slice of it
-	Copied     bool  // read from a peer's broker or made here, so the Raft log does not have it
+	Pinned     int32 // other bytes of the Raft entry that Batch, as a slice of it, keeps in memory
+	Copied     bool  // fetched from a peer's broker or generated locally, so not in the Raft log
 }
 
 // FenceHorizon is the highest age of a batch at which the broker is sure to remember its producer for a few more
@@ -39,7 +39,7 @@ func Copied(index uint64, it partlog.Item) Item {
 	return Item{Item: it, Index: index, MaxMs: it.Batch.MaxTimestamp(), Copied: true}
 }
 
-// Part returns an item that takes the place of some of this one's offsets.
+// Part returns an item for made, a batch that replaces some of this item's offsets.
 func (it *Item) Part(made partlog.Item) Item {
 	part := Copied(it.Index, made)
 	part.Stable = it.Stable.upTo(made.End())
@@ -51,8 +51,8 @@ func Known(h partlog.Header) Item {
 	return Item{Item: h.Item()}
 }
 
-// HoldIn accounts for the Raft entry that the batch keeps in memory. If the batch is a small part of the entry and may
-// not share it, the batch is copied instead.
+// HoldIn accounts for the Raft entry that the batch keeps in memory. If share is false and the batch is less than half of the
+// entry, it is cloned instead.
 func (it *Item) HoldIn(entryBytes int, share bool) {
 	if !share && 2*len(it.Batch) < entryBytes {
 		it.Batch = bytes.Clone(it.Batch)
@@ -110,8 +110,7 @@ type StableAfter struct {
 	Known  bool
 }
 
-// KnownStable returns a StableAfter that is known.
 func KnownStable(offset int64) StableAfter { return StableAfter{offset, true} }
 
-// upTo returns it for the log that ends inside the item.
+// upTo returns the last stable offset of a log that ends at end, inside the item.
 func (s StableAfter) upTo(end int64) StableAfter { return StableAfter{min(s.Offset, end), s.Known} }

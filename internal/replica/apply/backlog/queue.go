@@ -1,5 +1,5 @@
-// Package backlog keeps committed batches on their way to the broker: what is known of each, the
-// memory that they take, and which of them a truncation has removed or is about to remove.
+// Package backlog queues committed batches for the local broker, one queue per lane (a partition's sender). It accounts for
+// their memory, and tracks committed and proposed truncations.
 package backlog
 
 import (
@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Load counts committed batches in memory. Pinned is the rest of the Raft entries that they are slices of; an entry
+// Load counts committed batches in memory. Pinned is the other bytes of the Raft entries that they are slices of; an entry
 // counts once for each of its batches.
 type Load struct{ Bytes, Batches, Pinned int64 }
 
@@ -30,7 +30,7 @@ type Queue struct {
 	Waiting []Item
 	Load    Load // with the batches in the pipe
 	Group   *GroupLoad
-	Room    chan struct{} // a catch-up may push more; capacity 1
+	Room    chan struct{} // wakes a catch-up (a re-read of the Raft log) when there is room; capacity 1
 }
 
 func (q *Queue) Push(it Item) {

@@ -18,8 +18,8 @@ type Truncation struct {
 	Sequence int32 `json:"sequence,omitempty"` // the applier's next sequence number; older builds store none
 }
 
-// MaxTruncations is how many of a partition's newest truncations are kept. There cannot be more while a client waits.
-// Those before the checkpoint are kept too, because a restart may find an older checkpoint.
+// MaxTruncations is how many of a partition's newest truncations are kept. No more than that can occur during one client
+// request. Those before the checkpoint are kept too, because a restart may find an older checkpoint.
 const MaxTruncations = 1024
 
 func (c Truncation) Place() fsm.LogPosition { return fsm.LogPosition{Index: c.Index, Nth: c.Nth} }
@@ -27,8 +27,8 @@ func (c Truncation) Place() fsm.LogPosition { return fsm.LogPosition{Index: c.In
 // Truncations of one partition, oldest first. They are never modified in place.
 type Truncations []Truncation
 
-// With returns ts with c added, or with c in place of what was known about it. It reports whether
-// that changed anything.
+// With returns ts with c added, or with c replacing the truncation at the same log position. It reports whether that changed
+// anything.
 func (ts Truncations) With(c Truncation) (out Truncations, news bool) {
 	i := slices.IndexFunc(ts, func(o Truncation) bool { return o.Place() == c.Place() })
 	switch {
@@ -43,8 +43,8 @@ func (ts Truncations) With(c Truncation) (out Truncations, news bool) {
 	return out, true
 }
 
-// After returns what truncations after index left of a partition's state there. A checkpoint may
-// hold batches that were truncated later, and no broker has those.
+// After returns p, a partition's state at Raft index index, with all later truncations applied. A checkpoint may hold batches
+// that were truncated later, and no broker has those.
 func (ts Truncations) After(p *fsm.Partition, index uint64) *fsm.Partition {
 	var least *Truncation
 	for i := range ts {
@@ -52,7 +52,7 @@ func (ts Truncations) After(p *fsm.Partition, index uint64) *fsm.Partition {
 			least = c
 		}
 	}
-	if least == nil || !least.Known { // the feeder will read the truncation, with its hash
+	if least == nil || !least.Known { // an unknown hash is learned when the truncation's entry is read
 		return p
 	}
 	return p.Truncated(least.Offset, least.Hash, least.Sequence)

@@ -9,15 +9,15 @@ import (
 // quorum, so this exceeds the longest wait of a producer for its response (proxy.maxProduceWait).
 const voteLifetime = 6 * time.Minute
 
-// TruncationVote is a lane's promise to a node that wants to truncate: it appends neither the batch nor a later one.
+// TruncationVote promises a node that wants to truncate a rejected batch that this node appends neither it nor a later one.
 type TruncationVote struct {
 	Offset int64  // of the batch
-	Index  uint64 // of its entry; 0 if the node has not sent it
+	Index  uint64 // Raft index of the batch; 0 if the requester sent none
 	until  time.Time
 	pauses bool // all appends must pause; otherwise only a copy from a peer could bring the batch
 }
 
-// TruncationVotes are a lane's votes, by the node that asked. The lane's mu guards them.
+// TruncationVotes are a partition's votes, by requesting node. Guarded by apply's lane.mu.
 type TruncationVotes map[int32]TruncationVote
 
 // Add records a vote for a node, in place of an earlier one.
@@ -28,7 +28,6 @@ func (p *TruncationVotes) Add(to int32, offset int64, index uint64, pauses bool)
 	(*p)[to] = TruncationVote{offset, index, time.Now().Add(voteLifetime), pauses}
 }
 
-// Drop removes the votes that are over.
 func (p TruncationVotes) Drop(over func(*TruncationVote) bool) {
 	maps.DeleteFunc(p, func(_ int32, v TruncationVote) bool { return over(&v) })
 }

@@ -57,9 +57,8 @@ func topicAt(dir string) (uuid [16]byte) {
 	return uuid
 }
 
-// TrustAfter returns the default age after which an acknowledged batch counts as durable: a
-// minute, or longer if the kernel keeps written data in memory for longer. The kernel's
-// settings say when it begins to write, not how long that takes.
+// TrustAfter returns the default age after which an acknowledged batch counts as durable: a minute, or longer if the kernel
+// keeps written data in memory for longer. The factor 3/2 allows time for the write-back itself.
 func TrustAfter() time.Duration { return max(time.Minute, KernelWriteBack()*3/2) }
 
 // KernelWriteBack returns how long Linux keeps written data in memory before it begins to write

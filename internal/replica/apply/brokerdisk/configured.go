@@ -10,9 +10,9 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Foreign reports whether the configured directories are known not to belong to the broker, which has reported a topic
-// in dirs. A container may see them under other paths, so their contents decide. A directory that cannot be read, or
-// lacks Kafka's layout, proves nothing.
+// Foreign reports whether the configured directories are known not to belong to the broker, which reports the topic's partitions
+// in dirs. A container may see them under other paths, so their contents decide. A directory that cannot be read, or lacks
+// Kafka's layout, proves nothing.
 func Foreign(configured []string, dirs []broker.LogDir, topic string, uuid [16]byte) bool {
 	for _, d := range dirs {
 		for _, p := range d.Partitions {
@@ -25,8 +25,7 @@ func Foreign(configured []string, dirs []broker.LogDir, topic string, uuid [16]b
 	return false
 }
 
-// within reports whether a directory is, or lies below, one of others, by whatever path. It says
-// yes if it cannot tell.
+// within reports whether a directory is, or lies below, one of others, following symlinks. It returns true on any error.
 func within(dir string, others []string) bool {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package stale detects that data_dir was restored from an old copy: the broker has more than it knows of.
+// Package stale detects that data_dir was restored from an old copy: the broker has records that the Raft logs lack.
 package stale
 
 import (
@@ -102,9 +102,9 @@ func namesNoTopic(topic uint64, b kafkawire.Batch) bool {
 	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).EpochSequence().Known
 }
 
-// goesOn reports whether a broker's longer log continues a partition's. Its last batch shows neither the topic nor the
-// applier's sequence number, so the two batches around the partition's end decide: a foreign write or a duplicate
-// marker shifts them, and an earlier topic of that name has others.
+// goesOn reports whether the broker's longer log is a continuation of the committed log of p. Its last batch shows neither the
+// topic nor the applier's sequence number, so the two batches around the partition's end decide: a foreign write or a duplicate
+// marker shifts them, and an earlier topic of that name has different batches.
 func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (bool, error) {
 	next, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset+1)
 	switch {
@@ -133,9 +133,9 @@ func isOpen(p *fsm.Partition, w partlog.Writer) bool {
 	return slices.ContainsFunc(p.OpenTransactions(), func(t fsm.OpenTransaction) bool { return t.Writer == w })
 }
 
-// Newer returns a partition that an applier wrote to, and that was created after all that the
-// state machines know; empty if there is none. A topic of an earlier cluster may look the same
-// until it is adopted. So ask only about a data directory that is known to be a copy.
+// Newer returns a partition that an applier wrote to, and that was created after every partition that the state machines know;
+// empty if there is none. A topic of an earlier cluster may look the same until it is adopted. So call it only for a data
+// directory that is known to be a copy.
 func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
 	known := topicsKnownTo(groups)
 	all, err := foreigntopics.AllTopics(ctx, b)
@@ -162,9 +162,9 @@ func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 // knownTopics is what the catalog or any Raft group knows: each may lag behind the others.
 type knownTopics struct {
 	newest     uint64         // id, deleted topics included
-	partitions map[uint64]int // how many, by id
-	adopted    map[string]int // the same by name; their batches may be anyone's
-	named      map[string]int // the same, of all topics
+	partitions map[uint64]int // partition count by topic id
+	adopted    map[string]int // partition count of adopted topics, by name; any producer may have written them
+	named      map[string]int // partition count of all topics, by name
 	catalog    *fsm.Catalog   // nil if no group has it
 }
 

@@ -15,12 +15,12 @@ import (
 type Quarantine struct {
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"`
-	From   uint64    `json:"from,omitempty"` // the broker got no batch of later entries; 0: unknown
+	From   uint64    `json:"from,omitempty"` // the broker has no batch from Raft entries after it; 0: unknown
 }
 
-// Quarantines keeps which partitions are quarantined. It also keeps which topics are being rebuilt,
-// from before the old copy is deleted until the new one is bound. After a crash in between, the
-// rebuild must go on, because the old copy may be gone. Any goroutine may call its methods.
+// Quarantines persists which partitions are quarantined (not served, because the replica is wrong), and which topics are being
+// rebuilt: from before the old replica is deleted until the new topic's id is stored. After a crash in between, the rebuild must
+// go on, because the old copy may be gone. Any goroutine may call its methods.
 type Quarantines struct {
 	mu         sync.Mutex // guards what follows, so that both tables change together
 	parts      *Table[fsm.TP, Quarantine]
@@ -28,7 +28,6 @@ type Quarantines struct {
 	counts     map[repair.Cause]uint64
 }
 
-// OpenQuarantines reads the quarantines.
 func OpenQuarantines(f *File) (q *Quarantines, err error) {
 	q = &Quarantines{counts: make(map[repair.Cause]uint64)}
 	if q.parts, err = OpenTable[fsm.TP](f, "quarantine", JSON[Quarantine]()); err != nil {
@@ -121,7 +120,7 @@ func (q *Quarantines) BeginRebuild(topic uint64) error {
 	return q.rebuilding.Put(topic, struct{}{})
 }
 
-// EndTopic deletes all quarantines of a topic and the mark of its rebuild, in one write.
+// EndTopic deletes all quarantines of a topic and its rebuild flag, in one write.
 func (q *Quarantines) EndTopic(topic uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -22,7 +22,7 @@ const FileName = "bindings.db"
 
 const adviceLost = "without it this node could serve a replica that it knew to be wrong: restore data_dir as it was. Otherwise " + advice.Replace
 
-// CheckExists returns an error if a node that has had the file lost it. Open would create it.
+// CheckExists returns an error if the file is missing. Call it on a node that has run before: Open would create the file.
 func CheckExists(path string) error {
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s is missing; %s", path, adviceLost)
@@ -30,7 +30,7 @@ func CheckExists(path string) error {
 	return nil
 }
 
-// File has the tables.
+// File is the open bindings.db.
 type File struct{ db *boltfile.File }
 
 // Open opens or creates the file. Only one process may have it open.
@@ -79,8 +79,8 @@ func Binary[T uint64 | fsm.TP | struct{}]() Form[T] {
 // Key is a topic's id or a partition.
 type Key interface{ uint64 | fsm.TP }
 
-// Table has a value for some topics or partitions. Put shows a value only when that is on disk, and
-// a read never waits for the disk. Values are never modified. Any goroutine may call its methods.
+// Table has a value for some topics or partitions. A value from Put becomes visible only once it is on disk, and a read never
+// waits for the disk. Values are never modified. Any goroutine may call its methods.
 type Table[K Key, V any] struct {
 	db     *boltfile.File
 	bucket string
@@ -147,8 +147,7 @@ func (t *Table[K, V]) Put(k K, v V) error {
 	return t.put(t.db.Update, k, v)
 }
 
-// PutTogether is Put for many goroutines at once, each with its own key. They wait a moment for
-// each other and share one write.
+// PutTogether is Put for many goroutines at once, each with its own key. Their writes are batched into one transaction.
 func (t *Table[K, V]) PutTogether(k K, v V) error { return t.put(t.db.Batch, k, v) }
 
 func (t *Table[K, V]) put(write func(func(*boltfile.Tx) error) error, k K, v V) error {

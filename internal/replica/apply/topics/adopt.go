@@ -13,8 +13,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// An adopted topic is on some brokers before it is in the catalog. When its first lane
-// connects, each broker has one of these:
+// An adopted (imported) topic exists on some brokers, its sources, before it is in the catalog. To bind it is to store the
+// broker's topic id for the catalog's topic. When the first partition connects, each broker has one of these:
 //
 //	no such topic, or an empty one         create it and copy it from a source broker
 //	a source's topic with the adopted ends bind it unchanged
@@ -32,7 +32,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	}
 	here := foreigntopics.CopyID(k.self, info.UUID, ends)
 	discard := slices.Contains(want.Adopted.Discard, here)
-	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
+	if discard && info.UUID == [16]byte{} { // without ids, a re-replicated topic looks the same
 		last, err := k.someLastBatch(ctx, info, 0)
 		if err != nil {
 			return true, err
@@ -85,10 +85,10 @@ func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, in
 // keptAside is the quarantine reason for a broker's own, unrelated topic with the name of an adopted one.
 const keptAside = "the broker keeps a copy of its own of topic %q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node deletes it and copies the adopted one"
 
-// matchesBinding reports whether the broker's topic is the bound one. Without topic ids the name decides. But a topic
-// that an adoption discarded may come back from a backup, and its records would pass for adopted ones. So a node that
-// was not a source of the adoption also checks that an applier wrote the last batch. It looks at partition first, or at
-// the next one that has a batch.
+// matchesBinding reports whether the broker's topic is the bound one. Without topic ids the name decides. But a topic that an
+// adoption discarded may come back from a backup, and its records would pass for adopted ones. So a node that was not a source
+// of the adoption also checks that an applier wrote the last batch. It reads the partition numbered first, or the next non-empty
+// one.
 func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
 	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || foreigntopics.IsSource(want.Adopted, foreigntopics.OfNode(k.self)) {
 		return b.UUID == info.UUID, nil
@@ -112,8 +112,7 @@ func (k *Keeper) isEarlierReplica(ctx context.Context, b Binding, want *fsm.Open
 	return err == nil && (last == nil || partlog.Foreign(want.Topic, last) == ""), err
 }
 
-// someLastBatch returns the last batch of a partition, or of the next one that has any; nil if none
-// has.
+// someLastBatch returns the last batch of partition first, or of the next non-empty partition; nil if all are empty.
 func (k *Keeper) someLastBatch(ctx context.Context, info broker.TopicInfo, first int32) (kafkawire.Batch, error) {
 	for i := range info.Partitions {
 		n := (first + i) % info.Partitions

@@ -21,14 +21,14 @@ type Binding struct {
 	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
 	// default has no effect on it.
 	HasCleanupPolicy bool `json:"told,omitempty"`
-	// Revision is that of the settings which the broker got last. It never gets older ones: they might make it compact
-	// records that were written under the newer ones.
+	// Revision numbers the config last sent to the broker. Older configs are never sent: they might make the broker compact
+	// records that were written under the newer one.
 	Revision uint64 `json:"revision,omitempty"`
-	// Freeing says that the broker's topic may have retention.bytes=0. Freed is the sum of its log end
-	// offsets when it had that for long enough. See emptied.go.
+	// Freeing says that the broker's topic may have retention.bytes=0. Freed is the sum of its log end offsets when that setting
+	// last stayed long enough to delete the segments. See emptied.go.
 	Freeing bool  `json:"freeing,omitempty"`
 	Freed   int64 `json:"freed,omitempty"`
-	// HandedBack says that the broker's topic may have its own settings. See handback.go.
+	// HandedBack says that the broker's topic may have the user's config instead of Lockstep's. See handback.go.
 	HandedBack bool `json:"handed_back,omitempty"`
 }
 
@@ -40,7 +40,7 @@ func (b *Binding) wasBoundTo(info broker.TopicInfo) bool { return slices.Contain
 
 func (b *Binding) uuids() [][16]byte { return append([][16]byte{b.UUID}, b.Former...) }
 
-// withFormer returns b as the successor of old.
+// withFormer returns b with old's topic ids in Former.
 func (b Binding) withFormer(old Binding) Binding {
 	if b.Former = old.Former; old.UUID != b.UUID && old.Name != "" {
 		b.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.UUID)
@@ -48,7 +48,6 @@ func (b Binding) withFormer(old Binding) Binding {
 	return b
 }
 
-// Binding returns the binding of a topic.
 func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get(id) }
 
 // bind stores the binding of a topic. The name is locked.
@@ -70,8 +69,8 @@ func (k *Keeper) bind(id uint64, b Binding) error {
 	return nil
 }
 
-// index notes a stored binding, so that nothing walks the bindings of deleted topics. k.mu is
-// held, or no other goroutine knows k yet.
+// index adds a binding to the in-memory indexes, which spare lookups a scan of deleted topics. k.mu is held, or no other
+// goroutine knows k yet.
 func (k *Keeper) index(id uint64, b Binding) {
 	for _, uuid := range b.uuids() {
 		k.uuids[uuid]++

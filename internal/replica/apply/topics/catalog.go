@@ -7,10 +7,9 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// CreateCatalogTopics creates all topics of the catalog on the broker if Raft groups have a placement, also topics of
-// which this node holds no partition. Consumers commit offsets at any coordinator, whose broker must know the topic,
-// and describe topics anywhere. Partitions that this node does not hold stay empty. The feeder of the catalog's Raft
-// group calls it.
+// CreateCatalogTopics creates every catalog topic on the broker if Raft groups are placed on subsets of the nodes, even topics
+// with no partition here. Consumers commit offsets at any coordinator, whose broker must know the topic, and describe topics
+// anywhere. Partitions hosted elsewhere stay empty. The reader of the catalog's Raft log calls it.
 func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 	if len(c.Placements) == 0 {
 		return
@@ -20,7 +19,7 @@ func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 		if ct.State == fsm.TopicDeleting || ct.Opened == 0 {
 			continue
 		}
-		if b, _ := k.bound.Get(ct.ID); b.Gone { // the catalog's log is behind, and nothing would close it again
+		if b, _ := k.bound.Get(ct.ID); b.Gone { // the catalog lags; nothing would delete the topic again
 			continue
 		}
 		o := &fsm.Open{Topic: ct.ID, Name: ct.Name, Total: int32(len(ct.Groups)), Config: ct.Config, Revision: ct.Revision, Adopted: ct.Adopted}

@@ -12,23 +12,21 @@ import (
 	"lockstep/internal/replica/apply/store"
 )
 
-// If a topic's cleanup.policy names compact, each broker removes records by itself. The log
-// then has offset gaps for ever, even if the policy changes later, and its hash is unknown. Each node
-// has its own mark that says so. It is stored before the broker is told to compact, and when a
-// log that may have offset gaps is copied from a peer.
+// If a topic's cleanup.policy includes compact, each broker removes records by itself. The log then has offset gaps for ever,
+// even if the policy changes later, and its hash is unknown. Each node records that in a per-topic flag, the mark. It is stored
+// before the broker is told to compact, and when a log that may have gaps is copied from a peer.
 //
-// An accepted loss leaves gaps, too. Its mark says that the catalog's lost ranges are the only ones, until
-// the topic is compacted.
+// A data loss that an operator accepted also leaves gaps. The mark then says that the only gaps are the lost ranges in the
+// catalog, until the topic is compacted.
 
 // gapMarks are the stored marks, and their kinds.
 type gapMarks struct {
 	storing  sync.Mutex                 // held while a mark is stored
-	stored   *store.Table[fsm.TP, bool] // under partition 0; false: it is one of onlyLost
+	stored   *store.Table[fsm.TP, bool] // under partition 0; true: compacted; false: only lost ranges
 	onlyLost map[uint64]bool            // marked topics that were never compacted; guarded by the Keeper's mu
 }
 
-// CompactedMark returns the mark of a topic. Once the topic's settings name compact, it stays
-// set.
+// CompactedMark returns a topic's mark. Once cleanup.policy has included compact, the mark stays set.
 func (k *Keeper) CompactedMark(o *fsm.Open) *atomic.Bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -78,7 +76,7 @@ func (k *Keeper) NoteLost(o *fsm.Open) error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !mark.Swap(true) { // its settings may have named compact meanwhile
+	if !mark.Swap(true) { // compaction may have been enabled meanwhile
 		k.gaps.onlyLost[o.Topic] = true
 	}
 	return nil
@@ -116,7 +114,7 @@ func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
 	return k.bind(o.Topic, b)
 }
 
-// Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers.
+// Compacted reports whether the local broker's copy of a topic may have offset gaps, or placeholder batches in them.
 func (k *Keeper) Compacted(topic uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -124,8 +122,8 @@ func (k *Keeper) Compacted(topic uint64) bool {
 	return m != nil && m.Load()
 }
 
-// MayHaveFillers reports whether that copy may have fillers above its log start: it is compacted, or
-// was adopted with transactions.
+// MayHaveFillers reports whether the local replica may have fillers (placeholder batches) above its log start: the topic is
+// compacted, or was adopted with transactions.
 func (k *Keeper) MayHaveFillers(topic uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -133,8 +131,7 @@ func (k *Keeper) MayHaveFillers(topic uint64) bool {
 	return m != nil && m.Load() || o != nil && o.Adopted != nil && o.Adopted.Transactions
 }
 
-// CompactsNow reports whether the broker shall compact a topic, and since when it is known to
-// have that setting; zero if it is not.
+// CompactsNow reports whether a topic's config enables compaction, and when the broker was seen to have that config (or zero).
 func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {
 	want := k.Opened(id)
 	if want == nil {

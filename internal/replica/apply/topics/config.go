@@ -13,14 +13,14 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// configAgain is how long settings that the broker had are not checked again when a lane connects. The broker may come
-// back from an old backup.
+// configAgain is how long a verified topic config is cached. After that a partition that reconnects checks it again, because the
+// broker may have been restored from an old backup.
 const configAgain = 10 * time.Second
 
 // seenConfig says when the broker was seen to have a topic's settings, and of which revision.
 type seenConfig struct {
 	revision uint64
-	defaults uint64 // number of the defaults; see configOf
+	defaults uint64 // version of the defaults; see brokerDefaults.number
 	at       time.Time
 }
 
@@ -33,7 +33,7 @@ func (s seenConfig) has(revision, defaults uint64) bool {
 type configProgress struct {
 	seen       map[uint64]seenConfig
 	sending    map[uint64]bool     // topics whose new settings are being sent
-	handedBack map[uint64]*freeing // topics that have their own settings; see handback.go
+	handedBack map[uint64]*freeing // topics that have the user's config on the broker; see handback.go
 	changed    watch.Index
 }
 
@@ -43,8 +43,7 @@ func (c *configProgress) noteChange() { c.changed.Set(c.changed.Get() + 1) }
 // brokers' defaults affects all topics.
 const configuringAtOnce = 8
 
-// MergeOpens merges what several groups' logs say of one topic. Each learns of more partitions
-// and newer settings at its own time.
+// MergeOpens merges two Raft groups' descriptions of a topic. Groups learn of new partitions and configs at different times.
 func MergeOpens(old, o *fsm.Open) *fsm.Open {
 	if old == nil {
 		return o
@@ -66,11 +65,11 @@ func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	if s.has(want.Revision, number) && (handedBack != nil || time.Since(s.at) < configAgain) {
 		return nil
 	}
-	if handedBack != nil { // the cluster is in use
+	if handedBack != nil { // the cluster is still in use, so restore Lockstep's config
 		watch.Signal(handedBack.needed)
 	}
 	if b, _ := k.bound.Get(want.Topic); want.Revision < b.Revision {
-		k.noteConfigSeen(want, number) // the log is read again after a restart, and newer settings follow
+		k.noteConfigSeen(want, number) // replaying the Raft log: a newer config follows
 		return nil
 	}
 	changed, defaults, known, err := k.applyConfig(ctx, want)
@@ -115,7 +114,7 @@ func (k *Keeper) noteConfigSeen(want *fsm.Open, defaults uint64) {
 // broker lacks the topic, it gets them when the topic is created. k.mu is held.
 func (k *Keeper) reconfigure(id uint64) {
 	if k.configs.sending[id] {
-		return // the running one will send the newest settings
+		return // the running goroutine will send the newest settings
 	}
 	k.configs.sending[id] = true
 	try := func() error {
@@ -132,8 +131,8 @@ func (k *Keeper) reconfigure(id uint64) {
 	k.wg.Go(func() { k.retry(try, "cannot change a topic's settings on the broker yet", "topic-id", id) })
 }
 
-// sendNewerConfig sends settings that changed while the topic was being created. reconfigure
-// found no topic then.
+// sendNewerConfig sends settings that changed while the topic was being created. reconfigure skipped them, as the topic did not
+// exist yet.
 func (k *Keeper) sendNewerConfig(id, revision, defaults uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -203,8 +202,8 @@ type brokerDefaults struct {
 	brokerDeletes bool // see SetBrokerDeletes
 }
 
-// SetDefaults sets the defaults of topic settings: own are the local broker's, all are the
-// cluster's. The broker's topics get the cluster's where they differ. The maps are never modified.
+// SetDefaults sets the defaults of topic settings: own are the local broker's, all are the cluster's. Where they differ, the
+// cluster's are set on each topic. The maps are never modified.
 func (k *Keeper) SetDefaults(own, all map[string]string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -215,7 +214,7 @@ func (k *Keeper) SetDefaults(own, all map[string]string) {
 	k.reconfigureAll()
 }
 
-// reconfigureAll notes that the defaults have changed. k.mu is held.
+// reconfigureAll sends all topics' configs again after the defaults changed. k.mu is held.
 func (k *Keeper) reconfigureAll() {
 	k.defaults.number++
 	k.configs.noteChange()
@@ -224,8 +223,8 @@ func (k *Keeper) reconfigureAll() {
 	}
 }
 
-// configOf returns the settings that the broker's topic shall have, and the number of the
-// defaults that they use; known is false if the defaults are not known yet.
+// configOf returns the desired config of the broker's topic, and the version of the defaults used; known is false if the
+// defaults are not known yet.
 func (k *Keeper) configOf(o *fsm.Open) (config map[string]string, number uint64, known bool) {
 	k.mu.Lock()
 	d := k.defaults

@@ -11,9 +11,8 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// Remove deletes a deleted topic from the broker, in the background. It reports whether there is anything to delete,
-// and then calls done from another goroutine. If the node stops first, it reads the deletion in the Raft log again.
-// Feeders call it.
+// Remove deletes a topic from the broker in the background, after the Raft log deleted it. It reports whether there is work to
+// do, and if so calls done from another goroutine. If the node stops first, replaying the log repeats the deletion.
 func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 	k.mu.Lock()
 	delete(k.want, c.Topic)
@@ -34,8 +33,8 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 	return true
 }
 
-// forget drops what only a topic on the broker needs. The binding and the name stay: a replay of the Raft log must not
-// create the topic, and the initial topic listing must not call it foreign. k.mu is held.
+// forget drops the in-memory state of a deleted topic. The binding (its stored broker topic id) and the name stay: a replay of
+// the Raft log must not create the topic, and the initial topic listing must not call it foreign. k.mu is held.
 func (k *Keeper) forget(id uint64) {
 	delete(k.configs.seen, id)
 	delete(k.catalogTopics, id)
@@ -44,9 +43,8 @@ func (k *Keeper) forget(id uint64) {
 	}
 }
 
-// RemoveDeleted deletes bound topics that the catalog has deleted. After a leader's snapshot,
-// this node may have skipped the entries that closed them. The feeder of the catalog's group
-// calls it.
+// RemoveDeleted deletes the broker's topics that the catalog has deleted. A leader's snapshot may have made this node skip the
+// entries that deleted them. The reader of the catalog's Raft log calls it.
 func (k *Keeper) RemoveDeleted(over func(topic uint64) bool) {
 	var gone []*fsm.Close
 	k.mu.Lock()
@@ -89,7 +87,7 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error
 	switch {
 	case bound && b.Gone:
 		return nil
-	case !bound: // never created here, and it must not be when the log is read again
+	case !bound: // never created here; store a tombstone, so that a replay does not create it
 		return k.bind(id, Binding{Name: name, Gone: true})
 	}
 	if err := k.revoke(ctx, id); err != nil {

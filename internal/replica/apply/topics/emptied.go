@@ -13,9 +13,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// After DeleteRecords Kafka keeps the active segment, up to a GiB for each partition. Only its own retention removes
-// that one. So a topic without any record gets retention.bytes=0 for a while. Nothing is appended until the broker has
-// the old value again, so no record can be lost.
+// After DeleteRecords Kafka keeps the active segment, up to a GiB for each partition. Only the broker's own retention removes
+// that segment. So a topic without any record gets retention.bytes=0 for a while. Nothing is appended until the broker has the
+// old value again, so no record can be lost.
 
 // settingDelay is how long a broker may take to act on a setting that DescribeConfigs already shows.
 const settingDelay = 250 * time.Millisecond
@@ -25,15 +25,15 @@ const showTimeout = time.Minute
 
 // freeing holds back all appends to a topic while the broker has settings that could lose them.
 type freeing struct {
-	needed chan struct{} // a lane has a batch; capacity 1
+	needed chan struct{} // signalled when an append waits; capacity 1
 	over   chan struct{} // closed at the end
 }
 
 func newFreeing() *freeing { return &freeing{make(chan struct{}, 1), make(chan struct{})} }
 
-// FreeEmptied lets the broker remove the last segments of a topic whose records are all deleted, unless
-// it has done so. ends is the sum of the topic's log end offsets. The broker has that much time. idle
-// reports whether no batch is on its way to the topic; it must not call the keeper.
+// FreeEmptied lets the broker remove the last segments of a topic whose records are all deleted, unless it already did. ends is
+// the sum of the topic's log end offsets. within is how long the broker gets for it. idle reports whether no batch is on its way
+// to the topic; it must not call the keeper.
 func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within time.Duration, idle func() bool) error {
 	k.mu.Lock()
 	due := k.live[id].Name != "" && k.live[id].Freed != ends && k.freeing[id] == nil && !k.defaults.brokerDeletes
@@ -91,7 +91,7 @@ func (h *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// setRetentionBytes returns when the broker shows the value. It confirms a change before it has it.
+// setRetentionBytes polls until DescribeConfigs shows the value: the broker acknowledges a change before applying it.
 func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) error {
 	ctx, cancel := context.WithTimeout(ctx, showTimeout)
 	defer cancel()
@@ -108,7 +108,7 @@ func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) err
 	return fmt.Errorf("set retention.bytes=%s for topic %s: %w", value, topic, err)
 }
 
-// endFreeing makes the broker keep the topic's records again, and lets the lanes go on.
+// endFreeing resets retention.bytes to -1, and unblocks appends.
 func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	if !k.retry(func() error { return k.keepAgain(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
 		!watch.Pause(k.ctx, settingDelay) {
@@ -118,7 +118,7 @@ func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	defer k.mu.Unlock()
 	close(k.freeing[id].over)
 	delete(k.freeing, id)
-	if k.defaults.brokerDeletes { // it gets the topic's own value
+	if k.defaults.brokerDeletes { // restore the user's retention.bytes
 		delete(k.configs.seen, id)
 		k.reconfigure(id)
 	}
@@ -148,7 +148,7 @@ func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
 		return err
 	}
-	if b.Freeing = false; own[kafkaconfig.RetentionBytes] == "0" { // otherwise new settings have cut the time short
+	if b.Freeing = false; own[kafkaconfig.RetentionBytes] == "0" { // otherwise a config change ended the wait early
 		b.Freed = freed
 	}
 	return k.bind(id, b)

@@ -17,8 +17,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A broker that is to go on without Lockstep gets the topics' own settings. By these it may refuse or
-// rewrite a committed batch. So nothing is appended until it has Lockstep's again, as in emptied.go.
+// Before a broker runs without Lockstep, its topics get the user's configs back. Under those it may reject or rewrite a
+// committed batch, so appends are blocked until Lockstep's configs are restored, as in emptied.go.
 
 // OwnSettings is a broker that can be given a topic's own settings.
 type OwnSettings interface {
@@ -28,8 +28,8 @@ type OwnSettings interface {
 // idleWithin is how long all topics together are given to finish the writes that are under way.
 const idleWithin = 2 * time.Second
 
-// HandBack gives the broker's topics their own settings. idle reports whether no batch is on its way to a
-// topic; it must not call the keeper. HandBack returns the topics for which that does not hold.
+// HandBack gives the broker's topics their own settings. idle reports whether no batch is on its way to a topic; it must not
+// call the keeper. HandBack returns the topics that stayed busy.
 func (k *Keeper) HandBack(ctx context.Context, b OwnSettings, idle func(topic uint64) bool) (busy []string, err error) {
 	k.mu.Lock()
 	live := maps.Clone(k.live)
@@ -68,7 +68,7 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 	defer h.Release()
 	binding := h.binding
 	if info, err := k.broker.Topic(ctx, binding.Name); err != nil || info.UUID != binding.UUID {
-		return true, err // another topic has its place
+		return true, err // a different topic has the name now
 	}
 	k.mu.Lock()
 	f, own := k.configs.handedBack[id], k.defaults.ownSettings(h.Open)
@@ -78,7 +78,7 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 		k.configs.handedBack[id] = f
 	}
 	k.mu.Unlock()
-	if f == nil || again && !binding.HandedBack { // in the second case it is being taken back
+	if f == nil || again && !binding.HandedBack { // busy, or takeBack is running
 		return false, nil
 	}
 	if !again {
@@ -116,7 +116,7 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 	return own
 }
 
-// takeBack gives the broker Lockstep's settings again, and lets the lanes go on.
+// takeBack restores Lockstep's config on the broker's topic, and unblocks appends.
 func (k *Keeper) takeBack(id uint64) {
 	if !k.retry(func() error { return k.configureAgain(id) }, "cannot give a topic lockstep's settings again yet", "topic-id", id) ||
 		!watch.Pause(k.ctx, settingDelay) {
@@ -135,7 +135,7 @@ func (k *Keeper) configureAgain(id uint64) error {
 	if b, _ := k.bound.Get(id); b.Gone {
 		return nil
 	}
-	h, err := k.Hold(k.ctx, id) // after a restart it fails until the log has opened the topic
+	h, err := k.Hold(k.ctx, id) // after a restart it fails until the Raft log's replay reaches the topic
 	if err != nil {
 		return err
 	}
@@ -168,13 +168,13 @@ func (k *Keeper) showsPermissive(h *Locked) error {
 		}
 		watch.Pause(k.ctx, minBackoff<<attempt)
 	}
-	return nil // it does not take them all, and never did
+	return nil // this broker never accepts some of the settings
 }
 
-// showAttempts make about five seconds.
+// showAttempts polls take about five seconds in all.
 const showAttempts = 8
 
-// WithFillers counts the topics that may have fillers above their log start.
+// WithFillers counts the topics that may have fillers (placeholder batches) above their log start.
 func (k *Keeper) WithFillers() (n int) {
 	k.mu.Lock()
 	ids := slices.Collect(maps.Keys(k.live))

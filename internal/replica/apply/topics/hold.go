@@ -17,15 +17,14 @@ var ErrDeleted = errors.New("the topic was deleted")
 // not create.
 var ErrNotOurs = errors.New("the broker's topic of that name was not made by lockstep")
 
-// nameOwner serialises the work on one name.
+// nameOwner is the lock of one topic name.
 type nameOwner struct {
 	busy   chan struct{} // capacity 1: has a token while a goroutine works
 	newest uint64        // newest topic that ever had the name
 	live   []uint64      // topics of that name in Keeper.live; guarded by Keeper.mu
 }
 
-// owner returns the owner of a name, and notes that topic id has or had it. k.mu is held, or no
-// other goroutine knows k yet.
+// owner returns the lock of a name, and records that topic id has or had it. k.mu is held, or no other goroutine knows k yet.
 func (k *Keeper) owner(name string, id uint64) *nameOwner {
 	o := k.names[name]
 	if o == nil {
@@ -36,7 +35,7 @@ func (k *Keeper) owner(name string, id uint64) *nameOwner {
 	return o
 }
 
-// lock waits for the exclusive right to work on a name.
+// lock acquires the lock of a topic name.
 func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, error) {
 	k.mu.Lock()
 	o := k.owner(name, id)
@@ -51,9 +50,9 @@ func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, 
 
 func (o *nameOwner) unlock() { <-o.busy }
 
-// Locked is a topic on whose name no other goroutine works until Release.
+// Locked is a topic whose name is locked until Release.
 type Locked struct {
-	Open *fsm.Open // the topic as the log opened it
+	Open *fsm.Open // the topic as committed in the Raft log
 
 	k       *Keeper
 	owner   *nameOwner
@@ -61,7 +60,7 @@ type Locked struct {
 	bound   bool
 }
 
-// Hold waits for the exclusive right to work on a topic.
+// Hold locks a topic's name. It returns ErrDeleted if the topic is gone.
 func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	want := k.Opened(id)
 	if want == nil {
@@ -75,7 +74,7 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	h.binding, h.bound = k.bound.Get(id)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	// A newer topic of that name exists only if this one was closed everywhere.
+	// A newer topic of that name exists only if this one was deleted in all Raft groups.
 	if h.Open = k.want[id]; h.Open == nil || h.binding.Gone || o.newest > id {
 		o.unlock()
 		return nil, ErrDeleted
@@ -83,10 +82,9 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	return h, nil
 }
 
-// Release lets the next goroutine work on the name.
 func (h *Locked) Release() { h.owner.unlock() }
 
-// MayDelete returns an error unless the broker's topic is the bound one or empty.
+// MayDelete returns an error unless the broker's topic is empty or this node's replica (now or earlier).
 func (h *Locked) MayDelete(ctx context.Context) error {
 	k, want := h.k, h.Open
 	info, err := k.broker.Topic(ctx, want.Name)
@@ -116,7 +114,7 @@ func (h *Locked) MayDelete(ctx context.Context) error {
 	return nil
 }
 
-// Recreate deletes the topic on the broker, creates it again and binds it.
+// Recreate deletes the topic on the broker, creates it again and stores its new topic id.
 func (h *Locked) Recreate(ctx context.Context) error {
 	if err := h.k.revoke(ctx, h.Open.Topic); err != nil {
 		return err

@@ -11,9 +11,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// The log decides what is deleted, so the broker's topics keep everything until they get
-// DeleteRecords. That request needs delete in the cleanup policy. It is always there, and so a
-// deletion never depends on when a setting reaches the broker.
+// The Raft log decides what is deleted, so the broker's topics keep everything until they get DeleteRecords. That request needs
+// delete in cleanup.policy, so the policy always includes it: a deletion never waits for a config change.
 
 // withoutRetention returns settings by which a broker deletes nothing by time or size.
 func withoutRetention(config map[string]string) map[string]string {
@@ -29,7 +28,7 @@ func withoutRetention(config map[string]string) map[string]string {
 	return out
 }
 
-// SetBrokerDeletes says whether the broker shall delete by the topics' retention itself.
+// SetBrokerDeletes says whether the broker enforces the topics' retention itself.
 func (k *Keeper) SetBrokerDeletes(deletes bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -63,9 +62,8 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 	}
 }
 
-// SettingsAwaited returns nil if the broker may get more records of a topic. Otherwise it has settings
-// by which it might delete them, or compact records that the log's settings keep. The channel is closed
-// when that may have changed.
+// SettingsAwaited returns nil if appends to a topic may proceed. They must wait while the broker's config could delete the
+// records, or compact records that the committed config keeps. The channel is closed when that may have changed.
 func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -80,7 +78,7 @@ func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 	if s, seen := k.configs.seen[id]; seen && s.has(want.Revision, k.defaults.number) {
 		return nil
 	}
-	// Until the defaults are known no settings are sent. Unchanged ones that compact need not wait.
+	// Until the defaults are known no settings are sent. A compacted topic with an unchanged config need not wait.
 	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
 		return nil
 	}

@@ -1,8 +1,8 @@
 // Package topics keeps the local broker's topics in line with the Raft logs: it creates, extends, configures and
 // deletes them. A log "opens" a partition when it creates it, and "closes" it when it deletes it.
 //
-// One goroutine at a time works on a topic name (hold.go), and lanes append only with a permit (permits.go). So an
-// append for a deleted topic never reaches a new topic of the same name.
+// One goroutine at a time works on a topic name (hold.go), and lanes (per-partition append queues) append only with a permit
+// (permits.go). So an append for a deleted topic never reaches a new topic of the same name.
 package topics
 
 import (
@@ -53,7 +53,7 @@ type Config struct {
 	Logger        hclog.Logger
 }
 
-// Keeper keeps the broker's topics as the log says. Any goroutine may call its methods.
+// Keeper reconciles the broker's topics with the Raft logs. Any goroutine may call its methods.
 type Keeper struct {
 	ctx    context.Context
 	broker Broker
@@ -72,7 +72,7 @@ type Keeper struct {
 	names     map[string]*nameOwner
 	permits   map[uint64]*topicPermits
 	live      map[uint64]Binding // the bindings that are not Gone; the table keeps the others for ever
-	uuids     map[[16]byte]int   // how many bindings have an id of the broker, Gone or not
+	uuids     map[[16]byte]int   // number of bindings per broker topic id, including Gone ones
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
 	freeing   map[uint64]*freeing     // see emptied.go
@@ -81,7 +81,7 @@ type Keeper struct {
 	catalogTopics map[uint64]int32 // partition counts that CreateCatalogTopics has handled
 }
 
-// Open reads the stored bindings. Work in the background ends with the context.
+// Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
@@ -119,7 +119,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	return k, nil
 }
 
-// Wait returns when the work in the background has ended. The context of Open has ended.
+// Wait waits for the background work to end. Cancel the context of Open first.
 func (k *Keeper) Wait() { k.wg.Wait() }
 
 // Pauses of retry.
@@ -138,8 +138,7 @@ func (k *Keeper) retry(try func() error, message string, args ...any) bool {
 	return false
 }
 
-// NoteOpened notes that the log opened partitions of a topic or changed its settings. Feeders
-// call it.
+// NoteOpened notes that the log opened partitions of a topic or changed its settings. The Raft log readers call it.
 func (k *Keeper) NoteOpened(o *fsm.Open) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -239,8 +238,8 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	return nil
 }
 
-// takeOver handles a topic on the broker that is not bound. It replaces an empty one. One with
-// records stays as it is, unless an adoption decided about it.
+// takeOver handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,
+// unless an adoption (import) selected or discarded it.
 func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err := k.revoke(ctx, id); err != nil {
 		return err
