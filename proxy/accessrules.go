@@ -6,14 +6,13 @@ import (
 	"lockstep/kafkawire"
 )
 
-// AccessRules are the ACLs, quotas and SCRAM users that clients set through any node. Every broker enforces
-// them.
+// AccessRules changes the cluster's ACLs, quotas and SCRAM users, through any node. Every broker enforces them.
 type AccessRules interface {
 	// CreateACLs adds ACLs and returns when this node's broker has them.
 	CreateACLs(ctx context.Context, acls []kafkawire.ACL) error
 
-	// DeleteACLs deletes from every broker the catalog's ACLs that match, and also those in brokers, which were found
-	// on this node's broker. It returns the deleted ones when this node's broker has deleted them.
+	// DeleteACLs deletes, on every broker, the matching replicated ACLs and the ACLs in the argument brokers (the matches found
+	// on the local broker). It returns the deleted ACLs once the local broker has applied the deletion.
 	DeleteACLs(ctx context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error)
 
 	// AlterQuotas makes changes, in order, and returns when this node's broker has them.

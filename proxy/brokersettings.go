@@ -10,21 +10,19 @@ import (
 
 // BrokerSettings are the brokers' own configs, as they affect clients. Any goroutine may call its methods.
 type BrokerSettings interface {
-	// TopicDefaults returns the defaults of topic configs, by the topic config's name: the cluster's, and those of this
-	// node's broker alone, which are nil until the broker has reported them. It is called for every batch. The maps are
-	// not modified.
+	// TopicDefaults returns the default topic configs by name: all are the cluster's, and own are the local broker's (nil until
+	// it has reported them). It is called for every batch. The maps are immutable.
 	TopicDefaults() (all, own map[string]string)
 
 	// RefusedCodecs are the compression codecs that one of the brokers does not take. It is
 	// called for every batch.
 	RefusedCodecs() kafkawire.Codecs
 
-	// Compacted reports whether a topic's logs on this node's broker may have filler batches: the broker may have
-	// compacted them, or they are flat copies, in which fillers replace aborted records and markers.
+	// Compacted reports whether a topic's local logs may have fillers (batches that only use up offsets). That is so if they may
+	// have been compacted, or are flat copies (copies in which fillers replace aborted records and transaction markers).
 	Compacted(topic uint64) bool
 
-	// Overrides returns, by name, the configs of this node's broker for which another value applies to clients. The
-	// caller owns the map.
+	// Overrides returns, by name, the local broker's configs whose effective value for clients differs. The caller owns the map.
 	Overrides(v *View) map[string]Override
 
 	// AlterDefaults changes the defaults of all brokers: Kafka's broker resource without a name.

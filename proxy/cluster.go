@@ -17,9 +17,8 @@ type Cluster interface {
 	ShareGroups
 	AccessRules
 
-	// View returns the newest picture of the cluster. It is immutable, never nil, and cheap to
-	// get. If it says that this node leads a partition, that is true now, also right after the
-	// process was suspended. A View from Changed may be out of date in this.
+	// View returns the newest metadata snapshot. It is immutable, never nil, and cheap to get. This node's leaderships in it are
+	// current, even right after the process was suspended; in a View from Changed they may be stale.
 	View() *View
 
 	// Changed returns the newest View, and a channel that is closed when a newer one is
@@ -60,8 +59,8 @@ type Cluster interface {
 	// log. The local broker may still have records below it.
 	LogStart(partition TopicPartition) int64
 
-	// TopicHere returns when this node's broker has the topic, or is not expected to get it
-	// soon, or ctx is over. The broker may get a new topic after View shows it.
+	// TopicHere waits until the local broker has created the topic, or is not expected to soon, or ctx ends. View may show a new
+	// topic before the broker has it.
 	TopicHere(ctx context.Context, topic *Topic)
 
 	// Confirmed reports for each partition whether a majority confirmed, after the call, that
@@ -77,8 +76,8 @@ type Cluster interface {
 	// may read it, or 0. The node is alive, and its copy was complete a moment ago.
 	ReadReplicas(rack string, partitions []TopicPartition) []int32
 
-	// Follows reports whether this node's broker may serve a partition to consumers, whichever
-	// node leads it. Its copy is not quarantined, but may lag.
+	// Follows reports whether the local broker may serve a partition to consumers as a follower. The replica may lag, but is not
+	// quarantined (taken out of service as suspect).
 	Follows(partition TopicPartition) bool
 
 	// ProducerID returns a producer id that no other call on any node returns. Ids begin at
@@ -89,8 +88,8 @@ type Cluster interface {
 	// (ReadIndex, Raft section 6.4), so that a client's higher offset can safely be called out of range.
 	EndOffset(ctx context.Context, topic *Topic, partition int32, verify bool) (int64, error)
 
-	// NowMs returns the time that records get and are checked against, in Unix milliseconds: this node's
-	// wall clock, or the cluster's time if that clock is off.
+	// NowMs returns the Unix time in milliseconds for LogAppendTime and timestamp validation: this node's wall clock, or the
+	// cluster's time if that clock is skewed.
 	NowMs() int64
 
 	// Quorum returns what this node knows of the catalog's Raft group.
@@ -107,8 +106,8 @@ type Producer interface {
 	// in flight.
 	Append(topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 
-	// Refused replicates that a batch was rejected for good, so that its producer may skip its sequences. It keeps its
-	// order with Append. done is called as Append's is; noted means that every later leader knows, so the client may
+	// Refused replicates a batch's permanent rejection, so that its producer may skip the batch's sequence numbers. It is ordered
+	// with Append, and calls done in the same way. noted means that every later leader knows of the rejection, so the client may
 	// get its error.
 	Refused(b RefusedBatch, deadline time.Time, done func(noted bool))
 }

@@ -6,8 +6,7 @@ import (
 
 // ConsumerGroups is what the rest of the node knows of consumer groups.
 type ConsumerGroups interface {
-	// Coordinator returns what manages the members of all consumer groups, if this node
-	// leads the catalog; nil if it does not, or not yet.
+	// Coordinator returns the group coordinator if this node leads the catalog (the metadata Raft group) and is ready, else nil.
 	Coordinator() Coordinator
 	// AwaitCoordinator reports whether this node has a Coordinator. It waits as long as one may be
 	// about to begin: while the catalog has no leader, or this node leads it.
@@ -32,7 +31,7 @@ type ConsumerGroups interface {
 
 	// GroupConfigs returns what is set for each group. It is as up to date as Committed.
 	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
-	// AlterGroupConfig deletes some configs of a group, and then sets some. They are valid.
+	// AlterGroupConfig deletes some configs of a group, and then sets others. The caller has validated them.
 	AlterGroupConfig(ctx context.Context, group string, set map[string]string, deleted []string) error
 }
 

@@ -10,8 +10,8 @@ type Coordinator interface {
 	Heartbeat(req *kmsg.HeartbeatRequest) int16
 	Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse))
 
-	// ConsumerHeartbeat serves the consumer protocol. If the member's pattern is matched, visible
-	// returns those of the topics that it may see, or an error code for the response.
+	// ConsumerHeartbeat serves the consumer protocol (KIP-848). When a member's regex is resolved, visible filters the matching
+	// topics down to those that the client may describe, or returns an error code for the response.
 	ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from Sender, visible func(topics []string) ([]string, int16),
 		respond func(*kmsg.ConsumerGroupHeartbeatResponse))
 
@@ -32,7 +32,7 @@ type Coordinator interface {
 	MayFetch(group, member string, epoch int32) int16
 	// Commit calls done with one code for the whole request, or with one for each offset.
 	Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []OffsetToCommit, done func(code int16, each []int16))
-	// DeleteOffsets leaves out the topics that members subscribe to, and names them.
+	// DeleteOffsets skips the topics that members subscribe to, and reports them in subscribed.
 	DeleteOffsets(group string, topics []TopicOffsets, done func(code int16, subscribed map[string]bool))
 }
 

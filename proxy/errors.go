@@ -24,8 +24,8 @@ func Errorf(err *kerr.Error, format string, args ...any) *KafkaError {
 	return &KafkaError{Code: err.Code, Message: fmt.Sprintf(format, args...)}
 }
 
-// AsKafkaError returns what a client may be told of an error of the rest of the node, nil for
-// none. If it is no *KafkaError, the node failed (shutdown, deadline), and the outcome is unknown.
+// AsKafkaError converts an error to one for clients; nil stays nil. Any error but a *KafkaError means that the node failed
+// (shutdown, deadline), and becomes REQUEST_TIMED_OUT: the outcome is unknown.
 func AsKafkaError(err error) *KafkaError {
 	var e *KafkaError
 	switch {

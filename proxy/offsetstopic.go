@@ -21,12 +21,11 @@ type OffsetsLog interface {
 	Read(ctx context.Context, from int64, maxBytes int, wait time.Duration) (batches []byte, end int64, code int16)
 	// End returns the log end offset.
 	End() int64
-	// Search returns the first record at or after a time, and -1 twice if there is none. A negative time stands
-	// for that of the newest record.
+	// Search returns the first record at or after a time, or -1, -1 if there is none. A negative time finds the newest record.
 	Search(ms int64) (offset, timestampMs int64)
 }
 
-// Shown returns one of Topics or the OffsetsTopic, nil for any other name.
+// Shown returns a topic that clients can see: one of v.Topics, or OffsetsTopic. It returns nil for any other name.
 func (v *View) Shown(name string) *Topic {
 	if name != OffsetsTopic {
 		return v.Topics[name]

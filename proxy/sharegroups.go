@@ -59,8 +59,8 @@ type ShareFetch struct {
 	OneNode bool
 }
 
-// ErrorPause is the longest wait of a ShareFetch with a partition that has an error. The client soon looks
-// for that partition elsewhere, and does not spin meanwhile.
+// ErrorPause caps the wait of a ShareFetch in which a partition has an error: short enough that the client soon finds the new
+// leader, long enough that it does not spin.
 const ErrorPause = 50 * time.Millisecond
 
 // Delivery is a partition's part in the response to a ShareFetch.

@@ -11,18 +11,18 @@ import (
 
 // Transactions is the transaction coordinator, as request handlers use it. Any goroutine may call its methods.
 //
-// The coordinator is the catalog's leader; elsewhere its methods return NOT_COORDINATOR, as they do for an unknown
-// outcome. They do not block, queue their commands in the order of the calls, and call done exactly once. A fenced
-// producer gets PRODUCER_FENCED: the caller gives older versions their code.
+// The coordinator is the leader of the catalog (the metadata Raft group). On other nodes, and for an unknown outcome, the methods
+// return NOT_COORDINATOR. They do not block, queue their commands in call order, and call done exactly once. A fenced producer
+// gets PRODUCER_FENCED, which the caller maps for older request versions.
 type Transactions interface {
 	// CatalogIndex returns the applied index of the catalog. A connection notes it when it is accepted.
 	CatalogIndex() uint64
 	// HasID reports whether this node's catalog has a transactional id.
 	HasID(id string) bool
-	// Counts reports whether, by this node's catalog, a connection may act for a transactional id; see Origin.
+	// Counts reports whether the local catalog still accepts a connection's requests for a transactional id; see Origin.
 	Counts(id string, from Origin) bool
-	// LacksOffsets reports whether, by this node's catalog, a transactional id's open transaction has a
-	// consumer group without offsets. The number tells its transactions apart.
+	// LacksOffsets reports whether, according to the local catalog, the id's open transaction has had AddOffsetsToTxn but no
+	// TxnOffsetCommit for a group. transaction distinguishes the id's successive transactions.
 	LacksOffsets(id string) (transaction uint64, lacks bool)
 
 	// InitProducer is InitProducerId. The producer and epoch are -1 unless the client names them. It may
@@ -31,8 +31,8 @@ type Transactions interface {
 	AddPartitions(p TransactionalProducer, partitions []TopicPartition, done func(code int16))
 	AddConsumerGroup(p TransactionalProducer, group string, done func(code int16))
 	EndTransaction(p TransactionalProducer, commit bool, done func(code int16))
-	// EndAndRaise is EndTransaction in transaction protocol v2 (KIP-890). done gets the next transaction's producer id
-	// and epoch, or -1 twice if they stay. When the epochs are used up, it may block like InitProducer.
+	// EndAndRaise is EndTransaction with the epoch bump of transaction protocol v2 (KIP-890). done gets the next producer id and
+	// epoch, or -1, -1 if they are unchanged. When the epoch overflows, it may block like InitProducer.
 	EndAndRaise(ctx context.Context, p TransactionalProducer, commit bool, done func(producer int64, epoch int16, code int16))
 	// StageOffsets is TxnOffsetCommit. done gets one code for the whole request, or one for each offset.
 	StageOffsets(p TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []OffsetToCommit, done func(code int16, each []int16))
@@ -44,11 +44,10 @@ type Transactions interface {
 
 	// The remaining methods are called on a partition's leader.
 
-	// AppendInTransaction is Producer.Append for a transaction's batch. It first makes sure that the
-	// batch's producer has an open transaction with this partition, and blocks until the deadline or
-	// the end of ctx if the coordinator must be asked. If there is none, the code is
-	// INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE; without a response it is
-	// NOT_ENOUGH_REPLICAS.
+	// AppendInTransaction is Producer.Append for a transactional batch. It first verifies that the producer has an open
+	// transaction with this partition, which may block on the coordinator until the deadline or the end of ctx. Without such a
+	// transaction the code is INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE. If the coordinator does
+	// not respond, it is NOT_ENOUGH_REPLICAS.
 	AppendInTransaction(ctx context.Context, id string, topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 	// StableOffset returns a partition's last stable offset and log end offset at one moment, as far as this node has
 	// applied its log. The stable offset is not below the log start offset.
@@ -65,9 +64,9 @@ type TransactionalProducer struct {
 	From     Origin
 }
 
-// Origin identifies a client's connection. A delayed request arrives on a connection that its client has abandoned, and
-// must be ignored. So a transactional id is served only on the connection of its last request, or on one accepted
-// since. Any other gets NOT_COORDINATOR, after which the caller closes it.
+// Origin identifies a client's connection, so that a delayed request on a connection that the client has abandoned can be
+// ignored. A transactional id is served only on the connection of its last request, or on one accepted since. Any other
+// connection gets NOT_COORDINATOR, after which the caller closes it.
 type Origin struct {
 	Connection uint64 // random, not 0
 	Accepted   uint64 // CatalogIndex at that time

@@ -6,25 +6,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// View is an immutable picture of the cluster, as clients are shown it.
+// View is an immutable snapshot of the cluster metadata that clients see, from the catalog (the metadata Raft group).
 type View struct {
 	ClusterID  string
 	Self       int32
 	Controller int32  // a live node; -1 if none is known
 	Nodes      []Node // every member with a broker, by ascending id
-	Witness    bool   // the cluster also has a member without a broker, which clients do not see
+	Witness    bool   // the cluster also has a witness: a voting member without a broker, hidden from clients
 	Topics     map[string]*Topic
 	Replicas   int32 // how many nodes hold a new partition, a witness included
 
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
 	// if there is none, if that is the witness, or if the catalog is below fsm.CoordinatorLevel.
 	Coordinator int32
-	// FeatureLevel is the catalog's; see kafkawire.API.
+	// FeatureLevel is the cluster's feature level, which gates APIs; see kafkawire.API.
 	FeatureLevel int
 	// MetadataVersion is the lowest metadata.version of the brokers, 0 if none names one.
 	MetadataVersion int16
-	// Transactions says that producers may begin transactions. If not, NoTransactions says why, in
-	// words for a client's user. It is empty while this node cannot know yet.
+	// Transactions is set if producers may begin transactions. Otherwise NoTransactions is the reason to show to users, or empty
+	// while this node does not know yet.
 	Transactions   bool
 	NoTransactions string
 
@@ -33,13 +33,13 @@ type View struct {
 	CatalogReady bool
 	// Contact says whether this node reaches the others.
 	Contact Contact
-	// Growing are the topics whose partitions are being opened, sorted. Topics lacks these
-	// partitions, and another node may have them.
+	// Growing lists, sorted, the topics whose new partitions are still being created. Topics lacks these partitions, but another
+	// node may already show them.
 	Growing  []string
 	Adoption Adoption
 }
 
-// Adoption says which topics from before Lockstep the brokers may hold that the cluster has not taken over yet.
+// Adoption lists the brokers' topics from before Lockstep that the cluster has not imported (adopted) yet.
 type Adoption struct {
 	Unlisted bool     // any topic may exist: the initial topic listing of the brokers is not complete
 	Waiting  []string // sorted
@@ -100,8 +100,8 @@ type Topic struct {
 	// Epochs are the leader epochs that an adopted topic had on its broker, by partition.
 	Epochs []int32
 
-	// Before returns the settings that a partition still has, and false once it has Config. It is
-	// nil if all partitions have Config.
+	// Before returns a partition's previous config while a config change is in progress, and false once Config applies to it. It
+	// is nil if Config applies to all partitions.
 	Before func(partition int32) (map[string]string, bool)
 }
 
@@ -111,13 +111,13 @@ type Partition struct {
 	Replicas []int32 // members that hold it, as many as its creator asked for
 	ISR      []int32 // the in-sync replicas among them
 
-	// A witness is in neither list, but its disk has every record until the brokers do.
+	// A witness is in neither list, but its Raft log keeps every record until the brokers have it.
 	WitnessIsReplica bool // the creator asked for more replicas than Replicas has
 	WitnessInSync    bool
 
-	// Replacing: the second replica's node is being replaced. That does not lower min.insync.replicas.
+	// Replacing is set while the second replica's node is being replaced. That replica still counts for min.insync.replicas.
 	Replacing bool
-	// Full: half of its running brokers, or more, are low on disk space.
+	// Full is set if at least half of the partition's running brokers are low on disk space.
 	Full bool
 }
 
@@ -214,8 +214,7 @@ func (v *View) StillLeads(t *Topic, partition int32) bool {
 	return now != nil && now.ID == t.ID && v.Leads(now, partition)
 }
 
-// MissingTopic is what an administrator is told of a topic that the View does not have.
-// NOT_CONTROLLER makes admin clients ask again.
+// MissingTopic returns the admin APIs' error for a topic that the View lacks. NOT_CONTROLLER makes admin clients retry.
 func (v *View) MissingTopic(name string) *KafkaError {
 	if !v.CatalogReady {
 		return Errorf(kerr.NotController, "this node has not heard from the catalog's leader yet")

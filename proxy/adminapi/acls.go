@@ -19,10 +19,9 @@ import (
 
 // CreateAcls 1 to 3 and DeleteAcls 1 to 3. The broker serves DescribeAcls.
 //
-// The catalog holds the ACLs, and every broker enforces them. Deviation from Kafka: an ACL
-// that was set directly on this node's broker is deleted, too, if it matches, but one that
-// only another broker has is not seen. ACLs that name a host are refused unless the node can
-// enforce them (package hostrules).
+// The catalog (the replicated metadata) holds the ACLs, and every broker enforces them. Deviation from Kafka: a matching ACL that
+// was set directly on the local broker is deleted too, but one set only on another broker is not found. ACLs that name a host are
+// rejected unless the node can enforce them (package hostrules).
 
 func describeACLs(r *client.Request, req *kmsg.DescribeACLsRequest) (kmsg.Response, error) {
 	return client.PassThrough(r, req, rights.Describe)
@@ -192,8 +191,7 @@ func matchesResource(f *kmsg.DeleteACLsRequestFilter, acl *kafkawire.ACL) bool {
 // memory.
 const maxRuleBytes = 4096
 
-// namesProblem says what is wrong with the names of an ACL or a quota. They travel as
-// text.
+// namesProblem validates the names of an ACL or a quota. They must be UTF-8, because they are replicated as text.
 func namesProblem(names ...string) *proxy.KafkaError {
 	size := 0
 	for _, name := range names {

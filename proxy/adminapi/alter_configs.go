@@ -16,11 +16,10 @@ import (
 
 // IncrementalAlterConfigs 0 to 1 and AlterConfigs 0 to 2.
 //
-// Topics: the local broker validates the request, so that permissions and errors are Kafka's own; then the catalog
-// changes, and the response comes when every Raft group has the change. Brokers: a resource that names this node goes to
-// the local broker, under the broker's own id, and one without a name, the default of all brokers, goes to every node's
-// broker. Deviation from Kafka: settings that the cluster cannot keep are refused with INVALID_CONFIG (package
-// topicsettings).
+// Topics: the local broker validates the request, so that permissions and errors are Kafka's own. Then the catalog (the
+// replicated metadata) is changed, and the response is sent when every Raft group has the change. Brokers: a resource with this
+// node's id goes to the local broker, under the broker's own id; the unnamed resource (the cluster-wide default) goes to all
+// brokers. Deviation from Kafka: unsupported settings get INVALID_CONFIG (package topicsettings).
 func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly}
 	for _, asked := range req.Resources {
@@ -37,7 +36,7 @@ func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfig
 	return &kmsg.IncrementalAlterConfigsResponse{Resources: results}, nil
 }
 
-// alterConfigs resets what a resource has and the request does not name.
+// alterConfigs also resets every config of a resource that the request omits.
 func alterConfigs(r *client.Request, req *kmsg.AlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly, replace: true}
 	for _, asked := range req.Resources {
@@ -121,7 +120,7 @@ func (c *configChange) makeChanges() {
 	}
 }
 
-// open returns the resources of a kind that have no error so far.
+// open returns the resources that match is and have no error so far.
 func (c *configChange) open(is func(*alteredResource) bool) (open []*alteredResource) {
 	for _, res := range c.resources {
 		if res.problem == nil && is(res) {
@@ -131,8 +130,7 @@ func (c *configChange) open(is func(*alteredResource) bool) (open []*alteredReso
 	return open
 }
 
-// refuse gives an error to the resources that cannot be altered here. If the client may not alter them anyway, it gets
-// the authorization error.
+// refuse sets the error of each resource that cannot be altered here. An authorization error takes precedence.
 func (c *configChange) refuse(ctx context.Context) {
 	v, count := c.r.Cluster.View(), make(map[resource]int)
 	for _, res := range c.resources {
@@ -164,8 +162,7 @@ func (c *configChange) refuse(ctx context.Context) {
 	}
 }
 
-// ask has the broker validate the changes and, unless validateOnly, make them. broker is the resource name under which
-// it knows itself.
+// ask has the broker validate the changes and, unless validateOnly, apply them. broker replaces broker resources' names.
 func (c *configChange) ask(ctx context.Context, resources []*alteredResource, broker string, validateOnly bool) {
 	nameOf := func(res *alteredResource) string {
 		if isBroker(res.kind) {
@@ -281,8 +278,8 @@ func (c *configChange) changed(config map[string]string, edits []proxy.SettingEd
 	return topicsettings.ReadAll(config)
 }
 
-// awaitTopics waits until the broker has those of the topics that the cluster has, so that it does not report a new one
-// as unknown.
+// awaitTopics waits until the local broker has created the named topics, so that it does not report a new topic as unknown.
+// Topics that the cluster lacks are skipped.
 func awaitTopics(r *client.Request, names []string) {
 	ctx, cancel := context.WithTimeout(r.Context, r.ProbeTimeout)
 	defer cancel()

@@ -41,7 +41,7 @@ func Handlers() map[kmsg.Key]client.Handler {
 }
 
 const (
-	// Bounds of the client's timeout: some send 0 and still expect a topic.
+	// Bounds for the request's timeout: some clients send 0 and still expect the topic to be created.
 	minTimeout = time.Second
 	maxTimeout = 5 * time.Minute
 )

@@ -19,9 +19,9 @@ import (
 
 // AlterClientQuotas 0 to 1. The broker serves DescribeClientQuotas.
 //
-// The local broker validates the request, so that permissions and errors are Kafka's own. What it accepts changes in
-// the catalog, and every broker enforces it. Deviations from Kafka: quotas of addresses are refused, because all
-// clients of a node reach its broker from the node's own. The node enforces producer_byte_rate itself (package quota).
+// The local broker validates the request, so that permissions and errors are Kafka's own. Accepted changes are replicated, and
+// every broker enforces them. Deviations from Kafka: IP quotas are rejected, because the broker sees every client at the node's
+// address. The node enforces producer_byte_rate itself (package quota).
 func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
@@ -70,8 +70,8 @@ func describeClientQuotas(r *client.Request, req *kmsg.DescribeClientQuotasReque
 	return client.PassThrough(r, req, rights.DescribeConfigs)
 }
 
-// validateQuotas has the broker validate the changes, and returns its error for each entity, nil for success. An entity
-// that its response lacks is missing.
+// validateQuotas has the broker validate the changes. It returns the broker's error (nil for success) by entityKey; entities that
+// the broker omitted have no entry.
 func validateQuotas(ctx context.Context, r *client.Request, req *kmsg.AlterClientQuotasRequest) map[string]*proxy.KafkaError {
 	brokerReq := *req
 	brokerReq.ValidateOnly = true

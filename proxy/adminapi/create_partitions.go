@@ -14,8 +14,8 @@ import (
 
 // CreatePartitions 0 to 3.
 //
-// The response comes when the Raft groups have opened the new partitions. Deviation from
-// Kafka: of a manual assignment only the form is checked.
+// The response is sent when the Raft groups have the new partitions. Deviation from Kafka: a manual assignment is validated, but
+// not followed.
 func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()

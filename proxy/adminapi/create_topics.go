@@ -17,19 +17,17 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// MaxNewPartitions is how many partitions one request may create. QuorumController's limit
-// on records per operation is of this size.
+// MaxNewPartitions is how many partitions one request may create. It matches QuorumController's records-per-operation limit.
 const MaxNewPartitions = 10_000
 
 var tooManyPartitions = proxy.Errorf(kerr.PolicyViolation, "one request may create %d partitions", MaxNewPartitions)
 
 // CreateTopics 2 to 7.
 //
-// The response comes when every Raft group has opened its partitions. `lockstep rebalance`
-// decides on how many nodes they are: any replication factor up to the number of nodes is
-// accepted, and clients are shown as many replicas. Deviations from Kafka: settings that
-// the cluster cannot keep are refused with INVALID_CONFIG (package topicsettings), and
-// the names of the broker's internal topics with INVALID_TOPIC_EXCEPTION.
+// The response is sent when every Raft group has its new partitions. `lockstep rebalance` decides how many nodes really hold
+// them: any replication factor up to the number of nodes is accepted, and Metadata reports that many replicas. Deviations from
+// Kafka: unsupported settings get INVALID_CONFIG (package topicsettings), and the names of the broker's internal topics get
+// INVALID_TOPIC_EXCEPTION.
 func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
@@ -70,8 +68,8 @@ func create(ctx context.Context, r *client.Request, req *kmsg.CreateTopicsReques
 	return resp
 }
 
-// hideSettings removes the topics' configs and sizes from the response if the client may create them, but not describe
-// them (KIP-525, ControllerApis.createTopics).
+// hideSettings removes a topic's configs, partition count and replication factor from the response if the client may create the
+// topic but lacks DESCRIBE_CONFIGS (KIP-525, ControllerApis.createTopics).
 func hideSettings(ctx context.Context, r *client.Request, resp *kmsg.CreateTopicsResponse) {
 	var names []string
 	for i := range resp.Topics {
@@ -88,7 +86,6 @@ func hideSettings(ctx context.Context, r *client.Request, resp *kmsg.CreateTopic
 	}
 }
 
-// createdTopic is the response about one topic.
 func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg.CreateTopicsResponseTopic {
 	rt := kmsg.NewCreateTopicsResponseTopic()
 	rt.Topic, rt.NumPartitions, rt.ReplicationFactor = spec.Name, -1, -1
@@ -147,7 +144,7 @@ func checkNewTopics(s *topicsettings.Effective, v *proxy.View, topics []kmsg.Cre
 // repeatedTopic is the error of a topic that a request names more than once.
 var repeatedTopic = proxy.Errorf(kerr.InvalidRequest, "the request names this topic more than once")
 
-// topicNames knows which names a new topic cannot have.
+// topicNames holds the existing topic names, to detect collisions.
 type topicNames struct {
 	exact  map[string]*proxy.Topic
 	folded map[string]string // from what kafkawire.FoldTopicName returns, to the name
@@ -179,7 +176,7 @@ func (n *topicNames) check(name string) *proxy.KafkaError {
 	return nil
 }
 
-// NewTopic reads what a client asks of a new topic, or says what is wrong with it.
+// NewTopic validates one topic of a CreateTopics request, and fills in the defaults.
 func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsRequestTopic) (proxy.TopicSpec, *proxy.KafkaError) {
 	spec := proxy.TopicSpec{Name: t.Topic, Partitions: t.NumPartitions, Config: make(map[string]string)}
 	if len(t.ReplicaAssignment) > 0 {
@@ -222,9 +219,8 @@ func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsReq
 	return spec, p
 }
 
-// checkNewAssignment says what is wrong with the form of a manual assignment: partitions
-// from 0 on without a gap, each on nodes that exist, all on equally many
-// (ReplicationControlManager.createTopic).
+// checkNewAssignment validates a manual assignment: partitions are numbered from 0 without gaps, and have equally many replicas,
+// all on existing nodes (ReplicationControlManager.createTopic).
 func checkNewAssignment(v *proxy.View, parts []kmsg.CreateTopicsRequestTopicReplicaAssignment) *proxy.KafkaError {
 	seen := make(map[int32]bool, len(parts))
 	for _, p := range parts {

@@ -51,8 +51,7 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 	return resp, nil
 }
 
-// deletionCode says what is wrong with deleting up to an offset, 0 if nothing is known to
-// be (ReplicaManager.deleteRecordsOnLocalLog).
+// deletionCode returns the error for deleting records up to an offset, or 0 (ReplicaManager.deleteRecordsOnLocalLog).
 func deletionCode(r *client.Request, v *proxy.View, topic string, p kmsg.DeleteRecordsRequestTopicPartition) int16 {
 	t, code := v.Serves(topic, p.Partition)
 	switch {

@@ -107,7 +107,7 @@ func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelet
 	return out
 }
 
-// topicKey is the same for the same topic. An id stands for itself if no topic has it.
+// topicKey identifies a topic for finding duplicates: by name, or by id if no topic has that id.
 type topicKey struct {
 	name string
 	id   [16]byte

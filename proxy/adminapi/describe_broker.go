@@ -16,8 +16,8 @@ import (
 // MaxDescribedPartitions is the most that a page of DescribeTopicPartitions has.
 const MaxDescribedPartitions = 2000
 
-// describeBroker replaces what the broker says of itself by what clients get from this node. A
-// resource without a name has only the defaults that were set for all brokers.
+// describeBroker replaces the broker's own config values by the values that apply to this node's clients. The unnamed resource
+// has only the cluster-wide dynamic defaults.
 func describeBroker(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
 	res.Configs = slices.DeleteFunc(res.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 		setByLockstep := res.ResourceName == "" && c.Name == "producer.id.expiration.ms"
@@ -35,7 +35,7 @@ func describeBroker(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describ
 	}
 }
 
-// overrides adds what the proxy decides to BrokerSettings.Overrides.
+// overrides returns BrokerSettings.Overrides plus the configs whose values the proxy determines.
 func overrides(s *topicsettings.Effective, v *proxy.View) map[string]proxy.Override {
 	all := s.Brokers.Overrides(v)
 	set := func(name string, n int, fixed bool) {
@@ -62,8 +62,8 @@ func below(value *string, limit int) bool {
 	return err == nil && n < limit
 }
 
-// override describes a setting as if the broker's configuration file had the value. One that a client
-// has set keeps its source, because tools delete only what they see as set.
+// override reports a value as a static broker config. A dynamic config keeps its source unless the value is fixed, because admin
+// tools delete only configs that they see as dynamically set.
 func override(c *kmsg.DescribeConfigsResponseResourceConfig, o proxy.Override) {
 	if c.Value == nil && o.Value == nil || c.Value != nil && o.Value != nil && *c.Value == *o.Value {
 		return

@@ -15,8 +15,8 @@ const (
 
 // DescribeCluster 0 to 2.
 //
-// Controllers are no endpoints of their own: a request for them gets MISMATCHED_ENDPOINT_TYPE, as by a Kafka broker.
-// Nodes that are down are what Kafka calls fenced brokers.
+// There are no controller endpoints: a request for them gets MISMATCHED_ENDPOINT_TYPE, as from a Kafka broker. Nodes that are
+// down are reported as fenced brokers.
 func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeClusterResponse()

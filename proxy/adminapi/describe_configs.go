@@ -17,11 +17,10 @@ import (
 
 // DescribeConfigs 1 to 4.
 //
-// The local broker is asked, because it knows its defaults, its documentation and what the client may see. Its copy of
-// a topic has permissive configs, so the topic's own are replaced by the catalog's, and its defaults by the cluster's.
-// The broker has a node id of its own, so a resource that names this node is renamed on the way there and back. One
-// that names another node is refused. Of the broker's own settings, those that clients do not get are replaced
-// (describe_broker.go).
+// The request goes to the local broker, which knows the defaults, the documentation and the client's permissions. The broker's
+// copy of a topic has permissive configs, so the response gets the replicated topic configs and the cluster's defaults instead.
+// The broker has its own node id, so this node's id is translated in both directions; another node's id is rejected. Broker
+// configs that do not apply to clients are replaced (describe_broker.go).
 func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
 	described, err := describeGroupConfigs(r, req)
 	if err != nil {
@@ -40,7 +39,7 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 		case err != nil:
 			return nil, err
 		case denied != nil:
-			described = append(described, undescribed(res.ResourceType, res.ResourceName, denied))
+			described = append(described, configErrorResult(res.ResourceType, res.ResourceName, denied))
 			continue
 		case isBroker(res.ResourceType) && isSelf(v, res.ResourceName):
 			if brokerID == "" {
@@ -51,14 +50,14 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 			res.ResourceName = brokerID
 		case isBroker(res.ResourceType) && res.ResourceName != "":
 			p := proxy.Errorf(kerr.InvalidRequest, "Unexpected broker id, expected %d or empty string, but received %s", v.Self, res.ResourceName)
-			resp.Resources = append(resp.Resources, undescribed(res.ResourceType, res.ResourceName, p))
+			resp.Resources = append(resp.Resources, configErrorResult(res.ResourceType, res.ResourceName, p))
 			continue
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic:
 			topics = append(topics, res.ResourceName)
 		}
 		brokerReq.Resources = append(brokerReq.Resources, res)
 	}
-	if err := refuseOthers(r, resp); err != nil {
+	if err := hideOtherBrokerErrors(r, resp); err != nil {
 		return nil, err
 	}
 	resp.Resources = append(resp.Resources, described...)
@@ -74,7 +73,7 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 	return resp, nil
 }
 
-// shownConfigs turns the broker's response into the cluster's.
+// shownConfigs rewrites the broker's results with this node's id and the cluster's values.
 func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseResource, brokerID string, synonyms bool) []kmsg.DescribeConfigsResponseResource {
 	v := r.Cluster.View()
 	for i := range resources {
@@ -85,8 +84,8 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 		switch {
 		case res.ResourceType == kmsg.ConfigResourceTypeBroker:
 			describeBroker(r.Settings, v, res)
-			showSizeMet(r.Settings, res, "message.max.bytes")
-		case res.ResourceName == proxy.OffsetsTopic && res.ErrorCode == kerr.UnknownTopicOrPartition.Code: // not every broker has its own
+			showEffectiveSizeLimit(r.Settings, res, "message.max.bytes")
+		case res.ResourceName == proxy.OffsetsTopic && res.ErrorCode == kerr.UnknownTopicOrPartition.Code: // a broker may lack it
 			res.ErrorCode, res.ErrorMessage = 0, nil
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
 			describeTopic(r.Settings, v, res)
@@ -100,9 +99,8 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 	return resources
 }
 
-// refuseOthers gives a client that may not describe brokers the authorization error, in place of any other error about
-// other brokers' resources.
-func refuseOthers(r *client.Request, resp *kmsg.DescribeConfigsResponse) error {
+// hideOtherBrokerErrors gives other nodes' resources the authorization error if the client may not describe brokers.
+func hideOtherBrokerErrors(r *client.Request, resp *kmsg.DescribeConfigsResponse) error {
 	if len(resp.Resources) == 0 {
 		return nil
 	}
@@ -118,32 +116,32 @@ func refuseOthers(r *client.Request, resp *kmsg.DescribeConfigsResponse) error {
 	return nil
 }
 
-func undescribed(kind kmsg.ConfigResourceType, name string, p *proxy.KafkaError) kmsg.DescribeConfigsResponseResource {
+func configErrorResult(kind kmsg.ConfigResourceType, name string, p *proxy.KafkaError) kmsg.DescribeConfigsResponseResource {
 	res := kmsg.NewDescribeConfigsResponseResource()
 	res.ResourceType, res.ResourceName = kind, name
 	res.ErrorCode, res.ErrorMessage = p.Wire()
 	return res
 }
 
-// describeTopic replaces what the broker says of its copy by what the catalog says.
+// describeTopic replaces the configs of the broker's copy of a topic by the replicated configs.
 func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
 	t := v.Shown(res.ResourceName)
 	if t == nil {
-		*res = undescribed(res.ResourceType, res.ResourceName, v.MissingTopic(res.ResourceName))
+		*res = configErrorResult(res.ResourceType, res.ResourceName, v.MissingTopic(res.ResourceName))
 		return
 	}
 	if !s.DefaultsKnown() {
-		*res = undescribed(res.ResourceType, res.ResourceName, proxy.Errorf(kerr.NotController, "the broker has not reported its default topic configs yet"))
+		*res = configErrorResult(res.ResourceType, res.ResourceName, proxy.Errorf(kerr.NotController, "the broker has not reported its default topic configs yet"))
 		return
 	}
 	for i := range res.Configs {
 		describeSetting(s, t, &res.Configs[i])
 	}
-	showSizeMet(s, res, kafkaconfig.MaxMessageBytes)
+	showEffectiveSizeLimit(s, res, kafkaconfig.MaxMessageBytes)
 }
 
-// showSizeMet lowers a size limit, and its synonyms, to the limit that really applies to producers.
-func showSizeMet(s *topicsettings.Effective, res *kmsg.DescribeConfigsResponseResource, name string) {
+// showEffectiveSizeLimit lowers a size limit, and its synonyms, to the limit that really applies to producers.
+func showEffectiveSizeLimit(s *topicsettings.Effective, res *kmsg.DescribeConfigsResponseResource, name string) {
 	for i := range res.Configs {
 		c := &res.Configs[i]
 		if c.Name != name || c.Value == nil {
@@ -158,9 +156,8 @@ func showSizeMet(s *topicsettings.Effective, res *kmsg.DescribeConfigsResponseRe
 	}
 }
 
-// describeSetting describes one setting as Kafka's ConfigHelper does: the topic's own
-// value first, then the synonyms behind it. If the broker's default does not count in the
-// cluster, the cluster's takes its place.
+// describeSetting describes one config as Kafka's ConfigHelper does: the topic's own value first, then its synonyms. If the
+// cluster's default differs from the local broker's, the cluster's default is reported.
 func describeSetting(s *topicsettings.Effective, t *proxy.Topic, c *kmsg.DescribeConfigsResponseResourceConfig) {
 	if !topicsettings.Known(c.Name) {
 		return
@@ -201,7 +198,7 @@ func isBroker(t kmsg.ConfigResourceType) bool {
 // isSelf reports whether a broker's resource names this node.
 func isSelf(v *proxy.View, name string) bool { return name == strconv.Itoa(int(v.Self)) }
 
-// brokerNodeID asks for the local broker's own node id. A broker that replaces it may have another.
+// brokerNodeID fetches the local broker's own node id. It is not cached, because a replacement broker may have another.
 func brokerNodeID(r *client.Request) (string, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(1)

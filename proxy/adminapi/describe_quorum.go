@@ -13,10 +13,9 @@ const metadataTopic = "__cluster_metadata"
 
 // DescribeQuorum 0 to 2.
 //
-// The catalog's Raft group stands for Kafka's metadata quorum: its term for the epoch, its
-// voters and learners for voters and observers, and the index after the last committed
-// entry for the high watermark. Deviation from Kafka: each node's progress is what it last
-// announced, so it may be a moment old; the nodes have no endpoints of a controller.
+// The Raft group of the catalog (the replicated metadata) is reported as Kafka's metadata quorum: its term as the epoch, its
+// learners as observers, and its commit index + 1 as the high watermark. Deviations from Kafka: a node's progress is from its
+// last announcement (a periodic status report), so it may be slightly stale; there are no controller endpoints.
 func describeQuorum(r *client.Request, req *kmsg.DescribeQuorumRequest) (kmsg.Response, error) {
 	denied, err := r.Denied(r.May().DescribeCluster(r.Context))
 	if err != nil {

@@ -15,9 +15,8 @@ const uncleanElection = 1
 
 // ElectLeaders 0 to 2.
 //
-// The nodes elect leaders, and move each leadership to its preferred leader, by
-// themselves, so no election is begun here. Deviation from Kafka: a partition that has a
-// leader needs no election, whichever node leads it.
+// The nodes elect leaders and move leadership to the preferred leader automatically, so this request starts no election.
+// Deviation from Kafka: any partition with a leader gets ELECTION_NOT_NEEDED, even if the leader is not the preferred one.
 func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Response, error) {
 	denied, err := r.Denied(r.May().AlterCluster(r.Context))
 	if err != nil {

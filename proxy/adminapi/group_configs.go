@@ -16,7 +16,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// The catalog has the group configs. The broker only authorizes the client.
+// Group configs are stored in the catalog (the replicated metadata). The broker only authorizes the client.
 
 var errNoGroupName = proxy.Errorf(kerr.InvalidRequest, "Group name must not be empty")
 
@@ -31,7 +31,7 @@ func groupConfigs(r *client.Request) (map[string]map[string]string, error) {
 	return all, nil
 }
 
-// describeGroupConfigs describes the groups of a request, each once, and takes them out of it.
+// describeGroupConfigs describes each group resource of a request once, and removes the group resources from the request.
 func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (results []kmsg.DescribeConfigsResponseResource, err error) {
 	var names []string
 	wanted := make(map[string][]string)
@@ -60,7 +60,7 @@ func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (
 		} else if i >= maxDescribedGroups {
 			problem = cmp.Or(problem, errManyGroups)
 		}
-		res := undescribed(kmsg.ConfigResourceTypeGroupConfig, name, problem)
+		res := configErrorResult(kmsg.ConfigResourceTypeGroupConfig, name, problem)
 		for _, config := range known {
 			if problem == nil && (len(wanted[name]) == 0 || slices.Contains(wanted[name], config)) {
 				res.Configs = append(res.Configs, describeGroupConfig(groupconfig.Config{Own: all[name], Brokers: brokers}, config, req.IncludeSynonyms))
@@ -71,7 +71,7 @@ func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (
 	return results, nil
 }
 
-// maxDescribedGroups bounds a response: any name has configs, which take a thousand times its bytes.
+// maxDescribedGroups bounds the response: even an unknown group has default configs, a thousand times the size of its name.
 const maxDescribedGroups = 10_000
 
 var errManyGroups = proxy.Errorf(kerr.InvalidRequest, "describe at most %d groups at once", maxDescribedGroups)

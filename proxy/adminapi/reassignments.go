@@ -12,9 +12,8 @@ import (
 
 // AlterPartitionReassignments 0 to 1.
 //
-// `lockstep rebalance` decides which nodes hold a partition. Deviation from Kafka: a
-// request for the replicas that are shown already succeeds at once, and every other one
-// is INVALID_REPLICA_ASSIGNMENT.
+// `lockstep rebalance` decides which nodes hold a partition. Deviation from Kafka: a request for the current replicas succeeds at
+// once, and any other gets INVALID_REPLICA_ASSIGNMENT.
 func alterPartitionReassignments(r *client.Request, req *kmsg.AlterPartitionAssignmentsRequest) (kmsg.Response, error) {
 	denied, err := r.Denied(r.May().AlterCluster(r.Context))
 	if err != nil {

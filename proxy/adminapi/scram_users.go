@@ -13,7 +13,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// Kafka's bounds of iterations (ScramMechanism), and the node's of a salt and a salted password.
+// Kafka's bounds for iterations (ScramMechanism), and Lockstep's size limit for a salt or a salted password.
 const (
 	minIterations, maxIterations = 4096, 16384
 	maxCredentialBytes           = 1024
@@ -26,8 +26,8 @@ func describeUsers(r *client.Request, req *kmsg.DescribeUserSCRAMCredentialsRequ
 
 // AlterUserScramCredentials 0 (ScramControlManager.alterCredentials).
 //
-// The catalog holds the users, encrypted, and every broker gets them. Deviation from Kafka: the users by which nodes
-// log in to their brokers are refused, because that would lock a node out.
+// The credentials are replicated in encrypted form, and every broker gets them. Deviation from Kafka: changes to the users with
+// which nodes log in to their brokers are rejected, because they would lock a node out.
 func alterUsers(r *client.Request, req *kmsg.AlterUserSCRAMCredentialsRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
@@ -69,8 +69,7 @@ func userChanges(req *kmsg.AlterUserSCRAMCredentialsRequest) []kafkawire.UserCha
 	return changes
 }
 
-// userProblem says what is wrong with a change, or returns nil. What a broker would refuse must not
-// reach the catalog.
+// userProblem validates a change. A change that a broker would reject must never be replicated.
 func userProblem(c *kafkawire.UserChange) *proxy.KafkaError {
 	switch given := c.Credential; {
 	case c.Name == "":

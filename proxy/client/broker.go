@@ -18,10 +18,10 @@ type brokerResult[T kmsg.Response] struct {
 	err  error
 }
 
-// Ask sends the broker a request on the client's behalf, and waits for the response. req has its version. The response
-// stays in the client's memory budget until the client's own response is written.
+// Ask sends the broker a request on the client's behalf, and waits for the response. req's version must be set. The broker's
+// response counts against the client's memory budget until the client's response is written.
 func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
-	r.Memory.Release() // of an earlier response, whose memory this one may need
+	r.Memory.Release() // the new response may need the previous one's memory
 	results := make(chan brokerResult[T], 1)
 	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, mem *memory.Hold, err error) {
 		a := decodeResponse[T](req, raw, err)
@@ -62,8 +62,7 @@ func AskInternal[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Requ
 func (r *Request) Forward(c *upstream.Call) {
 	r.Broker.Send(r.Context, c)
 	if c.LostBy != nil && c.LostBy(r.Cluster.View()) {
-		// The View changed before the call was queued, so the server's check of waiting
-		// calls missed it.
+		// The View changed before the call was queued, so Server.recheckCalls missed the call.
 		r.Broker.Abort(upstream.ErrLeadershipLost)
 	}
 }
@@ -91,7 +90,7 @@ func decodeResponse[T kmsg.Response](req kmsg.Request, raw []byte, err error) br
 	return brokerResult[T]{resp: resp}
 }
 
-// NoteBroker logs, once in a while, that clients get errors because of the broker.
+// NoteBroker records a broker failure for this request, and logs a rate-limited warning.
 func (r *Request) NoteBroker(err error) {
 	if upstream.IsFault(err) {
 		r.brokerErr = err

@@ -12,9 +12,9 @@ import (
 	"lockstep/proxy"
 )
 
-// A client may have learned of a topic, a partition or a leader from a node that is a moment ahead. An error here would
-// lose the record of a producer with acks=0, and fail an offset commit. So a node brings its View up to date before it
-// responds that something is unknown, or led elsewhere.
+// A client may have learned of a topic, partition or leader from a node with newer metadata. An error here would lose an acks=0
+// record, or fail an offset commit. So a node refreshes its View (its metadata snapshot) before it responds that a partition is
+// unknown or led by another node.
 
 // catchUpTimeout bounds that wait. It outlasts an election, and ends before clients' timeouts.
 const catchUpTimeout = 4 * time.Second
@@ -41,8 +41,8 @@ func PartitionsOf(req kmsg.Request) Partitions {
 	}
 }
 
-// ViewFor returns a View that satisfies fits, or else the newest one. If this node cannot find
-// out whether its View is the newest, the View says that the catalog is out of reach.
+// ViewFor returns the current View if it satisfies fits, or else a refreshed one. If the refresh fails, the View is marked
+// CatalogOutOfReach.
 func (r *Request) ViewFor(ctx context.Context, fits func(*proxy.View) bool) *proxy.View {
 	return r.viewFor(ctx, r.Cluster.View, fits)
 }
@@ -63,7 +63,7 @@ func (r *Request) viewFor(ctx context.Context, look func() *proxy.View, fits fun
 	return &doubtful
 }
 
-// ViewWith is ViewFor a View that has all of the partitions.
+// ViewWith calls ViewFor with the condition that all of the partitions exist.
 func (r *Request) ViewWith(asked Partitions) *proxy.View { return r.ViewFor(r.Context, hasAll(asked)) }
 
 func hasAll(asked Partitions) func(*proxy.View) bool {

@@ -9,14 +9,12 @@ import (
 	"lockstep/proxy"
 )
 
-// Outline gives a response an entry for every topic, partition, consumer group or key
-// that the request names, in the request's order.
+// Outline adds an entry to resp for every topic, partition or group in req, in the request's order.
 func Outline(resp kmsg.Response, req kmsg.Request) {
 	outline(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem())
 }
 
-// named are the fields that list what a request is about, with the field that names an
-// entry in the response.
+// named lists the request fields that Outline mirrors, each with the field that identifies an entry.
 var named = []struct{ list, name string }{{"Topics", "Topic"}, {"Partitions", "Partition"}, {"Groups", "Group"}}
 
 func outline(resp, req reflect.Value) {
@@ -105,8 +103,8 @@ func firstError(v reflect.Value) *proxy.KafkaError {
 	return nil
 }
 
-// OnceEach keeps the first of the elements of each name, and says which names were repeated. A
-// response about each repeat could be many times the request's size.
+// OnceEach deduplicates elements by name, keeping the first, and reports which names were repeated. Responding to every repeat
+// could make a response many times the request's size.
 func OnceEach[T any, K comparable](all []T, name func(*T) K) (once []T, repeated map[K]bool) {
 	seen := make(map[K]bool)
 	repeated = make(map[K]bool)

@@ -20,9 +20,9 @@ func (r *Request) May() rights.Checker {
 	return rights.Checker{Client: &r.Permissions, Broker: r, Authorizes: r.Authorizes}
 }
 
-// Probe implements rights.Broker. A probe is quick, but waits behind the client's pending requests. If one of them
-// is a long poll that ends because leadership moved, the connection to the broker ends with it, and the probe is sent
-// again.
+// Probe implements rights.Broker: it sends an authorization probe (a request without side effects). The probe queues behind the
+// client's pending requests. If a leader change aborts a long poll among them, the broker connection closes, and the probe is
+// retried once.
 func (r *Request) Probe(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	wait := r.BrokerTimeout
 	if !r.Broker.Busy() {
@@ -46,8 +46,8 @@ func (r *Request) Denied(v rights.Decision) (*proxy.KafkaError, error) {
 	return v.Problem(), nil
 }
 
-// CloseIfBrokerDown returns an error, which closes the connection in place of a response, if the broker is down and
-// nothing was done. Clients treat a resource's error as final, but try another node after a closed connection.
+// CloseIfBrokerDown returns an error, which closes the connection without a response, if every resource failed because the broker
+// is down. Clients treat a resource's error as final, but try another node after a closed connection.
 func (r *Request) CloseIfBrokerDown(problems ...*proxy.KafkaError) error {
 	for _, p := range problems {
 		if p != rights.ErrPermissionsUnknown {

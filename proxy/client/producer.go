@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Library is what ApiVersions tells of a client's library, as far as transactions and share groups depend on it.
+// Library is the client library according to ApiVersions. Transactions and share groups have workarounds that depend on it.
 type Library int32
 
 // The libraries.
@@ -23,7 +23,7 @@ type Producer struct {
 	library atomic.Int32
 }
 
-// NoteLibrary takes the client's ApiVersions.
+// NoteLibrary detects the library from the client's ApiVersions request.
 func (p *Producer) NoteLibrary(req *kmsg.ApiVersionsRequest) {
 	library := OtherLibrary
 	switch name := req.ClientSoftwareName; {
@@ -35,7 +35,7 @@ func (p *Producer) NoteLibrary(req *kmsg.ApiVersionsRequest) {
 	p.library.Store(int32(library))
 }
 
-// NoteID takes a transactional id that the client has named, and may use or describe.
+// NoteID records a transactional id that the client has sent and is authorized to use or describe.
 func (p *Producer) NoteID(id string) {
 	if known := p.id.Load(); known == nil || *known != id {
 		p.id.Store(new(strings.Clone(id)))

@@ -65,7 +65,7 @@ type Request struct {
 	// Finish gives the client its response. Only the first call counts.
 	Finish func(resp kmsg.Response, mem *memory.Hold)
 
-	// Memory is the memory of the broker's response, until the client has its own.
+	// Memory is the reservation for the broker's response, held until the client's response is written.
 	Memory *memory.Hold
 
 	brokerErr error // why the last call to the broker failed
@@ -101,8 +101,8 @@ func (r *Request) Serve(h Handler) error {
 // Reply sends the response of a request whose handler returned none.
 func (r *Request) Reply(resp kmsg.Response) { r.Finish(resp, r.Memory) }
 
-// A Violation is the cause when a client breaks the protocol, or asks for what no response can express. The reason is
-// static: repeated warnings are counted by it.
+// A Violation closes a connection whose client broke the protocol, or whose error no response can express. Reason must be a
+// constant, because warnings are rate-limited by it.
 type Violation struct {
 	Reason string
 	Err    error
@@ -119,8 +119,7 @@ func (v *Violation) Error() string {
 // Unwrap implements errors.Unwrap.
 func (v *Violation) Unwrap() error { return v.Err }
 
-// Parse decodes the request's body. The error is a violation. Kafka closes the
-// connection too, because it cannot tell where the damage ends.
+// Parse decodes the request's body. Its error is a Violation: like Kafka, the node closes the connection on a malformed request.
 func Parse[T kmsg.Request](r *Request) (T, error) {
 	var none T
 	req, err := kafkawire.ParseRequest(r.RequestHeader, r.Body)

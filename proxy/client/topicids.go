@@ -6,8 +6,8 @@ import (
 	"lockstep/proxy"
 )
 
-// NamesOf returns the topics' names for their ids, "" where there is no such topic, and the error of those. Only
-// the connection's reader may call it. The connection remembers them, so most requests need not visit all topics.
+// NamesOf resolves topic ids to names. An unknown id gets "", and unknown is the error code for such ids. Names are cached per
+// connection to avoid scanning all topics, so only the connection's reader may call it.
 func (r *Request) NamesOf(ids [][16]byte) (names []string, unknown int16) {
 	names = make([]string, len(ids))
 	if v := r.Cluster.View(); !r.findNames(v, ids, names) {
@@ -20,7 +20,7 @@ func (r *Request) NamesOf(ids [][16]byte) (names []string, unknown int16) {
 }
 
 func (c *Conn) findNames(v *proxy.View, ids [][16]byte, names []string) (all bool) {
-	if c.topicNames == nil || len(c.topicNames) > 2*len(v.Topics)+1 { // most are deleted
+	if c.topicNames == nil || len(c.topicNames) > 2*len(v.Topics)+1 { // most cached topics are deleted
 		c.topicNames = make(map[[16]byte]string)
 	}
 	var byID map[[16]byte]*proxy.Topic

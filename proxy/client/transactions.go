@@ -6,8 +6,8 @@ import (
 	"lockstep/proxy"
 )
 
-// TransactionsFor reports whether a transactional id is served. If not, why is the reason, or empty while this node
-// cannot know yet. An id that the catalog has is always served, so that its transaction can end.
+// TransactionsFor reports whether a transactional id is served. If not, why is the reason, or empty while this node does not know
+// yet. An existing id is always served, so that its open transaction can complete.
 func (r *Request) TransactionsFor(v *proxy.View, id string) (offered bool, why string) {
 	if v.Transactions || r.Transactions.HasID(id) {
 		return true, ""
@@ -15,8 +15,8 @@ func (r *Request) TransactionsFor(v *proxy.View, id string) (offered bool, why s
 	return false, v.NoTransactions
 }
 
-// RefuseTransactions logs why a client fails, and returns the message for it. The client should report that at once,
-// and not suggest missing ACLs, as TRANSACTIONAL_ID_AUTHORIZATION_FAILED would:
+// RefuseTransactions logs that transactions are unavailable, and returns the message for the client. The error must make the
+// client fail at once, without suggesting missing ACLs as TRANSACTIONAL_ID_AUTHORIZATION_FAILED would:
 //
 //   - FindCoordinator from version 4 on (Java, franz-go) has room for a message, and INVALID_REQUEST, which speaks of
 //     an incompatible broker, ends the attempt.
@@ -29,6 +29,5 @@ func (r *Request) RefuseTransactions(why string) string {
 	return "transactions are not available in this cluster: " + why
 }
 
-// ValidTransactionalID reports whether a producer may have an id. Of one that is not UTF-8 the
-// broker's authorizer would see another.
+// ValidTransactionalID reports whether id is non-empty UTF-8. With invalid UTF-8 the broker would authorize a different id.
 func ValidTransactionalID(id string) bool { return id != "" && utf8.ValidString(id) }

@@ -33,7 +33,7 @@ const (
 	largestShare = 8
 )
 
-// Incremental reports whether a request of this epoch goes on with a session.
+// Incremental reports whether a request with this epoch continues a session.
 func Incremental(epoch int32) bool { return epoch != openingEpoch && epoch != noEpoch }
 
 // Cache has the sessions of all connections. It has no goroutine and no timer.
@@ -46,7 +46,7 @@ type Cache struct {
 	idle  list.List // of *session without an Exchange, by the time of the last response
 }
 
-// Usage is what a Cache holds, and how often that was not enough.
+// Usage is a Cache's statistics.
 type Usage struct {
 	Sessions int
 	Bytes    int64
@@ -61,16 +61,15 @@ type Client struct {
 // NewCache returns a cache of capacity bytes.
 func NewCache(capacity int64) *Cache { return &Cache{capacity: capacity, now: time.Now} }
 
-// Usage returns the present figures.
+// Usage returns the current statistics.
 func (c *Cache) Usage() Usage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.usage
 }
 
-// Begin starts to serve a request, and leaves in it all partitions that are to be read. If it returns
-// an error code, that is the whole response. Otherwise the response goes through the Exchange, which is
-// nil without a session.
+// Begin expands req in place to a full Fetch. A non-zero error code is the whole response. Otherwise the caller passes the
+// response through the Exchange, which is nil without a session.
 //
 // A client's calls of Begin and Close come one after the other. An incremental request must wait until the client's
 // earlier ones have their responses.
@@ -101,7 +100,7 @@ func (c *Cache) Close(cl *Client) {
 // open replaces a client's session. It returns nil if there is no room.
 func (c *Cache) open(cl *Client, req *kmsg.FetchRequest) *Exchange {
 	c.Close(cl)
-	// The id is random, so that one from an earlier connection is not taken for it.
+	// The id is random, so that a session id from an earlier connection does not match it.
 	s := &session{client: cl, id: 1 + rand.Int32N(math.MaxInt32), epoch: nextEpoch(openingEpoch)}
 	fits := s.update(req.Topics, c.capacity/largestShare)
 	c.mu.Lock()
@@ -121,7 +120,7 @@ func (c *Cache) resume(cl *Client, req *kmsg.FetchRequest) (*Exchange, int16) {
 		return nil, code
 	}
 	s.rotate()
-	// What is forgotten makes room for what is added. A partition in both lists is forgotten, as in Kafka.
+	// Forgotten partitions make room for added ones. A partition in both lists is forgotten, as in Kafka.
 	limit := c.capacity / largestShare
 	fits := s.update(req.Topics, 2*limit)
 	s.forget(req.ForgottenTopics)
@@ -148,8 +147,8 @@ func (c *Cache) take(cl *Client, id, epoch int32) (*session, int16) {
 	return s, 0
 }
 
-// recount ends a session that has no partitions left, or too many. After the error the client
-// names them all again, and is served without a session.
+// recount updates a session's memory charge, and closes the session if it is empty or too large. After the error the client sends
+// a full Fetch, and is served without a session.
 func (c *Cache) recount(s *session, fits bool) (goesOn bool, code int16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,8 +172,7 @@ func (c *Cache) markIdle(s *session) {
 	}
 }
 
-// countLocked counts a session's present size, and evicts stale ones for it. It reports whether there
-// is room.
+// countLocked charges a session's current size to the cache, evicting stale sessions if needed. It reports whether it fits.
 func (c *Cache) countLocked(s *session) bool {
 	more := s.bytes() - s.counted
 	for c.usage.Bytes+more > c.capacity {

@@ -8,8 +8,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Exchange is one request of a session. Its response goes through one of the methods, last before
-// the client gets it. A nil Exchange leaves responses as they are.
+// Exchange is one request of a session. Pass the response through one of its methods just before sending it. A nil Exchange
+// leaves responses unchanged.
 type Exchange struct {
 	cache   *Cache
 	session *session
@@ -35,8 +35,8 @@ func (x *Exchange) Respond(resp *kmsg.FetchResponse) {
 	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool { return len(t.Partitions) == 0 })
 }
 
-// RespondFrame is Respond for an encoded response without its length, which it shortens in place. After an error the
-// connection must be closed: the session may count on what was never sent.
+// RespondFrame is Respond for an encoded response without its length, which it shortens in place. After an error the connection
+// must be closed: the session may have recorded offsets that the client never got.
 func (x *Exchange) RespondFrame(version int16, frame []byte) ([]byte, error) {
 	if x == nil {
 		return frame, nil

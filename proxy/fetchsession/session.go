@@ -9,15 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The memory that is counted. A partition's has room for its part of the one full request that a
-// session has under way, so its topic's name counts twice.
+// Memory charged per session and per partition. A partition's charge includes its entry in the expanded request, so its topic
+// name counts twice.
 const (
 	sessionBytes   = 1024
 	partitionBytes = 256
 )
 
-// longestName is that of Kafka's topics. A session holds no longer one, which bounds the work for each
-// partition of a request.
+// longestName is Kafka's limit for topic names. Sessions reject longer names, which bounds the work per partition.
 const longestName = 249
 
 // session is what a client has requested, and what it was last sent.
@@ -32,7 +31,7 @@ type session struct {
 	lastResponse time.Time
 
 	// Owned by the request that is under way.
-	order []*partition // as the broker is asked
+	order []*partition // in the order of the request to the broker
 	index map[key]*partition
 	size  int64 // of the partitions
 }
@@ -48,7 +47,7 @@ type partition struct {
 	sent     marks // valid if known
 	maxBytes int32
 	known    bool // the last response about it was no error
-	served   bool // the last response had records of it
+	served   bool // the last response had records for it
 }
 
 // marks are the offsets that every response has about a partition.

@@ -1,8 +1,8 @@
 // Package groupapi serves the requests about consumer groups, share groups and streams groups.
 //
-// The catalog's leader coordinates all consumer groups: it manages their members (internal/groups/coordinator), and the
-// catalog holds what they have committed. Other nodes return NOT_COORDINATOR, and the client looks for the coordinator
-// again. The local broker only authorizes the client.
+// The leader of the catalog (the metadata Raft group) coordinates all groups (internal/groups/coordinator), and the catalog
+// stores their offsets. Other nodes return NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only
+// authorizes the client.
 package groupapi
 
 import (
@@ -91,8 +91,8 @@ func missingPartition(v *proxy.View, topic string) int16 {
 	return kerr.UnknownTopicOrPartition.Code
 }
 
-// groupPermissions returns the error of each consumer group for a client that needs a permission on it. If there is an
-// error code already, the broker is not asked.
+// groupPermissions returns a lookup of each group's authorization error for op. If code is not 0, every group gets that code, and
+// the broker is not asked.
 func groupPermissions(r *client.Request, code int16, op rights.Operations, groups []string) func(group string) int16 {
 	if code != 0 {
 		return func(string) int16 { return code }
@@ -101,7 +101,7 @@ func groupPermissions(r *client.Request, code int16, op rights.Operations, group
 	return func(group string) int16 { return allowed.Of(group).Code(kerr.CoordinatorNotAvailable) }
 }
 
-// groupOperations returns what the client may do with each consumer group, if it wants to know.
+// groupOperations returns a lookup of each group's authorized operations, if the client requested them.
 func groupOperations(r *client.Request, wanted bool, groups []string) func(group string) int32 {
 	if !wanted || len(groups) == 0 {
 		return func(string) int32 { return rights.NoOperations }

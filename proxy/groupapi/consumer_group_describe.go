@@ -50,7 +50,7 @@ func describeConsumer(r *client.Request, c proxy.Coordinator, name string, code 
 			topics = append(topics, t.Topic)
 		}
 	}
-	if refused.ErrorCode = topicsHidden(r, topics); refused.ErrorCode != 0 {
+	if refused.ErrorCode = describeTopicsCode(r, topics); refused.ErrorCode != 0 {
 		return refused
 	}
 	return g

@@ -16,7 +16,7 @@ import (
 func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code == 0 {
-		code = topicsHidden(r, req.SubscribedTopicNames)
+		code = describeTopicsCode(r, req.SubscribedTopicNames)
 	}
 	if code != 0 {
 		return client.CodeResponse(req, code), nil
@@ -37,7 +37,7 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 	return nil, nil
 }
 
-// topicsHidden returns 0 if the client may see all of the topics, else its error.
-func topicsHidden(r *client.Request, topics []string) int16 {
+// describeTopicsCode returns 0 if the client may describe all of the topics, else the error code.
+func describeTopicsCode(r *client.Request, topics []string) int16 {
 	return r.May().Topics(r.Context, topics).MayAll(rights.Describe, topics).Code(kerr.CoordinatorNotAvailable)
 }

@@ -17,9 +17,9 @@ const (
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator 0 to 6. The catalog's leader coordinates consumer groups and transactions. If the authorization probe
-// fails, the coordinator is not available, and the client is sent to another node. A node that is cut off closes the
-// connection.
+// FindCoordinator 0 to 6. The leader of the catalog (the metadata Raft group) coordinates groups and transactions. If the broker
+// cannot authorize the request, the response is COORDINATOR_NOT_AVAILABLE and the connection closes, so that the client tries
+// another node. A node that is cut off from the majority closes it without a response.
 func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	keys := req.CoordinatorKeys
 	if r.Version < 4 {
@@ -37,7 +37,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		awaitCoordinator(r, find, keys[i])
 	}
 	v := r.Cluster.View()
-	if v.Contact == proxy.CutOff { // the majority may have one; see awaitCoordinator
+	if v.Contact == proxy.CutOff { // the majority may have a coordinator; see awaitCoordinator
 		return nil, r.RedirectIfOutOfTouch(v)
 	}
 	nodes := reachableNodes(r, v)
@@ -47,7 +47,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		c.Key, c.NodeID, c.Port = key, -1, -1
 		id, p := int32(-1), errUnknownType
 		if find != nil {
-			if p = hiddenCoordinator(allowed.Of(key)); p == nil {
+			if p = authorizationProblem(allowed.Of(key)); p == nil {
 				id, p = find(r, v, nodes, key)
 			}
 		}
@@ -66,8 +66,8 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	return resp, nil
 }
 
-// awaitCoordinator waits until an election is over. If franz-go tries the dead node and then
-// hears that there is no coordinator, it gives its partitions up.
+// awaitCoordinator waits until an election is over. If franz-go fails to reach the old coordinator and then gets
+// COORDINATOR_NOT_AVAILABLE, it gives up its partitions.
 func awaitCoordinator(r *client.Request, find finder, key string) {
 	r.AwaitView(client.ElectionWait, func(v *proxy.View) bool {
 		_, p := find(r, v, reachableNodes(r, v), key)
@@ -75,8 +75,7 @@ func awaitCoordinator(r *client.Request, find finder, key string) {
 	})
 }
 
-// reachableNodes leaves out nodes that have just died. A client that is sent to one gives up
-// after a few attempts, and joins again.
+// reachableNodes omits nodes that have just died. A client sent to a dead node gives up after a few attempts, and rejoins.
 func reachableNodes(r *client.Request, v *proxy.View) map[int32]proxy.Endpoint {
 	nodes := v.LiveNodes(r.Listener)
 	maps.DeleteFunc(nodes, func(id int32, _ proxy.Endpoint) bool { return r.Cluster.Gone(id) })
@@ -104,7 +103,7 @@ func ofTransaction(r *client.Request, v *proxy.View, nodes map[int32]proxy.Endpo
 	case why == "":
 		return -1, errNoCoordinator
 	case r.Version < 4:
-		return reachable(v, nodes, v.Self) // whose InitProducerId refuses it
+		return reachable(v, nodes, v.Self) // this node's InitProducerId then rejects the id
 	default:
 		return -1, &proxy.KafkaError{Code: kerr.InvalidRequest.Code, Message: r.RefuseTransactions(why)}
 	}
@@ -117,12 +116,12 @@ func reachable(v *proxy.View, nodes map[int32]proxy.Endpoint, id int32) (int32, 
 	return id, nil
 }
 
-// errHidden is the error while the broker cannot authorize a FindCoordinator.
-var errHidden = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker is unavailable to authorize this request; try another node")
+// errCannotAuthorize is the error while the broker cannot authorize a FindCoordinator.
+var errCannotAuthorize = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker is unavailable to authorize this request; try another node")
 
-func hiddenCoordinator(may rights.Decision) *proxy.KafkaError {
+func authorizationProblem(may rights.Decision) *proxy.KafkaError {
 	if may.Unknown() != nil {
-		return errHidden
+		return errCannotAuthorize
 	}
 	return may.Problem()
 }

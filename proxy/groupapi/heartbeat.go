@@ -25,9 +25,8 @@ func (a *API) heartbeat(r *client.Request, req *kmsg.HeartbeatRequest) (kmsg.Res
 // redirectTime is the clients' usual heartbeat interval, and time for a second attempt.
 const redirectTime = 4 * time.Second
 
-// RedirectMembers waits until members have had the time for one more heartbeat, if there are any.
-// Its response sends them to the next coordinator. If sarama finds the port closed instead, it gives
-// up its partitions.
+// RedirectMembers delays shutdown by one heartbeat interval if members were active lately, so that NOT_COORDINATOR sends them to
+// the new coordinator. If sarama finds the port closed instead, it gives up its partitions.
 func (a *API) RedirectMembers(ctx context.Context) {
 	if last := a.lastHeartbeat.Load(); last != nil && time.Since(*last) < 2*redirectTime {
 		watch.Pause(ctx, redirectTime)

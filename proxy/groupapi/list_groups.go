@@ -26,7 +26,7 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 	ctx, cancel := context.WithTimeout(r.Context, catalogTimeout)
 	defer cancel()
 	groups, code := coordinatedGroups(ctx, r)
-	if code == kerr.NotCoordinator.Code { // such a node has none
+	if code == kerr.NotCoordinator.Code { // only the coordinator has groups
 		return resp, nil
 	}
 	if resp.ErrorCode = code; code != 0 {
@@ -41,8 +41,8 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 	return resp, nil
 }
 
-// visibleGroups returns all consumer groups to a client that may describe the cluster, and to any
-// other those that it may describe (KafkaApis.handleListGroupsRequest).
+// visibleGroups returns all groups if the client may describe the cluster, else only the groups that it may describe
+// (KafkaApis.handleListGroupsRequest).
 func visibleGroups(r *client.Request, groups []kmsg.ListGroupsResponseGroup) ([]kmsg.ListGroupsResponseGroup, int16) {
 	if all := r.May().DescribeCluster(r.Context); !all.No() {
 		return groups, all.Code(kerr.CoordinatorNotAvailable)
@@ -52,7 +52,7 @@ func visibleGroups(r *client.Request, groups []kmsg.ListGroupsResponseGroup) ([]
 		names[i] = g.Group
 	}
 	allowed := r.May().Groups(r.Context, rights.Describe, names)
-	if allowed.Unknown(names) != nil { // a list without one would say that it does not exist
+	if allowed.Unknown(names) != nil { // omitting a group would imply that it does not exist
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
 	return slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool { return !allowed.Of(g.Group).Yes() }), 0
@@ -82,8 +82,8 @@ func coordinatedGroups(ctx context.Context, r *client.Request) ([]kmsg.ListGroup
 	return groups, 0
 }
 
-// wanted returns the test whether a filter is empty or names a value, in any case. There are few
-// values, and the filter is read once for each.
+// wanted returns a case-insensitive match against a filter; an empty filter matches all. Results are cached per value, so a long
+// filter is scanned only a few times.
 func wanted(filter []string) func(value string) bool {
 	known := make(map[string]bool)
 	return func(value string) bool {

@@ -19,7 +19,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
-	resp := committing(req, func(topic string, _ int32) int16 {
+	resp := newCommitResponse(req, func(topic string, _ int32) int16 {
 		return allowed.May(rights.Read, topic).Code(kerr.CoordinatorNotAvailable)
 	})
 	v := r.ViewWith(client.PartitionsOf(req))
@@ -28,8 +28,8 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 		return resp, nil
 	}
 	c.Commit(req, retention(r, req), offsets, func(code int16, each []int16) {
-		// The members of a broker's consumer group are not adopted, and may still run. Java joins
-		// again if its member is unknown, and gives up if its group is.
+		// Adoption (importing a standalone broker's topics) does not import group members, which may still be running. Java's
+		// consumer rejoins on UNKNOWN_MEMBER_ID, but fails on GROUP_ID_NOT_FOUND.
 		if code == kerr.GroupIDNotFound.Code && hasAdopted(v, resp) {
 			code = kerr.UnknownMemberID.Code
 		}
@@ -48,8 +48,8 @@ func hasAdopted(v *proxy.View, resp *kmsg.OffsetCommitResponse) bool {
 	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].LeaderEpoch(0) >= 0 })
 }
 
-// committing prepares the response. As in Kafka, topics without a partition are left out.
-func committing(req *kmsg.OffsetCommitRequest, code func(topic string, partition int32) int16) *kmsg.OffsetCommitResponse {
+// newCommitResponse prepares the response. As in Kafka, topics without a partition are left out.
+func newCommitResponse(req *kmsg.OffsetCommitRequest, code func(topic string, partition int32) int16) *kmsg.OffsetCommitResponse {
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	client.Outline(resp, req)
@@ -61,8 +61,7 @@ func committing(req *kmsg.OffsetCommitRequest, code func(topic string, partition
 	return resp
 }
 
-// toCommit returns the offsets of the partitions that have no error in the response, and
-// where their codes belong.
+// toCommit returns the offsets of the partitions that have no error yet, and pointers to their error codes in resp.
 func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
 		topic := v.Topics[t.Topic]
@@ -88,7 +87,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 // retention is how long the client wants its offsets to be kept, -1 for the default.
 func retention(r *client.Request, req *kmsg.OffsetCommitRequest) int64 {
 	if r.Version <= 4 && req.RetentionTimeMillis >= 0 {
-		return min(req.RetentionTimeMillis, math.MaxInt64-1) // older builds cannot read the largest
+		return min(req.RetentionTimeMillis, math.MaxInt64-1) // older versions cannot read MaxInt64
 	}
 	return -1
 }

@@ -49,7 +49,7 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 // do not exist.
 func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
-	if allowed.Unknown() != nil { // clients retry only the whole
+	if allowed.Unknown() != nil { // clients retry only top-level errors
 		return &kmsg.OffsetDeleteResponse{ErrorCode: kerr.CoordinatorNotAvailable.Code}
 	}
 	resp := kmsg.NewPtrOffsetDeleteResponse()

@@ -33,7 +33,7 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 			names = append(names, g.Group)
 		}
 	}
-	v := r.Cluster.View() // before the offsets: a topic that it has came with its offsets
+	v := r.Cluster.View() // read the View first: an adopted topic in it already has its offsets
 	var committed map[string][]proxy.CommittedOffset
 	var err error
 	if len(names) > 0 {
@@ -58,8 +58,8 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 	return oneGroup(r, req, &results[0]), nil
 }
 
-// awaitsOffsets reports whether a broker may have offsets that are not adopted yet. A consumer that is
-// told of none would begin anew.
+// awaitsOffsets reports whether offsets from before Lockstep may still await adoption (import from a broker). A consumer that got
+// no offset would reset its position.
 func awaitsOffsets(v *proxy.View, asked []kmsg.OffsetFetchRequestGroupTopic) bool {
 	return v.Adoption.Unlisted || slices.ContainsFunc(asked, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Awaits(t.Topic) })
 }
@@ -98,9 +98,8 @@ type partition struct {
 	number int32
 }
 
-// shownOffsets shows what is committed for the topics that are asked for, or for all that the client may see if asked
-// is nil. If the authorization probe fails, it returns an error for the whole group, because clients take a partition's
-// error as final.
+// shownOffsets returns the committed offsets of the requested topics or, if asked is nil, of all that the client may describe. If
+// authorization is unavailable, it fails the whole group, because clients treat a partition's error as final.
 func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset, stable bool) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
 	all := asked == nil
 	at := make(map[partition]*proxy.CommittedOffset, len(committed))
@@ -163,9 +162,9 @@ func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, d
 
 // shownEpoch returns the committed leader epoch, or -1 where it would stop a consumer.
 //
-// An epoch above that of fetched batches comes from another cluster or an older build, and is never
-// reached. librdkafka would take every position for an older one and commit no more, and Java would
-// wait for Metadata that names it. Java up to 2.4 does that briefly at each commit for any epoch.
+// A committed epoch above that of fetched batches comes from another cluster or an older version, and is never reached.
+// librdkafka would treat every new position as stale and stop committing, and Java would wait for Metadata with that epoch. Java
+// up to 2.4 waits briefly after each commit, whatever the epoch.
 func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
 	if c.LeaderEpoch > max(0, r.Cluster.View().Topics[c.Topic].LeaderEpoch(c.Partition)) || r.Java && r.Version <= 6 {
 		return -1
@@ -173,8 +172,7 @@ func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
 	return c.LeaderEpoch
 }
 
-// oneGroup is the response up to version 7. Version 1 has no error of the whole, so every
-// partition carries it.
+// oneGroup builds the response of versions up to 7. Version 1 has no top-level error, so every partition carries it.
 func oneGroup(r *client.Request, req *kmsg.OffsetFetchRequest, g *kmsg.OffsetFetchResponseGroup) *kmsg.OffsetFetchResponse {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.ErrorCode = g.ErrorCode

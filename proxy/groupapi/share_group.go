@@ -17,7 +17,7 @@ import (
 func shareGroupHeartbeat(r *client.Request, req *kmsg.ShareGroupHeartbeatRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.GroupID)
 	if code == 0 {
-		code = topicsHidden(r, req.SubscribedTopicNames)
+		code = describeTopicsCode(r, req.SubscribedTopicNames)
 	}
 	if code != 0 {
 		return client.CodeResponse(req, code), nil
@@ -64,5 +64,5 @@ func describeShare(r *client.Request, c proxy.Coordinator, name string, code int
 			topics = append(topics, t.Topic)
 		}
 	}
-	return g, proxy.ReadError(topicsHidden(r, topics), nil)
+	return g, proxy.ReadError(describeTopicsCode(r, topics), nil)
 }

@@ -42,7 +42,7 @@ func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsets
 	return resp, nil
 }
 
-// describeShareTopics describes the topics that are asked for. If those are null, they are all that the client may see.
+// describeShareTopics describes the requested topics or, if the list is null, all that the client may describe.
 func describeShareTopics(ctx context.Context, r *client.Request, asked requestedShareGroup) (topics []describedShareTopic, code int16) {
 	positions, err := r.Cluster.SharePositions(ctx, asked.GroupID)
 	all, at := asked.Topics == nil, make(map[partition]proxy.SharePosition)

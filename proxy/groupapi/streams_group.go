@@ -47,8 +47,8 @@ func (a *API) streamsGroupHeartbeat(r *client.Request, req *kmsg.StreamsGroupHea
 	return resp, nil
 }
 
-// checkTopology refuses topics that no application may have, or that the client may not see. It has the
-// member wait for those that are about to be adopted.
+// checkTopology rejects internal, invalid or unauthorized topics. It makes the member retry while a topic may still await
+// adoption (import from a broker).
 func checkTopology(r *client.Request, t *kmsg.StreamsGroupHeartbeatRequestTopology) *proxy.KafkaError {
 	var topics []string
 	for _, s := range t.Subtopologies {
@@ -69,7 +69,7 @@ func checkTopology(r *client.Request, t *kmsg.StreamsGroupHeartbeatRequestTopolo
 	case invalid != nil:
 		return proxy.Errorf(kerr.StreamsInvalidTopology, "Topic names %s are not valid topic names.", strings.Join(invalid, ","))
 	}
-	code := topicsHidden(r, topics)
+	code := describeTopicsCode(r, topics)
 	if code == 0 && slices.ContainsFunc(topics, r.Cluster.View().MayLack) { // an application stops if it is told that one is missing
 		code = kerr.CoordinatorLoadInProgress.Code
 	}
@@ -141,5 +141,5 @@ func describeStreams(r *client.Request, c proxy.Coordinator, name string, code i
 	for _, s := range g.Topology.Subtopologies {
 		topics = appendTopics(topics, s.SourceTopics, s.RepartitionSinkTopics, s.RepartitionSourceTopics, s.StateChangelogTopics)
 	}
-	return g, proxy.ReadError(topicsHidden(r, topics), nil)
+	return g, proxy.ReadError(describeTopicsCode(r, topics), nil)
 }

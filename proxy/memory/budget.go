@@ -92,10 +92,10 @@ func (b *Budget) InUse() int64 {
 // Hold is reference-counted memory of budgets. The last Release gives it back. A nil Hold is valid and holds nothing.
 type Hold struct {
 	holders   atomic.Int32
-	givenBack atomic.Bool // a reference that is taken later gives nothing back
+	givenBack atomic.Bool // set by the last Release, so that a late Retain cannot release twice
 	parts     []Part
-	request   *RequestHold // nil, but for a request
-	buffer    []byte       // to be used again
+	request   *RequestHold // nil unless it holds a request
+	buffer    []byte       // returned to the pool on release
 }
 
 // Part is what a Hold has of one budget.

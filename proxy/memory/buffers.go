@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// The broker's large responses, and the beginnings of large requests, are read into buffers that are
-// used again. To allocate and clear a megabyte costs as much as to copy it.
+// Large broker responses, and large requests that are partly read, use pooled buffers: allocating and zeroing a megabyte costs as
+// much as copying it.
 const (
 	minPooled = 64 << 10
 	maxPooled = 16 << 20
@@ -23,7 +23,7 @@ func poolOf(n int) int {
 	return bits.Len(uint(n-1)) - bits.Len(uint(minPooled-1))
 }
 
-// TakeBuffer returns n bytes with any content.
+// TakeBuffer returns n bytes that are not zeroed.
 func TakeBuffer(n int) []byte {
 	class := poolOf(n)
 	if class < 0 {

@@ -8,27 +8,26 @@ import (
 )
 
 const (
-	// SmallRequest is the largest request that takes its memory at once. Some of these can always
-	// be read. Most requests are not larger.
+	// SmallRequest is the largest request that reserves all its memory at once. Part of the budget is set aside for such
+	// requests.
 	SmallRequest = 1 << 20
 	// smallShare: large requests never take this fraction (1/n) of the memory.
 	smallShare = 8
 )
 
-// Requests is the memory for all connections' requests. A large request takes it in steps, as its
-// bytes arrive, so a client that only claims a size costs nothing. Several large requests that are
-// half read could wait for each other for ever. So no step is granted after which they could not all
-// be read completely, one after the other (the banker's algorithm). Otherwise requests are served in
-// their order, but small ones that fit into their share do not wait for large ones.
+// Requests is the memory budget for all connections' requests. A large request reserves in steps as its bytes arrive, so a client
+// that only sends a size costs nothing. Half-read large requests could deadlock, so a step is granted only if all of them can
+// still be completed in some order (the banker's algorithm). Waiters are served in FIFO order, except that small requests within
+// their share overtake large ones.
 type Requests struct {
 	capacity int64
-	reserved int64 // of capacity, for small requests
+	reserved int64 // size of the largest possible request
 	largest  int64 // possible request
 
 	mu      sync.Mutex
 	used    int64
 	small   int64           // of used
-	reading []*RequestHold  // large ones that have some memory and want more, by what they want
+	reading []*RequestHold  // partly read large requests, sorted by the bytes that they still need
 	waiters []*memoryWaiter // FIFO
 }
 
@@ -47,9 +46,8 @@ type memoryWaiter struct {
 	ready chan struct{} // closed once the hold has it
 }
 
-// NewRequests returns memory of capacity bytes. If the largest request leaves less than the share of
-// small ones, the capacity is raised: one upload could otherwise stop all other clients, and wait for
-// responses that only their requests bring about.
+// NewRequests returns a budget of capacity bytes, raised if needed to fit the largest request plus the share for small ones.
+// Otherwise one large request could block all other clients while it waits for a response that depends on their requests.
 func NewRequests(capacity, largest int64) *Requests {
 	if largest <= SmallRequest {
 		return &Requests{capacity: capacity, largest: largest, reserved: capacity}
@@ -121,9 +119,8 @@ func (m *Requests) serveLocked() {
 	})
 }
 
-// grantLocked lets a request hold up to to bytes if it is its turn; smallWaits and largeWaits say
-// what waits before it. A request that has nothing yet overtakes only large ones, and only within the
-// share of small ones. Otherwise others could wait for ever. m.mu is held.
+// grantLocked grows h to `to` bytes if it is h's turn; smallWaits and largeWaits say which kinds of request are queued ahead. To
+// prevent starvation, a new request overtakes only large ones, and only within the share for small ones. m.mu is held.
 func (m *Requests) grantLocked(h *RequestHold, to int64, smallWaits, largeWaits bool) bool {
 	n := to - h.used
 	switch {
@@ -148,13 +145,13 @@ func (m *Requests) fits(h *RequestHold, n int64) bool {
 	if m.used-m.small+n > room || m.used+n > m.capacity {
 		return false
 	}
-	// left is what is free when all complete requests are done. A request that can be read with it then gives back what
-	// it holds. Those that want least come first.
+	// Simulate finishing the partly read requests, smallest need first. left starts as the memory that is free once all fully
+	// read requests are done; each request that fits into it finishes and frees what it holds.
 	left := room - n
 	for _, r := range m.reading {
 		left -= r.used
 	}
-	own := false // h was read
+	own := false // h has finished in the simulation
 	for _, r := range m.reading {
 		if !own && h.wants()-n <= left {
 			own = true

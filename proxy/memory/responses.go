@@ -2,18 +2,18 @@ package memory
 
 import "sync"
 
-// A Fetch may bring between MinFetch and MaxFetch bytes.
+// The bounds of a Fetch's memory claim, in bytes.
 const (
 	MinFetch = 128 << 10
 	MaxFetch = 8 << 20
 )
 
-// Responses is the memory for the broker's responses on their way to clients. The Budget is the limit:
-// a response is read only when it fits. Claims keep responses so small that they seldom wait for it,
-// because clients on slow links hold theirs for long.
+// Responses is the memory for broker responses on their way to clients. The Budget is the hard limit: a response is read only
+// when it fits. Slow clients hold memory for long, so each Fetch also gets a claim, a cap on its max_bytes that keeps responses
+// from waiting for the Budget.
 //
-// Only a pending Fetch has a claim, so idle connections cost nothing. Consumers at the end of their logs always have
-// one pending, and get few bytes by it. They share a separate part of the memory.
+// Only a pending Fetch has a claim, so idle connections cost nothing. Caught-up consumers always have a Fetch pending but receive
+// little, so they claim from a separate pool (polling) from consumers with a backlog (behind).
 type Responses struct {
 	*Budget
 
@@ -22,7 +22,7 @@ type Responses struct {
 	behind  part
 }
 
-// part is what claims of one kind share. It is overdrawn by those that get MinFetch.
+// part is a pool for claims. free may go negative, because a claim may always take MinFetch.
 type part struct{ free int64 }
 
 // NewResponses returns memory of capacity bytes. Claims share half of it.
@@ -33,14 +33,14 @@ func NewResponses(capacity int64) *Responses {
 // Claim is one connection's claim. It has one at most, because it holds one large response at a time.
 // The zero value claims nothing.
 type Claim struct {
-	request any // that it is for
+	request any // the request that owns the claim
 	of      *part
 	bytes   int64
 	behind  bool // the last response was large
 }
 
-// Claim returns the max_bytes that a Fetch gets, at most want. It gets a quarter of what is free, so consumers that
-// keep fetching come to equal shares.
+// Claim returns the max_bytes for a Fetch, at most want. Each claim takes a quarter of the free memory, so consumers that keep
+// fetching converge to equal shares.
 func (r *Responses) Claim(c *Claim, request any, want int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,8 +53,7 @@ func (r *Responses) Claim(c *Claim, request any, want int64) int64 {
 	return c.bytes
 }
 
-// Responded notes that a response of size bytes was written. It ends the claim, unless a later request
-// has it by now.
+// Responded records that a response of size bytes was written. It releases the claim, unless a later request owns it by now.
 func (r *Responses) Responded(c *Claim, request any, size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -22,9 +22,9 @@ var errNotLoggedIn = errors.New("authentication is not finished")
 
 // Admitted returns why the broker does not serve this client at all, or nil.
 func (j Checker) Admitted(ctx context.Context) error {
-	resp, err := askAnyway[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
+	resp, err := askWithoutACLCheck[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
 	if err == nil && resp.ClusterID == nil && len(resp.Brokers) == 0 {
-		// An empty response is Kafka's ILLEGAL_SASL_STATE, for which Metadata has no place.
+		// Metadata has no top-level error code, so Kafka reports ILLEGAL_SASL_STATE as an empty response.
 		return errNotLoggedIn
 	}
 	return err
@@ -66,7 +66,7 @@ func (j Checker) DescribeCluster(ctx context.Context) Decision {
 	case err != nil:
 		return Decision{cause: err}
 	case allowed == NoOperations:
-		return j.unknown(errLeftOut)
+		return j.unknown(errNotInResponse)
 	case allowed&Describe == 0:
 		return noCluster
 	}
@@ -86,7 +86,7 @@ func (j Checker) AlterCluster(ctx context.Context) Decision {
 	return v
 }
 
-// AlterACLs asks whether the client may alter ACLs. A broker without an authorizer says no.
+// AlterACLs checks whether the client may alter ACLs. A broker without an authorizer denies it with SECURITY_DISABLED.
 func (j Checker) AlterACLs(ctx context.Context) Decision {
 	req := kafkawire.MayIAlterACLs()
 	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, req.Version, req)
@@ -94,7 +94,7 @@ func (j Checker) AlterACLs(ctx context.Context) Decision {
 	case err != nil:
 		return j.unknown(err)
 	case len(resp.Results) != 1:
-		return j.unknown(errLeftOut)
+		return j.unknown(errNotInResponse)
 	}
 	r := resp.Results[0]
 	if r.ErrorCode == kerr.SecurityDisabled.Code {
@@ -103,8 +103,7 @@ func (j Checker) AlterACLs(ctx context.Context) Decision {
 	return j.read(r.ErrorCode, r.ErrorMessage, nil).and(j.Hosts(ctx).Cluster(Alter))
 }
 
-// DescribeBrokers asks for DESCRIBE_CONFIGS on the cluster. The broker is asked for none of the
-// settings that all brokers have in common.
+// DescribeBrokers checks DESCRIBE_CONFIGS on the cluster, by describing an empty list of the default broker configs.
 func (j Checker) DescribeBrokers(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// GroupConfigs asks for DescribeConfigs or AlterConfigs on groups. If the broker knows no group configs, the same
-// permission on the cluster counts.
+// GroupConfigs checks DescribeConfigs or AlterConfigs on groups. If the broker is too old for group configs, the same permission
+// on the cluster is checked instead.
 func (j Checker) GroupConfigs(ctx context.Context, op Operations, names []string) Decisions {
 	if !j.Authorizes || len(names) == 0 {
 		return allYes
@@ -31,17 +31,17 @@ func (j Checker) GroupConfigs(ctx context.Context, op Operations, names []string
 	return vs
 }
 
-// brokerConfigs asks about the settings that all brokers have in common.
+// brokerConfigs checks op on the cluster, by probing the cluster-wide default broker configs.
 func (j Checker) brokerConfigs(ctx context.Context, op Operations) Decision {
 	codes, err := j.askConfigs(ctx, op, kmsg.ConfigResourceTypeBroker, []string{""})
 	code, found := codes[""]
 	if !found {
-		return j.unknown(cmp.Or(err, errLeftOut))
+		return j.unknown(cmp.Or(err, errNotInResponse))
 	}
 	return j.read(code, nil, nil).and(j.Hosts(ctx).Cluster(op))
 }
 
-// askConfigs describes none of the resources' configs, or validates a change of none. It returns the codes by name.
+// askConfigs probes by describing an empty list of configs, or validating an empty change. It returns error codes by name.
 func (j Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
 	describe, alter := new(kmsg.DescribeConfigsRequest), &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true}
 	for _, name := range names {

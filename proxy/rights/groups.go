@@ -14,8 +14,8 @@ type groupPermission struct {
 	group string
 }
 
-// The broker checks the permission first, also if its own coordinator is not ready (KafkaApis,
-// GroupCoordinatorService). It may have a consumer group of that name, from before the adoption.
+// These errors mean that authorization passed: the broker authorizes first, even if its coordinator is not ready (KafkaApis,
+// GroupCoordinatorService). It may also still have a group of that name from before Lockstep.
 var (
 	afterGroup     = []*kerr.Error{kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.InvalidGroupID, kerr.GroupIDNotFound}
 	afterHeartbeat = append([]*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress}, afterGroup...)
@@ -77,7 +77,7 @@ func (j Checker) askGroups(ctx context.Context, op Operations, names []string, d
 		return nil
 	}
 	for _, name := range names {
-		if op == Delete { // of no topic, so that nothing is deleted
+		if op == Delete { // the request names no topic, so nothing is deleted
 			resp, err := ask[*kmsg.OffsetDeleteResponse](ctx, j, 0, &kmsg.OffsetDeleteRequest{Group: name})
 			if err != nil {
 				return err
@@ -94,8 +94,8 @@ func (j Checker) askGroups(ctx context.Context, op Operations, names []string, d
 	return nil
 }
 
-// GroupOperations returns all that the client may do with consumer groups, to show it. It grants
-// nothing. A consumer group is NoOperations if the broker does not say.
+// GroupOperations returns a lookup of the client's authorized operations on groups, NoOperations if unknown. The result is only
+// for responses, never for access decisions.
 func (j Checker) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
 	allowed := make(map[string]Operations, len(names))
 	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})

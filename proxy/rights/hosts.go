@@ -14,8 +14,7 @@ import (
 // ClusterName is the only name of a cluster in ACLs (Resource.CLUSTER_NAME).
 const ClusterName = "kafka-cluster"
 
-// errACLsUnknown is the cause while the broker may lack ACLs of the cluster, or have some that name
-// hosts.
+// errACLsUnknown is the cause while the node cannot confirm that its broker's ACLs are in sync with the cluster's.
 var errACLsUnknown = fmt.Errorf("%w: the node does not know that its broker has the cluster's ACLs", upstream.ErrLost)
 
 // Hosts applies the ACLs that name a host, because the broker does not see the client's address. Every decision of a
@@ -63,7 +62,7 @@ func (j Checker) Principal(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	req := kafkawire.WhoAmI()
-	resp, err := askAnyway[*kmsg.CreateDelegationTokenResponse](ctx, j, req.Version, req)
+	resp, err := askWithoutACLCheck[*kmsg.CreateDelegationTokenResponse](ctx, j, req.Version, req)
 	if err != nil {
 		return "", err
 	}
@@ -72,7 +71,7 @@ func (j Checker) Principal(ctx context.Context) (string, error) {
 	return principal, nil
 }
 
-// None reports whether every decision is yes.
+// None reports whether no host ACL restricts the client.
 func (h Hosts) None() bool { return h.rules == nil && h.cause == nil }
 
 // Topic returns the decision about operations on a topic.

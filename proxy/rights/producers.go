@@ -12,8 +12,8 @@ import (
 	"lockstep/proxy"
 )
 
-// ProducerID asks whether the client may have a producer id. That needs IDEMPOTENT_WRITE on the cluster or WRITE on any
-// topic, which no other probe covers. The broker's id is never used.
+// ProducerID checks whether the client may get a producer id: IDEMPOTENT_WRITE on the cluster or WRITE on any topic. Only a real
+// InitProducerId tests that; the id that the broker returns is discarded.
 func (j Checker) ProducerID(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
@@ -27,7 +27,7 @@ func (j Checker) ProducerID(ctx context.Context) Decision {
 	return v.and(j.Hosts(ctx).producerID())
 }
 
-// These follow TransactionCoordinator, for ids that the broker does not know.
+// Errors that TransactionCoordinator returns for unknown ids after authorization has passed.
 var (
 	afterTransaction = []*kerr.Error{kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.InvalidRequest}
 	afterEndTxn      = append([]*kerr.Error{kerr.InvalidProducerIDMapping}, afterTransaction...)
@@ -37,7 +37,7 @@ var (
 // ErrNoTransactionalID refuses a transaction's batch whose request names no id, whatever the client's permissions.
 var ErrNoTransactionalID = proxy.Errorf(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 
-// WriteTransaction asks for WRITE on a transactional id, by ending the transaction of no producer.
+// WriteTransaction checks WRITE on a transactional id, by sending EndTxn with producer id -1, which ends nothing.
 func (j Checker) WriteTransaction(ctx context.Context, id string) Decision {
 	if !j.Authorizes {
 		return yes
@@ -96,8 +96,8 @@ func (j Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 	return vs
 }
 
-// findCoordinators asks a broker before Kafka 3.0, which closes the connection at DescribeTransactions. FindCoordinator
-// needs the same permission, and takes one id at a time.
+// findCoordinators is the fallback for brokers before Kafka 3.0, which close the connection on DescribeTransactions.
+// FindCoordinator needs the same permission, but takes one id at a time.
 func (j Checker) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
 	const ofTransaction = 1
 	for _, id := range ids {

@@ -94,8 +94,8 @@ var (
 	noTransaction = Decision{refusal: proxy.ReadError(kerr.TransactionalIDAuthorizationFailed.Code, nil)}
 )
 
-// errLeftOut is the cause when the broker's response lacks what it was asked about.
-var errLeftOut = fmt.Errorf("%w: it does not report the client's permissions", upstream.ErrGarbage)
+// errNotInResponse is the cause when the broker's response lacks what it was asked about.
+var errNotInResponse = fmt.Errorf("%w: it does not report the client's permissions", upstream.ErrGarbage)
 
 // ErrPermissionsUnknown is a client's error when the authorization probe fails. Another node's broker may be available.
 var ErrPermissionsUnknown = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker is unavailable to authorize this request; try another node"}
@@ -111,11 +111,11 @@ func (v Decision) Unknown() error {
 	if v.yes || v.refusal != nil || v.cause != nil {
 		return v.cause
 	}
-	return errLeftOut
+	return errNotInResponse
 }
 
-// Code returns 0 for yes, Kafka's authorization error for no, and unsure for unknown. It must take precedence over
-// every other error, because those reveal what exists.
+// Code returns 0 for yes, Kafka's authorization error for no, and unsure for unknown. Callers must prefer it to any other error,
+// which could reveal whether a resource exists.
 func (v Decision) Code(unsure *kerr.Error) int16 {
 	switch {
 	case v.yes:
@@ -181,11 +181,11 @@ func (j Checker) read(code int16, message *string, granted []*kerr.Error) Decisi
 	return j.unknown(unclear(code))
 }
 
-// unclear is the cause when a code says nothing of permissions. An authorizer that throws is UNKNOWN_SERVER_ERROR, a
-// login that is not finished ILLEGAL_SASL_STATE.
+// unclear returns the cause for an error code that neither grants nor denies, such as UNKNOWN_SERVER_ERROR (the authorizer threw)
+// or ILLEGAL_SASL_STATE (the login is not finished).
 func unclear(code int16) error {
 	if code == 0 {
-		return errLeftOut
+		return errNotInResponse
 	}
 	return fmt.Errorf("%w: error code %d while checking the client's permissions", upstream.ErrGarbage, code)
 }
@@ -198,17 +198,17 @@ func (j Checker) unknown(cause error) Decision {
 // ask sends a probe. The response of a broker with outdated ACLs is neither used nor cached.
 func ask[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
 	outdated := j.Ready(ctx)
-	resp, err := askAnyway[T](ctx, j, version, req) // if the broker is down, that is the cause
+	resp, err := askWithoutACLCheck[T](ctx, j, version, req) // if the broker is down, that is the cause
 	return resp, cmp.Or(err, outdated)
 }
 
-// askAnyway is for probes whose response depends on no ACL.
-func askAnyway[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
+// askWithoutACLCheck is for probes whose response depends on no ACL.
+func askWithoutACLCheck[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
 	req.SetVersion(version)
 	got, err := j.Broker.Probe(ctx, req)
 	resp, ok := got.(T)
 	if err == nil && !ok {
-		err = errLeftOut
+		err = errNotInResponse
 	}
 	return resp, err
 }
@@ -223,31 +223,31 @@ const (
 
 // memory caches the results of a client's probes.
 type memory struct {
-	topics       remembered[string, operations]
-	groups       remembered[groupPermission, struct{}]   // permissions that the client has
-	transactions remembered[[sha256.Size]byte, struct{}] // ids on which it has WRITE
-	cluster      remembered[struct{}, Operations]
+	topics       ttlCache[string, operations]
+	groups       ttlCache[groupPermission, struct{}]   // permissions that the client has
+	transactions ttlCache[[sha256.Size]byte, struct{}] // ids on which it has WRITE
+	cluster      ttlCache[struct{}, Operations]
 	principal    *string // nil until the broker was asked
 }
 
 // Forget clears the cache. It is called when the client's principal may have changed.
 func (c *Client) Forget() { c.memory = memory{} }
 
-type remembered[K comparable, V any] map[K]timed[V]
+type ttlCache[K comparable, V any] map[K]timed[V]
 
 type timed[V any] struct {
 	value V
 	asked time.Time
 }
 
-func (m remembered[K, V]) get(k K, now time.Time) (V, bool) {
+func (m ttlCache[K, V]) get(k K, now time.Time) (V, bool) {
 	t, ok := m[k]
 	return t.value, ok && now.Sub(t.asked) < Lifetime
 }
 
-func (m *remembered[K, V]) put(k K, v V, asked time.Time) {
+func (m *ttlCache[K, V]) put(k K, v V, asked time.Time) {
 	if _, known := (*m)[k]; *m == nil || !known && len(*m) >= maxRemembered {
-		*m = make(remembered[K, V])
+		*m = make(ttlCache[K, V])
 	}
 	(*m)[k] = timed[V]{v, asked}
 }

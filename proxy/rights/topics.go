@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy"
 )
 
-// operations is what a client may do with a topic.
+// operations is the broker's report of a client's authorized operations on a topic.
 type operations struct {
 	allowed Operations
 	code    int16 // the error that came with them
@@ -85,7 +85,7 @@ func (j Checker) Topics(ctx context.Context, names []string) Topics {
 	return t
 }
 
-// learnTopics fills allowed. It asks about the topics that the connection does not remember.
+// learnTopics fills allowed from the connection's cache, and probes the broker for the other topics.
 func (j Checker) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
 	now := time.Now()
 	missing := make(map[string]bool)
@@ -104,7 +104,7 @@ func (j Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 	if err != nil {
 		return err
 	}
-	err = errLeftOut
+	err = errNotInResponse
 	for _, t := range resp.Topics {
 		if t.Topic == nil || !missing[*t.Topic] {
 			continue
@@ -154,7 +154,7 @@ func (j Checker) CreateTopics(ctx context.Context, names []string, timeout time.
 	if err != nil {
 		return Decisions{rest: j.unknown(err)}
 	}
-	counts := j.eitherCounts(ctx, Create, Create, names)
+	counts := j.hostACLsForEither(ctx, Create, Create, names)
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.PolicyViolation.Code || t.ErrorCode == kerr.InvalidRequest.Code {
@@ -166,9 +166,9 @@ func (j Checker) CreateTopics(ctx context.Context, names []string, timeout time.
 	return vs
 }
 
-// eitherCounts applies the ACLs that name hosts to a yes that may rest on a cluster permission or a topic permission.
-// The broker does not say on which. So if the first is barred, the client must be known to have the second.
-func (j Checker) eitherCounts(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
+// hostACLsForEither applies host ACLs to an operation that either a cluster or a topic permission allows. The broker does not say
+// which one it used. So if a host ACL denies the cluster permission, the topic permission is checked explicitly.
+func (j Checker) hostACLsForEither(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
 	hosts := j.Hosts(ctx)
 	ofCluster := hosts.Cluster(onCluster)
 	if !ofCluster.No() {
@@ -178,8 +178,8 @@ func (j Checker) eitherCounts(ctx context.Context, onCluster, onTopic Operations
 	return func(topic string) Decision { return ofTopics.May(onTopic, topic) }
 }
 
-// afterCreate follows ControllerApis.createTopics and ReplicationControlManager. NOT_CONTROLLER, of
-// a broker that has not joined yet, comes before the check.
+// afterCreate are the errors that follow successful authorization (ControllerApis.createTopics, ReplicationControlManager).
+// NOT_CONTROLLER is not among them: a starting broker returns it before it authorizes.
 var afterCreate = []*kerr.Error{kerr.TopicAlreadyExists, kerr.InvalidTopicException, kerr.InvalidPartitions,
 	kerr.InvalidReplicationFactor, kerr.InvalidReplicaAssignment, kerr.InvalidConfig, kerr.ThrottlingQuotaExceeded}
 
@@ -198,7 +198,7 @@ func (j Checker) LogEnds(ctx context.Context, names []string) Decisions {
 	if err != nil {
 		return Decisions{rest: j.unknown(err)}
 	}
-	counts := j.eitherCounts(ctx, ClusterAction, Describe, names)
+	counts := j.hostACLsForEither(ctx, ClusterAction, Describe, names)
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	for _, t := range resp.Topics {
 		if len(t.Partitions) > 0 {
@@ -208,7 +208,7 @@ func (j Checker) LogEnds(ctx context.Context, names []string) Decisions {
 	return vs
 }
 
-// afterLogEnd follows ReplicaManager.lastOffsetForLeaderEpoch.
+// afterLogEnd are the errors that follow successful authorization (ReplicaManager.lastOffsetForLeaderEpoch).
 var afterLogEnd = []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.KafkaStorageError}
 
 // distinct returns names, each once.

@@ -39,22 +39,22 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 		}
 	}
 	on := map[bool]int16{true: 1}
-	add("group.version", on[mayHave(v, kafkawire.ConsumerProtocolLevel)])
+	add("group.version", on[mayHaveLevel(v, kafkawire.ConsumerProtocolLevel)])
 	if v.MetadataVersion > 0 {
 		add("metadata.version", v.MetadataVersion)
 	}
-	add("share.version", on[mayHave(v, kafkawire.ShareLevel)])
-	add("streams.version", on[mayHave(v, kafkawire.StreamsLevel)])
+	add("share.version", on[mayHaveLevel(v, kafkawire.ShareLevel)])
+	add("streams.version", on[mayHaveLevel(v, kafkawire.StreamsLevel)])
 	add("transaction.version", 1)
 	return resp, nil
 }
 
-// mayHave reports whether a feature level is reached. A node that has just started does not know yet. If it left
-// an API out, librdkafka would give up for good.
-func mayHave(v *proxy.View, level int) bool { return !v.CatalogReady || v.FeatureLevel >= level }
+// mayHaveLevel reports whether the cluster has reached a feature level, and assumes so on a node that has just started: if that
+// node omitted an API, librdkafka would fail permanently.
+func mayHaveLevel(v *proxy.View, level int) bool { return !v.CatalogReady || v.FeatureLevel >= level }
 
-// newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it
-// has seen, so a producer that ran before its broker was adopted gives up transaction protocol v2.
+// newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen,
+// so this makes a producer that was running before Lockstep was installed drop transaction protocol v2.
 const newestFeatures = 1 << 62
 
 // unsupportedAPIVersions responds to an ApiVersions request that is too new: in version 0, with UNSUPPORTED_VERSION and
@@ -68,13 +68,13 @@ func (r *request) unsupportedAPIVersions() error {
 // offered returns the APIs and versions that can be served now.
 func (s *Server) offered() []kafkawire.API {
 	v := s.cluster.View()
-	served := slices.DeleteFunc(kafkawire.Served(), func(a kafkawire.API) bool { return !mayHave(v, a.Level) })
+	served := slices.DeleteFunc(kafkawire.Served(), func(a kafkawire.API) bool { return !mayHaveLevel(v, a.Level) })
 	for i := range served {
 		switch kmsg.Key(served[i].Key) {
 		case kmsg.OffsetCommit, kmsg.OffsetFetch:
 			// Members of the consumer protocol need version 9 of these, which a broker may lack. At that feature level
 			// the node serves both from the catalog.
-			served[i].NeedsNoBroker = mayHave(v, kafkawire.ConsumerProtocolLevel)
+			served[i].NeedsNoBroker = mayHaveLevel(v, kafkawire.ConsumerProtocolLevel)
 		case kmsg.Produce:
 			if v.FeatureLevel < kafkawire.TopicIDLevel {
 				served[i].Max = 12

@@ -17,8 +17,7 @@ const (
 	maxAutoCreating = 8
 )
 
-// autoCreator creates topics for Metadata requests: each name once at a time, for all
-// connections.
+// autoCreator auto-creates topics for Metadata requests. Concurrent requests for a name share one creation.
 type autoCreator struct {
 	ctx    context.Context // ends the creations
 	create func(context.Context, string) error
@@ -34,8 +33,8 @@ type creation struct {
 	err    error
 }
 
-// ensure starts the creations that are not under way, waits a moment, and returns the outcomes:
-// nil if a topic is created or not known to be.
+// ensure starts the creations that are not running yet, and waits briefly. A topic's result is nil if it was created or its
+// outcome is still unknown.
 func (a *autoCreator) ensure(ctx context.Context, names []string) map[string]error {
 	outcomes := make(map[string]error, len(names))
 	started := make(map[string]*creation)

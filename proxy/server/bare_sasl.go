@@ -52,7 +52,7 @@ func (c *conn) takeToken() (over bool, err error) {
 	return over, err
 }
 
-// readToken reads a token, which may be shorter than any request.
+// readToken reads a token. It cannot use readFrame, because a token may be shorter than the smallest request.
 func (c *conn) readToken() ([]byte, *memory.Hold, error) {
 	p := &progress{c: c}
 	var size [4]byte

@@ -47,8 +47,8 @@ func (f *fetchState) catchUp() {
 	}
 }
 
-// viewToList returns the View from which topics are described. If this node's catalog is
-// opening partitions of one, another node may be showing them already.
+// viewToList returns the View from which topics are described. It refreshes the View if a requested topic is unknown or is
+// gaining partitions, because another node may already show them.
 func (r *request) viewToList(asked func(*proxy.View) (names []string, all bool)) *proxy.View {
 	return r.ViewFor(r.Context, func(v *proxy.View) bool {
 		names, all := asked(v)

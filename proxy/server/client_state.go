@@ -11,7 +11,7 @@ import (
 // clientState is what a connection remembers of its client. The reader owns it, except that memory.Responses guards
 // claim, and the writer counts Fetch responses.
 type clientState struct {
-	java       bool                                        // Kafka's Java client, judging by ApiVersions
+	java       bool                                        // fetch offset at which the client was redirected to a follower
 	redirected map[proxy.TopicPartition]int64              // fetch offset at which the client was redirected to a follower
 	denied     map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
 	rules      *topicRules                                 // see rulesOf
@@ -19,15 +19,15 @@ type clientState struct {
 	fetches    fetches
 }
 
-// noteSoftware recognises Kafka's Java client. It names itself from release 2.4 on. Releases 0.11 to
-// 2.3 ask in version 1 or 2, and most other clients without a name in version 0.
+// noteSoftware detects Kafka's Java client, which sends its name from release 2.4 on. Releases 0.11 to 2.3 send ApiVersions 1 or
+// 2, while most other unnamed clients send version 0.
 func (h *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
 	h.java = h.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
 }
 
-// hidesEpochs reports whether fetched batches must have no leader epoch. Java's consumer commits with the batch's
-// epoch. Releases that use Fetch 11 take that for a leader change if Metadata has named no epoch: after each commit
-// they stop fetching and refresh their metadata.
+// hidesEpochs reports whether fetched batches must have leader epoch -1. Java's consumer commits with the batch's epoch. Releases
+// that use Fetch 11 mistake that epoch for a leader change if Metadata has none: after each commit they stop fetching and refresh
+// their metadata.
 func (r *request) hidesEpochs() bool { return r.c.clientState.java && r.Version == 11 }
 
 // batchEpoch returns the leader epoch of a partition's batches; p may be nil.

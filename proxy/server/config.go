@@ -25,8 +25,7 @@ import (
 type Config struct {
 	Listeners []Listener
 
-	// Upstream is the local broker's host:port. The address that the broker advertises is
-	// never dialled: it may lead past this node.
+	// Upstream is the local broker's host:port. The broker's advertised address is never dialled: it may point elsewhere.
 	Upstream string
 
 	// UpstreamTLS, if not nil, secures connections to the broker. Its ServerName must be set.

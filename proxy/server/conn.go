@@ -112,7 +112,7 @@ func (c *conn) serve(l Listener) {
 	c.work.Wait()
 	c.srv.responses.Drop(&c.clientState.claim)
 	c.srv.fetchSessions.Close(&c.clientState.fetches.client)
-	c.explain(err)
+	c.logClose(err)
 }
 
 // stop stops reading; requests that were read still get their responses. Any goroutine may call it.

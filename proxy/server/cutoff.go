@@ -10,9 +10,9 @@ import (
 	"lockstep/proxy/client"
 )
 
-// If this node loses contact with the majority, a batch in flight has no result until contact returns. Its producer
-// would wait for its request timeout, and so would all later responses on the connection. Closing the connection tells
-// it the same sooner: the outcome is unknown.
+// If this node loses contact with the majority, a batch in flight has no result until contact returns. Its producer would wait
+// for the request timeout, and all later responses on the connection would be blocked. Closing the connection tells the producer
+// sooner that the outcome is unknown.
 
 // releaseProducers closes the connections that wait for such a batch, until the server ends.
 func (s *Server) releaseProducers() {

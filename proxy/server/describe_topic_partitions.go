@@ -53,8 +53,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 	return page.resp, r.RedirectIfOutOfTouch(v)
 }
 
-// describedTopics returns the topics of the request, each once and in order, from the cursor's
-// on. The cursor must be one of them.
+// describedTopics returns the request's distinct topics, sorted, starting at the cursor. valid is false for a bad cursor.
 func (r *request) describedTopics(v *proxy.View, req *kmsg.DescribeTopicPartitionsRequest) (names []string, valid bool) {
 	if len(req.Topics) == 0 {
 		names = r.allTopics(v)

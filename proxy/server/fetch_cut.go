@@ -12,11 +12,11 @@ import (
 	"lockstep/proxy/client"
 )
 
-// The leader merges small batches of several producers into one, and a broker returns a response's first batch whole,
-// whatever the limits. A consumer that counts on small batches may refuse that, so a merged batch is cut.
+// The leader merges several producers' small batches into one, and a broker always returns a response's first batch whole, even
+// above the fetch limits. A consumer that expects small batches may reject that, so the node cuts a merged batch to size.
 //
-// For the other partitions the broker returns no batch above their limit: it passes them over. A consumer that keeps
-// the order of its partitions would starve there while the first has records, so the node fetches those again.
+// For the other partitions the broker omits a batch above the limit (the partition is "passed over"). A consumer that never
+// rotates its partitions would starve them while the first has records, so the node refetches them.
 
 // cuts bounds how many batches are cut at once: each takes a compressor's memory.
 var cuts = make(chan struct{}, runtime.GOMAXPROCS(0))
@@ -43,13 +43,13 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 	defer func() { <-cuts }()
 	piece, err := kafkawire.Cut(b, p.offset, math.MaxInt64, p.limit)
 	if err != nil {
-		return records // no merged batch, or a damaged one: the client sees what Kafka would show
+		return records // not merged, or damaged: pass it on as Kafka would
 	}
 	return piece
 }
 
-// passedOver reports whether a partition may be empty only because its next batch is a merged one above its limit. room
-// is what the response leaves of the request's max_bytes.
+// passedOver reports whether a partition may be empty only because its next batch is a merged one above its limit. room is the
+// unused part of the request's max_bytes.
 func (f *fetchState) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
 	if len(f.parts) == 1 || p == nil || !p.served() || p.limit >= kafkawire.MaxMergedBytes ||
 		p.limit > room || p.offset >= f.readable(e) {
@@ -80,7 +80,7 @@ func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 		for _, p := range t.Partitions {
 			asked := f.find(t.Topic, p.Partition)
 			b, _, err := kafkawire.ParseBatch(p.RecordBatches)
-			f.showCleaned(asked, b)
+			f.restoreAppendTime(asked, b)
 			if empty[asked] == nil || p.ErrorCode != 0 || err != nil || !b.MayBeMerged() || b.MayBeFiller() {
 				continue
 			}
@@ -92,8 +92,8 @@ func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 	return resp
 }
 
-// refetchRequest returns a Fetch for the partitions that were passed over and still fit into the response, with limits
-// that a merged batch meets, and those partitions' entries in resp.
+// refetchRequest returns a Fetch for the passed-over partitions that still fit into the response, with limits large enough for a
+// merged batch. It also returns those partitions' entries in resp.
 func (f *fetchState) refetchRequest(resp *kmsg.FetchResponse) (*kmsg.FetchRequest, map[*fetchPart]*kmsg.FetchResponseTopicPartition) {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.MaxBytes = f.r.Version, -1, f.req.MaxBytes

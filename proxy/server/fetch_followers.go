@@ -89,7 +89,7 @@ func (f *fetchState) redirectToRack(rack string) {
 		p.replica, p.ends = id, e
 		names = append(names, p.name)
 	}
-	// A client that may not read must not learn the log end offset. It is left to the broker, which refuses it.
+	// An unauthorized client must not learn the log end offset, so it is not redirected; the broker rejects it.
 	allowed := f.r.May().Topics(f.r.Context, names)
 	for i, p := range led {
 		if !allowed.May(rights.Read, p.name).Yes() {
@@ -114,9 +114,9 @@ func (f *fetchState) stillServes(v *proxy.View, p *fetchPart) bool {
 	return now != nil && now.ID == p.topic.ID && f.follows(p)
 }
 
-// confirmEnds has a majority confirm that this node leads (ReadIndex, Raft section 6.4) if the response could show a
-// stale high watermark. A leader without a lease always confirms. With LinearizableReads every leader does before it
-// tells a client that it has reached the end. Records need no confirmation: brokers have only committed ones.
+// confirmEnds has a majority confirm this node's leadership (ReadIndex, Raft section 6.4) if the response could show a stale high
+// watermark: always without a lease and, with LinearizableReads, also when the client is at the log end. Records need no
+// confirmation, because brokers have only committed ones.
 func (f *fetchState) confirmEnds() {
 	var unconfirmed []*fetchPart
 	var keys []proxy.TopicPartition

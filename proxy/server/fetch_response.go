@@ -53,8 +53,8 @@ func (f *fetchState) passOn(a patchedResponse, raw []byte, mem *memory.Hold) {
 		return
 	}
 	if a.outOfRange || a.passedOver {
-		// Both need another request to the broker, so they cannot run on this goroutine, which reads its responses. A
-		// large response may come first, and need this memory.
+		// Both cases need another broker request, so they cannot run on this goroutine, which reads the broker's responses.
+		// Release the memory first: a large response queued ahead may need it.
 		mem.Release()
 		f.r.Go(f.r.API, func() { f.reply(f.withPassedOver(f.finishResponse(a.decoded))) })
 		return
@@ -86,7 +86,7 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasFiller(p.Records)
 			if asked != nil {
 				p.RaiseLogStart(asked.start)
-				f.showCleaned(asked, p.Records)
+				f.restoreAppendTime(asked, p.Records)
 				_, oversized := kafkawire.Oversized(p.Records, asked.limit)
 				decode = decode || oversized
 				stable, end := p.Ends()
@@ -129,8 +129,8 @@ func (f *fetchState) reply(resp *kmsg.FetchResponse) {
 	f.r.Reply(resp)
 }
 
-// finishResponse removes the broker's own node ids and epochs from its response, verifies OFFSET_OUT_OF_RANGE, hides
-// fillers, cuts oversized merged batches, and adds the partitions that this node does not serve.
+// finishResponse removes the broker's own node ids and epochs from its response, verifies OFFSET_OUT_OF_RANGE, hides fillers (see
+// mayHaveFillers), cuts oversized merged batches (fetch_cut.go), and adds the partitions that this node does not serve.
 func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	if resp.ErrorCode != 0 { // the broker sees no fetch session, so the error is not about the client's
 		return f.failed(upstream.ErrGarbage)
@@ -155,7 +155,7 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 			if asked != nil && p.ErrorCode == 0 && p.LastStableOffset >= 0 {
 				p.LastStableOffset = max(p.LastStableOffset, asked.start)
 			}
-			f.showCleaned(asked, p.RecordBatches)
+			f.restoreAppendTime(asked, p.RecordBatches)
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
@@ -167,14 +167,14 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 	return f.addOthers(resp)
 }
 
-// showCleaned restores the timestamp type LogAppendTime, in place, in batches that lost it to compaction.
-func (f *fetchState) showCleaned(p *fetchPart, records []byte) {
+// restoreAppendTime restores the timestamp type LogAppendTime, in place, in batches that lost it to compaction.
+func (f *fetchState) restoreAppendTime(p *fetchPart, records []byte) {
 	if len(records) > 0 && f.mayHaveFillers(p) && f.r.Settings.HasLogAppendTime(p.topic) {
 		kafkawire.ShowLostAppendTime(records)
 	}
 }
 
-// shown changes a partition's batches, in place, to what its consumers see.
+// shown sets the timestamp type and leader epoch that consumers must see, in place.
 func (f *fetchState) shown(p *fetchPart, records []byte) []byte {
 	kafkawire.ShowBatches(records)
 	f.showEpochs(p, records)
@@ -209,7 +209,7 @@ func (f *fetchState) mayHaveFillers(p *fetchPart) bool {
 	return f.compacted && p != nil && p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
 }
 
-// addOthers adds the partitions that this node does not serve to a response.
+// addOthers adds the partitions for which the broker was not asked to a response.
 func (f *fetchState) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	a := fetchReply{FetchResponse: resp}
 	for i := range f.parts {

@@ -17,8 +17,8 @@ type fetches struct {
 	client  fetchsession.Client
 	read    uint64      // requests read; owned by the reader
 	written watch.Index // responses written; raised by the writer
-	// wholeUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
-	wholeUntil atomic.Int64
+	// noStreamUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
+	noStreamUntil atomic.Int64
 }
 
 // joinSession opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is
@@ -33,8 +33,8 @@ func (f *fetchState) joinSession() (responded bool, err error) {
 	}
 	incremental := fetchsession.Incremental(epoch)
 	if incremental {
-		// An incremental response depends on the one before. And a client that pipelines many incremental requests must
-		// not make the node hold as many full ones.
+		// An incremental response depends on the previous one. Waiting also keeps a client that pipelines small incremental
+		// requests from making the node hold many expanded ones.
 		if _, err := all.written.Wait(r.Context, earlier); err != nil {
 			return false, err
 		}
@@ -54,7 +54,7 @@ func (f *fetchState) joinSession() (responded bool, err error) {
 	return false, nil
 }
 
-// replace puts req in the place of what the client sent.
+// replace substitutes req for the client's request.
 func (r *request) replace(req kmsg.Request) (err error) {
 	r.frame = kafkawire.AppendRequest(nil, r.RequestHeader, req)[4:]
 	_, r.Body, err = kafkawire.ParseRequestHeader(r.frame)

@@ -16,15 +16,15 @@ import (
 
 const (
 	streamBuffer = 128 << 10
-	// streamPerPartition: a smaller response may be mostly unchanged partitions, which a fetch session omits.
+	// streamPerPartition is the least bytes per partition to stream. Below it, omitting unchanged partitions saves more.
 	streamPerPartition = 1 << 10
-	// wholeFor is how long streaming pauses after OFFSET_OUT_OF_RANGE: longer than any client's retry backoff.
-	wholeFor = 30 * time.Second
+	// streamPause is how long streaming pauses after OFFSET_OUT_OF_RANGE: longer than any client's retry backoff.
+	streamPause = 30 * time.Second
 )
 
-// mayStream reports whether the response will keep its length. Fillers, cuts and topic ids change it.
+// mayStream reports whether the response keeps its length. Hiding filler batches, cutting batches and topic ids all change it.
 func (f *fetchState) mayStream() bool {
-	return !f.compacted && !f.small && f.ids == nil && time.Now().UnixNano() >= f.r.c.clientState.fetches.wholeUntil.Load()
+	return !f.compacted && !f.small && f.ids == nil && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
 }
 
 // respondStream starts to stream a response of which only head has arrived, if it is the next one to be written.
@@ -58,9 +58,9 @@ func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch i
 	}
 	code := brokerCode(p.ErrorCode())
 	if code == kerr.OffsetOutOfRange.Code {
-		// outOfRange needs the broker connection, which is busy. The client retries, and that is not streamed.
+		// Verifying the error (outOfRange) needs the broker connection, which is busy. Make the client retry, unstreamed.
 		code = kerr.NotLeaderForPartition.Code
-		f.r.c.clientState.fetches.wholeUntil.Store(time.Now().Add(wholeFor).UnixNano())
+		f.r.c.clientState.fetches.noStreamUntil.Store(time.Now().Add(streamPause).UnixNano())
 	}
 	if p.SetErrorCode(code); f.r.slot.code == 0 {
 		f.r.slot.code = code

@@ -32,7 +32,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	resp := &offsetsResponse{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
 	listOwnOffsets(r, req, resp)
 	refused := s.refusedOffsets(r, req)
-	kept := keptLogs(r, req)
+	kept := trimmedLogs(r, req)
 	brokerReq := *req
 	brokerReq.Topics = nil
 	brokerReq.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
@@ -82,18 +82,18 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	return resp.ListOffsetsResponse, nil
 }
 
-// keptLog is a log whose start offset is above 0, and what a request looks for in it.
-type keptLog struct {
+// trimmedLog is a partition whose log start offset is above 0, with the requested timestamp.
+type trimmedLog struct {
 	topic     *proxy.Topic
 	start     int64 // committed
 	timestamp int64
 }
 
-// keptLogs returns the logs that start above 0, and in which a request looks for the earliest offset,
-// for a time or for the stable offset.
-func keptLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]keptLog {
+// trimmedLogs returns the partitions whose result may need raising to the committed log start offset: logs that start above 0,
+// for which the request wants the earliest offset, a timestamp or the last stable offset.
+func trimmedLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]trimmedLog {
 	v := r.Cluster.View()
-	kept := make(map[partitionKey]keptLog)
+	kept := make(map[partitionKey]trimmedLog)
 	for _, t := range req.Topics {
 		topic := v.Topics[t.Topic]
 		for _, p := range t.Partitions {
@@ -102,7 +102,7 @@ func keptLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]
 				continue
 			}
 			if start := r.Cluster.LogStart(topic.At(p.Partition)); start > 0 {
-				kept[partitionKey{t.Topic, p.Partition}] = keptLog{topic, start, p.Timestamp}
+				kept[partitionKey{t.Topic, p.Partition}] = trimmedLog{topic, start, p.Timestamp}
 			}
 		}
 	}

@@ -36,9 +36,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	allowed := r.May().Topics(r.Context, asked.names)
 	silent := allowed.Unknown()
 	if silent != nil && (asked.all || r.c.knowsTopics || !upstream.IsFault(silent)) {
-		// Without a response a client keeps the leaders that it knows, and asks another node. LEADER_NOT_AVAILABLE
-		// would make it forget them, and omitting a topic would say that it does not exist. A client that knows nothing
-		// yet needs a response: some conclude from silence that this is no broker.
+		// Without a response a client keeps its known leaders, and asks another node. LEADER_NOT_AVAILABLE would make it forget
+		// them, and omitting a topic would imply that it does not exist. A new client does get a response, because some libraries
+		// conclude from a closed connection that this is not a broker.
 		return nil, r.BrokerFailed(silent)
 	}
 	r.c.knowsTopics = r.c.knowsTopics || silent == nil && len(asked.names) > 0
@@ -239,8 +239,8 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 	return a
 }
 
-// unseen is the entry for a topic that the client may not describe, or whose authorization probe failed. It only
-// repeats what the request had.
+// unseen builds the entry for a topic that the client may not describe, or that could not be authorized. It echoes only the name
+// or id that the client sent.
 func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
 	mt.AuthorizedOperations, mt.ErrorCode = rights.NoOperations, code

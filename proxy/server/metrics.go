@@ -44,8 +44,8 @@ type responseCounters struct {
 	seconds           prometheus.Observer
 }
 
-// closedInPlace is the error label of a request whose connection was closed in place of a response.
-const closedInPlace = "closed"
+// closedLabel is the error label of a request whose connection was closed in place of a response.
+const closedLabel = "closed"
 
 func newMetrics() *metrics {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
@@ -86,7 +86,7 @@ func (m *metrics) addKind(k responseKind) *responseCounters {
 	defer m.mu.Unlock()
 	api, version, name := kmsg.NameForKey(k.key), strconv.Itoa(int(k.version)), errorName(k.code)
 	if k.closed {
-		name = closedInPlace
+		name = closedLabel
 	}
 	if known, ok := kafkawire.Lookup(k.key); !ok {
 		api, version = "other", "other"

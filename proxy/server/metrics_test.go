@@ -86,7 +86,7 @@ func TestRequestsAreCounted(t *testing.T) {
 		bad.write(headerOnly(key, 0))
 		bad.closed()
 	}
-	f.eventuallyCounts("requests_total{other,"+closedInPlace+",other}", 2)
+	f.eventuallyCounts("requests_total{other,"+closedLabel+",other}", 2)
 }
 
 // eventuallyCounts waits for connections that were closed.

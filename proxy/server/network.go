@@ -5,8 +5,7 @@ import (
 	"net"
 )
 
-// network connects a listener's clients to this node, and on to the broker. Tests of timeouts have
-// one in memory.
+// network abstracts a listener's sockets to clients and to the broker. Timeout tests use an in-memory one.
 type network interface {
 	Listen(ctx context.Context, address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)

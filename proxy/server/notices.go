@@ -15,7 +15,7 @@ const noticeEvery = 30 * time.Second
 // maxNotices bounds the memory for many addresses.
 const maxNotices = 4096
 
-// notices writes a warning once per remote host and reason, then counts.
+// notices rate-limits warnings per remote host and reason, and counts the suppressed ones.
 type notices struct {
 	log hclog.Logger
 	now func() time.Time
@@ -61,8 +61,8 @@ func (n *notices) warn(host, reason, event string, args ...any) {
 	n.log.Warn(event, args...)
 }
 
-// once logs event the first time for a host and a subject. When it remembers maxNotices of them, it
-// logs as warn does, for all hosts together: made-up subjects fill neither the memory nor the log.
+// once logs event only once per host and subject. After maxNotices subjects it falls back to warn, for all hosts together, so
+// that made-up subjects fill neither the memory nor the log.
 func (n *notices) once(host, subject, event string, args ...any) {
 	key := noticeKey{host, subject}
 	n.mu.Lock()
@@ -80,8 +80,7 @@ func (n *notices) once(host, subject, event string, args ...any) {
 	}
 }
 
-// makeRoomLocked forgets what has expired, or all if nothing has: a line too many does no harm.
-// n.mu is held.
+// makeRoomLocked evicts expired entries, or all if none has expired: an extra log line is harmless. n.mu is held.
 func (n *notices) makeRoomLocked(now time.Time) {
 	if len(n.seen) < maxNotices {
 		return

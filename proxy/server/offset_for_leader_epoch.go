@@ -56,7 +56,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 	return resp, nil
 }
 
-// confirmedEnds returns the log end offsets of those partitions that this node surely leads.
+// confirmedEnds returns the log end offsets of the partitions whose leadership a majority confirms.
 func confirmedEnds(ctx context.Context, c proxy.Cluster, led map[proxy.TopicPartition]*proxy.Topic) map[partitionKey]int64 {
 	ends := make(map[partitionKey]int64, len(led))
 	partitions := slices.Collect(maps.Keys(led))

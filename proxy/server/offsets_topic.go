@@ -19,10 +19,10 @@ import (
 
 // The node serves proxy.OffsetsTopic itself. The broker's own topic of that name is unrelated.
 
-// maxOffsetsWait bounds a poll. The connection's reader waits with it, and does not notice if the client goes.
+// maxOffsetsWait bounds a long poll, which blocks the connection's reader and so hides a client's disconnect.
 const maxOffsetsWait = 5 * time.Second
 
-// allTopics returns the names of all topics, sorted. As in Kafka, proxy.OffsetsTopic comes with the first group.
+// allTopics returns all topic names, sorted. As in Kafka, __consumer_offsets is listed once a group exists.
 func (r *request) allTopics(v *proxy.View) []string {
 	names := slices.Collect(maps.Keys(v.Topics))
 	if v.FeatureLevel >= kafkawire.ShareLevel && r.Cluster.HasGroups() { // an older node could not describe it
@@ -44,7 +44,7 @@ func offsetsLog(r *client.Request, op rights.Operations, partition int32) (proxy
 	return nil, kerr.NotLeaderForPartition.Code
 }
 
-// readOffsets gives the topic's partition its records. It waits for some only if no other partition is asked for.
+// readOffsets serves a Fetch of __consumer_offsets. It waits for records only if no other partition is requested.
 func (f *fetchState) readOffsets() {
 	i := slices.IndexFunc(f.parts, func(p fetchPart) bool { return p.name == proxy.OffsetsTopic && p.partition == 0 })
 	if i < 0 {
@@ -80,7 +80,7 @@ func (f *fetchState) pauseIfEmpty(resp *kmsg.FetchResponse) *kmsg.FetchResponse 
 	return resp
 }
 
-// listOwnOffsets serves ListOffsets for the topic, and removes it from the request.
+// listOwnOffsets serves ListOffsets for __consumer_offsets, and removes that topic from the request.
 func listOwnOffsets(r *client.Request, req *kmsg.ListOffsetsRequest, resp *offsetsResponse) {
 	var asked []kmsg.ListOffsetsRequestTopicPartition
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.ListOffsetsRequestTopic) bool {

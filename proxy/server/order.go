@@ -12,7 +12,7 @@ import (
 // Kafka serves one request of a connection at a time, and clients count on that. A node serves
 // several at once, so a request waits for the earlier ones on which it depends.
 
-// earlier are a connection's requests that may still be in flight, by what they change.
+// earlier tracks a connection's in-flight requests, by the state that they change.
 type earlier struct {
 	offsets      pendingRequests // committed offsets
 	transactions pendingRequests // a transaction, at its coordinator
@@ -47,8 +47,7 @@ func (c *conn) keepOrder(s *slot) (err error) {
 	return err
 }
 
-// await returns when the requests have their responses. It fails if the connection has ended by then, which one of
-// those responses may have caused.
+// await waits until the requests have their responses. It fails if the connection has ended, possibly because of one of them.
 func (c *conn) await(lists ...pendingRequests) error {
 	for _, list := range lists {
 		for _, done := range list {

@@ -13,8 +13,8 @@ var errOutdated = errors.New("client's protocol is too old")
 // maxShownClientID bounds a client id in the log, and in the memory of what was logged.
 const maxShownClientID = 200
 
-// noteOutdated counts a request in a version or a message format that Kafka 4 has dropped. Such a
-// client tries again for ever and tells its user nothing, so the log names it, once.
+// noteOutdated counts a request whose version or message format Kafka 4 has dropped. Such a client retries silently for ever, so
+// its id is logged, once.
 func (r *request) noteOutdated() {
 	r.c.srv.metrics.outdated.Inc()
 	id := ""

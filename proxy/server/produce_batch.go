@@ -110,7 +110,7 @@ func keepLast(req *kmsg.ProduceRequest) {
 	req.Topics = topics
 }
 
-// plainlyDistinct is a quick test that parts is not empty and repeats no partition. False proves nothing.
+// plainlyDistinct is a fast check that parts is non-empty and has no duplicates. It may return false for distinct partitions.
 func plainlyDistinct(parts []kmsg.ProduceRequestTopicPartition) bool {
 	var seen [16]uint64
 	for i := range parts {

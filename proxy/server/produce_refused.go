@@ -11,9 +11,9 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// A new producer must begin with sequence 0, so that no batch overtakes one that will be retried. But after a
-// non-retriable error some clients go on with the next sequence. So such a rejection is replicated before the client
-// learns of it (fsm.RefusedBatch), and every later leader accepts the gap.
+// A new producer must begin with sequence 0, so that no batch overtakes one that will be retried. But after a non-retriable error
+// some clients continue with the next sequence. So the rejection is replicated (fsm.RefusedBatch) before the client gets the
+// error, and every later leader accepts the sequence gap.
 
 // maxDenied bounds the partitions for which a connection remembers denied batches.
 const maxDenied = 1024

@@ -32,14 +32,14 @@ var (
 func (c *conn) readLoop() error {
 	for {
 		if err := c.awaitRequest(); err != nil {
-			return c.endOf(err)
+			return c.closeCause(err)
 		}
 		if err := c.awaitUnmuted(); err != nil {
-			return c.endOf(err)
+			return c.closeCause(err)
 		}
 		frame, mem, err := c.readFrame()
 		if err != nil {
-			return c.endOf(err)
+			return c.closeCause(err)
 		}
 		key, version := kafkawire.PeekRequest(frame)
 		s, err := c.newSlot(key, version, len(frame), mem)
@@ -48,7 +48,7 @@ func (c *conn) readLoop() error {
 		}
 		if err := c.dispatch(frame, s); err != nil {
 			s.abandon(err)
-			return c.endOf(err)
+			return c.closeCause(err)
 		}
 		s.awaitWritten(c.Context)
 	}
@@ -67,8 +67,8 @@ func (c *conn) newSlot(key, version int16, size int, mem *memory.Hold) (*slot, e
 	}
 }
 
-// endOf prefers the cause for which the connection was stopped: a later error only follows from it.
-func (c *conn) endOf(err error) error {
+// closeCause returns the cause for which the connection was stopped, if any, because err is then only a consequence.
+func (c *conn) closeCause(err error) error {
 	if cause := context.Cause(c.Context); cause != nil {
 		return cause
 	}
@@ -171,8 +171,8 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	return failed
 }
 
-// explain logs why a connection ended: as a warning if the client misbehaved.
-func (c *conn) explain(err error) {
+// logClose logs why a connection ended: as a warning if the client misbehaved.
+func (c *conn) logClose(err error) {
 	const event = "closed client connection"
 	var v *client.Violation
 	switch {

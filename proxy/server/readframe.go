@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// maxOtherRequest is the largest request other than Produce. Decoded lists of names take many times their bytes,
-	// and no client has so many.
+	// maxOtherRequest is the largest request other than Produce. Lists of names take many times their wire size once decoded, and
+	// no real client sends that many.
 	maxOtherRequest = 16 << 20
 
 	// sizeAndKey is how many bytes are looked at before a request gets memory.
@@ -105,8 +105,8 @@ func (p *progress) enough() bool {
 	return p.bytes >= leastProgress || p.bytes > 0 && !p.c.srv.requests.Contended()
 }
 
-// nextSize returns the next size of a request's buffer, which is full at have bytes. The last step is the largest,
-// because the smaller buffer is not counted while it is copied.
+// nextSize returns the next size of a request's buffer, which is full at have bytes. Sizes are derived from the final size, to
+// keep the previous buffer small: it is not charged to the budget while it is copied.
 func nextSize(have, size int) int {
 	next := size
 	for next > max(firstStep, growthFactor*have) {

@@ -21,7 +21,7 @@ type session struct {
 	certified bool      // the broker is shown a certificate in the client's name
 	mechanism string    // of SASL, as the broker accepted it last; "" if it has not
 	end       time.Time // when the client must have authenticated again; zero: never
-	admitted  int       // the number of the broker connection on which this client was served; 0: none
+	admitted  int       // Broker.Link() on which the broker accepted this client; 0: none
 }
 
 // login is how far a client is with SASL.
@@ -43,8 +43,8 @@ func (s *session) anonymous() bool { return s.mechanism == "" && !s.certified }
 // maxSession is the longest session lifetime. A longer one counts as unlimited.
 const maxSession = 10 * 365 * 24 * time.Hour
 
-// handshake notes the broker's response to SaslHandshake. With ILLEGAL_SASL_STATE a broker that has no SASL, or lets
-// nobody authenticate twice, goes on as before. After any other error the client is unauthenticated.
+// handshake records the broker's response to SaslHandshake. ILLEGAL_SASL_STATE (the broker has no SASL, or no re-authentication)
+// leaves the session unchanged. After any other error the client is unauthenticated.
 func (c *conn) handshake(mechanism string, code int16) {
 	c.Broker.MarkAuthenticated()
 	if code == kerr.IllegalSaslState.Code {
@@ -73,10 +73,9 @@ func (s *session) step(resp *kmsg.SASLAuthenticateResponse) {
 	}
 }
 
-// exchangeOver reports whether a response without an error may be the last. Only SCRAM's last has the
-// server's signature (RFC 5802, section 5.1). Those of GSSAPI and OAUTHBEARER are empty: a refused
-// token gets a challenge first (RFC 7628, section 3.2.2). Of other mechanisms any may be the last,
-// and checkAdmitted asks the broker.
+// exchangeOver reports whether a successful SASL response may be the final one. In SCRAM only the final one has the server's
+// signature (RFC 5802, section 5.1). In GSSAPI and OAUTHBEARER it is empty, while a rejected token gets a challenge (RFC 7628,
+// section 3.2.2). For other mechanisms it returns true, and checkAdmitted verifies with the broker.
 func exchangeOver(challenge []byte, mechanism string) bool {
 	switch {
 	case strings.HasPrefix(mechanism, "SCRAM-"):
@@ -91,9 +90,8 @@ func isSASL(key int16) bool {
 	return key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)
 }
 
-// allows reports whether a request may come now (SaslServerAuthenticator). After the end of the session only a new
-// authentication may (KIP-368, SocketServer): the broker would close its connection, but does not see the requests that
-// the node serves itself.
+// allows returns an error if the SASL state forbids a request (SaslServerAuthenticator). After the session expires, only
+// re-authentication is allowed (KIP-368). The node must enforce that, because the broker does not see all requests.
 func (s *session) allows(api kafkawire.API) error {
 	switch {
 	case isSASL(api.Key):

@@ -61,7 +61,7 @@ func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, pass f
 	return true
 }
 
-// release gives back what the slot holds, now or when its work ends.
+// release frees the slot's memory. If the slot is unfinished, the later finish frees the response's.
 func (s *slot) release() {
 	if s.finished.CompareAndSwap(false, true) { // the later finish releases its response
 		s.request.Release()
@@ -76,8 +76,8 @@ func (s *slot) release() {
 	}
 }
 
-// largeResponse is the size from which a connection may hold only one response outside the memory budgets. A small
-// request may ask for all topics, or for all offsets of a group.
+// largeResponse is the size above which a connection may hold only one unbudgeted response at a time. Even a small request can
+// ask for all topics, or for all offsets of a group.
 const largeResponse = 256 << 10
 
 // awaitWritten waits until the slot's response is written, if it is such a large one.

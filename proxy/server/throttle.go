@@ -24,7 +24,7 @@ func (r *request) throttle() int32 {
 	return r.mute(r.c.srv.quotas.Record(table, r.quotaClient(table), len(r.frame), time.Now()))
 }
 
-// shareQuota is throttle for a ShareFetch, whose bytes are known later. They count against the next one.
+// shareQuota is throttle for a ShareFetch. The response's size is known only later, so it throttles the next request.
 func (r *request) shareQuota() shareapi.Quota {
 	meter, table := r.c.srv.quotas, r.c.srv.cfg.Quotas()
 	who := r.quotaClient(table)
@@ -60,8 +60,8 @@ func (r *request) user() string {
 	return anonymousUser
 }
 
-// awaitUnmuted lets the throttle time pass before the next request is read, so that it holds no
-// memory meanwhile. A connection that is muted for longer than an idle one may be is closed, as by Kafka.
+// awaitUnmuted waits out the throttle time before the next request is read, so that the request holds no memory meanwhile. As in
+// Kafka, a connection that is muted for longer than the idle timeout is closed.
 func (c *conn) awaitUnmuted() error {
 	if c.mutedUntil.IsZero() {
 		return nil

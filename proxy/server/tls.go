@@ -21,7 +21,7 @@ func (c *conn) secure(l Listener) error {
 	err := secured.HandshakeContext(c.Context)
 	c.nc.SetDeadline(time.Time{})
 	if err != nil {
-		return c.endOf(handshakeViolation(err))
+		return c.closeCause(handshakeViolation(err))
 	}
 	// With SASL the principal comes from the login, as in Kafka.
 	if chains := secured.ConnectionState().VerifiedChains; len(chains) > 0 && !l.SASL && c.srv.cfg.Certified != nil {
@@ -31,7 +31,7 @@ func (c *conn) secure(l Listener) error {
 	return nil
 }
 
-// handshakeViolation names why there is no TLS with a client, and what to do.
+// handshakeViolation explains a failed TLS handshake, with advice for the operator.
 func handshakeViolation(err error) error {
 	var plain tls.RecordHeaderError
 	switch {

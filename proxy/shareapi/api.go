@@ -42,8 +42,7 @@ type API struct {
 	room  int64 // bytes for more sessions and their partitions
 }
 
-// New returns the API of a node. Records on their way to clients count against responses, and the
-// sessions have room for so many bytes.
+// New returns the API of a node. Records on their way to clients count against responses; room is the sessions' memory limit.
 func New(responses *memory.Responses, room int64) *API {
 	return &API{responses: responses, room: room, conns: make(map[*client.Conn]*connection)}
 }
@@ -58,7 +57,7 @@ type connection struct {
 	responded chan struct{}
 }
 
-// connectionOf waits for the response to the connection's previous request, and ends that one's wait for records.
+// connectionOf returns the connection's state, after it has ended the previous request's long poll and awaited its response.
 func (a *API) connectionOf(r *client.Request) *connection {
 	a.mu.Lock()
 	conn := r.Conn
@@ -90,7 +89,7 @@ func (a *API) end(conn *client.Conn) {
 	delete(a.conns, conn)
 }
 
-// later responds on another goroutine, so that the reader notices if the client leaves, and it gets no more records.
+// later responds on another goroutine, so that the reader can notice a disconnect and no more records are acquired.
 func (c *connection) later(r *client.Request, respond func(hurry <-chan struct{})) {
 	hurry, responded := make(chan struct{}), make(chan struct{})
 	c.hurry, c.responded = hurry, responded
@@ -100,8 +99,8 @@ func (c *connection) later(r *client.Request, respond func(hurry <-chan struct{}
 	})
 }
 
-// admit returns who sends a request, or its error. The last result closes the connection: no top-level error code makes
-// clients try another node.
+// admit validates and authorizes the sender of a request. The last result closes the connection, because no top-level error code
+// makes clients try another node.
 func admit(r *client.Request, group, id *string) (member, *proxy.KafkaError, error) {
 	if group == nil || len(*group) > math.MaxInt16 {
 		return member{}, proxy.Errorf(kerr.InvalidRequest, "Invalid group id in the request."), nil
@@ -123,7 +122,7 @@ var (
 // The memory of a session, here and in its share-partitions, with one waiting request.
 const sessionBytes, partitionBytes = 2 << 10, 512
 
-// charge counts the partitions that a session has now. If they do not fit, it closes the session.
+// charge updates a session's memory charge for its current partitions. If they do not fit, it closes the session.
 func (a *API) charge(c *connection, m member, s *session) *proxy.KafkaError {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -169,6 +168,6 @@ func (a *API) sessionOf(r *client.Request, c *connection, m member, epoch int32)
 	case epoch != s.epoch:
 		return nil, proxy.ReadError(kerr.InvalidShareSessionEpoch.Code, nil)
 	}
-	s.epoch = max(epoch+1, 1) // also after the highest
+	s.epoch = max(epoch+1, 1) // wraps to 1 on overflow
 	return s, nil
 }

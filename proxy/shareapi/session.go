@@ -11,8 +11,8 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// maxUnknown bounds the partitions of a session that this node does not know. It keeps some, because it may be
-// behind, and a client names each only once.
+// maxUnknown bounds a session's partitions that this node does not know. Some are kept, because this node's metadata may be
+// stale, and a client sends each partition only once per session.
 const maxUnknown = 1024
 
 // session has the partitions that a member reads.
@@ -52,7 +52,7 @@ func (s *session) forget(match func(*part) bool) {
 	})
 }
 
-// keep makes parts the session's partitions. The first becomes the last, so that each is served first in turn.
+// keep sets the session's partitions, rotated by one so that each is served first in turn.
 func (s *session) keep(parts []*part) {
 	s.parts = nil
 	unknown := 0
@@ -67,7 +67,7 @@ func (s *session) keep(parts []*part) {
 	}
 }
 
-// parts has each partition once.
+// parts is an ordered set of partitions.
 type parts struct {
 	all []*part
 	at  map[place]*part

@@ -55,7 +55,7 @@ func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) 
 	return resp, nil
 }
 
-// acknowledge proposes the acknowledgements of all partitions. The last request of a session releases the rest.
+// acknowledge proposes all partitions' acknowledgements. A session's final request also releases its remaining locks.
 func (s *session) acknowledge(parts []*part, renews bool, epoch int32) {
 	refuse := func(code int16) <-chan int16 {
 		result := make(chan int16, 1)

@@ -43,7 +43,7 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 	if refused = cmp.Or(refused, invalidFetch(req)); refused == nil {
 		s, refused = a.sessionOf(r, c, m, req.ShareSessionEpoch)
 	}
-	f := &fetchState{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait, OneNode: asksOneNode(r, req)}}
+	f := &fetchState{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait, OneNode: fetchesFromOneNode(r, req)}}
 	if refused == nil {
 		f.update(s)
 		refused = a.charge(c, m, s)
@@ -69,8 +69,8 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 	return nil, nil
 }
 
-// asksOneNode says whether a client asks one node after the other.
-func asksOneNode(r *client.Request, req *kmsg.ShareFetchRequest) bool {
+// fetchesFromOneNode reports whether a client fetches from only one node at a time.
+func fetchesFromOneNode(r *client.Request, req *kmsg.ShareFetchRequest) bool {
 	const recordLimit = 1 // share.acquire.mode
 	_, library := r.Producer.Get()
 	return req.ShareAcquireMode == recordLimit || library == client.Librdkafka
@@ -90,8 +90,7 @@ func invalidFetch(req *kmsg.ShareFetchRequest) *proxy.KafkaError {
 	return nil
 }
 
-// update gives the session the partitions that the request names, takes away those that it forgets, and notes
-// which are read.
+// update adds the request's partitions to the session, removes the forgotten ones, and selects the partitions to read.
 func (f *fetchState) update(s *session) {
 	for i := range s.parts {
 		f.parts.of(s.parts[i].place)
@@ -144,8 +143,8 @@ func (a *API) deliver(c *connection, s *session, f *fetchState) {
 	}
 }
 
-// fill waits for the acknowledgements, and returns the bytes of the records. After a session's first response, unchanged
-// partitions are left out.
+// fill waits for the acknowledgements to commit, builds the response, and returns its record bytes. After a session's first
+// response, unchanged partitions are omitted.
 func (f *fetchState) fill(resp *kmsg.ShareFetchResponse) (bytes int) {
 	news := slices.DeleteFunc(f.parts.all, func(p *part) bool {
 		return f.req.ShareSessionEpoch != epochOpens && p.acked == nil && p.delivery.Code == 0 && len(p.delivery.Acquired) == 0
@@ -178,7 +177,7 @@ func (f *fetchState) records(p *part) []byte {
 	return records
 }
 
-// acquired divides the ranges by batch_size.
+// acquired splits the acquired offset ranges into pieces of batch_size.
 func (f *fetchState) acquired(p *part) (all []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
 	for _, a := range p.delivery.Acquired {
 		step := cmp.Or(max(int64(f.req.BatchSize), 0), a.End-a.First)

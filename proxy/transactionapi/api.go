@@ -1,8 +1,8 @@
 // Package transactionapi serves the requests about producers and their transactions, in the transaction protocol before
 // KIP-890.
 //
-// The catalog's leader coordinates all transactions (internal/transactions). Other nodes return NOT_COORDINATOR, and
-// the client looks for the coordinator again. The local broker only authorizes the client.
+// The leader of the catalog (the metadata Raft group) coordinates all transactions (internal/transactions). Other nodes return
+// NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only authorizes the client.
 package transactionapi
 
 import (
@@ -32,7 +32,7 @@ func Handlers() map[kmsg.Key]client.Handler {
 	}
 }
 
-// NewOrigin names a connection. It is called before anything is read from it.
+// NewOrigin creates a connection's identity (see proxy.Origin). Call it before reading from the connection.
 func NewOrigin(t proxy.Transactions) proxy.Origin {
 	return proxy.Origin{Connection: 1 + rand.Uint64N(math.MaxInt64), Accepted: t.CatalogIndex()}
 }
@@ -68,7 +68,7 @@ func coordinates(v *proxy.View) int16 {
 	return 0
 }
 
-// errConnectAgain is the cause when the coordinator has turned a request down.
+// errConnectAgain closes a connection whose transactional requests the coordinator no longer accepts.
 var errConnectAgain = errors.New("the client must connect to its transaction's coordinator again")
 
 // reply sends the coordinator's response; code is its top-level error. After NOT_COORDINATOR the connection is closed,
@@ -82,7 +82,7 @@ func reply(r *client.Request, code int16, respond func() kmsg.Response) {
 	})
 }
 
-// fencedSince returns a code for an API that has PRODUCER_FENCED from a version on.
+// fencedSince maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for requests older than version.
 func fencedSince(r *client.Request, version, code int16) int16 {
 	if code == kerr.ProducerFenced.Code && r.Version < version {
 		return kerr.InvalidProducerEpoch.Code
@@ -98,8 +98,8 @@ func replyCode(r *client.Request, req kmsg.Request) func(code int16) {
 	}
 }
 
-// replyToAdd is replyCode for a request that may begin a transaction. Its response has no room for the reason why none
-// can, so the node logs it.
+// replyToAdd is replyCode for a request that may begin a transaction. If transactions are unavailable, it logs the reason,
+// because the response has no message field.
 func replyToAdd(r *client.Request, req kmsg.Request) func(code int16) {
 	why, respond := r.Cluster.View().NoTransactions, replyCode(r, req)
 	return func(code int16) {

@@ -38,7 +38,7 @@ func describeProducers(r *client.Request, req *kmsg.DescribeProducersRequest) (k
 	return resp, nil
 }
 
-// eachOnce names each topic and each of its partitions once. A partition's response may be large.
+// eachOnce deduplicates topics and partitions, because each partition's response may be large.
 func eachOnce(topics []kmsg.DescribeProducersRequestTopic) (once []kmsg.DescribeProducersRequestTopic) {
 	at := make(map[string]int)
 	for _, t := range topics {

@@ -15,8 +15,8 @@ import (
 
 type description = kmsg.DescribeTransactionsResponseTransactionState
 
-// DescribeTransactions 0. Whatever keeps this node from responding is NOT_COORDINATOR, after which admin clients look
-// for the coordinator again. Deviation from Kafka: a completed transaction has no start time.
+// DescribeTransactions 0. Any temporary failure is NOT_COORDINATOR, after which admin clients look for the coordinator again.
+// Deviation from Kafka: a completed transaction has no start time.
 func describeTransactions(r *client.Request, req *kmsg.DescribeTransactionsRequest) (kmsg.Response, error) {
 	ids := client.Distinct(req.TransactionalIDs)
 	allowed := r.May().DescribeTransactions(r.Context, ids)

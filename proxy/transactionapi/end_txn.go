@@ -9,8 +9,8 @@ import (
 	"lockstep/proxy/client"
 )
 
-// EndTxn 0 to 4, and 5 for producers that ran before their broker was adopted and keep transaction protocol v2.
-// Deviation from Kafka: a late EndTxn, on a connection that its client has abandoned, does not end the next transaction
+// EndTxn 0 to 4, and 5 for producers that were running before Lockstep was installed and still use transaction protocol v2.
+// Deviation from Kafka: a delayed EndTxn on a connection that its client has abandoned does not end the next transaction
 // (proxy.Origin).
 func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	if code := cmp.Or(mayWrite(r, req.TransactionalID), coordinates(r.CoordinatorView())); code != 0 {

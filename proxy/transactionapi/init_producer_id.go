@@ -14,8 +14,8 @@ import (
 // outOfTouchTimeout is enough to hand out an id from a block that the node has already.
 const outOfTouchTimeout = 500 * time.Millisecond
 
-// InitProducerId 0 to 4 (5 is transaction protocol v2). Ids come from the catalog, because brokers of different nodes
-// give out the same ones.
+// InitProducerId 0 to 4 (5 is transaction protocol v2). Ids come from the catalog (the replicated metadata), because the brokers'
+// own ids would collide.
 func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	if req.TransactionalID == nil {
 		return initIdempotent(r, req)
@@ -45,19 +45,19 @@ func noProducer(code int16) kmsg.Response {
 	return &kmsg.InitProducerIDResponse{ErrorCode: code, ProducerID: -1, ProducerEpoch: -1}
 }
 
-// halfIdentity reports whether a request names a producer id or an epoch without the other.
-func halfIdentity(req *kmsg.InitProducerIDRequest) bool {
+// onlyIDOrEpoch reports whether a request names a producer id or an epoch without the other.
+func onlyIDOrEpoch(req *kmsg.InitProducerIDRequest) bool {
 	return (req.ProducerID == -1) != (req.ProducerEpoch == -1)
 }
 
-// mayBegin returns 0 if the coordinator is to be asked for a transactional producer. The response has no room for a
-// message, so the node logs the reason.
+// mayBegin validates a transactional InitProducerId, and returns its error code or 0. The response has no message field, so the
+// node logs the reason.
 func mayBegin(r *client.Request, req *kmsg.InitProducerIDRequest, timeout time.Duration) int16 {
 	v := r.CoordinatorView()
 	offered, why := r.TransactionsFor(v, *req.TransactionalID)
 	most, known := r.Settings.MaxTransactionTimeout()
 	switch {
-	case halfIdentity(req):
+	case onlyIDOrEpoch(req):
 		return kerr.InvalidRequest.Code
 	case why != "":
 		r.RefuseTransactions(why)
@@ -81,7 +81,7 @@ func initIdempotent(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Re
 		return noProducer(may.Problem().Code), nil
 	case !may.Yes():
 		return noProducer(kerr.CoordinatorLoadInProgress.Code), r.CloseAfterReply(may.Unknown())
-	case halfIdentity(req): // a whole one only asks for a new id
+	case onlyIDOrEpoch(req): // with both set, the producer just gets a new id
 		return noProducer(kerr.InvalidRequest.Code), nil
 	}
 	timeout := catalogTimeout

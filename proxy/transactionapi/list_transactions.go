@@ -18,9 +18,9 @@ import (
 // kafkaStates are those that a filter may name. No transaction has the last two here.
 var kafkaStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead"}
 
-// ListTransactions 0 to 2. As in Kafka each node lists what it coordinates. Whatever keeps it from that is
-// COORDINATOR_LOAD_IN_PROGRESS, the one code after which admin clients ask again. Deviation from Kafka: the filter by
-// duration finds only transactions that are not completed.
+// ListTransactions 0 to 2. As in Kafka each node lists the transactions that it coordinates. Any temporary failure is
+// COORDINATOR_LOAD_IN_PROGRESS, the only code that admin clients retry. Deviation from Kafka: the duration filter matches only
+// transactions that are not completed.
 func listTransactions(r *client.Request, req *kmsg.ListTransactionsRequest) (kmsg.Response, error) {
 	f, unknownStates, err := newFilter(req)
 	if err != nil {
@@ -28,7 +28,7 @@ func listTransactions(r *client.Request, req *kmsg.ListTransactionsRequest) (kms
 	}
 	resp := &kmsg.ListTransactionsResponse{UnknownStateFilters: unknownStates}
 	code := coordinates(r.CoordinatorView())
-	if code == kerr.NotCoordinator.Code { // such a node has none
+	if code == kerr.NotCoordinator.Code { // only the coordinator has transactions
 		return resp, nil
 	}
 	if code == 0 {
@@ -60,7 +60,7 @@ func visible(r *client.Request, f *filter) ([]kmsg.ListTransactionsResponseTrans
 		}
 	}
 	allowed := r.May().DescribeTransactions(r.Context, ids)
-	if err := allowed.Unknown(ids); err != nil { // a list without one would say that it does not exist
+	if err := allowed.Unknown(ids); err != nil { // omitting an id would imply that it does not exist
 		return nil, err
 	}
 	listed = slices.DeleteFunc(listed, func(t kmsg.ListTransactionsResponseTransactionState) bool {

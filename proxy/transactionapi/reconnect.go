@@ -10,11 +10,11 @@ import (
 	"lockstep/proxy/client"
 )
 
-// Two libraries go on after a change of the coordinator only if they lose a connection. Closing one is always safe:
-// requests that were read get their responses, and every client connects again.
+// Two client libraries recover from a coordinator change only if they lose a connection. Closing one is always safe: requests
+// that were read get their responses, and every client reconnects.
 //
-// KafkaJS sends EndTxn on a connection that it has had for long, where it is ignored (proxy.Origin), and never repeats
-// it. So a node that becomes the coordinator closes such connections first.
+// KafkaJS sends EndTxn on an old connection, which the coordinator treats as abandoned (proxy.Origin), and never retries. So a
+// node that becomes the coordinator closes such connections first.
 //
 // librdkafka, from 2.10 on, waits without end to send TxnOffsetCommit to a node that has left Metadata. It
 // looks for the coordinator again only if one of its connections changes, a second or more after it began
@@ -23,7 +23,7 @@ import (
 const (
 	// offsetsOverdue is how long librdkafka may take from AddOffsetsToTxn to TxnOffsetCommit.
 	offsetsOverdue = 1250 * time.Millisecond
-	// overdueElsewhere is that on other nodes, in case that the coordinator knows no connection of the producer.
+	// overdueElsewhere replaces offsetsOverdue on other nodes: a fallback if the coordinator has no connection to close.
 	overdueElsewhere = 6 * time.Second
 	lookEvery        = 250 * time.Millisecond
 )
@@ -52,8 +52,8 @@ func Reconnect(ctx context.Context, cluster proxy.Cluster, conns func() []*clien
 	}
 }
 
-// closeOutdated spares libraries that name themselves. They repeat a request that was turned down, and
-// some would pause after losing a connection on which they only produce.
+// closeOutdated closes transactional connections that the coordinator treats as abandoned. It spares libraries that send their
+// name: they retry a rejected request, and some would pause after losing a connection on which they only produce.
 func closeOutdated(conns []*client.Conn) {
 	for _, c := range conns {
 		if id, library := c.Producer.Get(); id != "" && library == client.Unnamed && !c.Transactions.Counts(id, c.Origin) {
@@ -62,15 +62,15 @@ func closeOutdated(conns []*client.Conn) {
 	}
 }
 
-// offsetsWait is a transaction that lacks the offsets of a consumer group.
+// offsetsWait tracks a transaction that has had AddOffsetsToTxn but no TxnOffsetCommit yet.
 type offsetsWait struct {
 	transaction uint64
 	since       time.Time
 	patience    time.Duration // doubles with each connection that is closed
 }
 
-// closeOverdue takes the waits by transactional id, and returns those that go on. It closes one connection
-// at a time, the coordinator's first: librdkafka needs another one to ask on.
+// closeOverdue closes a connection of each librdkafka producer whose TxnOffsetCommit is overdue, and returns the updated waits by
+// transactional id. It closes only one, preferably the coordinator connection: librdkafka needs another for the lookup.
 func closeOverdue(conns []*client.Conn, before map[string]offsetsWait, coordinates bool) map[string]offsetsWait {
 	now, waits := time.Now(), make(map[string]offsetsWait)
 	byID := make(map[string][]*client.Conn)

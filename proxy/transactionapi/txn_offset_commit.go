@@ -40,8 +40,7 @@ func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.
 	return nil, nil
 }
 
-// toStage enters the errors of partitions in the response. It returns the offsets of the others, and
-// where their codes belong.
+// toStage sets the partitions' errors in resp. It returns the other partitions' offsets, and pointers to their error codes.
 func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
 		missing := kerr.UnknownTopicOrPartition.Code
@@ -65,15 +64,14 @@ func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffs
 	return offsets, codes
 }
 
-// stagingCode returns the coordinator's code as Kafka gives it. There the offsets are a batch, so a
-// producer gets the errors of Produce.
+// stagingCode maps the coordinator's code to Kafka's. Kafka writes the offsets as a batch, so it returns Produce's errors.
 func stagingCode(version, code int16) int16 {
 	switch {
 	case code == kerr.ProducerFenced.Code:
 		return kerr.InvalidProducerEpoch.Code
 	case code == kerr.InvalidTxnState.Code && version >= 4:
 		return kerr.TransactionAbortable.Code
-	case code == kerr.CoordinatorLoadInProgress.Code && version < 2: // it ends Java producers before 2.0
+	case code == kerr.CoordinatorLoadInProgress.Code && version < 2: // fatal for Java producers before 2.0
 		return kerr.CoordinatorNotAvailable.Code
 	}
 	return code

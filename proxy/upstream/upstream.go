@@ -56,13 +56,13 @@ type Call struct {
 	// could send nothing.
 	Done func(resp []byte, mem *memory.Hold, err error)
 
-	// Internal marks a request of the node's own. A short response to it bypasses the memory budgets: a response for
-	// the client may hold all of that memory while it waits for this one.
+	// Internal marks the node's own request. A short response to it bypasses the memory budgets to avoid a deadlock: a response
+	// for the client may hold all of the budget while it waits for this one.
 	Internal bool
 
-	// Offer, if not nil, may take a large response in place of Done, to stream it. The goroutine that reads from the
-	// broker calls it with the response's start, without its length, and its size. It reports whether the writer takes
-	// the rest. If not, it has changed nothing.
+	// Offer, if not nil, may stream a large response instead of Done getting it. The goroutine that reads from the broker calls
+	// it with the response's first bytes (without the length) and total size. It returns true if the client's writer will read
+	// the rest, and otherwise has no side effects.
 	Offer func(head []byte, size int, rest *Stream) bool
 
 	corr int32 // set by the link
@@ -211,7 +211,7 @@ func (u *Conn) refuseLocked() error {
 	return nil
 }
 
-// MarkAuthenticated binds Conn to its present TCP connection for good.
+// MarkAuthenticated pins Conn to its current TCP connection, which holds the SASL session: it never redials.
 func (u *Conn) MarkAuthenticated() {
 	u.mu.Lock()
 	u.authenticated = true
@@ -242,8 +242,8 @@ func (u *Conn) Close(cause error) {
 // Wait returns when no goroutine reads from the broker any more. Close has been called.
 func (u *Conn) Wait() { u.wg.Wait() }
 
-// Recheck ends the TCP connection if a View makes one of its calls pointless. A View that was replaced
-// may be older than the call, and ends nothing: the caller comes again with the next one.
+// Recheck closes the TCP connection if a pending call's LostBy is true for v. It does nothing if v has been replaced, because v
+// may then predate the call; the caller repeats the check with the newer View.
 func (u *Conn) Recheck(v *proxy.View, replaced <-chan struct{}) {
 	if l := u.newest(); l != nil && l.anyLostBy(v) && !watch.Closed(replaced) {
 		l.abort(ErrLeadershipLost)
