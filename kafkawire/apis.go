@@ -12,10 +12,9 @@ import (
 type API struct {
 	Key, Min, Max int16
 	Name          string
-	// NeedsNoBroker is set if the proxy serves it without a broker. Then the versions that the brokers support do not
-	// matter.
+	// NeedsNoBroker is set if the proxy serves the API itself, so the brokers' supported versions do not matter.
 	NeedsNoBroker bool
-	// Level is the catalog's feature level from which it is offered.
+	// Level is the lowest cluster feature level at which the API is advertised.
 	Level int
 }
 

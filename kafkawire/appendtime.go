@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// ShowAppendTime replaces attrLeaderTime, Lockstep's mark, by the timestamp type LogAppendTime. It changes batches in
-// records, as in a Fetch response, in place. It reads only headers, and ignores what cannot be parsed, such as an
-// incomplete last batch.
+// ShowAppendTime replaces attrLeaderTime (Lockstep's bit for "the leader set the timestamps") by the timestamp type
+// LogAppendTime, in place, in the records of a Fetch response. It reads only batch headers, and skips what it cannot parse, such
+// as an incomplete last batch.
 func ShowAppendTime(records []byte) {
 	for size := batchSize(records, len(records)); size > 0; size = batchSize(records, len(records)) {
 		showAppendTime(records, size)
@@ -24,10 +24,10 @@ func showAppendTime(header Batch, size int) {
 	}
 }
 
-// LostAppendTime reports whether a batch of a topic with LogAppendTime had the leader's mark before
-// compaction. Kafka's cleaner drops the mark when it writes a batch again, to remove a record or to
-// note when its tombstones expire. What remains is that all records have the same timestamp. So a
-// batch from before the topic had LogAppendTime may pass too, but none whose timestamps would change.
+// LostAppendTime reports whether compaction seems to have dropped attrLeaderTime from a batch of a LogAppendTime topic. Kafka's
+// cleaner drops the bit when it rewrites a batch to remove a record or to set the delete horizon. The only evidence left is that
+// all records have the same timestamp. A batch from before the topic used LogAppendTime may match too, but that changes none of
+// its timestamps.
 func (b Batch) LostAppendTime() bool {
 	attributes := b.Attributes()
 	rewritten := attributes&attrDeleteHorizon != 0 || b.Count() <= b.LastOffsetDelta() && b.BaseTimestamp() == b.MaxTimestamp()
@@ -35,14 +35,14 @@ func (b Batch) LostAppendTime() bool {
 		return false
 	}
 	same := true
-	err := visitSent(b, DefaultMaxDecompressedBytes, func(r Record) bool {
+	err := visitWithOwnTimestamps(b, DefaultMaxDecompressedBytes, func(r Record) bool {
 		same = r.TimestampMs == b.MaxTimestamp()
 		return same
 	})
 	return err == nil && same
 }
 
-// ShowLostAppendTime is ShowAppendTime for the batches of LostAppendTime.
+// ShowLostAppendTime sets the timestamp type LogAppendTime, in place, on the batches for which LostAppendTime is true.
 func ShowLostAppendTime(records []byte) {
 	for len(records) > 0 {
 		b, rest, err := ParseBatch(records)
@@ -56,11 +56,9 @@ func ShowLostAppendTime(records []byte) {
 	}
 }
 
-// MarkAppendTime converts a batch with its broker's timestamp, in place, so that other
-// brokers accept it: as if the leader had set the timestamp. The records keep the
-// producers' timestamps, which consumers do not see. But a broker that gets the batch
-// computes the batch's timestamp as the newest of them. So MarkAppendTime shifts them all
-// until the newest equals the broker's timestamp.
+// MarkAppendTime converts a LogAppendTime batch read from a broker to attrLeaderTime, in place, so that other brokers accept it.
+// The records still hold the producers' timestamps, which consumers do not see, and the receiving broker recomputes the max
+// timestamp from them. So all record timestamps are shifted until the newest equals the append time.
 //
 // The checksum must be correct. MarkAppendTime returns false and changes nothing if the
 // records cannot be read or shifted.
@@ -68,7 +66,7 @@ func MarkAppendTime(b Batch) bool {
 	appendTime, shift := b.MaxTimestamp(), int64(0)
 	if b.Count() > 0 {
 		oldest, newest := int64(math.MaxInt64), int64(math.MinInt64)
-		err := visitSent(b, DefaultMaxDecompressedBytes, func(r Record) bool {
+		err := visitWithOwnTimestamps(b, DefaultMaxDecompressedBytes, func(r Record) bool {
 			oldest, newest = min(oldest, r.TimestampMs), max(newest, r.TimestampMs)
 			return true
 		})

@@ -154,9 +154,8 @@ func identity(producerID int64, epoch int16, baseSequence int32) (id [identityLe
 	return id
 }
 
-// correctFrom is the size from which a checksum is corrected. Below it, computing the
-// checksum is as fast.
-const correctFrom = 2 << 10
+// minSizeToPatchCRC is the batch size from which patching the checksum is faster than recomputing it.
+const minSizeToPatchCRC = 2 << 10
 
 // CRCWithProducer is the checksum of b with other producer fields: id, epoch and base sequence.
 //
@@ -166,7 +165,7 @@ const correctFrom = 2 << 10
 // the broker refuses the batch. A newly computed checksum would hide the change.
 func CRCWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32) uint32 {
 	id := identity(producerID, epoch, baseSequence)
-	if len(b) < correctFrom {
+	if len(b) < minSizeToPatchCRC {
 		crc := crc32.Checksum(b[offAttributes:offProducerID], castagnoli)
 		crc = crc32.Update(crc, castagnoli, id[:])
 		return crc32.Update(crc, castagnoli, b[offCount:])
@@ -177,9 +176,9 @@ func CRCWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32)
 	return b.CRC() ^ crcShift(bareCRC(id[:]), len(b)-offCount)
 }
 
-// AppendWithProducer appends a copy of b to dst as the given producer would have sent it: with base offset 0, partition leader epoch
-// −1 (as Java's producer), the new producer fields, and the checksum of CRCWithProducer. The checksum of b must be
-// correct. Never use it on a transactional batch, which must keep its producer.
+// AppendWithProducer appends a copy of b to dst as the given producer would have sent it: with base offset 0, partition leader
+// epoch −1 (as Java's producer), the new producer fields, and the checksum of CRCWithProducer. The checksum of b must be correct.
+// Never use it on a transactional batch, which must keep its producer.
 func AppendWithProducer(dst []byte, b Batch, producerID int64, epoch int16, baseSequence int32) []byte {
 	head := HeaderWithProducer(b, producerID, epoch, baseSequence, CRCWithProducer(b, producerID, epoch, baseSequence))
 	return append(append(dst, head[:]...), b[BatchHeaderLen:]...)

@@ -6,11 +6,10 @@ import "encoding/binary"
 // checksum does not cover that field. Older formats than batches have their checksum in its place, and
 // stay as they are.
 //
-// Each broker writes its own epoch there, and raises it at every restart. Clients order
-// positions by epoch first. After a failover to a broker with a lower epoch, librdkafka would
-// take newer records for older ones and commit no more offsets; so would franz-go with
-// AutoCommitMarks. The value is not −1, because running consumers have seen 0 from older builds. For an
-// adopted partition it is the epoch that its broker had.
+// Each broker writes its own epoch there, and raises it at every restart. Clients compare positions by epoch first. After a
+// failover to a broker with a lower epoch, librdkafka would treat new records as old and stop committing offsets; so would
+// franz-go with AutoCommitMarks. Callers pass 0 rather than −1, because running consumers have seen 0 from older versions. A
+// partition adopted from a standalone broker keeps that broker's epoch.
 func SetEpochs(records []byte, epoch int32) {
 	for {
 		setEpoch(records, epoch)
@@ -29,8 +28,8 @@ func setEpoch(records []byte, epoch int32) {
 	}
 }
 
-// batchSize returns the size of the first batch in so many bytes of records, of which start has the first
-// ones. It returns 0 unless that is a whole batch.
+// batchSize returns the size of the first batch in a records field, or 0 if the batch is incomplete or invalid. start holds the
+// first bytes of the field, and records is the field's total length.
 func batchSize(start []byte, records int) int {
 	if len(start) < BatchHeaderLen || start[offMagic] != 2 {
 		return 0

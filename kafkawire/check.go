@@ -19,8 +19,7 @@ const (
 type Limits struct {
 	// MaxBatchBytes is the topic's max.message.bytes, for the batch as sent.
 	MaxBatchBytes int
-	// MaxMergedBytes is the largest merged batch that the topic takes; zero means that
-	// nothing is merged.
+	// MaxMergedBytes is the topic's size limit for a batch merged from several producers' batches; zero disables merging.
 	MaxMergedBytes int
 	// MaxDecompressedBytes limits the decompressed records; zero means
 	// DefaultMaxDecompressedBytes.
@@ -53,10 +52,9 @@ type Limits struct {
 	// (message.timestamp.type LogAppendTime).
 	AppendTimeMs int64
 
-	// Reserve, if not nil, reserves n bytes of memory in all, beside the batch as sent.
-	// CheckProduce calls it before it allocates memory, and again when it needs less.
-	// Reserve may block if n was 0 before. When CheckProduce returns a rewritten batch, the
-	// batch's memory is still reserved.
+	// Reserve, if not nil, sets the total memory reserved for the check to n bytes, not counting the batch as sent. CheckProduce
+	// calls it before it allocates, and again when it needs less. It may block if nothing was reserved before. A rewritten
+	// batch's memory is still reserved when CheckProduce returns.
 	Reserve func(n int64) error
 }
 
@@ -77,7 +75,7 @@ type Rejection struct {
 	Records []BadRecord // nil if the whole batch is at fault
 }
 
-// BadRecord is a record because of which a batch is refused.
+// BadRecord is a record that caused its batch to be rejected.
 type BadRecord struct {
 	Index  int32 // its place in the batch
 	Reason string

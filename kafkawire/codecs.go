@@ -8,7 +8,7 @@ import (
 // Codecs is a set of compression codecs.
 type Codecs uint8
 
-// Compressing are all codecs but none.
+// Compressing returns all codecs except "uncompressed".
 func Compressing() []int8 { return []int8{codecGzip, codecSnappy, codecLZ4, codecZstd} }
 
 // With returns the set with one more codec.

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What consumers of the classic protocol put into JoinGroup and SyncGroup, in the notation of requestShapes (shape.go).
+// The layouts of the classic consumer protocol's subscription and assignment, in the notation of requestShapes (shape.go).
 var (
 	subscriptionShape = (&shapeParser{text: "2 (s) b [s (4)]@1 4@2 s@3"}).fields(0)
 	assignmentShape   = (&shapeParser{text: "2 [s (4)] b"}).fields(0)
@@ -35,7 +35,7 @@ func ReadSubscription(b []byte) (*kmsg.ConsumerMemberMetadata, error) {
 	return s, readConsumer(b, subscriptionShape, s)
 }
 
-// ReadAssignment reads a consumer's assignment. No bytes are no partitions.
+// ReadAssignment reads a consumer's assignment. Empty input is an empty assignment.
 func ReadAssignment(b []byte) (*kmsg.ConsumerMemberAssignment, error) {
 	a := new(kmsg.ConsumerMemberAssignment)
 	if len(b) == 0 {

@@ -53,7 +53,7 @@ func TestCRCShift(t *testing.T) {
 
 func TestStampedCRCEqualsTheFullChecksum(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for _, n := range []int{61, 62, correctFrom - 1, correctFrom, correctFrom + 1, 4096, 65536, 1 << 20, 16<<20 - 1, 16 << 20} {
+	for _, n := range []int{61, 62, minSizeToPatchCRC - 1, minSizeToPatchCRC, minSizeToPatchCRC + 1, 4096, 65536, 1 << 20, 16<<20 - 1, 16 << 20} {
 		b := randomBatch(rng, n)
 		for _, id := range []struct {
 			pid      int64
@@ -71,7 +71,7 @@ func TestStampedCRCEqualsTheFullChecksum(t *testing.T) {
 // The records change but the checksum does not. A broker that appends the changed batch
 // must still notice that.
 func TestStampKeepsDamageVisible(t *testing.T) {
-	b := randomBatch(rand.New(rand.NewPCG(5, 6)), correctFrom)
+	b := randomBatch(rand.New(rand.NewPCG(5, 6)), minSizeToPatchCRC)
 	b[len(b)-1] ^= 1
 	if Batch(AppendWithProducer(nil, b, 1<<40, 0, 7)).ChecksumOK() {
 		t.Error("the stamped batch's checksum is right, its bytes are not")

@@ -12,8 +12,8 @@ import (
 // batch's records a little longer.
 const maxCutBytes = 4 * MaxMergedBytes
 
-// Oversized returns the first batch of records, as in a Fetch response, if it has more than limit
-// bytes and may be a merged one. A broker's log does not tell that from a batch of one producer.
+// Oversized returns the first batch in a Fetch response's records if it exceeds limit bytes and may have been merged from several
+// producers' batches. The broker's log does not record whether a batch was merged.
 func Oversized(records []byte, limit int) (Batch, bool) {
 	if len(records) <= limit {
 		return nil, false
@@ -28,10 +28,9 @@ func (b Batch) MayBeMerged() bool {
 		b.Attributes()&(attrLogAppendTime|attrLeaderTime|attrTransactional|attrControl) == 0
 }
 
-// Cut returns a new batch with b's records from offset from up to offset to, which is left out. It has
-// as many as fit into limit bytes, but at least one if there is any. It begins at its first record,
-// and ends before the first one that is left out, so a consumer goes on there. Codec, framing,
-// producer, timestamps and the records' own bytes stay.
+// Cut returns a new batch with b's records in [from, to): as many as fit into limit bytes, but at least one if the range has any.
+// The batch starts at its first record and ends just before the first omitted one, so a consumer resumes there. Codec, framing,
+// producer, timestamps and payloads are unchanged.
 //
 // Cut returns ErrMalformed if b is damaged, or has more than 1 MiB when it is decompressed. Such a
 // batch must be passed on as it is.
@@ -55,7 +54,7 @@ func Cut(b Batch, from, to int64, limit int) (Batch, error) {
 		Batch(e).patch(offLastOffsetDelta, binary.BigEndian.AppendUint32(nil, uint32(max(c.last-b.BaseOffset(), 0))))
 		return e, nil
 	}
-	// How well the records compress is first guessed from the whole batch, then from the last try.
+	// Estimate the compression ratio from the whole batch first, then from the previous attempt.
 	room := int64(min(max(limit, 0), math.MaxInt32) - BatchHeaderLen)
 	plain, packed, n := len(records), len(b)-BatchHeaderLen, len(c.ends)
 	for {
@@ -72,7 +71,7 @@ func Cut(b Batch, from, to int64, limit int) (Batch, error) {
 	}
 }
 
-// cutting has the records of which Cut takes the first few.
+// cutting holds the decompressed records in Cut's range; Cut returns a prefix of them.
 type cutting struct {
 	of    Batch
 	plain []byte // with offset deltas from the first
@@ -86,7 +85,7 @@ type recordEnd struct {
 	newestMs int64 // of this record and those before it
 }
 
-// take keeps the records between two offsets.
+// take collects the records in [from, to).
 func (c *cutting) take(records []byte, from, to int64) error {
 	previous, newestMs := int64(-1), int64(-1)
 	for range c.of.Count() {
@@ -148,7 +147,7 @@ func (c *cutting) batch(n int) (Batch, error) {
 	return out, nil
 }
 
-// rawRecord is a record of which only the head was read.
+// rawRecord is a record whose key, value and headers are still encoded.
 type rawRecord struct {
 	attributes             byte
 	timeDelta, offsetDelta int64

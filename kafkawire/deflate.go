@@ -19,7 +19,7 @@ const DefaultLevel = -1 << 31
 // errBufferFull is returned when a batch exceeds its limit.
 var errBufferFull = errors.New("the batch exceeds the limit")
 
-// batchBuffer is a buffer for a new batch, limited to most bytes.
+// batchBuffer is a size-limited buffer for a new batch.
 type batchBuffer struct {
 	b    []byte
 	most int

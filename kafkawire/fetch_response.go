@@ -29,7 +29,7 @@ type FetchResponsePartition struct {
 	preferred []byte
 	// size is that of the whole partition in the response.
 	size int
-	// coming is the length of the records that a FetchStream has not read yet.
+	// coming is positive if the partition has records that a FetchStream has not read yet.
 	coming int
 }
 
@@ -57,8 +57,8 @@ func (p *FetchResponsePartition) SetErrorCode(code int16) {
 	binary.BigEndian.PutUint16(p.head[respErrorCode:], uint16(code))
 }
 
-// RaiseLogStart raises the log start offset, and the stable offset, which is never below it. Each only if the version
-// has it and the broker has set it.
+// RaiseLogStart raises the log start offset and the last stable offset to at least start. It skips a field that the version lacks
+// or that the broker left at -1.
 func (p *FetchResponsePartition) RaiseLogStart(start int64) {
 	for _, at := range [...]int{respStableOffset, respLogStartOffset} {
 		if field := p.head[at:]; len(field) > 0 && binary.BigEndian.Uint64(field) < uint64(start) {
@@ -105,7 +105,7 @@ func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePart
 	return resp, nil
 }
 
-// ShowBatches changes stored batches, in place, to what consumers see.
+// ShowBatches prepares stored batches for consumers, in place: it restores LogAppendTime and sets the leader epoch to 0.
 func ShowBatches(records []byte) {
 	ShowAppendTime(records)
 	SetEpochs(records, 0)

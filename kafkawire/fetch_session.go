@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// What fetch sessions (KIP-227) need of the bytes. Sessions begin with version 7.
+// Wire-level support for fetch sessions (KIP-227), which exist from version 7.
 
 const (
 	fetchSessionMin = 7
 	respSessionID   = 6 // its offset in a response's body, after the throttle time and the error
 
-	// Leaving partitions out of a response moves the records behind them. That is done only if it saves 1/leastSaving
-	// of the response, so a consumer with a backlog pays for no copy.
+	// Omitting partitions from a response moves the records after them. That is done only if it saves 1/leastSaving of the
+	// response, so responses to a consumer with a backlog are not copied.
 	leastSaving = 64
 )
 
@@ -30,7 +30,7 @@ func FetchSessionOf(version int16, body []byte) (id, epoch int32) {
 	return id, epoch
 }
 
-// FetchOutcome is what a Fetch response says of one partition. Topic aliases the response.
+// FetchOutcome summarizes one partition of a Fetch response. Topic aliases the response.
 type FetchOutcome struct {
 	Topic                                           []byte
 	Partition                                       int32
@@ -40,7 +40,7 @@ type FetchOutcome struct {
 	HasRecords                                      bool
 }
 
-// Outcome needs a version with a log start offset.
+// Outcome summarizes the partition. It requires version 5 or later, which has the log start offset.
 func (p *FetchResponsePartition) Outcome() FetchOutcome {
 	r := reader{buf: p.head}
 	return FetchOutcome{Topic: p.Topic, Partition: r.int32(), ErrorCode: r.int16(),
@@ -48,10 +48,9 @@ func (p *FetchResponsePartition) Outcome() FetchOutcome {
 		PreferredReadReplica: p.PreferredReadReplica(), HasRecords: len(p.Records) > 0 || p.coming > 0}
 }
 
-// FetchResponseInSession writes a session's id into the body of a Fetch response (versions 7 to
-// 12), and asks needed about each partition, once and in order. It returns the body without the
-// other partitions, and without topics that have none left: a shorter slice of the same bytes. If
-// that would save little, all partitions stay.
+// FetchResponseInSession writes a session id into the body of a Fetch response (versions 7 to 12), and calls needed once for each
+// partition, in order. It removes unneeded partitions and emptied topics in place, and returns the shortened body. If that would
+// save little, all partitions stay.
 //
 // It returns ErrUnsupportedVersion or ErrMalformed, and has then changed nothing.
 func FetchResponseInSession(version int16, body []byte, id int32, needed func(FetchOutcome) bool) ([]byte, error) {
@@ -78,8 +77,8 @@ func FetchResponseInSession(version int16, body []byte, id int32, needed func(Fe
 	return w.keepOnly(keep), nil
 }
 
-// keepOnly moves what stays of a well-formed response to its front. keep has an element for each
-// partition. Nothing grows, so no byte is overwritten before it is read.
+// keepOnly compacts a well-formed response in place to the partitions for which keep is true. No field grows, so no byte is
+// overwritten before it is read.
 func (w *fetchWalk) keepOnly(keep []bool) []byte {
 	w.responseHead()
 	countAt := w.pos

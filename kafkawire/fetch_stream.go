@@ -7,8 +7,8 @@ import (
 	"math"
 )
 
-// FetchStream streams the body of a Fetch response (versions 4 to 12), through one buffer. It changes what has a fixed
-// width, so the length stays.
+// FetchStream streams the body of a Fetch response (versions 4 to 12) from the broker to a client through one buffer. It patches
+// only fixed-width fields, so the length is unchanged.
 type FetchStream struct {
 	Version   int16
 	SessionID int32
@@ -17,20 +17,19 @@ type FetchStream struct {
 	Visit func(*FetchResponsePartition) (epoch int32)
 }
 
-// MinStreamBuffer holds the longest field.
+// MinStreamBuffer is the smallest buffer for Pass: it fits the longest string field.
 const MinStreamBuffer = math.MaxInt16 + 1
 
-// MayStream reports whether a body that begins with head is one for a FetchStream: it has neither an
-// error nor a session of the broker's.
+// MayStream reports whether a response that begins with head can be streamed: it has no top-level error and no session id.
 func MayStream(version int16, head []byte) bool {
 	w := newFetchWalk(version, head)
 	resp := w.responseHead()
 	return version >= fetchMin && version <= fetchMax && w.err == nil && resp.ErrorCode == 0 && resp.SessionID == 0
 }
 
-// Pass reads a body of size bytes that MayStream has accepted, and writes what consumers see. It reads
-// nothing beyond, and before each read it writes all that is ready. Its error is ErrMalformed, or that of
-// the reader or writer; a part of the body may then have been written.
+// Pass copies a body of size bytes that MayStream has accepted, patching it for consumers. It never reads past the body, and
+// flushes pending output before each read. It returns ErrMalformed or an I/O error; part of the body may have been written by
+// then.
 func (s FetchStream) Pass(to io.Writer, from io.Reader, size int, buf []byte) error {
 	w := &window{to: to, from: from, buf: buf, left: size, flexible: s.Version >= 12}
 	if w.next(4); s.Version >= 7 { // throttle time
@@ -60,8 +59,8 @@ func (s FetchStream) partition(w *window, topic []byte) {
 	if s.Version >= 5 {
 		headLen += 8
 	}
-	// The length of the records comes after the aborted transactions, of which there may be many. So the
-	// head waits for it only if there are none. With them, there are records.
+	// Visit must know whether there are records, but their length follows the aborted transactions, a list that may not fit the
+	// buffer. So peek at the length only if that list is empty; otherwise there are always records.
 	const afterHead = 2*binary.MaxVarintLen32 + 4
 	walk := newFetchWalk(s.Version, w.peek(min(headLen+afterHead, w.left)))
 	p := FetchResponsePartition{Topic: topic, head: walk.partitionHead(), coming: 1}
@@ -97,7 +96,7 @@ type window struct {
 	from     io.Reader
 	buf      []byte
 	pos, end int // buf[:pos] is ready to be written, and buf[pos:end] follows
-	left     int // of the message, from pos on
+	left     int // bytes left in the message, from pos on
 	flexible bool
 	err      error
 }
@@ -151,7 +150,7 @@ func (w *window) skip(n int) {
 	}
 }
 
-// decode steps over the field that read takes from the next bytes, at most so many.
+// decode consumes one field of at most `most` bytes, which read parses.
 func (w *window) decode(most int, read func(reader) (value, size int, err error)) int {
 	value, size, err := read(reader{buf: w.peek(min(most, w.left))})
 	if err != nil {
@@ -216,7 +215,7 @@ func (w *window) tags() {
 	}
 }
 
-// records does to n bytes what ShowBatches and SetEpochs do.
+// records passes on n bytes of record batches, patched as by ShowBatches and SetEpochs.
 func (w *window) records(n int, epoch int32) {
 	for n > 0 && w.err == nil {
 		header := w.peek(min(n, BatchHeaderLen))

@@ -64,8 +64,7 @@ func appendFillerRecords(dst []byte, count int) []byte {
 	return dst
 }
 
-// MayBeFiller checks the header. It excludes all batches but fillers and those of clients
-// with timestamp 1.
+// MayBeFiller is a cheap header-only test: a filler has timestamp 1 and one of the nodes' own producer ids.
 func (b Batch) MayBeFiller() bool {
 	return b.MaxTimestamp() == fillerTimestampMs && max(b.ProducerID(), ^b.ProducerID()) >= fillerMinProducer // masked or not
 }
@@ -161,16 +160,16 @@ const (
 )
 
 // The compressed records of a full filler, which is what most of a long gap consists of.
-var fullFiller = sync.OnceValue(func() []byte { return layFiller(MaxFillerCount) })
+var fullFiller = sync.OnceValue(func() []byte { return encodeFillerFrame(MaxFillerCount) })
 
 func fillerFrame(count int) []byte {
 	if count == MaxFillerCount {
 		return fullFiller()
 	}
-	return layFiller(count)
+	return encodeFillerFrame(count)
 }
 
-func layFiller(count int) []byte {
+func encodeFillerFrame(count int) []byte {
 	f := fillerLayout{body: appendFillerRecords(nil, count), count: count}
 	// Magic number, no content size, no checksum, and a window of 256 KiB, which has room
 	// for farRecords records.

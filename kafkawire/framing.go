@@ -6,10 +6,9 @@ import (
 	"slices"
 )
 
-// Snappy and zstd have two framings each. Java compresses a stream, whose size is not known when it
-// begins. Other clients compress all records at once, and state their size first: snappy as one bare
-// block, zstd in the frame's header. Some of these cannot read a stream. So records that are written
-// again keep their framing.
+// Snappy and zstd have two framings each. Java compresses a stream of unknown size. Other clients compress all records at once
+// and put the size first ("sized"): snappy as one bare block, zstd in the frame header. Some of these clients cannot read a
+// stream, so rewritten batches keep their original framing.
 
 // The frame header descriptor of zstd (RFC 8878, 3.1.1.1.1).
 const (
@@ -20,9 +19,9 @@ const (
 	zstdSizeOf4Bytes  = 0x80
 )
 
-// Sized reports whether a batch's compressed records begin with their decompressed size. A zstd frame
-// with a checksum does not count. The functions that need the size write none. And short streams of
-// this package have both, also in Raft logs that Keep must read as it always did.
+// Sized reports whether a batch's compressed records begin with their decompressed size. A zstd frame with a checksum does not
+// count: the encoders whose clients need the size write no checksum. Also, this package's short streams have both a size and a
+// checksum, and Keep must treat such frames in existing Raft logs as before.
 func (b Batch) Sized() bool {
 	body := b[BatchHeaderLen:]
 	switch b.Codec() {
@@ -35,8 +34,8 @@ func (b Batch) Sized() bool {
 	return false
 }
 
-// makeSized changes the stream at out[from:], which this package made of size bytes, to the sized
-// framing. Its bytes never change: see Keep.
+// makeSized converts the stream at out[from:], which this package compressed from size bytes, to the sized framing. Its output is
+// part of the Raft log format and must never change: see Keep.
 func makeSized(out []byte, from int, codec int8, size int) []byte {
 	switch codec {
 	case codecSnappy: // the elements of blocks may follow each other, because none refers to another block

@@ -14,7 +14,7 @@ type RequestHeader struct {
 	ClientID      *string // nil when the client sent null
 }
 
-// headerForm has what the form of an API's headers depends on.
+// headerForm has the properties of an API that determine its header versions.
 type headerForm struct {
 	known         bool
 	maxVersion    int16

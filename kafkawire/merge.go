@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// A broker's cost is per batch, and it takes one batch of a partition with each request. So the leader merges the small
-// batches of many producers into one batch without a producer.
+// A broker's cost is per batch, and a Produce request carries one batch per partition. So the leader merges the small batches of
+// many producers (the "parts") into one batch without a producer id.
 
 const (
 	// MaxMergedBytes limits a merged batch, also when it is decompressed.
@@ -21,27 +21,26 @@ const (
 	// hold a large timestamp delta, and one producer's wrong clock must not harm the others.
 	maxMergeSpanMs = 12 * 60 * 60 * 1000
 
-	// recordGrowth is how much longer a record gets by its new deltas and its length.
+	// recordGrowth is the most bytes that a record gains when its deltas and length are re-encoded.
 	recordGrowth = 4 + 2 + 1
 	// mergedOverhead is the header of a batch and the frame of a codec.
 	mergedOverhead = BatchHeaderLen + 64
 )
 
-// largestPart is, for each codec, the most decompressed bytes of a batch that is merged. Above
-// it, writing the records again costs more than three brokers save.
+// largestPart is, per codec, the largest decompressed size of a batch that is merged. Above it, re-encoding the records costs
+// more than the three brokers save.
 var largestPart = [...]int64{codecNone: 120 << 10, codecGzip: 8 << 10, codecSnappy: 32 << 10, codecLZ4: 32 << 10, codecZstd: 8 << 10}
 
 // Part is a checked batch that may become part of a merged batch. If only Batch is set, it is never merged.
 type Part struct {
 	Batch Batch
 
-	size int32 // the most that it adds to a merged batch, with its Sender; 0 if it goes alone
-	room int32 // the largest batch that its topic takes
+	size int32 // upper bound of its bytes in a merged batch, with its Sender; 0 if it is never merged
+	room int32 // the topic's size limit for a merged batch
 }
 
-// Part returns a batch, whose records have recordBytes when they are decompressed, as a part.
-// Batches with the leader's timestamp or with none go alone: consumers and retention read that
-// from the batch's header.
+// Part wraps a batch whose records decompress to recordBytes. Batches with LogAppendTime or without timestamps are never merged,
+// because consumers and retention read those properties from the batch header.
 func (lim *Limits) Part(b Batch, recordBytes int64) Part {
 	codec := b.Codec()
 	if b.Attributes() != int16(codec) || codec > codecZstd || recordBytes > largestPart[codec] ||
@@ -63,7 +62,7 @@ func (p *Part) Merges() bool { return p.size > 0 }
 // Size returns the most bytes that the part needs, alone or merged.
 func (p *Part) Size() int { return max(len(p.Batch), int(p.size)) }
 
-// Plan decides which neighbours become one batch. The zero value has no part yet.
+// Plan decides which consecutive batches are merged into one. The zero value is empty.
 type Plan struct {
 	size   int32
 	codec  int8
@@ -71,9 +70,9 @@ type Plan struct {
 	baseMs int64
 }
 
-// Suits reports whether a part is of the same kind as those so far. Uncompressed parts suit any
-// codec: clients send them where compression does not help. Snappy's two framings do not suit
-// each other. Those of zstd do, because every reader takes a sized frame.
+// Suits reports whether a part's codec and timestamps are compatible with the parts added so far. Uncompressed parts are
+// compatible with any codec: clients send them when compression does not help. Snappy's two framings (framing.go) cannot be
+// mixed. Zstd's can, because every client reads a sized frame.
 func (m *Plan) Suits(p *Part) bool {
 	codec, apart := p.Batch.Codec(), p.Batch.BaseTimestamp()-m.baseMs
 	same := codec == m.codec && (codec != codecSnappy || p.Batch.Sized() == m.sized)
@@ -81,7 +80,7 @@ func (m *Plan) Suits(p *Part) bool {
 		(same || codec == codecNone || m.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
 }
 
-// Fits reports whether the merged batch, with a part, is within the topic's limits and most bytes.
+// Fits reports whether the merged batch with p added stays within both the topic's limit and `most` bytes.
 func (m *Plan) Fits(p *Part, most int) bool {
 	return int(mergedOverhead+m.size+p.size) <= min(int(p.room), most)
 }
@@ -98,9 +97,9 @@ func (m *Plan) Add(p *Part) {
 // scratch holds records while they are merged. An idle node keeps none.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// AppendMerged appends one batch without a producer to dst. It has the records of parts that one Plan took, in their
-// order, and their codec and framing. Its level is the default: a high one would hold up the Raft group's other
-// commands. After an error dst is returned unchanged.
+// AppendMerged appends one batch without a producer id to dst. It has the records of one Plan's parts, in order, with their codec
+// and framing. It compresses at the default level, because a high one would delay the Raft group's other commands. After an error
+// dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 	codec, sized := int8(codecNone), false
 	for _, p := range parts {
@@ -146,16 +145,15 @@ func (w *recordWriter) copyParts(parts []*Part) error {
 	return nil
 }
 
-// Stretch is consecutive records of a merged batch.
+// Stretch is a run of consecutive records in a merged batch, which Keep keeps or drops together.
 type Stretch struct {
 	Count int32
 	Keep  bool
 }
 
-// Keep returns a merged batch again with only some of its records, at least one. Every node
-// computes it, so its bytes are part of the Raft log's format. No library compresses it, because
-// the next release of one may give other bytes: the records are in stored blocks of the codec.
-// The framing stays.
+// Keep rebuilds a merged batch with only some of its records (at least one), in the same codec and framing. Every node must
+// compute identical bytes, so the output is part of the Raft log format. A compression library's output may change between
+// releases, so the records are written as the codec's uncompressed ("stored") blocks.
 func Keep(b Batch, stretches []Stretch) (Batch, error) {
 	if !b.ChecksumOK() {
 		return nil, fmt.Errorf("%w: the checksum of a merged batch does not match", ErrMalformed)
@@ -255,10 +253,10 @@ func (b Batch) IsMerged() bool {
 	return uint16(b.Attributes()) <= codecZstd && b.ProducerID() == -1 && b.Count() > 0 && b.LastOffsetDelta() == b.Count()-1
 }
 
-// SenderLen is the length of a Sender in a batch's header, whose end it is.
+// SenderLen is the length of an encoded Sender: the last fields of a batch header.
 const SenderLen = BatchHeaderLen - offProducerID
 
-// Sender says who sent a batch, and which sequences it has.
+// Sender is a batch's producer and sequence range.
 type Sender struct {
 	ID       int64 // -1 if the producer is not idempotent
 	Epoch    int16

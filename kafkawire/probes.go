@@ -5,16 +5,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// WhoAmI returns a request whose response names the connection's principal, and that changes nothing.
-// It asks for a delegation token with a renewer that is no user. Kafka refuses that before it
-// looks whether it has tokens at all, and names the owner (KafkaApis.handleCreateTokenRequest).
+// WhoAmI returns a request without side effects whose response names the connection's principal. It asks for a delegation token
+// with an invalid renewer type. Kafka rejects that before it checks whether tokens are enabled, and names the owner in the
+// response (KafkaApis.handleCreateTokenRequest).
 func WhoAmI() *kmsg.CreateDelegationTokenRequest {
 	return &kmsg.CreateDelegationTokenRequest{Version: 1, MaxLifetimeMillis: 1,
 		Renewers: []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Nobody", PrincipalName: "nobody"}}}
 }
 
-// YouAre reads the response to WhoAmI: a principal such as User:alice, or "". Other errors than
-// these two name User:ANONYMOUS, whoever asks.
+// YouAre returns the principal in the response to WhoAmI, such as User:alice, or "". With any error but the two below, Kafka
+// reports User:ANONYMOUS for every caller.
 func YouAre(resp *kmsg.CreateDelegationTokenResponse) string {
 	named := resp.ErrorCode == kerr.InvalidPrincipalType.Code || resp.ErrorCode == kerr.DelegationTokenRequestNotAllowed.Code
 	if !named || resp.PrincipalType == "" {
@@ -23,9 +23,8 @@ func YouAre(resp *kmsg.CreateDelegationTokenResponse) string {
 	return resp.PrincipalType + ":" + resp.PrincipalName
 }
 
-// MayIAlterACLs returns a request that needs ALTER on the cluster, and that changes nothing. No such request only
-// validates, so it deletes an ACL that cannot exist. The broker first checks the permission, and then says whether it
-// has ACLs at all.
+// MayIAlterACLs returns a request without side effects that needs ALTER on the cluster. No such request has a validate-only mode,
+// so it deletes an ACL that cannot exist. The broker checks the permission first, and then reports whether it has an authorizer.
 func MayIAlterACLs() *kmsg.DeleteACLsRequest {
 	name := "\x00lockstep"
 	return &kmsg.DeleteACLsRequest{Version: 1, Filters: []kmsg.DeleteACLsRequestFilter{{

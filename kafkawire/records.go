@@ -245,8 +245,7 @@ func (c *recordCheck) refuse(err *kerr.Error, format string, args ...any) *Rejec
 	return rejection
 }
 
-// fault returns the rejection for a record that could not be read: the stream's error, or
-// else what.
+// fault returns the rejection for an unreadable record. The reason is the stream's error if there is one, or else `what`.
 func (c *recordCheck) fault(what string) *Rejection {
 	switch err := c.in.err; {
 	case errors.Is(err, errInflateBound):

@@ -48,7 +48,7 @@ var responseShapes = map[kmsg.Key]string{
 // probes.
 var internalRequests = map[kmsg.Key]int16{kmsg.CreateDelegationToken: 1}
 
-// askedVersions returns the versions in which brokers are asked.
+// askedVersions returns the versions of an API that Lockstep sends to brokers.
 func askedVersions(key int16) API {
 	if version, ok := internalRequests[kmsg.Key(key)]; ok {
 		return API{Min: version, Max: version}

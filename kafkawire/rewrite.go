@@ -38,9 +38,8 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-// rewriteBatch returns b as it is to be stored, in new memory: in the topic's codec, with
-// offset deltas from 0 and, if the leader sets the timestamps, with those. If the codec stays,
-// so does the framing.
+// rewriteBatch returns a copy of b as it will be stored: in the topic's codec, with consecutive offset deltas, and with the
+// leader's timestamps under LogAppendTime. If the codec is unchanged, so is the framing.
 func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 	codec, level := lim.storedCodec(b)
 	to := rewrite{codec: codec, out: batchBuffer{most: lim.maxStoredBytes()}}
@@ -66,7 +65,7 @@ func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 		made = makeSized(made, BatchHeaderLen, to.codec, counted.n)
 	}
 	if spare := cap(made) - len(made); spare > len(made)/4 {
-		made = bytes.Clone(made) // its length is what is reserved until it is committed
+		made = bytes.Clone(made) // only len(made) stays reserved until the commit
 	}
 	binary.BigEndian.PutUint32(made[offLength:], uint32(len(made)-batchPrefixLen))
 	head := storedHeader(b, lim, found.newest)
@@ -107,9 +106,8 @@ func (r *rewrite) rejection(err error) *Rejection {
 	return refuse(kerr.UnknownServerError, "compress records (%s): %s", codecName(r.codec), err)
 }
 
-// rewriteHead writes a record's head with its place in the batch and, if the leader sets
-// the timestamps, with that timestamp. start is where the record starts in the window; its
-// head was read.
+// rewriteHead writes a record's leading fields anew: its index as the offset delta and, under LogAppendTime, a timestamp delta of
+// 0. start is the record's position in the window; its old leading fields have been consumed.
 func (c *recordCheck) rewriteHead(start int, timeDelta, offsetDelta int64) {
 	newDelta := timeDelta
 	if c.lim.AppendTimeMs != 0 {

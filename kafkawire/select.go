@@ -5,16 +5,16 @@ import (
 	"hash/crc32"
 )
 
-// Offsets are those from First up to End, which is left out.
+// Offsets is the range [First, End).
 type Offsets struct{ First, End int64 }
 
-// Offsets returns the offsets that a stored batch stands for.
+// Offsets returns the offset range that a stored batch covers.
 func (b Batch) Offsets() Offsets {
 	return Offsets{b.BaseOffset(), b.BaseOffset() + int64(b.LastOffsetDelta()) + 1}
 }
 
-// Occupied returns the offsets at which a batch has records, in order: compaction leaves gaps. It returns all of them
-// if the batch cannot be read, or has more than 1 MiB when it is decompressed.
+// Occupied returns the offset ranges in which a batch has records, in order; compaction leaves gaps. It returns the batch's whole
+// range if the batch is unreadable or decompresses to more than 1 MiB.
 func (b Batch) Occupied() (all []Offsets) {
 	if b.Count() == 0 {
 		return nil
@@ -36,9 +36,9 @@ func (b Batch) Occupied() (all []Offsets) {
 	return all
 }
 
-// AppendSelected appends a batch with the records of b that lie in wanted, which is in order. Like one
-// that compaction has left, it has b's offsets and timestamps, and the records' own bytes. It has no codec.
-// If that saves nothing, or b is beyond Occupied, b is appended whole. Its checksum must be correct.
+// AppendSelected appends an uncompressed batch with b's records in the sorted ranges wanted. Like a compacted batch, it keeps b's
+// offset range, timestamps and record bytes. If that saves no space, or b is unreadable or decompresses to more than 1 MiB, b is
+// appended whole. b's checksum must be correct.
 func AppendSelected(dst []byte, b Batch, wanted []Offsets) []byte {
 	if len(wanted) == 1 && wanted[0] == b.Offsets() {
 		return append(dst, b...)
@@ -65,7 +65,7 @@ func AppendSelected(dst []byte, b Batch, wanted []Offsets) []byte {
 	return dst
 }
 
-// eachRecord calls visit with each record and its length, until it returns false.
+// eachRecord calls visit with each record, including its length prefix, until visit returns false.
 func eachRecord(b Batch, visit func(offset int64, record []byte) bool) error {
 	inflated := scratch.Get().(*[]byte)
 	defer scratch.Put(inflated)

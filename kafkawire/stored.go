@@ -9,8 +9,8 @@ import (
 // storedBlock is the most bytes of a block that appendStored writes. It suits every codec.
 const storedBlock = 32 << 10
 
-// appendStored appends records, at least one byte, in the format of a codec without compressing
-// them. Its bytes never change: see Keep.
+// appendStored appends records (at least one byte) in a codec's format without compressing them. Its output is part of the Raft
+// log format and must never change: see Keep.
 func appendStored(dst []byte, codec int8, records []byte) []byte {
 	le, left := binary.LittleEndian, len(records)
 	dst = append(dst, storedStart[codec]...)

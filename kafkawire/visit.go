@@ -25,16 +25,16 @@ type Record struct {
 // has more than bound decompressed bytes.
 func VisitRecords(b Batch, bound int64, visit func(Record) bool) error {
 	if uint16(b.Attributes())&(attrLeaderTime|attrLogAppendTime) == 0 {
-		return visitSent(b, bound, visit)
+		return visitWithOwnTimestamps(b, bound, visit)
 	}
-	return visitSent(b, bound, func(r Record) bool {
+	return visitWithOwnTimestamps(b, bound, func(r Record) bool {
 		r.TimestampMs, r.LogAppendTime = b.MaxTimestamp(), true // as consumers read it
 		return visit(r)
 	})
 }
 
-// visitSent is VisitRecords with the records' own timestamps.
-func visitSent(b Batch, bound int64, visit func(Record) bool) error {
+// visitWithOwnTimestamps is VisitRecords with the records' own timestamps.
+func visitWithOwnTimestamps(b Batch, bound int64, visit func(Record) bool) error {
 	if b.Count() < 1 {
 		return nil
 	}

@@ -34,10 +34,9 @@ type zstdFrame struct {
 
 // parseZstdFrame reads the headers of the first frame in b, which has complete frames.
 //
-// Encoders of high levels ask for a window of 128 MiB, even for little content. But no
-// decoder needs more than the content, and the blocks limit the content: each has its size
-// or at most 128 KiB. So the window here is the smaller of the two, and a sender that
-// claims much must send as much.
+// High compression levels declare a 128 MiB window even for little content. A decoder never needs more than the content's size,
+// and the block headers bound that size (a compressed block has at most 128 KiB). So the result has the smaller of the two as its
+// window, and a short input cannot force a large allocation.
 func parseZstdFrame(b []byte) (zstdFrame, error) {
 	var h zstd.Header
 	switch err := h.Decode(b); {
@@ -76,7 +75,7 @@ func parseZstdFrame(b []byte) (zstdFrame, error) {
 	return f, nil
 }
 
-// blocks skips a frame's blocks and returns the most content that they can have.
+// blocks skips a frame's blocks and returns an upper bound of their decompressed size.
 func (f *zstdFrame) blocks(b []byte) (most int64, err error) {
 	for last := false; !last; {
 		if len(b) < f.size+3 {
