@@ -13,9 +13,8 @@ import (
 	"lockstep/proxy"
 )
 
-// accessAtOnce bounds the ACLs or quotas in one entry, so that it stays far below the maximum
-// size.
-const accessAtOnce = 100
+// maxAccessPerEntry caps the ACLs or quotas in one Raft entry, to keep the entry far below the maximum size.
+const maxAccessPerEntry = 100
 
 // CreateACLs implements proxy.AccessRules.
 func (c *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
@@ -93,10 +92,10 @@ func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChang
 	})
 }
 
-// changeAccess proposes changes in parts, and waits until this node's broker has them.
+// changeAccess proposes ACL, quota or user changes in chunks, and waits until the local broker has applied them.
 func changeAccess[T any](ctx context.Context, c *Requests, changes []T, command func([]T) (fsm.Kind, any)) error {
 	var revision uint64
-	for part := range slices.Chunk(changes, accessAtOnce) {
+	for part := range slices.Chunk(changes, maxAccessPerEntry) {
 		kind, body := command(part)
 		r, err := c.Submit(ctx, fsm.CatalogGroup, kind, body)
 		if err != nil {
@@ -107,7 +106,7 @@ func changeAccess[T any](ctx context.Context, c *Requests, changes []T, command 
 	return c.awaitAccess(ctx, revision)
 }
 
-// RestoreAccess proposes the parts, and waits until this node's broker has those and all earlier rules.
+// RestoreAccess proposes backed-up ACLs, quotas and users, and waits until the local broker has applied all changes so far.
 func (c *Requests) RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error {
 	var revision uint64
 	c.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })

@@ -13,20 +13,20 @@ import (
 	"lockstep/transport"
 )
 
-// askAccessFor bounds each of AccessCurrent's two attempts: the leader, then the other nodes.
-const askAccessFor = 2 * time.Second
+// accessCheckTimeout bounds each of AccessCurrent's two attempts: the leader, then the other nodes.
+const accessCheckTimeout = 2 * time.Second
 
-// AccessCurrent returns nil if this node's catalog has every change of ACLs, quotas and users that was acknowledged
-// before the call. A node that cannot reach the catalog's leader asks through the others. So it keeps serving across a
-// cut link for as long as nothing of that changes. Safe for concurrent use.
+// AccessCurrent returns nil if this node's catalog (the replicated metadata) has every ACL, quota and user change that was
+// acknowledged before the call. If the catalog's leader is unreachable, it asks the other nodes instead, so a node behind a
+// broken link keeps serving until one of these changes. Safe for concurrent use.
 func (c *Requests) AccessCurrent(ctx context.Context) error {
-	direct, cancel := context.WithTimeout(ctx, askAccessFor)
+	direct, cancel := context.WithTimeout(ctx, accessCheckTimeout)
 	defer cancel()
 	err := c.CatalogCurrent(direct)
 	if err == nil {
 		return nil
 	}
-	ctx, enough := context.WithTimeout(ctx, askAccessFor)
+	ctx, enough := context.WithTimeout(ctx, accessCheckTimeout)
 	defer enough()
 	results := watch.Gather(raftnode.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
 		err := c.compareAccess(ctx, id)
@@ -44,7 +44,7 @@ func (c *Requests) AccessCurrent(ctx context.Context) error {
 	return err
 }
 
-// compareAccess returns nil if this node has the revision that a majority confirms to another one.
+// compareAccess returns nil if the local revision of ACLs, quotas and users is at least node id's quorum-confirmed revision.
 func (c *Requests) compareAccess(ctx context.Context, id int32) error {
 	response, err := c.node.Call(ctx, id, transport.MethodAccessRevision, nil)
 	switch {

@@ -11,9 +11,9 @@ import (
 	"lockstep/proxy"
 )
 
-// Confirmed implements proxy.Cluster. A leader's broker has everything that was acknowledged
-// before the leadership began, and since then it acknowledges nothing that its broker lacks. So
-// if the node still leads, its broker's log has every acknowledged record.
+// Confirmed implements proxy.Cluster. A leader's broker has every record acknowledged before the leadership began, and the leader
+// acknowledges only records that its broker has. So if a quorum confirms that this node still leads, the local broker has every
+// acknowledged record.
 func (c *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartition) []bool {
 	verdicts := make(map[*sharedCheck]chan error)
 	asked := make([]chan error, len(partitions))
@@ -47,8 +47,8 @@ func (c *Requests) Leads(p proxy.TopicPartition) bool {
 	return g != nil && g.HoldsLease()
 }
 
-// ConfirmLeader returns nil if a majority has confirmed since the call that this node leads a group. Its
-// state machine then has all that the group has acknowledged.
+// ConfirmLeader returns nil if a majority has confirmed, after the call began, that this node leads the Raft group. The local
+// state machine then has every acknowledged entry of the group.
 func (c *Requests) ConfirmLeader(ctx context.Context, group uint32) error {
 	check := c.leaderChecks[group]
 	if check == nil || c.node.Group(group).Leading.Get() == nil {

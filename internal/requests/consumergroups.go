@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// idleAfter is how long a consumer group without a committed generation counts as non-empty after the last sign of
-	// a member. Offsets are kept longer by the same time.
+	// idleAfter is how long a consumer group without a committed generation counts as non-empty after a member was last active.
+	// Offset retention is extended by the same time.
 	idleAfter = 30 * time.Minute
 	// expireEvery is how often the catalog's leader lets offsets expire.
 	expireEvery = time.Minute
@@ -37,8 +37,8 @@ func (c *Requests) offsetsLoop(ctx context.Context) {
 	}
 }
 
-// expireOffsets lets the catalog drop expired offsets. Only the coordinator does that: while there
-// is none, members cannot show that they are there.
+// expireOffsets proposes the deletion of expired offsets. Only the group coordinator does so: without a coordinator members
+// cannot heartbeat, and their groups would look empty.
 func (c *Requests) expireOffsets(ctx context.Context) error {
 	co := c.GroupCoordinator()
 	var groups int
@@ -49,7 +49,7 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	retention := c.view.Keeping().Offsets
-	c.expireUnread(co, retention)
+	c.expireUnsubscribed(co, retention)
 	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
 	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
 		consumers.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
@@ -59,8 +59,7 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	return err
 }
 
-// readConsumers calls f with a catalog that has every commit acknowledged before the call.
-// f must neither keep nor change it.
+// readConsumers calls f with a catalog that has every commit acknowledged before the call. f must not keep or change it.
 func (c *Requests) readConsumers(ctx context.Context, f func(*fsm.Catalog)) error {
 	if err := c.CatalogCurrent(ctx); err != nil {
 		return err
@@ -90,7 +89,7 @@ func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][
 	return out, nil
 }
 
-// committedOffsets also lists the partitions that have only a staged offset.
+// committedOffsets also lists partitions that have only a staged offset (one pending in an open transaction).
 func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
 	var committed map[fsm.TP]consumers.CommittedOffset
 	if g := cat.Consumers.Groups[group]; g != nil {

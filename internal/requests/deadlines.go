@@ -5,29 +5,28 @@ import (
 	"time"
 )
 
-// deadlineStep is how much later than its deadline a batch may time out. Batches whose deadlines are that close share a
-// timer.
+// deadlineStep is the granularity of produce timeouts. Batches whose deadlines fall in the same step share a timer.
 const deadlineStep = 10 * time.Millisecond
 
-// deadlines expires batches. Any goroutine may call its methods.
+// deadlines times out produced batches that have no response yet. Safe for concurrent use.
 type deadlines struct {
 	origin time.Time
 
 	mu    sync.Mutex
-	steps map[int64]*step // that have a batch, by their number since origin
+	steps map[int64]*step // non-empty steps, by their number since origin
 }
 
 // step holds the batches whose deadlines are in one deadlineStep.
 type step struct {
 	number  int64
 	timer   *time.Timer
-	appends []*pendingAppend // nil once it has its response
+	appends []*pendingAppend // an element is nil once its batch has a response
 	open    int
 }
 
 func newDeadlines() *deadlines { return &deadlines{origin: time.Now(), steps: make(map[int64]*step)} }
 
-// add lets a batch expire after the deadline, unless it is removed.
+// add schedules the batch's timeout; remove cancels it.
 func (d *deadlines) add(a *pendingAppend, deadline time.Time) {
 	number := int64(deadline.Sub(d.origin)/deadlineStep) + 1
 	d.mu.Lock()

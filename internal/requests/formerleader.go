@@ -15,21 +15,21 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A batch may be committed but not on this node's broker, while this node no longer leads or its replica is unusable.
-// Any error would make a non-idempotent producer write the batch twice. So the node asks the new leader, and
-// acknowledges the batch once that node's broker has it.
+// A batch can be committed but missing on the local broker, after this node lost leadership or its replica became unusable. Any
+// error would make a non-idempotent producer write the batch twice. So the node polls the new leader, and acknowledges the batch
+// once the new leader's broker has it.
 
 const (
 	askLeaderEvery   = 50 * time.Millisecond
 	askLeaderTimeout = time.Second
 	maxAsked         = 4096 // batches in one peer request
 
-	// leadingTimeout is how long a batch that the local broker will not get waits for this node to give up leadership.
-	// If no other node is fitter it never does, and later responses on the connection wait too.
+	// leadingTimeout is how long a batch that the local broker will never get waits for this node to step down. The node keeps
+	// leading if no replica is healthier, and the wait blocks later responses on the connection.
 	leadingTimeout = 5 * time.Second
 )
 
-// committedBatch names a batch in a group's log. It is a peer message.
+// committedBatch identifies a batch in a Raft group's log. It is sent between nodes.
 type committedBatch struct {
 	TP  fsm.TP          `json:"tp"`
 	End int64           `json:"end"`
@@ -44,8 +44,8 @@ type brokerWaiter struct {
 	since   time.Time // when it was committed
 
 	// guarded by the mu of brokerWaiters
-	notHere     bool      // this node's broker will not report it
-	remoteSince time.Time // since when it depends on another node's broker; zero if it does not
+	notHere     bool      // the local broker will never confirm the batch
+	remoteSince time.Time // when it began to wait for a remote broker; zero if it does not
 }
 
 // brokerWaiters holds the batches of one group that wait for a broker.
@@ -76,7 +76,7 @@ func (ws *brokerWaiters) remove(w *brokerWaiter) {
 	delete(ws.waiting, w)
 }
 
-// markNotHere notes that only another node's broker can report a batch.
+// markNotHere records that only another node's broker can confirm the batch.
 func (ws *brokerWaiters) markNotHere(w *brokerWaiter) {
 	ws.mu.Lock()
 	w.notHere = true
@@ -84,8 +84,8 @@ func (ws *brokerWaiters) markNotHere(w *brokerWaiter) {
 	watch.Signal(ws.wake)
 }
 
-// remote returns the batches that wait for another node's broker, and the appends that have waited too long. It drops
-// those that have their response.
+// remote returns the batches that wait for another node's broker, and the appends that have waited too long. It forgets batches
+// whose producers already have a response.
 func (ws *brokerWaiters) remote(leading bool, now time.Time) (waiting []*brokerWaiter, overdue []*pendingAppend) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -111,7 +111,7 @@ func (ws *brokerWaiters) remote(leading bool, now time.Time) (waiting []*brokerW
 	return waiting, overdue
 }
 
-// watchRemote responds for a group's batches that depend on another node's broker, until the context ends.
+// watchRemote sends the produce responses for batches that wait for another node's broker, until the context ends.
 func (c *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
 	ws := c.appends[g.ID].waiters
 	for {
@@ -121,7 +121,7 @@ func (c *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
 			a.unknown("committed, but no leader's broker has reported the batch yet")
 		}
 		if len(waiting) > 0 {
-			// Not while this node leads: its consumers would not find what was acknowledged.
+			// Do not ask while this node leads: its consumers would not find the acknowledged records.
 			if leading == nil {
 				c.askLeader(ctx, g, waiting[:min(len(waiting), maxAsked)])
 			}

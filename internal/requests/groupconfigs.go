@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy"
 )
 
-// GroupConfig returns what is in effect for a group, by this node's catalog.
+// GroupConfig returns a group's effective config, from the local catalog (the replicated metadata).
 func (c *Requests) GroupConfig(group string) groupconfig.Config {
 	config := groupconfig.Config{Brokers: c.cfg.GroupSettings().Brokers}
 	c.node.Catalog().Read(func(s *fsm.Group) { config.Own = s.Catalog.Consumers.Configs[group] })

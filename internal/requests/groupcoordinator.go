@@ -15,8 +15,8 @@ import (
 	"lockstep/proxy"
 )
 
-// From fsm.CoordinatorLevel on the catalog's leader manages the members of all consumer groups. Its
-// coordinator begins with the committed state, and ends with the leadership.
+// From feature level fsm.CoordinatorLevel on, the leader of the catalog (the metadata Raft group) coordinates all consumer
+// groups. The coordinator starts from the committed state, and stops when the leadership ends.
 
 // groupCoordinator holds this node's coordinator of consumer groups, if it has one.
 type groupCoordinator struct {
@@ -51,8 +51,8 @@ func (c *Requests) AwaitCoordinator(ctx context.Context) bool {
 	}
 }
 
-// manageGroups starts and ends coordinators until the context ends. A witness has none: no member
-// reaches it, so it would remove them all.
+// manageGroups starts and stops coordinators until the context ends. A witness (a node that only votes) runs none: no member can
+// reach it, so it would expire them all.
 func (c *Requests) manageGroups(ctx context.Context) {
 	if c.node.IsWitness(c.cfg.Self) {
 		return
@@ -94,14 +94,13 @@ func (c *Requests) endCoordinator() {
 	}
 }
 
-// groupSettings returns the settings for a coordinator.
 func (c *Requests) groupSettings() coordinator.Settings {
 	s := c.cfg.GroupSettings()
 	s.LeaderEpochs, s.BothProtocols = c.hasLevel(fsm.LeaderEpochLevel), c.hasLevel(fsm.ShareLevel)
 	return s
 }
 
-// coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
+// coordinateIn starts a coordinator for the current leadership if needed, and stops it if leading is nil.
 func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
 	if now := c.coordinator.now.Get(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
 		return nil
@@ -168,16 +167,16 @@ func (l *groupsLog) Confirm(done func(error)) {
 	}()
 }
 
-// expireUnread offers old offsets of consumer groups with members to the coordinator. It drops
-// those of topics that the members no longer read.
-func (c *Requests) expireUnread(co *coordinator.Coordinator, retention time.Duration) {
+// expireUnsubscribed passes the expired offsets of non-empty groups to the coordinator, which deletes the offsets of topics that
+// the members no longer subscribe to.
+func (c *Requests) expireUnsubscribed(co *coordinator.Coordinator, retention time.Duration) {
 	old := make(map[string][]coordinator.TopicOffsets)
 	var before int64
 	c.node.Catalog().Read(func(s *fsm.Group) {
 		before = s.ClockMs - retention.Milliseconds()
 		for name, g := range s.Catalog.Consumers.Groups {
 			if !g.HasMembers() {
-				continue // without members they expire as a whole
+				continue // an empty group expires as a whole
 			}
 			for tp, o := range g.Offsets {
 				if o.CommitMs < before {

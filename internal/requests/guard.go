@@ -11,25 +11,23 @@ import (
 	"lockstep/proxy"
 )
 
-// If a broker permanently refuses a topic, the topic has no leader. So all brokers are asked before the topic is
-// created. If it gets no leaders they are asked again, because some may not have responded, or have changed since. If
-// one then refuses the topic, it is deleted again.
+// A topic that a broker permanently rejects gets no leaders. So creation is validated with all brokers first. If the new topic
+// still gets no leaders, the check is repeated, because a broker may have been down or reconfigured. If a broker rejects the
+// topic then, the topic is deleted.
 
 const (
 	// guardTimeout bounds the checks with the brokers before a topic is created.
 	guardTimeout = 2 * time.Second
-	// leaderlessFor is how long a new topic may have no leaders before the brokers are asked
-	// again.
+	// leaderlessFor is how long a new topic may have no leaders before the brokers are checked again.
 	leaderlessFor = 3 * time.Second
-	// fewLeaderless is how many partitions brokers create quickly. If more have no leader, CreateTopics does not wait
-	// for leaders.
-	fewLeaderless = 100
+	// maxLeaderlessToWait is how many partitions brokers can create quickly. Above it, CreateTopics does not wait.
+	maxLeaderlessToWait = 100
 )
 
-// checkBrokersTake refuses a topic that a broker would refuse. It also refuses a name under which a broker holds
-// records from before Lockstep: the client would not expect them to be kept aside. Brokers that do not respond in time
-// are ignored, once their topics were first listed.
-func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) error {
+// validateWithBrokers rejects a topic that a broker would reject. It also rejects a name under which a broker has records from
+// before Lockstep, because the client would not expect those records to be set aside. A broker that times out is ignored,
+// provided that its topics have been listed once.
+func (c *Requests) validateWithBrokers(ctx context.Context, spec proxy.TopicSpec) error {
 	if c.topics == nil || c.node.TopicNamed(spec.Name) != nil {
 		return nil
 	}
@@ -43,10 +41,10 @@ func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) e
 	return nil
 }
 
-// awaitDecided waits until a new topic's groups have it: then it is decided, and brokers get it in their own time. If
-// they are not busy, it also waits a moment for the leaders, which spares the client a retry. If a broker turns out to
-// refuse the topic, it is deleted again.
-func (c *Requests) awaitDecided(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
+// awaitCreated waits until the Raft groups have a new topic's partitions; the brokers create them asynchronously. Unless the
+// brokers are busy, it also waits briefly for leaders, which saves the client a retry. If a broker turns out to reject the topic,
+// the topic is deleted.
+func (c *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
 	if err := c.AwaitPartitions(ctx, id, spec.Name, int(spec.Partitions)); err != nil {
 		return err
 	}
@@ -81,7 +79,7 @@ func (c *Requests) awaitDecided(ctx context.Context, id uint64, spec proxy.Topic
 	}
 }
 
-// removeIfRefused deletes a new topic if a broker refuses it, also if the client has its response.
+// removeIfRefused deletes a new topic if a broker rejects it, even if the client was already told that it was created.
 func (c *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
 	ask, cancel := context.WithTimeout(c.ctx, guardTimeout)
 	defer cancel()
@@ -112,7 +110,7 @@ func brokersBusy(v *proxy.View) bool {
 	for _, t := range v.Topics {
 		n += leaderless(t)
 	}
-	return n > fewLeaderless
+	return n > maxLeaderlessToWait
 }
 
 // removeUnwritten deletes a new topic that no client can have written to.

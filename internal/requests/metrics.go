@@ -24,7 +24,7 @@ func newStages() stages {
 	}
 }
 
-// noteAcknowledged tells the throttle of appends that became one batch. The first has waited longest.
+// noteAcknowledged reports a (possibly merged) batch's latency to the replication throttle. appends[0] has waited longest.
 func (c *Requests) noteAcknowledged(appends []*pendingAppend) {
 	if c.cfg.Acknowledged == nil || len(appends) == 0 {
 		return

@@ -24,8 +24,8 @@ func (c *Requests) OffsetsLog() proxy.OffsetsLog {
 	return nil
 }
 
-// keepOffsetsLog makes sure that there is a log for the leadership, and none without one. It outlives a
-// coordinator that starts again, because its numbers must not repeat in a term.
+// keepOffsetsLog keeps one emulated __consumer_offsets log per leadership, and none on a follower. The log survives a coordinator
+// restart, because its offsets must not repeat within a Raft term.
 func (c *Requests) keepOffsetsLog(g *raftnode.Group, leading *raftnode.Leadership) {
 	if now := c.coordinator.offsets.Load(); leading == nil {
 		c.coordinator.offsets.Store(nil)

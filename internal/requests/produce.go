@@ -49,8 +49,8 @@ func newGroupAppends(c *Requests) map[uint32]*groupAppends {
 	return out
 }
 
-// expired responds at the deadline. It first withdraws the proposal unless that is on its way into the log,
-// because the caller no longer accounts for its memory.
+// expired sends the timeout response. It first withdraws the proposal, unless Raft is already appending it, because the caller
+// releases the batch's memory reservation on the response.
 func (a *pendingAppend) expired() {
 	if mutant.On(mutant.TimeoutIsFailure) {
 		a.fail(kerr.InvalidRecord.Code, "")
@@ -124,12 +124,12 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	}
 }
 
-// mayMerge reports whether every member's build can apply a merged command that contains this batch.
+// mayMerge reports whether every node's version can apply this batch merged with other producers' batches.
 func (c *Requests) mayMerge(b kafkawire.Batch) bool {
 	return c.hasLevel(int32(fsm.MergeLevelOf(b)))
 }
 
-// hasLevel reads the catalog only until a feature level is reached: it is never lowered.
+// hasLevel reports whether the cluster has reached a feature level. It caches the level, which never decreases.
 func (c *Requests) hasLevel(need int32) bool {
 	if c.levelSeen.Load() < need {
 		c.levelSeen.Store(int32(c.node.FeatureLevel()))
@@ -162,8 +162,8 @@ func (ga *groupAppends) Failed(b *proposer.Batch, err error) {
 	}
 }
 
-// Committed implements proposer.Sink. The batches that the command appended wait for the broker
-// together. A duplicate waits by itself, because its records are elsewhere.
+// Committed implements proposer.Sink. The batches that the command appended wait for the broker together. A duplicate (a retried
+// batch) waits separately, because its records are at the original's offsets.
 func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stored func()) {
 	now, appended := time.Now(), make([]*pendingAppend, 0, len(batches))
 	for _, b := range batches {

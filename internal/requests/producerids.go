@@ -13,8 +13,8 @@ import (
 // producerBlock is how many producer ids a node reserves at once.
 const producerBlock = 1000
 
-// blockLifetime is how long a node hands out ids of one block. So a new producer has a higher id
-// than every producer that has expired, and partitions can tell them apart.
+// blockLifetime is how long a node hands out ids of one block. The limit ensures that a new producer has a higher id than every
+// expired producer, so that partitions can tell the two apart.
 const blockLifetime = time.Hour
 
 // producerIDs hands out the ids of a reserved block.
@@ -34,7 +34,7 @@ func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
 	case <-ctx.Done(): // another caller still waits for a block
 		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was allocated in time"}
 	}
-	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime || c.blockLeftBehind() {
+	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime || c.blockObsoletedByRestore() {
 		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})
 		if err != nil {
 			return 0, err
@@ -47,9 +47,9 @@ func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
 	return id, nil
 }
 
-// blockLeftBehind reports whether a restore has moved the catalog's ids past those of an earlier cluster,
-// whose producers may still run. Nodes reserve far fewer in the lifetime of a block.
-func (c *Requests) blockLeftBehind() (left bool) {
+// blockObsoletedByRestore reports whether a restore has advanced the next producer id past the ids of the backed-up cluster,
+// whose producers may still run. Normal allocation never advances that far within blockLifetime.
+func (c *Requests) blockObsoletedByRestore() (left bool) {
 	c.node.Catalog().Read(func(g *fsm.Group) { left = g.Catalog.NextProducer()-c.producerIDs.end > 1<<31 })
 	return left
 }

@@ -9,7 +9,7 @@ import (
 	"lockstep/proxy"
 )
 
-// Refused implements proxy.Producer. Only a producer's first batches for a partition cost an entry.
+// Refused implements proxy.Producer. It writes a Raft entry only if the partition has no batch of this producer yet.
 func (c *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
 	tp := fsm.TP{Topic: b.Partition.Topic, Partition: b.Partition.Partition}
 	g, first := c.view.GroupOf(tp.Topic, tp.Partition), false

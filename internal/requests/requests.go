@@ -48,7 +48,7 @@ type Config struct {
 	IdleAfter time.Duration // 0: the constant idleAfter; shorter in tests
 }
 
-// Applier says when the local broker has what is committed.
+// Applier reports when the local broker has committed records ("visible") or a new log start offset ("started").
 type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 	WhenVisible(tp fsm.TP, end int64, fn func(error))
@@ -72,7 +72,7 @@ type TopicChecker interface {
 	CheckName(ctx context.Context, name string) *proxy.KafkaError
 	// AdoptEmpty adopts a broker's empty topic whose name CheckName allows, and reports whether it did.
 	AdoptEmpty(ctx context.Context, name string) (bool, error)
-	// Obstacle returns why a broker permanently refuses a topic, nil if none does.
+	// Obstacle returns the error of a broker that permanently rejects the topic, nil if none does.
 	Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError
 }
 

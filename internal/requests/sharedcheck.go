@@ -76,7 +76,7 @@ func (c *Requests) CatalogCurrent(ctx context.Context) error {
 	return c.catalogCheck.wait(ctx, c.ctx.Done())
 }
 
-// followCatalog is one check of CatalogCurrent.
+// followCatalog gets the leader's read index, and waits until the local catalog (the replicated metadata) has applied it.
 func (c *Requests) followCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
@@ -107,7 +107,7 @@ func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int3
 	case leader == 0 || leader == c.cfg.Self:
 		return 0, errNoReadIndex
 	}
-	// If the leader does not respond, there may be another one within the time of the check.
+	// Time out early, so that a newly elected leader can still be asked within readIndexTimeout.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	response, err := c.node.Call(ctx, leader, transport.MethodReadIndex, nil)

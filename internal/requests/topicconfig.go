@@ -18,7 +18,7 @@ import (
 // AlterTopicConfig implements proxy.Cluster. If the settings were changed meanwhile, it applies
 // the change to the new ones.
 func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change func(map[string]string) (map[string]string, error)) error {
-	// An old catalog could show the wanted settings, although another node has changed them.
+	// A stale catalog could already show the requested settings, although another node has changed them since.
 	if err := c.CatalogCurrent(ctx); err != nil {
 		return &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
 	}
@@ -78,7 +78,7 @@ func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[st
 		Message: news + " is possible once every node runs a build that knows it: upgrade the others first"}
 }
 
-// awaitConfigured waits until the topic's groups and the published view have its settings.
+// awaitConfigured waits until the topic's Raft groups and the metadata that clients see have the given config revision.
 func (c *Requests) awaitConfigured(ctx context.Context, id, revision uint64) error {
 	return c.awaitTopic(ctx, id, func(s *monitor.Published) (done bool) {
 		c.node.Catalog().Read(func(g *fsm.Group) {

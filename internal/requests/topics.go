@@ -30,7 +30,7 @@ func (c *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body
 	return r, nil
 }
 
-// awaitView waits until ok accepts the published view.
+// awaitView waits until ok accepts the published view (the cluster metadata that clients see).
 func (c *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bool) error {
 	for {
 		s, changed := c.view.Published()
@@ -57,9 +57,8 @@ func (c *Requests) UpToDate(ctx context.Context) error {
 	return c.awaitView(ctx, func(s *monitor.Published) bool { return s.CatalogVersion() >= version })
 }
 
-// awaitTopic waits until ok accepts the published view, or the topic is deleted. The view may
-// be older than the topic, so the catalog decides whether it is deleted, and only after this
-// node's catalog had the topic.
+// awaitTopic waits until ok accepts the published view, or the topic is deleted. The view may predate the topic, so a topic
+// counts as deleted only if the local catalog had it and then dropped it.
 func (c *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.Published) bool) error {
 	seen, gone := false, false
 	err := c.awaitView(ctx, func(s *monitor.Published) bool {
@@ -83,7 +82,7 @@ func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error 
 	if c.cfg.GroupSettings().CatalogFull {
 		return errCatalogFull
 	}
-	if err := c.checkBrokersTake(ctx, spec); err != nil {
+	if err := c.validateWithBrokers(ctx, spec); err != nil {
 		return err
 	}
 	if spec.Auto && c.topics != nil {
@@ -102,7 +101,7 @@ func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error 
 	if err != nil {
 		return err
 	}
-	return c.awaitDecided(ctx, r.Topic, spec)
+	return c.awaitCreated(ctx, r.Topic, spec)
 }
 
 // DeleteTopic implements proxy.Cluster.
@@ -112,7 +111,7 @@ func (c *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 		return err
 	}
 	for {
-		// The view hides the topic earlier than its name is free again.
+		// The view hides the topic before its name can be reused, so wait for the catalog first.
 		_, changed := c.node.Catalog().CatalogChanged().Changed()
 		if c.topicID(name) != id {
 			return c.awaitView(ctx, func(s *monitor.Published) bool { return s.Topic(id, name) == nil })
@@ -163,8 +162,7 @@ func (c *Requests) AwaitPartitions(ctx context.Context, id uint64, name string, 
 	})
 }
 
-// TopicHere implements proxy.Cluster. The broker gets all partitions of a topic at once, so the
-// first one stands for the topic.
+// TopicHere implements proxy.Cluster. The broker creates all partitions at once, so waiting for partition 0 is enough.
 func (c *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
 	c.awaitOpened(ctx, fsm.TP{Topic: topic.ID})
 	here := make(chan struct{})
@@ -176,8 +174,8 @@ func (c *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
 	}
 }
 
-// awaitOpened waits until this node has applied the opening of a partition, if it votes in its group. A follower may
-// learn of the topic in the catalog first.
+// awaitOpened waits until this node has applied the partition's creation in its Raft group, if the node is a voter there. A
+// follower may see the topic in the catalog first.
 func (c *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
 	for g != nil && slices.Contains(g.Voters(), c.cfg.Self) {
