@@ -33,7 +33,7 @@ func ofCoordinator(id string) map[kmsg.Request]string {
 		addOf(id, "orders", 1, 0, 1):  "add [{1 1} {1 0}]",
 		addGroupOf(id, "g"):           "add g",
 		stageOf(id, "g", "orders", 1): "stage g [{{1 1} 40 6 note}]",
-		endOf(id):                "commit true",
+		endOf(id):                     "commit true",
 	}
 }
 
