@@ -45,7 +45,7 @@ func SCRAMKeys(cfg configs.Config) (aclsync.Keys, error) {
 	return keys, nil
 }
 
-// brokerAuthorizes reports whether the broker is asked what clients may do.
+// brokerAuthorizes reports whether clients' requests must be authorized by the local broker.
 func (n *Node) brokerAuthorizes() bool {
 	return n.cfg.Broker.MayRefuseClients() || n.broker.MayAuthorize(n.parts.Monitor.Authorizers)
 }

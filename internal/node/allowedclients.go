@@ -8,7 +8,7 @@ import (
 	"lockstep/proxy/server"
 )
 
-// limitClients gives the listeners their entries of allowed_clients.
+// limitClients applies allowed_clients (the address allowlist) to each listener.
 func (n *Node) limitClients(cfg *server.Config) {
 	n.allowed = allowlist.New(allowlist.Config{Hosts: n.memberHosts, Logger: cfg.Logger})
 	for i, l := range cfg.Listeners {

@@ -24,8 +24,8 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// safeguards has the backup and the disk guard. Replication is no help against a mistake or a full disk: it
-// repeats them on every node. It implements admin.Backups.
+// safeguards combines backup, restore and the disk space guard. Replication does not protect against an operator's mistake or a
+// full disk: it repeats both on every node. It implements admin.Backups.
 type safeguards struct {
 	*restore.Restorer
 	n        *Node
@@ -72,12 +72,12 @@ func (s *safeguards) Close() {
 	s.disk.Close()
 }
 
-// awaitRoom implements repair.CopyConfig.Room. The applier is made before the guard.
+// awaitRoom implements repair.CopyConfig.Room. It resolves n.safe on each call, because the applier is created before it.
 func (n *Node) awaitRoom(ctx context.Context, bytes int64, show func(why string)) error {
 	return n.safe.disk.Take(ctx, bytes, show)
 }
 
-// announce adds these parts' reports to the node's announcement.
+// announce adds the disk, restore and backup reports to the status that the node broadcasts to its peers.
 func (s *safeguards) announce(a *monitor.Announcement) {
 	if a.Disk, a.Restore = s.disk.Report(), s.Report(); s.uploader != nil {
 		a.Backup = new(s.uploader.Report())
@@ -109,7 +109,7 @@ func (n *Node) topicDefaults() map[string]string {
 	return e.Defaults()
 }
 
-// Now has the uploader take a backup point.
+// Now takes a backup point (a restore point) on the uploader, the one node that writes the backup.
 func (s *safeguards) Now(ctx context.Context, full bool) (backup.Taken, error) {
 	switch id := monitor.Uploader(s.n.parts.Monitor.BackupReports()); id {
 	case 0:
@@ -146,7 +146,7 @@ func (s *safeguards) List(ctx context.Context, topic, cluster string) (*archive.
 	return s.archive.Describe(ctx, topic, cluster, s.live.Folder())
 }
 
-// Plan says what a restore would do.
+// Plan returns what a restore would do, without executing it.
 func (s *safeguards) Plan(ctx context.Context, o restore.Request) (*restore.Plan, error) {
 	if err := s.hasStore(); err != nil {
 		return nil, err
@@ -183,13 +183,13 @@ func (b *localBroker) NewAppender() *broker.Appender {
 	a := broker.NewAppender(b.cfg)
 	if p := b.profile.Get(); p != nil {
 		a.SetMode(p.AppendMode)
-	} else { // it is safe with every broker
+	} else { // serial appends are safe with every broker
 		a.SetMode(broker.Serial)
 	}
 	return a
 }
 
-// disks asks only a broker that is up and supports the request: some close the connection on unknown ones.
+// disks returns the broker's disk usage. It sends the request only if supported: some brokers disconnect on unknown APIs.
 func (b *localBroker) disks(ctx context.Context) (all []diskspace.Disk, err error) {
 	if !b.health.State().Up {
 		return nil, diskspace.ErrBrokerDown

@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/security/tlsfiles"
 )
 
-// BrokerSecurity returns how Lockstep itself connects to its broker; nil means without.
+// BrokerSecurity returns the TLS and SASL settings of the node's own broker connections. Each is nil if unused.
 func BrokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
 	var secure *tls.Config
 	var err error
@@ -45,9 +45,9 @@ func BrokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
 	}
 }
 
-// UpstreamTLS returns the TLS configuration of clients' connections to the broker at addr,
-// or nil. The node's certificate is a super user's, so they show it only where the broker takes
-// the client's SASL name instead (configs.Broker.ClientsMustLogIn).
+// UpstreamTLS returns the TLS configuration for proxied client connections to the broker at addr, or nil. The node's certificate
+// belongs to a super user, so it is presented only if the broker takes the principal from the client's SASL login instead
+// (configs.Broker.ClientsMustLogIn).
 func UpstreamTLS(b configs.Broker, addr string) (*tls.Config, error) {
 	if !configs.Encrypted(b.ClientProtocol()) {
 		return nil, nil

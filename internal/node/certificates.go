@@ -16,7 +16,7 @@ import (
 	"lockstep/proxy/server"
 )
 
-// certificates loads a node's TLS files, and has each of them watched.
+// certificates loads a node's TLS files, and monitors their expiry.
 type certificates struct {
 	*certwatch.Watch
 	log hclog.Logger
@@ -67,7 +67,7 @@ func (c certificates) load(section string, t configs.TLS, clientAuth string) (*t
 	return s, nil
 }
 
-// watchBroker watches the files of broker.ssl as they are now: they are read once.
+// watchBroker monitors the expiry of the broker.ssl certificates. They are loaded only at startup.
 func (c certificates) watchBroker(files configs.TLS) {
 	// The files were read before, so an error means that they are not set.
 	own, _ := tlsfiles.ReadCertificates(files.CertFile)
@@ -78,9 +78,9 @@ func (c certificates) watchBroker(files configs.TLS) {
 		InUse: func(now time.Time) *x509.Certificate { return tlsfiles.NextCAToEnd(cas, own, now) }})
 }
 
-// watchShown watches the certificate that the broker last presented at the address of a setting. secure is nil
-// for plaintext.
-func (c certificates) watchShown(setting string, secure *tls.Config) {
+// watchPresented monitors the expiry of the certificate that the broker last presented on connections that use secure (nil for
+// plaintext). setting is the name used in warnings.
+func (c certificates) watchPresented(setting string, secure *tls.Config) {
 	if secure == nil {
 		return
 	}
@@ -92,7 +92,7 @@ func (c certificates) watchShown(setting string, secure *tls.Config) {
 	c.Add(certwatch.Source{Name: setting, Next: "renew it in the broker's keystore", InUse: func(time.Time) *x509.Certificate { return shown.Load() }})
 }
 
-// certified returns server.Config.Certified, nil without broker.client_certificates.
+// certified builds server.Config.Certified (see Certified). It returns nil if broker.client_certificates is not set.
 func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (string, *tls.Config), error) {
 	const section = "broker.client_certificates"
 	cc := b.ClientCertificates
@@ -111,7 +111,7 @@ func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (stri
 	if err != nil {
 		return nil, err
 	}
-	c.watchShown(section+".server", base)
+	c.watchPresented(section+".server", base)
 	return func(client *x509.Certificate) (string, *tls.Config) {
 		secure := base.Clone()
 		secure.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return issuer.For(client, time.Now()) }
@@ -144,7 +144,7 @@ func adminToken(cfg configs.Admin) (string, error) {
 	return admin.ReadToken(cfg.TokenFile)
 }
 
-// Certified returns how a client with a verified certificate reaches the broker.
+// Certified returns a function that maps a verified client certificate to the broker address and TLS settings for that client.
 func Certified(b configs.Broker) (func(*x509.Certificate) (addr string, _ *tls.Config), error) {
 	return newCertificates(hclog.NewNullLogger()).certified(b)
 }

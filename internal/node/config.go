@@ -61,9 +61,8 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 	}, nil
 }
 
-// AdminAddress returns where the other nodes reach the admin port. If admin.listen stands
-// for all interfaces, the node's own host takes its place. With TLS the address begins
-// with https://.
+// AdminAddress returns the address at which peers reach the admin port. A wildcard host in admin.listen is replaced by the host
+// of raft.advertise. With TLS the address begins with https://.
 func AdminAddress(cfg configs.Config) string {
 	if cfg.Admin.TLS.Enabled() {
 		return admin.TLSScheme + adminHostPort(cfg)
@@ -112,7 +111,7 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 	return out
 }
 
-// Recover makes the stopped node a cluster of its own.
+// Recover turns the stopped node into a single-node cluster, for use after the majority is lost.
 func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
 	c, err := raftConfig(cfg, version, newCertificates(log), log)
 	if err != nil {

@@ -2,7 +2,7 @@ package node
 
 import "lockstep/internal/adopt/exchange"
 
-// newExchange returns the part behind lockstep exchange.
+// newExchange creates the component behind lockstep exchange, which swaps the node's broker for an empty one.
 func (n *Node) newExchange() *exchange.Exchange {
 	self := n.cfg.Node.ID
 	return exchange.New(exchange.Config{Self: self, DataDir: n.cfg.DataDir, LogDirs: n.cfg.Broker.LogDirs,

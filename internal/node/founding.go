@@ -9,27 +9,27 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-var errAsksBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")
+var errAwaitingBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")
 
-// Objection implements raftnode.LocalBroker. Only the broker can tell a node's first start from one after the
-// loss of data_dir. A new cluster would lack the old one's committed offsets and ACLs.
+// Objection implements raftnode.LocalBroker. It returns why this node must not bootstrap a new cluster, or "". Only the broker's
+// topics distinguish a first start from a lost data_dir, after which a new cluster would lack the old offsets and ACLs.
 func (w brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, error) {
 	file, allowed := w.cfg.NewClusterFile()
 	if allowed {
 		return "", nil
 	}
 	if !w.health.State().Up {
-		return "", errAsksBroker
+		return "", errAwaitingBroker
 	}
 	topic, empty, err := foreigntopics.New(w.cfg.Node.ID, nil, scannedBroker{w.localBroker}).Claimed(ctx)
 	var sign string
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("%w: %w", errAsksBroker, err)
+		return "", fmt.Errorf("%w: %w", errAwaitingBroker, err)
 	case topic != "":
 		sign = fmt.Sprintf("topic %q on its broker belongs to a Lockstep cluster", topic)
 	case empty && silentPeers && w.cfg.FoundsAlone() && w.cfg.Topics.Adopt == configs.AdoptAll:
-		// A lone founder is a majority by itself, also after the loss of its whole machine.
+		// A node that bootstraps alone is its own majority, so it would start a second cluster after losing its whole machine.
 		sign = "its broker has no topic to take over"
 	default:
 		return "", nil

@@ -17,8 +17,7 @@ func (n *Node) coordinatorSettings() coordinator.Settings {
 	return s
 }
 
-// groupSettings returns the broker's limits for consumer groups. A missing setting has
-// Kafka's default.
+// groupSettings parses the consumer group limits in a broker's settings. A missing setting gets Kafka's default.
 func groupSettings(own map[string]string, maxEntryBytes int) coordinator.Settings {
 	number := func(name string, fallback int64) int64 {
 		if n, err := strconv.ParseInt(own[name], 10, 64); err == nil && n >= 0 {

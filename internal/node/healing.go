@@ -11,10 +11,10 @@ import (
 	"lockstep/internal/replica/throttle"
 )
 
-// logConnections write the local broker's logs, and read them for copies. No regular append waits behind a copy.
+// logConnections are the connections to the local broker. Replica copies have their own, so they never delay regular appends.
 type logConnections struct {
 	appender    *broker.Appender
-	appenders   []*broker.Appender // those of copies, and then appender
+	appenders   []*broker.Appender // one per copy session, followed by appender
 	copyReaders *broker.Readers
 }
 
@@ -67,7 +67,7 @@ func (b copiedBroker) RangeWithTxnStatus(ctx context.Context, topic string, part
 	return b.copyReaders.RangeWithTxnStatus(ctx, topic, partition, from, to, maxBytes)
 }
 
-// throttleReports returns what the other nodes with a broker announce about their clients.
+// throttleReports returns the client load that the other nodes with a broker report. It drives the throttling of replica copies.
 func (n *Node) throttleReports() (all []*throttle.Report) {
 	for id, a := range n.parts.Monitor.Announcements() {
 		if id != n.cfg.Node.ID && !a.Broker.Witness && a.Recovery != nil {

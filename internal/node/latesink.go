@@ -8,41 +8,41 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// lateSamples is how many timings are passed on at once.
-const lateSamples = 1024
+// flushSamples is how many buffered timings trigger a flush.
+const flushSamples = 1024
 
-// lateSink buffers Raft's timings. Raft takes a dozen for each entry, while a producer waits, and a summary with
-// quantiles is slow when it is not in the CPU's cache.
-type lateSink struct {
+// bufferedSink buffers Raft's timing samples to keep them off the produce path. Raft records a dozen per entry, and updating a
+// Prometheus summary is slow when it is not in the CPU cache.
+type bufferedSink struct {
 	*goprometheus.PrometheusSink
 
 	passing sync.Mutex // held by pass
 
 	mu      sync.Mutex // guards samples
-	samples []lateSample
+	samples []bufferedSample
 }
 
-type lateSample struct {
+type bufferedSample struct {
 	key    []string
 	value  float32
 	labels []gometrics.Label
 }
 
 // AddSample implements gometrics.MetricSink.
-func (s *lateSink) AddSample(key []string, value float32) { s.AddSampleWithLabels(key, value, nil) }
+func (s *bufferedSink) AddSample(key []string, value float32) { s.AddSampleWithLabels(key, value, nil) }
 
 // AddSampleWithLabels implements gometrics.MetricSink.
-func (s *lateSink) AddSampleWithLabels(key []string, value float32, labels []gometrics.Label) {
+func (s *bufferedSink) AddSampleWithLabels(key []string, value float32, labels []gometrics.Label) {
 	s.mu.Lock()
-	s.samples = append(s.samples, lateSample{key, value, labels})
-	full := len(s.samples) == lateSamples
+	s.samples = append(s.samples, bufferedSample{key, value, labels})
+	full := len(s.samples) == flushSamples
 	s.mu.Unlock()
 	if full {
 		go s.pass() // it ends by itself
 	}
 }
 
-func (s *lateSink) pass() {
+func (s *bufferedSink) pass() {
 	s.passing.Lock()
 	defer s.passing.Unlock()
 	s.mu.Lock()
@@ -54,8 +54,8 @@ func (s *lateSink) pass() {
 	}
 }
 
-// Collect implements prometheus.Collector. It has every timing that was taken before.
-func (s *lateSink) Collect(ch chan<- prometheus.Metric) {
+// Collect implements prometheus.Collector. It flushes the buffered samples first.
+func (s *bufferedSink) Collect(ch chan<- prometheus.Metric) {
 	s.pass()
 	s.PrometheusSink.Collect(ch)
 }

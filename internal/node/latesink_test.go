@@ -26,7 +26,7 @@ func TestEveryTimingOfRaftIsCollected(t *testing.T) {
 		}
 		return n
 	}
-	const taken = 2*lateSamples + 7
+	const taken = 2*flushSamples + 7
 	before := count()
 	for range taken {
 		gometrics.AddSample([]string{"test", "timing"}, 1)

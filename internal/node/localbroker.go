@@ -24,8 +24,7 @@ import (
 // errUnhealthy ends the append connection if the broker fails its health check.
 var errUnhealthy = errors.New("the broker does not respond to its health check")
 
-// groupsTimeout is how long a broker that came up may take until it can coordinate
-// consumer groups.
+// groupsTimeout is how long a restarted broker gets to make its group coordinator available.
 const groupsTimeout = 2 * time.Minute
 
 // shareReaders is how many partitions are read for share groups at the same time.
@@ -37,7 +36,7 @@ const (
 	maxFeaturesPause = time.Minute
 )
 
-// localBroker combines the clients of internal/broker for the applier and the cluster.
+// localBroker bundles all clients of the node's own broker, and caches what is known about that broker.
 type localBroker struct {
 	*broker.Admin
 	*broker.Reader
@@ -45,7 +44,7 @@ type localBroker struct {
 	cfg      broker.Config
 	scans    *broker.Readers
 	shares   *broker.Readers // for share groups, which never wait behind a copy or a scan
-	space    *broker.Admin   // asks for its free space, and never waits behind a change of topics
+	space    *broker.Admin   // for disk usage requests, so that topic changes do not delay them
 	health   *broker.Health
 	examiner *examine.Examiner // owned by the health check's goroutine
 	log      hclog.Logger
@@ -57,13 +56,13 @@ type localBroker struct {
 	metadata    watch.Value[int16]               // its metadata.version
 	profile     watch.Value[*broker.Profile]     // nil before the broker was up
 	limitations watch.Value[[]broker.Limitation] // nil before they are known
-	// limitationsOf is the profile that they were found with. An exchanged broker has another.
+	// limitationsOf is the profile for which limitations was computed. A replaced broker has a different profile.
 	limitationsOf atomic.Pointer[broker.Profile]
 
 	transactions transactionSupport
 
-	noAuthorizer atomic.Bool          // since the broker came up it reported that it has none
-	authorizer   atomic.Pointer[bool] // its last response: it has one, or refuses to say; nil before the first
+	noAuthorizer atomic.Bool          // the broker has reported no authorizer since it last came up
+	authorizer   atomic.Pointer[bool] // true if it has an authorizer or denied the query; nil if never asked
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
@@ -95,8 +94,8 @@ func (b *localBroker) Close() error {
 	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.space.Close())
 }
 
-// watch reads the broker's features and changes its settings whenever it comes up. Kafka responds before it
-// knows its own settings, so watch repeats this until it succeeds.
+// watch reads the broker's features and applies Lockstep's settings whenever the broker comes up. A starting Kafka responds
+// before it has loaded its own settings, so watch retries until it succeeds.
 func (b *localBroker) watch(ctx context.Context) {
 	pause := time.Duration(0) // 0: the broker has just come up
 	for {
@@ -136,7 +135,7 @@ func (b *localBroker) watch(ctx context.Context) {
 	}
 }
 
-// examine finds out how to append to the broker. Health calls it before it reports up.
+// examine probes the broker to choose the append mode. The health check calls it before it reports the broker as up.
 func (b *localBroker) examine(ctx context.Context) error {
 	b.noAuthorizer.Store(false) // the broker may have restarted with another configuration
 	p, err := b.examiner.Examine(ctx)
@@ -155,7 +154,6 @@ func (b *localBroker) examine(ctx context.Context) error {
 	return nil
 }
 
-// refusedCodecs are the compression codecs that the broker does not take.
 func (b *localBroker) refusedCodecs() []string {
 	if p := b.profile.Get(); p != nil {
 		return p.RefusedCodecs
@@ -170,7 +168,7 @@ func (b *localBroker) readDefects() server.ReadDefects {
 	return server.ReadDefects{}
 }
 
-// findLimitations examines how the broker handles topics. Nothing waits for the result.
+// findLimitations probes where the broker's handling of topics differs from Kafka's. It runs in the background.
 func (b *localBroker) findLimitations(ctx context.Context) {
 	profile := b.profile.Get()
 	found, err := b.Limitations(ctx, "node")
@@ -178,7 +176,7 @@ func (b *localBroker) findLimitations(ctx context.Context) {
 		b.log.Debug("the broker's handling of topics is not known yet", "error", err)
 		return
 	}
-	if b.profile.Get() != profile { // the broker was exchanged meanwhile, and the new one has its own examination
+	if b.profile.Get() != profile { // the broker was replaced meanwhile; the new one is probed separately
 		return
 	}
 	for _, l := range found {
@@ -220,9 +218,8 @@ func (b *localBroker) readFeatures(ctx context.Context) error {
 	return nil
 }
 
-// prepareGroups makes the broker able to coordinate consumer groups, which it does beside nodes
-// of the first release, and after lockstep leave. A slow broker takes seconds to create
-// __consumer_offsets, so prepareGroups does not wait for it.
+// prepareGroups initializes the broker's own group coordinator, which is used while nodes of the first release run, and after
+// lockstep leave. It runs in the background, because a slow broker takes seconds to create __consumer_offsets.
 func (b *localBroker) prepareGroups(ctx context.Context) {
 	b.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, groupsTimeout)
@@ -246,9 +243,9 @@ func (b *localBroker) setDefaults(ctx context.Context) {
 	}
 }
 
-// MayAuthorize reports whether the broker may have an authorizer, which must then be asked. A broker that is
-// down counts as having none only if it or a peer's broker is known to have none, and no broker is known to have
-// one. Clients are then still directed to the other nodes.
+// MayAuthorize reports whether the broker may have an authorizer, in which case requests must be checked against it. While the
+// broker is down, the result is false only if some broker of the cluster is known to have no authorizer and none is known to have
+// one. The node can then still redirect clients to the other nodes.
 func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
 	if b.health.State().Up {
 		return !b.noAuthorizer.Load()
@@ -285,7 +282,7 @@ func (b *localBroker) Report() monitor.BrokerReport {
 	return r
 }
 
-// offeredByAll returns the APIs and versions that all brokers offer.
+// offeredByAll intersects the API version ranges of all brokers.
 func offeredByAll(brokers [][][3]int16) []kmsg.ApiVersionsResponseApiKey {
 	if len(brokers) == 0 {
 		return nil

@@ -40,7 +40,7 @@ import (
 // StopTimeout bounds Drain in a graceful stop.
 const StopTimeout = 15 * time.Second
 
-// Node is a node with a broker, and all its parts. Only this file sees all of them.
+// Node is a node with a broker. It owns all components, and wires them together.
 type Node struct {
 	cfg     configs.Config
 	version string
@@ -64,10 +64,10 @@ type Node struct {
 	background background
 }
 
-// background has the goroutines that belong to no part.
+// background tracks the goroutines that no component owns.
 type background struct {
 	serving     chan error         // what ended the Kafka listeners; nil before Open
-	stopPassing context.CancelFunc // ends the goroutines of passing
+	stopPassing context.CancelFunc // stops the goroutines counted in passing
 	stopLinger  context.CancelFunc // ends passLeader
 	passing     sync.WaitGroup
 }
@@ -81,7 +81,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 		return nil, err
 	}
 	n.certs.watchBroker(cfg.Broker.SSL)
-	n.certs.watchShown("broker.bootstrap_server", brokerTLS)
+	n.certs.watchPresented("broker.bootstrap_server", brokerTLS)
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
@@ -97,8 +97,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
-		// The cluster needs the applier, so it exists later. It is only asked once both
-		// are open.
+		// The monitor depends on the applier, so it is created later. These callbacks only run once both are open.
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
 		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
 		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
@@ -143,7 +142,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 		return nil, err
 	}
 	if n.cfg.Broker.ClientServer != "" {
-		n.certs.watchShown("broker.client_server", cfg.UpstreamTLS)
+		n.certs.watchPresented("broker.client_server", cfg.UpstreamTLS)
 	}
 	if cfg.Certified, err = n.certs.certified(n.cfg.Broker); err != nil {
 		return nil, err
@@ -218,7 +217,7 @@ type brokerCheck struct {
 	cfg configs.Config
 }
 
-// Ahead implements raftnode.LocalBroker.
+// Ahead implements raftnode.LocalBroker. It detects stale Raft state: the broker has data that the state does not know.
 func (w brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
 	ahead, err := stale.Ahead(ctx, w.localBroker, groups)
 	if ahead != "" || err != nil || !copied {
@@ -243,9 +242,9 @@ func logReport(raft *raftnode.Node) (l monitor.LogReport) {
 	return l
 }
 
-// Open starts the parts, the broker's first and the clients' last.
+// Open starts the components, from the broker connections to the client listeners.
 func (n *Node) Open() error {
-	if n.raft.Member() { // it had opened the applier before it became one
+	if n.raft.Member() { // a member has opened the applier before, so its state file must exist
 		if err := store.CheckExists(filepath.Join(n.cfg.DataDir, store.FileName)); err != nil {
 			return err
 		}
@@ -308,8 +307,7 @@ func (n *Node) Drain(ctx context.Context) {
 	}
 }
 
-// Close stops the parts in the reverse order. The applier ends before the node, because
-// it reads the node's logs.
+// Close stops the components in reverse order. The applier stops before Raft, because it reads the Raft logs.
 func (n *Node) Close() error {
 	errs := []error{n.proxy.Close()}
 	if n.background.serving != nil {

@@ -22,7 +22,7 @@ func (b brokerSettings) Overrides(v *proxy.View) map[string]proxy.Override {
 	return all
 }
 
-// othersSettings returns the settings of other brokers that count in place of the local one's.
+// othersSettings returns the effective cluster-wide settings that differ from the local broker's.
 func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.Override {
 	all := make(map[string]proxy.Override)
 	for name, value := range s.Merged {
@@ -42,7 +42,7 @@ func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.
 	return all
 }
 
-// privateSettings are the broker's own ids, addresses and listeners, which have no counterpart in a node.
+// privateSettings describe the broker's own addresses, listeners and stores. Clients see them without a value.
 var privateSettings = []string{
 	"advertised.host.name", "advertised.port", "host.name", "port", "zookeeper.connect",
 	"control.plane.listener.name", "controller.listener.names", "controller.quorum.bootstrap.servers", "controller.quorum.voters",
@@ -50,7 +50,7 @@ var privateSettings = []string{
 	"ssl.keystore.location", "ssl.truststore.location",
 }
 
-// fixedSettings returns what a node's configuration and its build decide, under Kafka's names.
+// fixedSettings returns the Kafka broker settings whose values come from the node's configuration or code, not from the broker.
 func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 	all := make(map[string]proxy.Override)
 	for name, value := range map[string]any{
@@ -75,11 +75,11 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		"group.coordinator.rebalance.protocols":     "classic,consumer,share",
 		"group.share.assignors":                     "simple",
 		"group.share.enable":                        true,
-		"max.incremental.fetch.session.cache.slots": cfg.Limits.MaxConnections, // one for each
+		"max.incremental.fetch.session.cache.slots": cfg.Limits.MaxConnections, // one session per connection
 		"offset.metadata.max.bytes":                 consumers.MaxOffsetMetadata,
 		"producer.id.expiration.ms":                 fsm.ProducerExpiryMs,
 		"remote.log.storage.system.enable":          false,
-		broker.Verification:                         true, // the node does it in the broker's place
+		broker.Verification:                         true, // the node verifies transactional batches instead of the broker
 	} {
 		o := proxy.Override{Fixed: true}
 		if text := fmt.Sprint(value); text != "" {

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// raftMetrics returns the metrics of hashicorp/raft. The library has one receiver per
-// process, so it counts all Raft groups together. Any goroutine may call it.
+// raftMetrics returns the metrics of hashicorp/raft. The library has one global sink, so they cover all Raft groups together. It
+// is safe for concurrent use.
 var raftMetrics = sync.OnceValues(func() (prometheus.Collector, error) {
 	// The sink keeps metrics that are no longer updated. A counter that disappears
 	// and starts again at zero would look like a restart.
@@ -18,7 +18,7 @@ var raftMetrics = sync.OnceValues(func() (prometheus.Collector, error) {
 	if err != nil {
 		return nil, fmt.Errorf("raft's metrics: %w", err)
 	}
-	sink := &lateSink{PrometheusSink: inner}
+	sink := &bufferedSink{PrometheusSink: inner}
 	cfg := gometrics.DefaultConfig("")
 	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false // Go's own collector has them
 	if _, err := gometrics.NewGlobal(cfg, sink); err != nil {

@@ -2,8 +2,8 @@ package node
 
 import "context"
 
-// countTopics counts the broker's topics, without internal ones and the examination's. A broker that is not up
-// may not know them yet.
+// countTopics counts the broker's topics, excluding internal ones and Lockstep's probe topics. It fails unless the broker is up,
+// because a starting broker may not have loaded its topics.
 func (b *localBroker) countTopics(ctx context.Context) (n int, err error) {
 	if !b.health.State().Up {
 		return 0, errUnhealthy

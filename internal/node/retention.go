@@ -7,7 +7,6 @@ import (
 	"lockstep/internal/replica/retention"
 )
 
-// newRetention returns the part that deletes what has expired.
 func (n *Node) newRetention() *retention.Enforcer {
 	return retention.New(retention.Config{Self: n.cfg.Node.ID, CheckInterval: n.cfg.Topics.RetentionCheckInterval,
 		Defaults: func() (map[string]string, bool) {
@@ -19,7 +18,7 @@ func (n *Node) newRetention() *retention.Enforcer {
 		Broker: n.broker, Applier: n.applier, Proposer: n.parts.Requests, Logger: n.log}, n.raft)
 }
 
-// The adopter and the monitor exist before the enforcer.
+// These two wrappers resolve n.retention on each call: the monitor and the adopter are created before it.
 func (n *Node) retentionFindings() (problems, warnings []string) { return n.retention.Findings() }
 func (n *Node) handBackRetention(ctx context.Context) error      { return n.retention.HandBack(ctx) }
 
@@ -27,7 +26,7 @@ func (b *localBroker) keepsDeletedRecords() bool {
 	return broker.KeepsDeletedRecords(b.limitations.Get())
 }
 
-// awaitMarkers is for lockstep leave.
+// awaitMarkers waits until the local broker has all committed markers and no open transaction, for lockstep leave.
 func (n *Node) awaitMarkers(ctx context.Context) error {
 	return n.applier.AwaitMarkers(ctx, func(group uint32) bool { return n.parts.Monitor.Away(n.raft.Group(group)) })
 }

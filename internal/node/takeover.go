@@ -9,17 +9,16 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// scanReaders is how many logs are read at the same time for an adoption.
+// scanReaders is how many logs are read concurrently to adopt (start replicating) a broker's existing topics.
 const scanReaders = 4
 
-// scannedBroker reads whole logs over separate connections, so that appends do not wait for that.
+// scannedBroker reads whole logs over separate connections, so that scans do not delay appends.
 type scannedBroker struct{ *localBroker }
 
 func (b scannedBroker) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
 	return b.scans.Batches(ctx, topic, partition, from, to, fn)
 }
 
-// connectParts connects the parts of a node that has a broker.
 func (n *Node) connectParts(cfg parts.Config) {
 	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.applier.HandBackSettings
@@ -28,7 +27,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 	n.topics.KeepIn(catalogDefaults{n})
 }
 
-// takeOver returns the settings of topics.adopt: all, nil with another value.
+// takeOver configures the automatic adoption of the broker's topics, offsets and ACLs. It is nil unless topics.adopt is all.
 func (n *Node) takeOver(own *foreigntopics.Scanner) *adopt.TakeOver {
 	if n.cfg.Topics.Adopt != configs.AdoptAll {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy/server"
 )
 
-// searchByTime reads the broker as the node: a client may search without permission to read.
+// searchByTime serves ListOffsets by timestamp. It fetches as the node's user, because the client may lack the Read permission.
 func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
 	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (server.Found, error) {
 		var log *timesearch.Log

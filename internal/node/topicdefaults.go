@@ -63,7 +63,7 @@ func (n *Node) topicFindings() (problems, warnings []string) {
 	return nil, append(n.topics.Warnings(), n.applier.TopicWarnings()...)
 }
 
-// exchangeDefaults creates that part, with its calls to the other nodes.
+// exchangeDefaults creates a topicdefaults.Defaults, and connects it to its peers on the other nodes.
 func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults, n *raftnode.Node, log hclog.Logger, cfg topicdefaults.Config) *topicdefaults.Defaults {
 	cfg.Nodes, cfg.Witness, cfg.Logger = n.Peers, n.Witness, log.Named("settings")
 	cfg.Call = func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
@@ -130,8 +130,8 @@ func (b brokerSettings) AlterDefaults(ctx context.Context, replace bool, setting
 	return &proxy.KafkaError{Code: kerr.BrokerNotAvailable.Code, Message: err.Error()}
 }
 
-// AlterDefaults changes the broker's defaults. If that resets others, it then sets those
-// that Lockstep needs again.
+// AlterDefaults changes the broker's default settings. A non-incremental change resets all other settings, so those that Lockstep
+// needs are applied again.
 func (b *localBroker) AlterDefaults(ctx context.Context, c broker.SettingsChange) error {
 	if err := b.Admin.AlterDefaults(ctx, c); err != nil {
 		return err

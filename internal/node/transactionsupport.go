@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Pauses between two examinations of a broker that stays up.
+// Back-off between probes of the broker's transaction support.
 const (
 	minTransactionsPause = 500 * time.Millisecond
 	maxTransactionsPause = time.Minute
@@ -22,8 +22,8 @@ type transactionSupport struct {
 	found    watch.Value[broker.TransactionSupport]
 }
 
-// examination returns its result, nil if there is none. With transactions disabled no failure is reported: the
-// node still serves partitions that have had transactions, and ends those that are open.
+// examination returns the result of probing the broker, or nil if transactions are disabled. The node then reports no failure: it
+// still serves partitions that have had transactions, and completes open transactions.
 func (t *transactionSupport) examination() *watch.Value[broker.TransactionSupport] {
 	if !t.enabled {
 		return nil
@@ -31,8 +31,8 @@ func (t *transactionSupport) examination() *watch.Value[broker.TransactionSuppor
 	return &t.found
 }
 
-// watchTransactions examines the broker whenever it comes up, and when it rejects a transaction because of a
-// setting or a permission. Nothing waits for that, and a broker that has passed is left alone.
+// watchTransactions probes the broker's transaction support in the background: whenever the broker comes up, and when it rejects
+// a transaction because of a setting or a permission. A successful probe is not repeated otherwise.
 func (b *localBroker) watchTransactions(ctx context.Context) {
 	if !b.transactions.enabled {
 		b.transactions.found.Set(broker.TransactionsDisabled())
@@ -58,11 +58,11 @@ func (b *localBroker) watchTransactions(ctx context.Context) {
 	}
 }
 
-// examineTransactions notes the result of one examination, and reports whether another must follow.
+// examineTransactions runs one probe, stores its result, and reports whether to retry.
 func (b *localBroker) examineTransactions(ctx context.Context) (again bool) {
 	found, again := b.transactions.examiner.Examine(ctx, b.profile.Get())
 	before := b.transactions.found.Get()
-	// A failure stays until the broker passes: unknown would let the node serve transactions.
+	// An inconclusive result never replaces a failure, because the node serves transactions while support is unknown.
 	if ctx.Err() != nil || found == before || !found.Examined && (found.Reason == "" || before.Examined && !before.Able) {
 		return again
 	}

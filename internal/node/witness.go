@@ -20,7 +20,7 @@ import (
 	"lockstep/internal/transactions"
 )
 
-// Process is a node of either role. Node documents the methods.
+// Process is a Node or a witness. Node documents the methods.
 type Process interface {
 	Open() error
 	Drain(ctx context.Context)
@@ -32,7 +32,7 @@ type Process interface {
 	Err() error
 }
 
-// NewProcess creates the parts that node.witness asks for.
+// NewProcess creates a witness if node.witness is set, and otherwise a Node.
 func NewProcess(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
 	if cfg.Node.Witness {
 		return newWitness(cfg, version, log, output)
@@ -77,7 +77,7 @@ func newWitness(cfg configs.Config, version string, log hclog.Logger, output Log
 	return w, nil
 }
 
-// partsConfig has all parts, because a witness may lead any group for a moment.
+// partsConfig configures all components, because a witness may briefly lead any Raft group.
 func (w *witness) partsConfig(groups uint32, output LogOutput) parts.Config {
 	cfg, self, largest := w.cfg, w.cfg.Node.ID, int(w.cfg.Raft.MaxEntryBytes)
 	noBroker := func() monitor.BrokerReport { return monitor.BrokerReport{Witness: true} }

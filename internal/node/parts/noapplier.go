@@ -12,8 +12,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// NoApplier returns the Applier of a witness, which has no broker to write to. No entry waits for it, so it
-// reports no lag.
+// NoApplier returns a no-op Applier for a witness (a node that votes but has no broker). It never reports lag.
 func NoApplier(n *raftnode.Node) Applier { return &noApplier{node: n} }
 
 type noApplier struct {

@@ -1,4 +1,4 @@
-// Package parts connects the parts that make a node a member of its cluster.
+// Package parts wires together the components that make a node a member of its cluster.
 package parts
 
 import (
@@ -42,15 +42,15 @@ type Config struct {
 	StateLimits     statesize.Limits      // lower in tests; zero: statesize.Default
 }
 
-// Applier is what the parts need of the applier.
+// Applier is the component that writes committed Raft entries to the local broker.
 type Applier interface {
 	monitor.Applier
 	requests.Applier
 	controller.Applier
 }
 
-// Connect creates the parts of a node that is not open yet. If foreign is nil, the broker has no
-// topics of its own.
+// Connect creates the components for a Raft node that is not open yet. foreign lists the broker's topics that Lockstep does not
+// manage; nil means there are none.
 func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
 	p := &Parts{StateSize: statesize.New(cmp.Or(cfg.StateLimits, statesize.Default), n.Groups)}
 	ofBroker := cfg.Requests.GroupSettings
