@@ -1,7 +1,7 @@
-// Package ops holds what operators use. admin is the node's HTTP port, with the metrics and the status page. setup is
-// lockstep init, with kafkaconf, brokersettings, container, relay, kubemove and whereis. doctor and verify are those
-// commands, roster is members set, and fillers is leave --log-dir.
+// Package ops holds what operators use. admin is the node's HTTP port, with the metrics and the status page. setup is lockstep
+// init, with kafkaconf, brokersettings, container, relay, kubemove and whereis. doctor and verify implement the commands of the
+// same name, roster implements members set, and fillers leave --log-dir.
 //
-// This folder may import adopt, backup, broker, cluster, configs, fsm, kafkaconfig, kafkawire, node, raft, replica,
-// security, sys.
+// This folder may import adopt, backup, broker, cluster, configs, fsm, kafkaconfig, kafkawire, node, raft, replica, security,
+// sys.
 package ops

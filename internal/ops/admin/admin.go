@@ -49,7 +49,7 @@ type Config struct {
 	// Log returns the newest lines of the process's log.
 	Log func() []byte
 
-	// Gaps says where the local broker's log of a partition may have offset gaps.
+	// Gaps returns where the local broker's log of a partition may have offset gaps, from compaction or data loss.
 	Gaps func(tp fsm.TP) repair.Gaps
 
 	// Transactions reports whether a partition's log has had transactions, and up to which offset the local
@@ -63,7 +63,7 @@ type Config struct {
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
-	// Backups and Exchange are nil on a witness.
+	// Backups and Exchange (broker replacement) are nil on a witness, a node without a broker.
 	Backups  Backups
 	Exchange *exchange.Exchange
 
@@ -84,7 +84,7 @@ type Broker interface {
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
 }
 
-// Cluster is the node's parts that report on the cluster and execute admin requests.
+// Cluster groups the components that report on the cluster and execute admin requests.
 type Cluster struct {
 	*monitor.Monitor
 	*controller.Controller
@@ -102,7 +102,7 @@ type Server struct {
 	done    chan struct{} // closed when Serve has returned; nil before Open
 
 	reaching chan struct{} // capacity 1: held while the other nodes are asked
-	logging  chan struct{} // held while a client reads the log
+	logging  chan struct{} // semaphore for concurrent readers of /log
 }
 
 // New returns a server. It serves nothing before Open.
@@ -225,8 +225,7 @@ func (cs checks) write(w http.ResponseWriter) {
 	_, _ = w.Write([]byte(b.String())) // fails if the client is gone
 }
 
-// reach reports whether the other nodes can connect to this one. They open connections
-// for it, so requests are served one after the other.
+// reach reports whether the other nodes can connect to this one. Each request makes them dial, so requests are serialized.
 func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
 	select {
 	case s.reaching <- struct{}{}:
@@ -247,7 +246,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveRequest{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}))
 }
 
-// rebuild requests the rebuild of a topic on this node's broker.
+// rebuild has this node delete its broker's replica of a topic and copy it again from a peer.
 func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 	topic := r.URL.Query().Get("topic")
 	if topic == "" {
@@ -261,7 +260,6 @@ func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, map[string]string{"ordered": topic})
 }
 
-// serveJSON responds with what report returns.
 func serveJSON[T any](report func() T) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, report()) }
 }

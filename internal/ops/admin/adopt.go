@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/adopt"
 )
 
-// foreign lists the topics that brokers hold and the catalog does not have.
+// foreign lists the topics that exist on brokers but not in the catalog (the cluster's replicated metadata).
 func (s *Server) foreign(w http.ResponseWriter, r *http.Request) {
 	report, err := s.cluster.Foreign(r.Context())
 	if err != nil {
@@ -21,7 +21,7 @@ func (s *Server) foreign(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, report)
 }
 
-// adopt adopts a topic that brokers hold. Reading it takes long.
+// adopt starts replicating such a topic. It reads the whole topic, so the response is streamed with keep-alives.
 func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	o, err := adoptRequest(r.URL.Query())
 	if err != nil {
@@ -61,7 +61,7 @@ func nodeID(v string) (int32, error) {
 	return int32(id), nil
 }
 
-// Foreign returns the topics that brokers hold and the catalog does not have.
+// Foreign returns the topics that exist on brokers but not in the catalog.
 func (c *Client) Foreign(ctx context.Context, addr string) (*adopt.ForeignReport, error) {
 	out := new(adopt.ForeignReport)
 	if err := c.decode(ctx, out, http.MethodGet, addr, "/foreign", nil); err != nil {

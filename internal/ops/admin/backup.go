@@ -24,8 +24,8 @@ type Backups interface {
 	Progress() restore.Progress
 }
 
-// handleBackups adds the routes. All that reach the store are POST, and so need the token: the store may
-// charge for each request, and it knows deleted topics and other clusters.
+// handleBackups registers the backup routes. Routes that access the backup store use POST, so that they need the admin token: the
+// store may charge per request, and it reveals deleted topics and other clusters.
 func (s *Server) handleBackups(mux *http.ServeMux) {
 	b := s.cfg.Backups
 	route := func(pattern string, h http.HandlerFunc) { mux.HandleFunc(pattern, s.needsBroker(h)) }
@@ -47,12 +47,12 @@ func (s *Server) handleBackups(mux *http.ServeMux) {
 	route("GET /restore", serveJSON(func() restore.Progress { return b.Progress() }))
 }
 
-// BackupNow returns when a complete backup point is stored.
+// BackupNow takes a backup, and returns when the complete point (a restore point) is stored.
 func (c *Client) BackupNow(ctx context.Context, addr string, full bool) (*backup.Taken, error) {
 	return askLong[backup.Taken](ctx, c, addr, "/backup/now", url.Values{"full": {strconv.FormatBool(full)}})
 }
 
-// ListBackup describes the store of a node, and a topic's points if one is named.
+// ListBackup describes a node's backup store and, if topic is set, that topic's restore points.
 func (c *Client) ListBackup(ctx context.Context, addr, topic, cluster string) (*archive.Report, error) {
 	return askLong[archive.Report](ctx, c, addr, "/backup/list", url.Values{"topic": {topic}, "cluster": {cluster}})
 }
@@ -72,7 +72,7 @@ func (c *Client) StartRestore(ctx context.Context, addr, plan string) error {
 	return err
 }
 
-// CancelRestore has a node remove what is unfinished.
+// CancelRestore aborts a node's restore, and removes its unfinished topics.
 func (c *Client) CancelRestore(ctx context.Context, addr string) error {
 	_, err := askLong[bool](ctx, c, addr, "/restore/cancel", nil)
 	return err

@@ -24,12 +24,11 @@ import (
 
 const (
 	askTimeout = 10 * time.Second
-	// maxResponse bounds a status or a list of partitions, which fits about 100,000 of them.
+	// maxResponse bounds a response body. It is enough for a list of about 100,000 partitions.
 	maxResponse = 32 << 20
-	// maxLine bounds one line of a digest. A line has about 200 bytes.
+	// maxLine bounds one line of a digest (see Digest). A typical line has 200 bytes.
 	maxLine = 4 << 10
-	// stallTimeout ends a digest that sends nothing. It is longer than the node waits for its
-	// broker.
+	// stallTimeout aborts a digest stream that sends nothing. It exceeds the node's timeout for its broker.
 	stallTimeout = 45 * time.Second
 )
 
@@ -126,8 +125,7 @@ func digestQuery(topic string, partition int32) url.Values {
 	return url.Values{"topic": {topic}, "partition": {strconv.Itoa(int(partition))}}
 }
 
-// askFor decodes the response to a GET into out, and also returns it as it was sent. what completes the error
-// "ask ADDR ...".
+// askFor sends a GET, decodes the response into out, and also returns the raw body. what completes the error "ask ADDR ...".
 func (c *Client) askFor(ctx context.Context, out any, addr, what, path string, q url.Values) ([]byte, error) {
 	raw, err := c.ask(ctx, addr, path, q)
 	if err == nil {
@@ -213,8 +211,7 @@ func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values
 	return nil, fmt.Errorf("HTTP %s: %s", resp.Status, strings.TrimSpace(string(text)))
 }
 
-// Digest reads the offsets and hashes of a partition's log on a node's broker, batch by batch. One goroutine
-// uses it.
+// Digest streams the offsets and hashes of a partition's log on a node's broker, batch by batch. It is not goroutine-safe.
 type Digest struct {
 	LogDigest
 	cancel context.CancelCauseFunc
@@ -224,9 +221,9 @@ type Digest struct {
 	stall  *time.Timer
 }
 
-// Digest opens the digest of a partition. The caller closes it. With records, each batch
-// but a filler or a marker lists its records: brokers compact at their own time, so their copies of a
-// compacted topic have different batches.
+// Digest opens the digest of a partition. The caller closes it. With records, each batch also lists its records, except for
+// transaction markers and fillers (placeholder batches for offset gaps). Compacted topics need this: brokers compact
+// independently, so their batches differ.
 func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	query := digestQuery(topic, partition)

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// goroutines writes the stacks of this process, one for each group of goroutines at the
-// same place.
+// goroutines writes the goroutine stacks of this process, with identical stacks merged.
 func (s *Server) goroutines(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_ = pprof.Lookup("goroutine").WriteTo(w, 1) // fails if the client is gone
@@ -33,8 +32,7 @@ func (s *Server) log(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(s.cfg.Log()) // fails if the client is gone
 }
 
-// Raw returns a node's response as it was sent. If the status is not 200, as for a failed /readyz, the error has
-// that text.
+// Raw returns a node's response body. If the status is not 200, as for a failed /readyz, the error contains the body.
 func (c *Client) Raw(ctx context.Context, addr, path string) ([]byte, error) {
 	raw, err := c.ask(ctx, addr, path, nil)
 	if err != nil {

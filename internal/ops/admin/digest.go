@@ -27,14 +27,13 @@ type PartitionInfo struct {
 	Hash      string `json:"hash"`  // of the log below End
 	// HashKey identifies the key of this node's hashes: empty if they are plain, UnknownKey if Hash is withheld.
 	HashKey string `json:"hash_key,omitempty"`
-	// Compacted is true if brokers may have removed records of the topic, each at its own
-	// time.
+	// Compacted is true if the log may have offset gaps, which can differ because brokers compact independently.
 	Compacted bool `json:"compacted,omitempty"`
-	// OnlyLost is true if it counts as compacted only because of accepted losses. Its only gaps are Lost.
+	// OnlyLost is true if Compacted is set only because of data loss: the ranges in Lost are the only gaps.
 	OnlyLost bool `json:"only_lost,omitempty"`
-	// NoLongerCompacted is true if it may have gaps anywhere, but the broker does not compact it now.
+	// NoLongerCompacted is true if the topic was compacted earlier, so it may have gaps anywhere, but gets no new ones.
 	NoLongerCompacted bool `json:"no_longer_compacted,omitempty"`
-	// Lost are the offsets that were given up.
+	// Lost are the offset ranges that an operator wrote off with accept-loss.
 	Lost fsm.LostRanges `json:"lost,omitempty"`
 	// ComparesKeys is true if the partition is compacted and the node has /keys.
 	ComparesKeys bool `json:"compares_keys,omitempty"`
@@ -42,7 +41,7 @@ type PartitionInfo struct {
 	KeepsDeleted bool `json:"keeps_deleted,omitempty"`
 	// Unstable is how far the last stable offset lies below End.
 	Unstable int64 `json:"unstable,omitempty"`
-	// Unhashed is the end of the part that was adopted with transactions. Brokers differ in its batches.
+	// Unhashed is the end offset of transactional data from before Lockstep. Below it the brokers' batches differ.
 	Unhashed int64 `json:"unhashed,omitempty"`
 }
 
@@ -75,10 +74,10 @@ const attrDeleteHorizon = 1 << 6
 type LogDigest struct {
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
-	// Transactions says that the log has had some. Only then are the other fields set.
+	// Transactions is true if the log has ever had transactions. Only then are Stable and FlatEnd set.
 	Transactions bool  `json:"transactions,omitempty"`
 	Stable       int64 `json:"stable,omitempty"`   // the broker's last stable offset, read after End
-	FlatEnd      int64 `json:"flat_end,omitempty"` // upper bound of the part that was copied without markers
+	FlatEnd      int64 `json:"flat_end,omitempty"` // below it, committed records were copied as plain ones, without markers
 }
 
 // partitions lists the partitions of this node's state machines.
@@ -173,7 +172,7 @@ func (s *Server) digestedLog(topic string, partition int32) *digestedLog {
 	return l
 }
 
-// ends returns the first line. transactions is asked after the log end is read, so it covers that.
+// ends returns the digest's first line. It calls transactions after reading the log end, so the result covers the whole range.
 func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool, int64)) (d LogDigest, err error) {
 	if d.Start, d.End, err = l.broker.LogEnd(ctx, l.topic, l.tp.Partition); err != nil {
 		return d, err
@@ -184,7 +183,7 @@ func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool,
 	return d, err
 }
 
-// batches emits the other lines.
+// batches emits a line for each batch in [head.Start, head.End).
 func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, records bool, emit func(BatchDigest) error) error {
 	var at partlog.Position
 	one := func(raw []byte, txnStatus broker.TxnStatus) error {

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/adopt/exchange"
 )
 
-// The steps of a broker exchange. They concern the broker of the node that is asked.
+// The steps of a broker exchange, which replaces the broker of the requested node with an empty one.
 const (
 	ExchangeBegin  = "begin"
 	ExchangeFinish = "finish"
@@ -30,7 +30,7 @@ func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Result, e
 // ErrNoExchange is returned for a node whose release lacks the route.
 var ErrNoExchange = errors.New("the node is of a release without lockstep exchange: upgrade it first")
 
-// Exchange has the node check once, and take the step if it can.
+// Exchange has the node check the step's preconditions once, and execute the step if they hold.
 func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Result, error) {
 	a, err := askLong[exchange.Result](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
 	if err != nil && strings.Contains(err.Error(), fmt.Sprint("HTTP ", http.StatusNotFound)) {

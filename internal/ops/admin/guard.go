@@ -20,7 +20,7 @@ var (
 	errHost    = errors.New("refused: the request names another host than this node; ask by address (127.0.0.1) or as localhost")
 )
 
-// A token is short enough for a file with one line, and long enough not to be guessed.
+// Bounds on the token's length. The minimum prevents guessing.
 const (
 	minToken = 16
 	maxToken = 4 << 10
@@ -58,7 +58,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			writeError(w, http.StatusForbidden, errWebPage)
 			return
 		}
-		if code, err := s.mayChange(r, local); err != nil {
+		if code, err := s.authorizeChange(r, local); err != nil {
 			if s.cfg.Token != "" {
 				w.Header().Set("WWW-Authenticate", "Bearer")
 			}
@@ -69,9 +69,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// mayChange returns why a request may change nothing. Either the token or a certificate
-// is enough.
-func (s *Server) mayChange(r *http.Request, local bool) (code int, err error) {
+// authorizeChange authorizes a mutating request. Either the token or a client certificate is enough.
+func (s *Server) authorizeChange(r *http.Request, local bool) (code int, err error) {
 	token, certificates := s.cfg.Token != "", s.cfg.Certificates
 	switch {
 	case !token && !certificates && !local && !s.cfg.Insecure:
@@ -86,8 +85,8 @@ func (s *Server) mayChange(r *http.Request, local bool) (code int, err error) {
 	return http.StatusUnauthorized, errToken
 }
 
-// hasToken reports whether the request carries the token. It compares hashes, so that the
-// time reveals neither the length nor the beginning of the token.
+// hasToken reports whether the request carries the token. It compares hashes, so that timing reveals neither the token's length
+// nor a prefix.
 func hasToken(r *http.Request, token string) bool {
 	scheme, got, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	a, b := sha256.Sum256([]byte(strings.TrimSpace(got))), sha256.Sum256([]byte(token))
@@ -98,8 +97,7 @@ func isLocal(host string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// namesLocal reports whether a Host header is localhost or an IP address. A web page of
-// another machine cannot have such a name.
+// namesLocal reports whether a Host header is localhost or an IP address, which DNS rebinding cannot produce.
 func namesLocal(hostport string) bool {
 	host, _, err := net.SplitHostPort(hostport)
 	if err != nil {

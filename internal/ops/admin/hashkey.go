@@ -11,9 +11,9 @@ import (
 	"lockstep/fsm"
 )
 
-// Anyone may read hashes here. A plain hash or CRC would let them test guesses at a record. So each is keyed
-// with a secret of the catalog, and with its position, or it would show which records are equal. While a node
-// may run an older build, which has no key, the hashes stay plain so that they can be compared.
+// Reading digests needs no authentication, and a plain hash or CRC would let anyone test guesses at a record's content. So each
+// hash is an HMAC with a secret from the catalog (the replicated metadata). It includes the position, to hide which records are
+// equal. While a node may run an older build without the key, hashes stay plain so that they remain comparable.
 
 // UnknownKey is the key id of a node that cannot tell yet whether its cluster has a key.
 const UnknownKey = "unknown"
@@ -31,7 +31,7 @@ const (
 // hashKey is the catalog's key. The zero value leaves hashes plain.
 type hashKey string
 
-// hashKey returns the key, or errUnknownKey. A catalog without a key may just be an old one.
+// hashKey returns the key, or errUnknownKey if the local catalog has none but may be stale.
 func (s *Server) hashKey() (key hashKey, err error) {
 	current, level := s.cluster.View().CatalogReady, 0
 	s.node.Catalog().Read(func(g *fsm.Group) { key, level = hashKey(g.Catalog.HashKey), g.Catalog.FeatureLevel })
@@ -76,7 +76,7 @@ func (h *hasher) sum(what byte, offset int64, value uint64, data []byte) uint64 
 	return binary.BigEndian.Uint64(h.buf)
 }
 
-// chain returns the hash of a log as it is published.
+// chain returns the published form of a log's running hash.
 func (h *hasher) chain(plain uint64) string {
 	if h.mac == nil {
 		return hashText(plain)
@@ -84,7 +84,7 @@ func (h *hasher) chain(plain uint64) string {
 	return hashText(h.sum(ofChain, 0, plain, nil))
 }
 
-// batch returns the CRC of a batch as it is published.
+// batch returns the published form of a batch's CRC.
 func (h *hasher) batch(base int64, crc uint32) uint32 {
 	if h.mac == nil {
 		return crc

@@ -42,8 +42,8 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(reply) // likewise
 }
 
-// CompareKeys returns how the last values of a partition's keys differ between the broker of the
-// node at addr and that of another node, nil if they do not.
+// CompareKeys compares the latest value of each key in a partition between the node at addr and another node. It returns nil if
+// they agree.
 func (c *Client) CompareKeys(ctx context.Context, addr string, topic uint64, partition, node int32) (*repair.KeyDifference, error) {
 	q := url.Values{"topic_id": {fmt.Sprint(topic)}, "partition": {fmt.Sprint(partition)}, "node": {fmt.Sprint(node)}}
 	var reply keysResponse

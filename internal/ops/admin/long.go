@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// longBeat is the interval of the keep-alive lines.
-const longBeat = 2 * time.Second
+// keepAliveInterval is the interval of the keep-alive lines.
+const keepAliveInterval = 2 * time.Second
 
 // errCutShort is returned if a node's response ends before its result.
 var errCutShort = errors.New("the outcome is not known")
@@ -44,7 +44,7 @@ func handleLong[T any](do func(context.Context, url.Values) (T, error)) http.Han
 				done <- longLine[T]{Result: &result}
 			}
 		}()
-		beat := time.Tick(longBeat)
+		beat := time.Tick(keepAliveInterval)
 		for {
 			say(longLine[T]{})
 			select {
@@ -57,7 +57,7 @@ func handleLong[T any](do func(context.Context, url.Values) (T, error)) http.Han
 	}
 }
 
-// askLong reads such a response. The node's own error is returned as it is.
+// askLong sends a POST to a handleLong route, skips the keep-alive lines, and returns the result or the node's error.
 func askLong[T any](ctx context.Context, c *Client, addr, path string, q url.Values) (*T, error) {
 	resp, err := c.do(ctx, http.MethodPost, addr, path, q)
 	if err != nil {

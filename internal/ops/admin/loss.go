@@ -20,13 +20,13 @@ func (s *Server) acceptLoss(ctx context.Context, q url.Values) ([]string, error)
 	return nil, s.cluster.AcceptLoss(ctx, q.Get("topic"), int32(partition), from, to)
 }
 
-// LastReplicas returns the partitions whose last, incomplete replica is at the node at addr.
+// LastReplicas returns the partitions whose only remaining replica is incomplete and on the node at addr.
 func (c *Client) LastReplicas(ctx context.Context, addr string) (all []monitor.LastReplica, err error) {
 	_, err = c.askFor(ctx, &all, addr, "for the partitions without a complete replica", "/loss", nil)
 	return all, err
 }
 
-// AcceptLoss gives up the offsets [from, to) of a partition.
+// AcceptLoss marks the offsets [from, to) of a partition as permanently lost.
 func (c *Client) AcceptLoss(ctx context.Context, addr, topic string, partition int32, from, to int64) error {
 	q := digestQuery(topic, partition)
 	q.Set("from", strconv.FormatInt(from, 10))

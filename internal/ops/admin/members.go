@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-// The actions of a request to /members. Any node accepts them.
+// The actions of POST /members, which any node accepts. Excusing a node stops the Raft logs from waiting for its broker.
 const (
 	MemberAdd     = "add"
 	MemberRemove  = "remove"
@@ -23,7 +23,7 @@ const (
 	MemberExcuse  = "excuse"
 	MemberDrain   = "drain"
 	MemberUndrain = "undrain"
-	// MemberAddWitness is its own action, because an older node would ignore a parameter of MemberAdd.
+	// MemberAddWitness adds a node without a broker. It is no parameter of MemberAdd, because older nodes would ignore that.
 	MemberAddWitness = "add-witness"
 )
 

@@ -167,7 +167,7 @@ func (c *collector) collectFollowers(emit emit, g *status.Group, id string) {
 	}
 }
 
-// collectRecovery reports the state of this node's Raft logs, copies and scrub.
+// collectRecovery reports on this node's Raft logs, replica copies and scrub (the background verification of broker logs).
 func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	if r == nil {
 		return

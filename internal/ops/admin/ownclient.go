@@ -10,8 +10,7 @@ import (
 	"lockstep/configs"
 )
 
-// OwnClient returns a client for the node's own admin port, which must show the configured
-// certificate.
+// OwnClient returns a client for the node's own admin port, pinned to the configured certificate.
 func OwnClient(cfg configs.Admin) (*Client, error) {
 	if !cfg.TLS.Enabled() {
 		return NewClient(nil), nil
@@ -23,8 +22,7 @@ func OwnClient(cfg configs.Admin) (*Client, error) {
 	return NewClient(own), nil
 }
 
-// OwnTLS is for the admin port of this machine's own node. The port must show the
-// certificate in the file, whatever name that has.
+// OwnTLS returns a client configuration that trusts only the certificate in certFile, whatever host name it has.
 func OwnTLS(certFile string) (*tls.Config, error) {
 	raw, err := os.ReadFile(certFile)
 	if err != nil {

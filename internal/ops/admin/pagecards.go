@@ -31,7 +31,7 @@ func (p *page) nodesCard() g.Node {
 func (n pageNode) addresses() g.Node {
 	admin := g.Text(n.Admin)
 	if n.Linked {
-		// RegisteredURL gives no scheme but HTTP's, so an address cannot be a script.
+		// RegisteredURL only yields http(s) URLs, so an address cannot inject a javascript: link.
 		admin = h.A(h.ID(fmt.Sprint("admin-", n.ID)), h.Href(RegisteredURL(n.Admin)+"/"), admin)
 	}
 	return g.Group{h.Class("mono"),

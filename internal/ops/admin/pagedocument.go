@@ -18,7 +18,7 @@ func (p *page) document() g.Node {
 			h.Link(h.Rel("icon"), h.Href("data:,")),
 			h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5"))),
 			h.StyleEl(g.Raw(pageCSS))),
-		// The script reloads a page of another build.
+		// data-build lets the script detect an upgraded node, and reload the whole page.
 		h.Body(h.Data("node", nodeLabel(p.NodeID)), h.Data("build", cspHash(p.Version+pagePolicy)),
 			h.Div(h.ID("stale"), h.Class("stale"), h.Role("alert"), g.Attr("hidden")),
 			h.Div(h.Class("wrap"),
@@ -64,7 +64,6 @@ type card struct {
 	empty            string // stands in place of a table without rows
 }
 
-// column is a heading with what each row shows under it.
 type column[R any] struct {
 	name, class string
 	cell        func(R) g.Node
@@ -81,7 +80,7 @@ func table[R any](c card, rows []R, columns []column[R], below ...g.Node) g.Node
 		return h.Th(h.Scope("col"), g.If(col.class == "num", h.Class("num")), g.Text(col.name))
 	}))
 	body := g.Map(rows, func(r R) g.Node {
-		// A narrow screen shows no headings, but the label of each cell.
+		// On narrow screens the header row is hidden, and each cell shows its data-label instead.
 		return h.Tr(h.Th(h.Scope("row"), columns[0].cell(r)), g.Map(columns[1:], func(col column[R]) g.Node {
 			return h.Td(h.Data("label", col.name), g.If(col.class != "", h.Class(col.class)), h.Span(col.cell(r)))
 		}))

@@ -118,7 +118,7 @@ func newPage(st status.Cluster, now time.Time) *page {
 	for _, g := range st.Groups {
 		leads[g.Leader]++
 	}
-	// If several nodes have the same loopback address, it leads to none of them for most readers.
+	// An address that several nodes share (loopback) identifies none of them, so it is not linked.
 	at := make(map[string]int)
 	for i := range st.Nodes {
 		at[st.Nodes[i].Admin]++

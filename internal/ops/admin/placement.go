@@ -32,7 +32,7 @@ func (s *Server) placeGroup(ctx context.Context, q url.Values) ([]string, error)
 	return nil, s.cluster.PlaceGroup(ctx, uint32(group), nodes, uint64(since))
 }
 
-// Placement returns which nodes hold each Raft group, and which would after a rebalance.
+// Placement returns the nodes that host each Raft group, now and after a rebalance.
 func (c *Client) Placement(ctx context.Context, addr string) (p controller.PlacementReport, raw []byte, err error) {
 	raw, err = c.askFor(ctx, &p, addr, "for the placement", "/placement", nil)
 	return p, raw, err

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// longestProfile bounds how long one request makes the node pay for profiling.
+// longestProfile bounds how long one request can run the CPU profiler.
 const longestProfile = time.Minute
 
 var errProfiling = errors.New("a CPU profile is being taken: ask again when it has ended")
@@ -23,7 +23,7 @@ func (s *Server) profile(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("seconds must be a number above 0 and at most %g", longestProfile.Seconds()))
 		return
 	}
-	// Into memory, so that a client that does not read cannot keep the profiler running.
+	// Buffer the profile, so that a stalled client cannot keep the profiler running.
 	var profile bytes.Buffer
 	if pprof.StartCPUProfile(&profile) != nil {
 		writeError(w, http.StatusConflict, errProfiling)

@@ -52,8 +52,7 @@ func ClientTLS(ca, cert, key string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate for the admin port: %s with key %s: %w", cert, key, err)
 	}
-	// Go would send a certificate only if the node names its CA. Sending it always lets the node report that it
-	// refuses it.
+	// By default Go sends a certificate only if the server lists its CA. Always send it, so that a rejection is reported as such.
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	return c, nil
 }
@@ -69,7 +68,7 @@ func RegisteredURL(addr string) string {
 	return "http://" + addr
 }
 
-// causeOf replaces TLS errors by errors with advice.
+// causeOf maps TLS errors to errors that tell the operator what to do.
 func causeOf(err error) error {
 	var unverified *tls.CertificateVerificationError
 	var unknown x509.UnknownAuthorityError
@@ -85,8 +84,8 @@ func causeOf(err error) error {
 	return err
 }
 
-// mayBeRefused reports whether the node may have refused the client's certificate. The
-// node sends an alert and closes the connection, and the client may see the end first.
+// mayBeRefused reports whether a connection error may mean that the node rejected the client certificate. The node sends a TLS
+// alert and closes the connection, and the client may see the reset before the alert.
 func mayBeRefused(t *tls.Config, err error) bool {
 	return t != nil && t.GetClientCertificate != nil && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET))
 }
@@ -108,7 +107,7 @@ func hasCertificate(r *http.Request) bool {
 
 const (
 	repeatErrorEvery = 30 * time.Second // for the same host and remedy
-	maxLoggedErrors  = 256              // that are remembered
+	maxLoggedErrors  = 256              // size limit of errorLog.seen
 )
 
 // errorLog receives the errors that net/http logs about connections.
@@ -137,7 +136,7 @@ func (c *errorLog) Write(b []byte) (int, error) {
 	if err != nil {
 		host = remote
 	}
-	// The reason may contain a port or text from the client, so it cannot identify the error.
+	// Deduplicate by host and advice: the reason varies, because it may contain a port or text from the client.
 	if next := remedy(reason); c.first(host + " " + next) {
 		c.log.Warn("refused a connection to the admin port", "remote", remote, "error", reason, "next", next)
 	}

@@ -9,12 +9,11 @@ import (
 	"time"
 )
 
-// The status page is one document with its own style and script. It needs neither the
-// internet nor JavaScript. The script requests the page again and replaces what has
-// changed. So the server escapes all text, and only it decides what is shown.
+// The status page is one document with its own style and script. It needs neither the internet nor JavaScript. The script
+// requests the page again and replaces what has changed. So all rendering and escaping happens on the server.
 //
-// The page is not made by html/template, which looks methods up by name. The linker would
-// then keep every exported method of every library: 8 MiB in each node's memory.
+// The page is not made by html/template, which looks methods up by name. The linker would then keep every exported method of
+// every library: 8 MiB in each node's memory.
 
 //go:embed statuspage.css
 var pageCSS string

@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// strictChecks returns what /readyz?strict=true adds: whether this node is ready for another to be stopped.
+// strictChecks returns the extra checks of /readyz?strict=true: whether a rolling restart may go on to the next node.
 func (s *Server) strictChecks(q url.Values) (checks, error) {
 	if !q.Has("strict") {
 		return nil, nil

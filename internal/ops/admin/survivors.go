@@ -35,7 +35,7 @@ func (b *BatchDigest) EachRecord(fn func(offset int64, hash uint64)) error {
 	return nil
 }
 
-// survivors writes the records that compaction has left in a batch, in lines. All but the last have More set.
+// survivors emits the digest lines for the records that survived compaction in a batch. All lines but the last have More set.
 func survivors(b kafkawire.Batch, d BatchDigest, h *hasher, emit func(BatchDigest) error) error {
 	if b.IsFiller() || b.IsControl() {
 		return emit(d)

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-// needsBroker refuses a request on a witness.
+// needsBroker rejects the request on a witness (a node that votes but has no broker).
 func (s *Server) needsBroker(handle http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.node.IsWitness(s.cfg.Self) {
@@ -31,7 +31,7 @@ func votesEverywhere(members []status.Member, id int32, groups int) error {
 	return nil
 }
 
-// collectWitness reports what only a cluster with a witness has.
+// collectWitness emits the metrics that exist only in a cluster with a witness.
 func collectWitness(emit emit, st *status.Cluster) {
 	if !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Witness }) {
 		return

@@ -1,6 +1,6 @@
 package brokersettings
 
-// changed are the settings whose effect the move changes, at least with some values.
+// changed lists the settings that behave differently once the broker is behind a node, at least with some values.
 var changed = []row{
 	{treatment: Node, names: `max.connections.per.ip=2147483647 max.connections.per.ip.overrides`,
 		change: "Behind a node all clients have one address, so the new lines lift the limit. The nodes have none for each address: use a firewall, or " +

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Move is a broker, and the cluster that it is to become.
+// Move describes an existing broker that is to be put behind a node, and the size of the future cluster.
 type Move struct {
 	Settings  map[string]string // those that are set, with the values of their config providers
 	Listeners []string          // names of the listeners that the nodes take over
@@ -25,12 +25,12 @@ type Verdict struct {
 	Notes []string
 }
 
-// Judge returns the Verdict for all settings of a broker.
+// Judge decides how each setting of a broker carries over to the cluster.
 func Judge(m Move) Verdict {
 	j := &judge{move: m, verdict: Verdict{Lines: make(map[string]string)}}
 	j.nodeSettings()
 	j.sizes()
-	j.nameChanges()
+	j.noteChanges()
 	return j.verdict
 }
 
@@ -47,12 +47,12 @@ func (j *judge) note(format string, args ...any) {
 	j.verdict.Notes = append(j.verdict.Notes, fmt.Sprintf(format, args...))
 }
 
-// After a lost backslash, the rest of a password or a key is the name of a setting. So only what
-// looks like a name is shown.
+// If a line continuation is missing, the rest of a password or key parses as a setting's name. So notes only print names that
+// match this pattern.
 var looksLikeName = regexp.MustCompile(`^([a-z][a-z0-9_-]*(\.[\w$-]+)+|port|[A-Z]+(_[A-Z0-9]+)+)$`)
 
-// nameChanges makes one note for each row.
-func (j *judge) nameChanges() {
+// noteChanges adds a note for each table row whose settings change their effect, and for unknown settings.
+func (j *judge) noteChanges() {
 	var rows []*row
 	named, hidden := make(map[*row][]string), 0
 	for _, key := range slices.Sorted(maps.Keys(j.move.Settings)) {

@@ -1,12 +1,12 @@
 package brokersettings
 
-// kept are the settings of which a client notices no change, or whose changes other code reports.
+// kept lists the settings that behave the same for clients behind a node, or whose changes other code reports.
 var kept = []row{
 	// node.go turns these into settings of the nodes.
 	{treatment: Node, names: `auto.create.topics.enable connections.max.idle.ms max.connections offsets.retention.minutes`},
-	// size.go fits the nodes to these.
+	// size.go adjusts the nodes' size limits to these.
 	{treatment: Copied, names: `message.max.bytes socket.request.max.bytes`},
-	// The nodes take the listeners over. Package setup does that, and names what it cannot keep.
+	// The nodes take over the listeners. Package setup does that, and reports what it cannot preserve.
 	{treatment: Node, names: `listeners advertised.listeners host.name port advertised.host.name advertised.port
 		listener.security.protocol.map inter.broker.listener.name security.inter.broker.protocol
 		sasl.mechanism.inter.broker.protocol ssl.client.auth ssl.key.password ssl.keystore.certificate.chain ssl.keystore.key
@@ -40,7 +40,7 @@ var kept = []row{
 		group.streams.min.session.timeout.ms`},
 	// Each broker compacts its own logs.
 	{treatment: Copied, names: `log.cleaner.enable`},
-	// A broker and its controller.
+	// Settings of a broker's process and its KRaft controller.
 	{treatment: Own, names: `process.roles sasl.mechanism.controller.protocol controller.listener.names controller.performance.always.log.threshold.ms
 		controller.performance.sample.period.ms controller.quorum.append.linger.ms controller.quorum.auto.join.enable
 		controller.quorum.bootstrap.servers controller.quorum.election.backoff.max.ms controller.quorum.election.timeout.ms
@@ -86,7 +86,7 @@ var kept = []row{
 		alter.log.dirs.replication.quota.window.size.seconds leader.imbalance.check.interval.seconds
 		leader.imbalance.per.broker.percentage unclean.leader.election.interval.ms eligible.leader.replicas.enable
 		follower.fetch.last.tiered.offset.enable`},
-	// The inner workings of the broker's coordinators, whose work the nodes do.
+	// Internals of the broker's coordinators, which the nodes replace.
 	{treatment: Idle, names: `offsets.commit.required.acks offsets.commit.timeout.ms offsets.load.buffer.size offsets.topic.compression.codec
 		offsets.topic.num.partitions offsets.topic.replication.factor offsets.topic.segment.bytes group.coordinator.append.linger.ms
 		group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes group.coordinator.new.enable
@@ -94,7 +94,7 @@ var kept = []row{
 		transaction.remove.expired.transaction.cleanup.interval.ms transaction.state.log.load.buffer.size transaction.state.log.min.isr
 		transaction.state.log.num.partitions transaction.state.log.replication.factor transaction.state.log.segment.bytes
 		add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms producer.id.expiration.check.interval.ms`},
-	// Only tiered storage, which is named by its own setting, and the broker's share coordinator read these.
+	// Read only by tiered storage (reported under remote.log.storage.system.enable) and the broker's share coordinator.
 	{treatment: Idle, names: `remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
 		remote.log.index.file.cache.ttl.ms remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per.second
 		remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds

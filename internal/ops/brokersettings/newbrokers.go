@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// successors are the classes of Kafka 4 for those that it has dropped.
+// successors maps classes that Kafka 4 removed to their replacements.
 var successors = map[string]string{
 	"kafka.security.auth.SimpleAclAuthorizer": standardAuthorizer,
 	"kafka.security.authorizer.AclAuthorizer": standardAuthorizer,
@@ -27,8 +27,7 @@ const (
 	leastSegment = 1 << 20
 )
 
-// ForKafka4 returns settings with the same effect on Kafka 4, by its names and with values that it accepts.
-// TreatmentOf says which of them a new broker gets.
+// ForKafka4 translates settings to the equivalent names and values of Kafka 4. TreatmentOf says which a new broker gets.
 func ForKafka4(settings map[string]string) map[string]string {
 	out := maps.Clone(settings)
 	for key, value := range out {

@@ -17,12 +17,12 @@ const (
 	keyRequest     = "socket.request.max.bytes"
 )
 
-// Translated returns the settings whose values the nodes' configuration is made from.
+// Translated returns the broker settings from which the nodes' configuration is derived.
 func Translated() []string {
 	return []string{keyAutoCreate, keyOffsets, keyIdle, keyConnections, keyBatch, keyRequest}
 }
 
-// Lifted returns the broker's limits that Verdict.Lines may lift.
+// Lifted returns the broker limits that Verdict.Lines may raise or remove, because the nodes enforce them.
 func Lifted() []string { return []string{keyConnections, keyPerAddress, keyAddresses, keyRequest} }
 
 // The highest values that a node's configuration accepts.
@@ -62,7 +62,7 @@ func (j *judge) nodeSettings() {
 	j.connections()
 }
 
-// connections lifts the broker's limits, because they would count the node's own connections too.
+// connections moves max.connections to the nodes, and removes the broker's limits, which would also count the node's connections.
 func (j *judge) connections() {
 	n := j.number(keyConnections)
 	if n > mostConnections {

@@ -35,10 +35,10 @@ func (j *judge) sizes() {
 	j.fitBatch(key, batch)
 }
 
-// usualLargeEntry leaves room for topics that come later. Above it each MiB costs entries per AppendEntries.
+// usualLargeEntry is the least raised entry size, with headroom for future topics. Larger ones mean fewer entries per RPC.
 const usualLargeEntry = 16 * configs.MiB
 
-// fitBatch raises raft.max_entry_bytes as far as a batch needs it, and the memory allows.
+// fitBatch raises raft.max_entry_bytes until the batch fits, as far as the memory budget allows.
 func (j *judge) fitBatch(key string, batch configs.Size) {
 	largest, best := j.largestBatch(j.move.Sets...), ""
 	if batch <= largest {
@@ -55,12 +55,12 @@ func (j *judge) fitBatch(key string, batch configs.Size) {
 		j.set("%s", best)
 	}
 	if batch > largest {
-		j.note("%s: The nodes take batches of %d bytes, not %d, and refuse larger ones with MESSAGE_TOO_LARGE. %s", key, largest, batch, j.forMore(largest, needed))
+		j.note("%s: The nodes take batches of %d bytes, not %d, and refuse larger ones with MESSAGE_TOO_LARGE. %s", key, largest, batch, j.largerBatchAdvice(largest, needed))
 	}
 }
 
-// forMore says with which settings the nodes would accept larger batches.
-func (j *judge) forMore(largest, entry configs.Size) string {
+// largerBatchAdvice returns advice on the settings that would allow larger batches.
+func (j *judge) largerBatchAdvice(largest, entry configs.Size) string {
 	const step, most = 64 * configs.MiB, 64 * configs.GiB
 	cfg, _ := configs.Read("", j.move.Sets, nil) // they were checked when they were given
 	for budget := max(cfg.Limits.MemoryBudget, step); budget <= most && entry > largest; budget += step {
@@ -69,7 +69,7 @@ func (j *judge) forMore(largest, entry configs.Size) string {
 			return fmt.Sprintf("For %d bytes run init with --set %s, and give each node that much memory. Or keep the producers' max.request.size below the limit.",
 				size, strings.Join(sets, " --set "))
 		} else if size > 0 && budget > cfg.Limits.MemoryBudget+8*configs.GiB {
-			break // memory is not what it lacks
+			break // memory is not the limiting factor
 		}
 	}
 	if largest < entry {
@@ -78,7 +78,7 @@ func (j *judge) forMore(largest, entry configs.Size) string {
 	return "No setting allows more: keep the producers' max.request.size below that, and split larger records. lockstep doctor names topics that hold a larger batch."
 }
 
-// largestBatch returns what the nodes accept with more settings, 0 if their memory does not allow it.
+// largestBatch returns the nodes' batch size limit with the extra settings, 0 if those exceed the memory budget.
 func (j *judge) largestBatch(more ...string) configs.Size {
 	peers := "raft.peers=1=node-1:1" // only their number counts
 	for id := 2; id <= j.move.Nodes; id++ {

@@ -1,8 +1,7 @@
-// Package brokersettings knows what becomes of each setting of Kafka 2.5 to 4.3 when its broker
-// moves behind a node. A setting keeps its effect, or Judge names it with what changes and what to do.
+// Package brokersettings knows what happens to each setting of Kafka 2.5 to 4.3 when the broker is put behind a node (the
+// "move"). Either the setting keeps its effect, or Judge reports what changes and what to do.
 //
-// It takes settings as a map, wherever they came from. Notes have no value but a number, because
-// any other may be a secret.
+// Notes only quote numeric values, because any other value may be a secret.
 package brokersettings
 
 import (
@@ -18,18 +17,18 @@ type Treatment int
 
 const (
 	Unknown Treatment = iota
-	Own               // at its broker; the new brokers have their own
-	Copied            // at all brokers
-	Access            // at all brokers, if they know users
-	Node              // the nodes' configuration or the broker's new lines take its place
-	Idle              // nowhere, and no client can tell
-	Lost              // nowhere, or not for clients
+	Own               // stays on this broker; new brokers use their own value
+	Copied            // copied to all brokers
+	Access            // copied to all brokers if they authenticate clients
+	Node              // replaced by a node setting, or by a setting that init gives the broker
+	Idle              // has no effect, and clients notice no difference
+	Lost              // no longer applies to clients
 )
 
 // row has settings with the same treatment.
 type row struct {
 	treatment Treatment
-	// names are separated by blanks. After NAME=A|B come the values with which nothing changes.
+	// names are separated by spaces. In NAME=A|B, A and B are the values whose effect does not change.
 	names    string
 	harmless func(value string) bool // the same for values that cannot be listed; may be nil
 	change   string                  // what changes and what to do; empty if nothing does
@@ -71,7 +70,7 @@ func atLeast(least int64) func(string) bool {
 	return func(v string) bool { n, err := strconv.ParseInt(v, 10, 64); return err == nil && n >= least }
 }
 
-// comesWithKafka reports whether a list has no class of a plug-in.
+// comesWithKafka reports whether all classes in a comma-separated list ship with Kafka.
 func comesWithKafka(classes string) bool {
 	return !slices.ContainsFunc(strings.Split(classes, ","), func(class string) bool {
 		class = strings.TrimSpace(class)
@@ -81,11 +80,11 @@ func comesWithKafka(classes string) bool {
 
 const listenerPrefix = "listener.name."
 
-// A listener's setting may have the name of a SASL mechanism before it.
+// mechanism matches a per-listener setting that is prefixed with a SASL mechanism.
 var mechanism = regexp.MustCompile(`^[^.]+\.(sasl\..+|connections\.max\.reauth\.ms)$`)
 
 var (
-	// Those of the controller's listener, and of one that is closed.
+	// For settings of listeners that the nodes do not take over: the controller's, and those that are closed.
 	ofOtherListener = row{treatment: Own}
 	limitOfListener = row{treatment: Lost, change: "A node has one limit for all its listeners: set limits.max_connections. " +
 		"Remove this one, because it can only count the node's connections to its broker."}
@@ -94,7 +93,7 @@ var (
 		"copy the plug-in that reads it."}
 )
 
-// lookup finds a setting, also if it is one listener's. listeners are those that the nodes take over.
+// lookup finds a setting's entry, ignoring a listener.name. prefix. listeners are the listeners that the nodes take over.
 func lookup(key string, listeners []string) entry {
 	name := key
 	if strings.HasPrefix(key, listenerPrefix) {

@@ -12,8 +12,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// start returns the container's command line, as words. What neither its file nor the engine has is taken from
-// its image's family.
+// start returns the container's entrypoint and command: from the Compose file, else from Docker, else the image family's default.
 func (b *Broker) start() (entrypoint, command []string) {
 	if b.Entrypoint != nil { // it clears the image's command
 		return b.Entrypoint, b.Command
@@ -33,7 +32,7 @@ func (b *Broker) start() (entrypoint, command []string) {
 type call struct {
 	args []string
 	own  bool // it runs Kafka's script, not the image's
-	// words are the whole command line. If one is a shell script, the call is from..to in it.
+	// words is the whole command line. If words[script] is a shell script, the arguments are its bytes [from, to).
 	words          []string
 	script         int // -1: none
 	from, to, skip int
@@ -41,7 +40,7 @@ type call struct {
 
 var serverStart = regexp.MustCompile(`kafka-server-start(\.sh)?["']?(\s|$)`)
 
-// call returns nil if the broker takes no arguments, because a script of the image starts it.
+// call locates the broker's arguments. It returns nil if an image script that takes no arguments starts the broker.
 func (b *Broker) call() *call {
 	img := b.image()
 	words := slices.Concat(b.start())
@@ -82,7 +81,7 @@ func findCall(words []string, program *regexp.Regexp, env map[string]string) *ca
 	return nil
 }
 
-// A word of a shell has plain characters, escaped ones and quoted text, but no operator.
+// A shell word consists of plain characters, escapes and quoted text, and ends at an operator.
 var (
 	shellPart = regexp.MustCompile(`(?s)\\.|'[^']*'|"(?:\\.|[^"\\])*"|\$\([^)]*\)|[^\s\\'";&|<>()]`)
 	shellWord = regexp.MustCompile(`^(?:[ \t]|\\\r?\n)+((?:` + shellPart.String() + `)+)`)
@@ -120,7 +119,7 @@ func expand(text string, value func(string) string) string {
 	})
 }
 
-// with returns the container's words with more arguments for the broker.
+// with returns the command line with more arguments appended for the broker.
 func (c *call) with(more []string) []string {
 	if c.script < 0 {
 		return slices.Concat(c.words[:c.skip], c.args, more)
@@ -130,7 +129,7 @@ func (c *call) with(more []string) []string {
 	return words
 }
 
-// only returns the container's words with other arguments for the broker.
+// only returns the command line with the broker's arguments replaced.
 func (c *call) only(args []string) []string {
 	bare := *c
 	if bare.args = nil; c.script >= 0 {
@@ -183,7 +182,7 @@ func (c *call) fields() []string {
 	return strings.Fields(strings.Join(c.args, " "))
 }
 
-// flagSettings returns the flags of a broker other than Kafka as Kafka's settings.
+// flagSettings translates the flags of a broker other than Kafka (such as Redpanda) to Kafka settings.
 func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 	f, call := b.image().flags, b.call()
 	if call == nil {
@@ -224,20 +223,20 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 }
 
 var (
-	drawsID = regexp.MustCompile(`\$\([^()]*random-uuid[^()]*\)|` + "`[^`]*random-uuid[^`]*`")
-	formats = regexp.MustCompile(`(kafka-storage(?:\.sh)?\s+format)\b`)
+	randomUUIDCall = regexp.MustCompile(`\$\([^()]*random-uuid[^()]*\)|` + "`[^`]*random-uuid[^`]*`")
+	formatCall     = regexp.MustCompile(`(kafka-storage(?:\.sh)?\s+format)\b`)
 )
 
-// formatOnce makes a command that formats the storage at each start accept formatted storage.
+// formatOnce makes a kafka-storage format call safe to repeat: it fixes the cluster id, and adds --ignore-formatted.
 func formatOnce(words []string, clusterID string) []string {
 	words = slices.Clone(words)
 	for i, word := range words {
-		words[i] = formats.ReplaceAllString(drawsID.ReplaceAllLiteralString(word, Command(clusterID)), "$1 --ignore-formatted")
+		words[i] = formatCall.ReplaceAllString(randomUUIDCall.ReplaceAllLiteralString(word, Command(clusterID)), "$1 --ignore-formatted")
 	}
 	return words
 }
 
-// absolute returns a path of the container as its command finds it.
+// absolute resolves a path against the container's working directory.
 func (b *Broker) absolute(file string) string {
 	if file == "" || path.IsAbs(file) {
 		return file

@@ -38,7 +38,7 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 		b.Files, b.Project = p.files, p
 		for _, c := range started {
 			if c.running.labels[labelProject] == p.Name && c.running.labels[labelService] == name {
-				b.runsAs(c)
+				b.mergeRunning(c)
 				b.readRunning(ctx, s.Engine)
 			}
 		}
@@ -58,8 +58,8 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 	return b, nil
 }
 
-// runsAs adds what the service's container has from its image.
-func (b *Broker) runsAs(c *Broker) {
+// mergeRunning merges in what only the running container c shows: the image's variables and anonymous volumes.
+func (b *Broker) mergeRunning(c *Broker) {
 	b.running, b.WorkingDir = c.running, c.WorkingDir
 	b.Names = distinct(append(b.Names, c.Service)...)
 	for name, value := range c.Env {
@@ -80,7 +80,7 @@ func (b *Broker) runsAs(c *Broker) {
 func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 	b := &Broker{Service: s.Name, Image: s.Image, Hostname: s.Hostname, User: s.User, Entrypoint: s.Entrypoint, Command: s.Command,
 		Env: map[string]string{}, Networks: map[string]Network{}, HostNetwork: s.NetworkMode == "host", WorkingDir: s.WorkingDir,
-		Mounts: serviceMounts(project, s), Ports: servicePorts(s), restarts: restarts(s), madeFrom: madeFrom(s.Build), inline: map[string]string{}}
+		Mounts: serviceMounts(project, s), Ports: servicePorts(s), restarts: restarts(s), baseImage: baseImage(s.Build), inline: map[string]string{}}
 	for name, value := range s.Environment {
 		if value != nil {
 			b.Env[name] = *value
@@ -115,8 +115,8 @@ func restarts(s types.ServiceConfig) bool {
 
 var fromLine = regexp.MustCompile(`(?im)^\s*FROM\s+(?:--\S+\s+)*(\S+)`)
 
-// madeFrom returns the base of the last stage of a service's Dockerfile, "" if it is not known.
-func madeFrom(build *types.BuildConfig) string {
+// baseImage returns the base of the last stage of a service's Dockerfile, "" if it is not known.
+func baseImage(build *types.BuildConfig) string {
 	if build == nil {
 		return ""
 	}
@@ -159,7 +159,7 @@ func serviceMounts(project *types.Project, s types.ServiceConfig) (all []Mount) 
 	return all
 }
 
-// distinct returns the names sorted, each once, without the empty one.
+// distinct sorts and deduplicates names, and drops the empty string.
 func distinct(names ...string) []string {
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return name == "" })
 }

@@ -1,9 +1,9 @@
-// Package container reads a broker that runs in a container, from a Compose file or from the output of
-// docker inspect. It writes the Compose files that put a node in front of it.
+// Package container reads a broker that runs in a container, from a Compose file or from the output of docker inspect. It writes
+// the Compose files that put a node in front of it.
 //
-// The broker's service keeps its name, its networks and its health check. A relay in its container
-// passes its old ports to the node, which has the published ones. The two share no network namespace:
-// the restart of its owner would cut the other off, and an engine that boots starts them in any order.
+// The broker's service keeps its name, its networks and its health check. A TCP relay in its container forwards its old ports to
+// the node, which takes over the published ports. The two share no network namespace: a restart of the namespace's owner would
+// disconnect the other container, and after a reboot Docker starts them in any order.
 package container
 
 import (
@@ -33,20 +33,20 @@ type Broker struct {
 	Env        map[string]string `json:"env"`
 	Mounts     []Mount           `json:"mounts,omitempty"`
 	Ports      []Port            `json:"ports,omitempty"`
-	// Names are those by which other containers reach it, on all its networks.
+	// Names are the host names by which other containers reach the broker.
 	Names       []string           `json:"names,omitempty"`
 	Networks    map[string]Network `json:"networks,omitempty"`
 	HostNetwork bool               `json:"host_network,omitempty"`
 	WorkingDir  string             `json:"working_dir,omitempty"`
 	// Files are the Compose files that describe it; none for a container of docker run.
 	Files []string `json:"files,omitempty"`
-	// Project is only known to the run that reads the broker.
+	// Project is not stored, so it is nil in a Broker that was loaded from JSON.
 	Project *Project `json:"-"`
 
-	madeFrom string            // the image with which its Dockerfile begins
-	inline   map[string]string // files whose text is in the Compose file
-	restarts bool              // it has a restart policy
-	running  *running          // nil if the engine was not asked
+	baseImage string            // the base image of its Dockerfile
+	inline    map[string]string // files whose text is in the Compose file
+	restarts  bool              // it has a restart policy
+	running   *running          // nil if Docker was not queried
 }
 
 // Mount is a volume or a path of the machine in the container.
@@ -56,7 +56,7 @@ type Mount struct {
 	Target   string `json:"target" yaml:"target"`
 	ReadOnly bool   `json:"read_only,omitempty" yaml:"read_only,omitempty"`
 
-	// anonymous says that the engine has named the volume, and the Compose file does not.
+	// anonymous is true if Docker generated the volume's name.
 	anonymous bool
 }
 
@@ -75,7 +75,7 @@ type Port struct {
 	Protocol  string `json:"protocol,omitempty" yaml:"protocol,omitempty"`
 }
 
-// Network is the container's place in a network.
+// Network is the container's aliases and static addresses in one network.
 type Network struct {
 	Aliases []string `json:"aliases,omitempty" yaml:"aliases,omitempty"`
 	IPv4    string   `json:"ipv4,omitempty" yaml:"ipv4_address,omitempty"`
@@ -102,10 +102,10 @@ type Source struct {
 	Engine  Engine // nil: only the file is read
 }
 
-// Read returns the broker that such a file describes, with what the engine knows of it.
+// Read parses the broker from a Compose file or docker inspect output, and adds what Docker reports about its container.
 func Read(ctx context.Context, s Source) (b *Broker, err error) {
 	if raw := bytes.TrimPrefix(s.Raw, byteOrder); inspectStart.Match(raw) {
-		b, err = readLone(ctx, raw, s)
+		b, err = readDockerRun(ctx, raw, s)
 	} else {
 		b, err = readCompose(ctx, s)
 	}
@@ -115,8 +115,8 @@ func Read(ctx context.Context, s Source) (b *Broker, err error) {
 	return b, b.check()
 }
 
-// readLone reads a container of docker run. Its Compose file will be in the current directory.
-func readLone(ctx context.Context, raw []byte, s Source) (*Broker, error) {
+// readDockerRun reads a container started with docker run. Its Compose file will be written to the current directory.
+func readDockerRun(ctx context.Context, raw []byte, s Source) (*Broker, error) {
 	all, err := readInspect(raw)
 	if err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func (b *Broker) looksLikeBroker() bool {
 // Moved reports whether the broker stands behind a node.
 func (b *Broker) Moved() bool { return b.Env[movedMark] != "" }
 
-// hasVariables reports whether a variable sets what only a broker has.
+// hasVariables reports whether the environment sets a broker-only setting, such as the listeners.
 func (b *Broker) hasVariables() bool {
 	return slices.ContainsFunc([]string{keyRoles, kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, "advertised.host.name"},
 		func(key string) bool { return b.variables(key) != nil })
@@ -187,7 +187,7 @@ func (b *Broker) hasVariables() bool {
 
 var setsListeners = regexp.MustCompile(`KAFKA_\w*LISTENERS=`)
 
-// check refuses a container that the files of this package would not move.
+// check rejects a container that the generated files could not put behind a node.
 func (b *Broker) check() error {
 	const own = "run init while the broker runs, without --offline and as a user of docker, or give it a command that runs kafka-server-start.sh with its settings file"
 	img := b.image()
@@ -246,7 +246,7 @@ func (b *Broker) ReadFile(file string) (raw []byte, err error) {
 	return raw, err
 }
 
-// IsKnownAs reports whether a name or an address is the container's own, which no other machine knows.
+// IsKnownAs reports whether host is a container-local name or address of the broker, which other machines cannot reach.
 func (b *Broker) IsKnownAs(host string) bool {
 	own := slices.Clone(b.Names)
 	for _, place := range b.Networks {
@@ -258,8 +258,7 @@ func (b *Broker) IsKnownAs(host string) bool {
 	return slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) })
 }
 
-// Published returns where this machine reaches a port of the container. Its port is 0 if nowhere, or if
-// only the engine knows.
+// Published returns the host address of a container port. Its port is 0 if it is not published, or if Docker chooses it.
 func (b *Broker) Published(port int) kafkaconf.Endpoint {
 	if b.HostNetwork {
 		return kafkaconf.Endpoint{Port: port}

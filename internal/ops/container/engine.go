@@ -21,14 +21,14 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Engine runs a command of docker, and returns its output.
+// Engine runs a docker command (the container engine's CLI), and returns its output.
 type Engine func(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error)
 
 const (
 	engineTimeout = 2 * time.Minute
 	dialTimeout   = 3 * time.Second
-	// mostOutput bounds what is read of a container. Its settings and stores are far smaller.
-	mostOutput = 64 << 20
+	// maxOutput bounds a command's output. Settings files and keystores are far smaller.
+	maxOutput = 64 << 20
 )
 
 // Docker is the engine of this machine.
@@ -45,8 +45,8 @@ func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	out, err := io.ReadAll(io.LimitReader(pipe, mostOutput))
-	if len(out) == mostOutput {
+	out, err := io.ReadAll(io.LimitReader(pipe, maxOutput))
+	if len(out) == maxOutput {
 		cancel()
 	}
 	if err = errors.Join(err, cmd.Wait()); err != nil {
@@ -55,7 +55,7 @@ func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error
 	return out, nil
 }
 
-// containers returns those that pass the filters of docker ps, also if they are stopped.
+// containers returns the running and stopped containers that match the docker ps filters.
 func (e Engine) containers(ctx context.Context, filters ...string) ([]*Broker, error) {
 	args := []string{"ps", "--all", "--quiet"}
 	for _, filter := range filters {
@@ -85,7 +85,7 @@ func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 	return io.ReadAll(archive)
 }
 
-// running is what the engine knows of a broker's container, and its file may not.
+// running is what Docker reports about a broker's container, beyond the Compose file.
 type running struct {
 	id                   string
 	Entrypoint, Command  []string
@@ -93,20 +93,20 @@ type running struct {
 	labels               map[string]string
 	autoRemove           bool
 	options, healthCheck map[string]any
-	// keeper is the settings file of a ZooKeeper in the same container.
-	keeper    kafkaconf.Properties
+	// zooKeeper is the settings file of a ZooKeeper in the same container.
+	zooKeeper kafkaconf.Properties
 	addresses []string
 	readFile  func(file string) ([]byte, error) // nil without an engine
 	// java is the command line of Kafka, and settings is the file that it names.
 	java     string
 	settings kafkaconf.Properties
-	// starter is the path of its kafka-server-start.sh, and starterText that script.
+	// starter is the path of kafka-server-start.sh in the container, and starterText its content.
 	starter, starterText string
 }
 
 var kafkaProcess = regexp.MustCompile(`(?m)^.*\s(?:kafka\.Kafka|io\.confluent\.support\.metrics\.SupportedKafka)\s+(\S+).*$`)
 
-var keeperProcess = regexp.MustCompile(`\.(?:QuorumPeerMain|ZooKeeperServerMain) +(\S+)`)
+var zooKeeperProcess = regexp.MustCompile(`\.(?:QuorumPeerMain|ZooKeeperServerMain) +(\S+)`)
 
 var kafkaHome = regexp.MustCompile(`[\s:]([^\s:]*?)(?:\./)?bin/\.\./libs/`)
 
@@ -119,8 +119,8 @@ func (b *Broker) readRunning(ctx context.Context, e Engine) {
 		r.java = string(found[0])
 		r.settings, _ = b.readSettings(b.absolute(string(found[1])))
 	}
-	if found := keeperProcess.FindSubmatch(processes); found != nil {
-		r.keeper, _ = b.readSettings(b.absolute(string(found[1]))) // without it the container is refused
+	if found := zooKeeperProcess.FindSubmatch(processes); found != nil {
+		r.zooKeeper, _ = b.readSettings(b.absolute(string(found[1]))) // without it the container is refused
 	}
 	if found := kafkaHome.FindStringSubmatch(r.java); found != nil {
 		r.starter = b.absolute(found[1] + "bin/kafka-server-start.sh")
@@ -144,7 +144,7 @@ func (b *Broker) Reach(ctx context.Context, port int) kafkaconf.Endpoint {
 	return kafkaconf.Endpoint{}
 }
 
-// Place names the container of a broker, so that it is found again.
+// Place identifies a broker's container, for Engine.Find.
 type Place struct {
 	Project string `json:"project,omitempty"` // empty for one of docker run
 	Service string `json:"service"`
@@ -180,7 +180,7 @@ func (e Engine) HasImage(ctx context.Context, name string) (bool, error) {
 	return len(bytes.TrimSpace(ids)) > 0, err
 }
 
-// MakeImage gives the engine a node's image with the program, like that of the Dockerfile.
+// MakeImage builds a node image from the lockstep binary with docker import. It is equivalent to the Dockerfile's.
 func (e Engine) MakeImage(ctx context.Context, name string, program []byte) error {
 	var cas []byte
 	if i := slices.IndexFunc(trustedCAs, func(file string) bool { _, err := os.Stat(file); return err == nil }); i >= 0 {
@@ -212,6 +212,6 @@ func (e Engine) MakeImage(ctx context.Context, name string, program []byte) erro
 	return err
 }
 
-// imageLines end the Dockerfile.
+// imageLines repeat the last instructions of the Dockerfile.
 var imageLines = []string{"ENV PATH=/usr/local/bin", "USER " + strconv.Itoa(NodeGroup) + ":" + strconv.Itoa(NodeGroup), "EXPOSE 9092 7400 7501", "VOLUME " + DataDir,
 	`ENTRYPOINT ["lockstep"]`, `CMD ["serve", "--config", "/etc/lockstep/lockstep.yaml"]`}

@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Exchange returns the YAML document that is appended to the first machine's file. It makes the
-// broker's service an empty Kafka, and leaves the old volumes alone.
+// Exchange returns the YAML document that lockstep exchange appends to the first machine's Compose file. It replaces the broker's
+// service with an empty Kafka, and keeps the old volumes.
 func (b *Broker) Exchange(m Move) ([]byte, error) {
 	s, err := b.freshService(m.Broker)
 	if err != nil {
 		return nil, err
 	}
-	// Options that name a file would fail, and without them JMX would lose its login.
+	// Keep JMX only if its options name no file: the new container lacks the file, and JMX without them has no authentication.
 	if options := b.Env["KAFKA_JMX_OPTS"]; !strings.Contains(options, "/") {
 		for name, value := range map[string]string{"KAFKA_JMX_PORT": cmp.Or(b.Env["KAFKA_JMX_PORT"], b.Env["JMX_PORT"]), "KAFKA_JMX_OPTS": options} {
 			if value != "" {
@@ -48,7 +48,7 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 	return encode(exchangeHead, map[string]any{"services": map[string]any{b.Service: changes}, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}})
 }
 
-// exchangeMark begins what the exchange has appended.
+// exchangeMark is the first line of the appended document.
 const (
 	exchangeMark = "--- # lockstep exchange"
 	exchangeHead = "\n" + exchangeMark + "\n# The new broker. The old one's volumes are untouched: without this document it is back.\n"

@@ -13,21 +13,21 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Move is what changes for the existing broker.
+// Move describes how the existing broker is put behind its node.
 type Move struct {
 	Node
 	Records Records
-	// The broker has Settings. It gets Lines, and loses Unset.
+	// Settings are the broker's current settings. Lines are the settings to add or override, and Unset those to remove.
 	Settings, Lines kafkaconf.Properties
 	Unset           []string
 	ClusterID       string   // with which its storage was formatted
 	Files           []string // of the node's directory
-	// Relay is the path of lockstep on the machine, Copies the directory for records that are on no volume, and
-	// Starter the path of the script that First may return.
+	// Host paths: Relay is the lockstep binary, Copies the directory that receives log directories which are on no volume, and
+	// Starter the patched start script that First may return.
 	Relay, Copies, Starter string
 }
 
-// relayProgram is where the broker's container has Move.Relay.
+// relayProgram is where Move.Relay is mounted in the broker's container.
 const relayProgram = "/.lockstep"
 
 // File returns the name of the first machine's Compose file in its folder.
@@ -38,15 +38,14 @@ func (b *Broker) File() string {
 	return WholeFile
 }
 
-// TakesArguments reports whether the broker gets its new settings on its command line, where every
-// user of the machine can read them.
+// TakesArguments reports whether the new settings go on the broker's command line, which every user of the machine can read.
 func (b *Broker) TakesArguments() bool { return b.call() != nil || b.needsStarter() }
 
-// startsKafka ends kafka-server-start.sh.
+// startsKafka is the end of the last line of kafka-server-start.sh.
 const startsKafka = `kafka.Kafka "$@"`
 
-// needsStarter reports whether an unknown script starts Kafka. Nobody knows which variables that
-// reads, so a copy of Kafka's own script passes the settings.
+// needsStarter reports whether an unknown script starts Kafka. The variables that it reads are unknown, so a patched copy of
+// kafka-server-start.sh passes the settings instead.
 func (b *Broker) needsStarter() bool {
 	if b.running == nil || !strings.Contains(b.running.starterText, startsKafka) || b.call() != nil {
 		return false
@@ -90,7 +89,7 @@ func (b *Broker) First(m Move) (file, starter []byte, err error) {
 	return file, starter, err
 }
 
-// describe writes what an override takes from the user's file.
+// describe writes the full service definition, for a container of docker run that has no Compose file to override.
 func (b *Broker) describe(p *project, s *service) {
 	p.Name, s.Options, s.HealthCheck = b.Project.Name, b.running.options, b.running.healthCheck
 	s.Image, s.Hostname, s.User, s.WorkingDir, s.Entrypoint, s.Command = b.Image, b.Hostname, b.User, b.WorkingDir, b.Entrypoint, b.Command
@@ -108,7 +107,7 @@ func (b *Broker) describe(p *project, s *service) {
 	}
 }
 
-// addDependents lets the services that wait for the broker wait for the node too.
+// addDependents makes the services that depend on the broker depend on the node too.
 func (b *Broker) addDependents(p *project) {
 	for _, s := range b.Project.services() {
 		if s.Name == b.Service {
@@ -124,7 +123,7 @@ func (b *Broker) addDependents(p *project) {
 	}
 }
 
-// keepRecords mounts the copies, and names an anonymous volume: docker compose down would leave it behind.
+// keepRecords mounts the copied log directories, and names anonymous volumes, which docker compose down would orphan.
 func (m Move) keepRecords(p *project, s *service) {
 	for _, dir := range m.Records.copied {
 		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Copies + dir, Target: dir})
@@ -137,7 +136,7 @@ func (m Move) keepRecords(p *project, s *service) {
 	}
 }
 
-// setNetworks puts the node beside the broker, and gives it the listeners' published ports.
+// setNetworks adds the node to the broker's networks, and moves the listeners' published ports to it.
 func (b *Broker) setNetworks(p *project, m Move) {
 	node, s := p.Services[NodeService], p.Services[b.Service]
 	p.Networks[privateNetwork] = resource{Internal: true} // the broker keeps its gateway
@@ -168,13 +167,13 @@ func (b *Broker) setNetworks(p *project, m Move) {
 	} else if len(others) > 0 {
 		s.Ports = others
 	}
-	// With two networks, the scripts may tell JMX clients the private address.
+	// With two networks, the image's scripts may advertise the private address to JMX clients.
 	if b.Env["KAFKA_JMX_PORT"] != "" && b.Env["KAFKA_JMX_HOSTNAME"] == "" {
 		s.Environment["KAFKA_JMX_HOSTNAME"] = &b.Service
 	}
 }
 
-// relay starts the container with the relay, which then runs words.
+// relay makes lockstep relay the entrypoint. It forwards the broker's old ports to the node, and runs the command in words.
 func (s *service) relay(m Move, words []string) {
 	s.Entrypoint = []string{relayProgram, "relay", "--to", nodeHost, "--beside", m.Broker.At.String()}
 	for _, l := range m.Listeners {
@@ -188,8 +187,8 @@ func (s *service) relay(m Move, words []string) {
 	s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Relay, Target: relayProgram, ReadOnly: true})
 }
 
-// setLines gives the broker its new settings in the way of its image. It returns the command line, and the
-// arguments that Kafka gets.
+// setLines applies the new settings as flags, variables or --override, depending on the image. It returns the command line, and
+// the --override arguments.
 func (b *Broker) setLines(s *service, m Move) (words, args []string, err error) {
 	img, call, lines := b.image(), b.call(), maps.Clone(m.Lines)
 	for name, value := range img.movedEnv {
@@ -239,7 +238,7 @@ func (b *Broker) setVariables(s *service, m Move, lines kafkaconf.Properties) er
 	return nil
 }
 
-// unset removes settings. One that comes from no variable stays, and lines loses the one that conflicts with it.
+// unset removes the variables of m.Unset. If a setting cannot be removed, it drops the conflicting keys from lines, or fails.
 func (b *Broker) unset(s *service, m Move, lines kafkaconf.Properties) error {
 	inFile, _ := b.readSettings(b.image().baseFile) // it was checked when the broker was read
 	call := b.call()

@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Fresh is an empty Kafka that is its own controller.
+// Fresh describes a new, empty Kafka in combined KRaft mode (broker and controller).
 type Fresh struct {
 	Image    string               // empty: the first broker's, with its command and its mounted files
 	Settings kafkaconf.Properties // all but log.dirs
@@ -23,8 +23,7 @@ type Fresh struct {
 	JAAS     string               // one of them, or empty
 }
 
-// CheckImage refuses an image that cannot be that of new brokers, and returns notes for the operator.
-// The name is as in Fresh.
+// CheckImage rejects an image that is unsuitable for new brokers, and returns notes for the operator. name is as in Fresh.Image.
 func (b *Broker) CheckImage(name string, hasUsers bool) (notes []string, err error) {
 	img := b.freshImage(name)
 	switch {
@@ -122,5 +121,5 @@ func (b *Broker) freshService(f *Fresh) (*service, error) {
 	return s, nil
 }
 
-// heapOnly matches options that every Java takes.
+// heapOnly matches JVM options that work with any Java version.
 var heapOnly = regexp.MustCompile(`^(\s*-(Xm[sx]\w+|XX:(Max|Initial)RAMPercentage=[\d.]+|XX:TieredStopAtLevel=\d))+\s*$`)

@@ -8,45 +8,44 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// DefaultImage is that of new brokers.
+// DefaultImage is the default image of new brokers.
 const DefaultImage = "apache/kafka:4.3.1"
 
-// image is a family of images: how it starts, where its settings come from, and where it writes.
-// Whether that is a volume is never taken from here.
+// image describes a family of broker images: its start command, the source of its settings, and its data directory. Whether that
+// directory is a volume is always read from the container.
 type image struct {
 	name                *regexp.Regexp
 	kind                string         // empty for Kafka
 	tooOld              *regexp.Regexp // the tags with a Kafka before 2.5
 	entrypoint, command []string
 
-	// A variable with the prefix is a setting. With escapes, __ is _ and ___ is -.
+	// Environment variables with this prefix are settings. With escapes, __ stands for _ and ___ for -.
 	prefix  string
 	escapes bool
-	// aliases are other variables that are settings. They win.
+	// aliases maps further variables to settings. They override the prefixed variables.
 	aliases map[string]string
-	// baseFile is read before the variables. With ownFile the variables do not count.
+	// Variables override baseFile. If ownFile exists, the variables are ignored.
 	baseFile, ownFile string
-	// kraft are the settings that it has without ZooKeeper, unless they are set. With onlyUnset, one
-	// variable drops them all.
+	// kraft are the image's default settings in KRaft mode. With onlyUnset, they apply only if no setting is given at all.
 	kraft     kafkaconf.Properties
 	onlyUnset bool
-	// derives says that its script makes listeners and stores of other variables.
+	// derives is true if the start script derives listeners and keystores from other variables.
 	derives bool
-	// logDir is where it writes if no setting says so. With fixedLogDir no setting does.
+	// logDir is the default log directory. With fixedLogDir, log.dirs is ignored.
 	logDir      string
 	fixedLogDir bool
 
-	// takesOverrides says that its command passes --override to Kafka. Its script then writes the
-	// logins by itself, over those of variables.
+	// takesOverrides is true if the start script passes --override on to Kafka. That script also generates the JAAS settings, and
+	// overwrites those from variables.
 	takesOverrides bool
-	// flags are set for a broker that has no properties.
+	// flags is set for a broker that is configured by flags instead of a properties file.
 	flags *flags
-	// movedEnv is what it needs behind a node. An empty value turns off what would bypass the node.
+	// movedEnv are the variables to set behind a node. An empty value disables a feature that would bypass the node.
 	movedEnv map[string]string
 
-	// data is a directory in which the image's user may write. Without it the image cannot be a new broker.
+	// data is a directory that the image's user can write. If it is empty, the image cannot be used for new brokers.
 	data string
-	// newEnv is what a new broker of it needs besides its settings.
+	// newEnv are extra variables that a new broker with this image needs.
 	newEnv map[string]string
 }
 
@@ -68,11 +67,11 @@ const (
 	kafkaLogs  = "/tmp/kafka-logs"
 	apacheRun  = "/etc/kafka/docker/run"
 	apacheFile = "/mnt/shared/config/server.properties"
-	// oldHostname stands for the host name of a container that only the engine knows.
+	// oldHostname is a placeholder for the old container's host name, which move.sh fills in.
 	oldHostname = "LOCKSTEP_OLD_HOSTNAME"
 )
 
-// stock are the settings of Kafka's own file for KRaft that differ from the defaults.
+// stock are the non-default settings in the KRaft server.properties that Kafka ships.
 var stock = kafkaconf.Properties{
 	"process.roles": "broker,controller", "node.id": "1", "controller.quorum.voters": "1@localhost:9093", kafkaconf.KeyControllers: "CONTROLLER",
 	kafkaconf.KeyListeners: "PLAINTEXT://:9092,CONTROLLER://:9093", keyLogDirs: "/tmp/kraft-combined-logs",
@@ -102,7 +101,7 @@ var images = []*image{
 	{name: named(`bitnami\w*/(.+/)?kafka`), entrypoint: []string{"/opt/bitnami/scripts/kafka/entrypoint.sh"}, command: []string{"/opt/bitnami/scripts/kafka/run.sh"},
 		prefix: "KAFKA_CFG_", ownFile: "/bitnami/kafka/config/server.properties", kraft: ownController, logDir: "/bitnami/kafka/data", takesOverrides: true,
 		tooOld: before25, data: "/bitnami/kafka", newEnv: map[string]string{"ALLOW_PLAINTEXT_LISTENER": "yes", "KAFKA_ENABLE_KRAFT": "yes"},
-		aliases: spelled("KAFKA_", `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name process.roles node.id
+		aliases: variablesFor("KAFKA_", `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name process.roles node.id
 			broker.id controller.quorum.voters log.dirs zookeeper.connect auto.create.topics.enable delete.topic.enable num.partitions message.max.bytes
 			log.retention.hours log.retention.bytes offsets.topic.replication.factor transaction.state.log.min.isr transaction.state.log.replication.factor`)},
 	{name: named(`wurstmeister/kafka`), command: []string{"start-kafka.sh"}, prefix: "KAFKA_", logDir: "/kafka/kafka-logs-${HOSTNAME}",
@@ -127,8 +126,8 @@ var images = []*image{
 
 func named(pattern string) *regexp.Regexp { return regexp.MustCompile(`(^|/)(` + pattern + `)(:|@|$)`) }
 
-// spelled returns settings as environment variables.
-func spelled(prefix, keys string) map[string]string {
+// variablesFor maps the environment variable name of each key to that key.
+func variablesFor(prefix, keys string) map[string]string {
 	all := map[string]string{}
 	for key := range strings.FieldsSeq(keys) {
 		all[prefix+strings.ToUpper(strings.ReplaceAll(key, ".", "_"))] = key
@@ -143,8 +142,8 @@ func imageNamed(name string) *image {
 	return nil
 }
 
-// family returns the family of the container's image, nil if it is not known. An image that was made
-// from another one starts as that does, or has its variables.
+// family returns the family of the container's image, or nil. A derived image is recognized by its start command, its variables
+// or its Dockerfile's base image.
 func (b *Broker) family() *image {
 	if img := imageNamed(b.Image); img != nil {
 		return img
@@ -166,7 +165,7 @@ func (b *Broker) family() *image {
 			}
 		}
 	}
-	return imageNamed(b.madeFrom)
+	return imageNamed(b.baseImage)
 }
 
 func (b *Broker) image() *image {

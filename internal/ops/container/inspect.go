@@ -120,7 +120,7 @@ func (c *inspected) broker() *Broker {
 	return b
 }
 
-// options returns those of docker run that a Compose file keeps, by Compose's names.
+// options returns the docker run options that are carried over to the Compose file, under Compose's names.
 func (c *inspected) options() map[string]any {
 	all, host, limits := map[string]any{}, c.HostConfig, map[string]any{}
 	for _, u := range host.Ulimits {
@@ -161,7 +161,7 @@ func (c *inspected) addNetworks(b *Broker) {
 		}
 		switch name {
 		case "host", "none":
-		case "bridge": // it has no names, and Compose cannot join it beside another
+		case "bridge": // it has no DNS, and Compose cannot combine it with other networks
 			b.Networks[defaultNetwork] = Network{}
 		default:
 			b.Networks[name] = place

@@ -27,14 +27,14 @@ type Project struct {
 	EngineErr error
 
 	files []string
-	// plain says that docker compose finds the project in Dir without flags. Else it needs flags.
+	// plain is true if docker compose finds the project in Dir without the flags below.
 	plain bool
 	flags []string
 	model *types.Project // nil for a container of docker run
 }
 
-// findProject returns the project that has a file. started are the containers that were made from it: their
-// labels show how. Another name or directory would be another project, with empty volumes.
+// findProject returns the Compose project that includes file. The labels of the started containers show how it was launched. That
+// must match exactly: a different name or directory is a different project, with empty volumes.
 func findProject(ctx context.Context, file string, started []*Broker) (*Project, error) {
 	var names []string
 	for _, c := range started {
@@ -75,7 +75,7 @@ func (p *Project) made(c *Broker) bool {
 	return c.running.labels[labelProject] == p.Name && !slices.ContainsFunc(c.Files, func(file string) bool { return !slices.Contains(p.files, file) })
 }
 
-// usualDirs returns where docker compose may be run for a file. An .env above it may name it.
+// usualDirs returns the directories from which docker compose may be run for file. A parent's .env may list it in COMPOSE_FILE.
 func usualDirs(file string) (dirs []string) {
 	own := filepath.Dir(file)
 	if here, err := os.Getwd(); err == nil && here != own {
@@ -131,7 +131,7 @@ func (p *Project) load(ctx context.Context, options ...cli.ProjectOptionsFn) err
 	return nil
 }
 
-// services returns the project's services by their names.
+// services returns the project's services, sorted by name.
 func (p *Project) services() (all []types.ServiceConfig) {
 	if p == nil || p.model == nil {
 		return nil
@@ -142,12 +142,12 @@ func (p *Project) services() (all []types.ServiceConfig) {
 	return all
 }
 
-// passes reports whether Compose fills in a variable without a value, from .env or from the shell.
+// passes reports whether .env or the shell sets a variable. Compose then uses that value if the file gives none.
 func (p *Project) passes(variable string) bool {
 	return p.model != nil && p.model.Environment[variable] != ""
 }
 
-// owns reports whether a network is the project's own.
+// owns reports whether the project creates a network, which is then not external.
 func (p *Project) owns(network string) bool {
 	return p.model != nil && !bool(p.model.Networks[network].External)
 }
@@ -176,7 +176,7 @@ func (b *Broker) Publisher(port int) string {
 	return ""
 }
 
-// Mentions reports whether a service may reach something by a name, beside the broker's listeners.
+// Mentions reports whether host appears in any service's command or environment, other than in advertised listeners.
 func (b *Broker) Mentions(host string) bool {
 	for _, s := range b.Project.services() {
 		words := slices.Concat(s.Command, s.Entrypoint, s.ExtraHosts.AsList("="))

@@ -19,25 +19,25 @@ const (
 	ExchangeFile   = "compose.exchange.yaml"
 )
 
-// script is a shell script. Each text that is filled in is quoted.
+// script builds a shell script. Its line method shell-quotes every argument.
 type script struct{ strings.Builder }
 
 func (w *script) line(format string, words ...string) {
 	quoted := make([]any, len(words))
 	for i, word := range words {
 		quoted[i] = strings.ReplaceAll(Command(word), oldHostname, `'"$host"'`)
-		if Command(word) == word { // it has no quotes to leave
+		if Command(word) == word { // the word is not quoted
 			quoted[i] = strings.ReplaceAll(word, oldHostname, `"$host"`)
 		}
 	}
 	fmt.Fprintf(w, format+"\n", quoted...)
 }
 
-// Installed returns where the move puts the first machine's Compose file.
+// Installed returns where move.sh installs the first machine's Compose file.
 func (b *Broker) Installed() string {
 	p := b.Project
 	if p.loadsOverride() {
-		// Newer releases of Compose take only the override that is spelled like the file.
+		// Newer Compose releases only load an override whose name matches the main file's.
 		if name := strings.Replace(filepath.Base(p.files[0]), "compose.", "compose.override.", 1); slices.Contains(cli.DefaultOverrideFileNames, name) {
 			return filepath.Join(p.Dir, name)
 		}
@@ -45,7 +45,7 @@ func (b *Broker) Installed() string {
 	return filepath.Join(p.Dir, "compose.lockstep.yaml")
 }
 
-// Keeping says what the owner must do so that docker compose goes on reading that file. It is empty if nothing.
+// Keeping returns what the operator must do so that docker compose keeps loading the installed file, or "".
 func (b *Broker) Keeping() string {
 	file := Command(b.Installed())
 	switch {
@@ -59,7 +59,7 @@ func (b *Broker) Keeping() string {
 	return ""
 }
 
-// begin writes what both scripts begin with.
+// begin writes the preamble shared by move.sh and exchange.sh.
 func (b *Broker) begin(purpose string) *script {
 	w, p := new(script), b.Project
 	w.line("#!/bin/sh\n# " + purpose + "\n# Written by lockstep init. Run it as you run docker compose.")
@@ -118,11 +118,11 @@ func (b *Broker) MoveScript(m Move) []byte {
 
 const (
 	again = `so nothing is changed: run lockstep init again while the broker runs, without --offline"`
-	// runMark begins a comment in the Compose file, which names the last run of the old container.
+	// runMark starts a comment in the Compose file that records the old container's id and start time.
 	runMark = "# It replaces "
 )
 
-// checks compares the running container with what the files were made for, before anything stops.
+// checks writes commands that verify, before anything stops, that the running container matches the generated files.
 func (b *Broker) checks(w *script, m Move) {
 	if len(b.Files) == 0 {
 		w.line("old=%s", b.Service)
@@ -140,7 +140,7 @@ func (b *Broker) checks(w *script, m Move) {
 	}
 }
 
-// checkRecords looks for the records where the files expect them.
+// checkRecords writes commands that verify the container's log directories and their mounts.
 func (b *Broker) checkRecords(w *script, m Move) {
 	for _, dir := range m.Records.dirs {
 		// The image may declare a volume below the user's.
@@ -162,7 +162,7 @@ func (b *Broker) checkRecords(w *script, m Move) {
 	}
 }
 
-// replace stops the broker, and makes the new containers. If that fails, it starts the old one again.
+// replace writes commands that stop the broker and create the new containers, and restart the old one on failure.
 func (b *Broker) replace(w *script, m Move) {
 	copies := m.Records.copied != nil
 	if copies {
@@ -198,12 +198,12 @@ func (b *Broker) replace(w *script, m Move) {
 	w.line("trap - EXIT")
 }
 
-// copyOut copies the records that would go with the container.
+// copyOut writes commands that copy out the log directories which would be deleted with the container.
 func (b *Broker) copyOut(w *script, m Move) {
 	const failed = `fail "the records were not copied, and the broker starts again as it was"`
 	for _, dir := range m.Records.copied {
 		w.line(`root mkdir -p "$copies.part"%s`, dir)
-		// The dot follows a link.
+		// The trailing /. makes cp follow a symlink.
 		if len(b.Files) > 0 {
 			w.line(`{ before cp %s - || rm -f "$file.new"; } |`, b.Service+":"+dir+"/.")
 		} else {

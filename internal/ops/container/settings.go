@@ -19,13 +19,13 @@ const (
 	keyRoles     = "process.roles"
 )
 
-// ofTheScripts matches the variables that the images' scripts read. They are no settings.
-var ofTheScripts = regexp.MustCompile(`^KAFKA_(VERSION|URL|HOME|DATA|OPTS|CREATE_TOPICS|\w+_OPTS|(TOOLS_)?LOG4J_\w+|(JMX|REST|CUB)_\w+|SSL_\w+_(FILENAME|CREDENTIALS))$`)
+// scriptVariable matches variables that configure the images' start scripts, not Kafka.
+var scriptVariable = regexp.MustCompile(`^KAFKA_(VERSION|URL|HOME|DATA|OPTS|CREATE_TOPICS|\w+_OPTS|(TOOLS_)?LOG4J_\w+|(JMX|REST|CUB)_\w+|SSL_\w+_(FILENAME|CREDENTIALS))$`)
 
 // key returns the setting of a variable with the image's prefix, "" if it is none.
 func (img *image) key(variable string) string {
 	name, ok := strings.CutPrefix(variable, img.prefix)
-	if !ok || ofTheScripts.MatchString(variable) {
+	if !ok || scriptVariable.MatchString(variable) {
 		return ""
 	}
 	name = strings.ToLower(name)
@@ -73,7 +73,7 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 		settings = maps.Clone(b.running.settings)
 		// The scripts write their own variables into the file too.
 		maps.DeleteFunc(settings, func(key, _ string) bool {
-			return ofTheScripts.MatchString(apache.prefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")))
+			return scriptVariable.MatchString(apache.prefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")))
 		})
 	case call != nil && call.own:
 		settings, err = b.calledFile(call.file())
@@ -89,7 +89,7 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 	if settings[keyRoles] != "" {
 		delete(settings, keyZooKeeper)
 	}
-	// A script would fill it in. The running broker reports the result.
+	// _{...} is a placeholder that the start script expands. The running broker reports the real value.
 	if strings.Contains(settings[kafkaconf.KeyAdvertised], "_{") {
 		delete(settings, kafkaconf.KeyAdvertised)
 	}
@@ -102,8 +102,7 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 	return settings, nil
 }
 
-// calledFile reads the file of a command of the container's own. Without the engine, one that
-// is only in the image is taken for Kafka's.
+// calledFile reads the properties file named in a custom command. If it cannot be read, Kafka's sample file is assumed.
 func (b *Broker) calledFile(file string) (kafkaconf.Properties, error) {
 	settings, err := b.readSettings(b.absolute(file))
 	switch {
@@ -161,7 +160,7 @@ func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
 	return settings, nil
 }
 
-// writtenSettings returns those of the mounted file and of the variables.
+// writtenSettings returns the settings that the user gave, in the mounted file and in variables.
 func (b *Broker) writtenSettings() (kafkaconf.Properties, error) {
 	img := b.image()
 	settings, err := b.readSettings(img.baseFile)
@@ -172,7 +171,7 @@ func (b *Broker) writtenSettings() (kafkaconf.Properties, error) {
 		return nil, err
 	}
 	set := func(key, variable string) {
-		// The images write the value into a file as it is.
+		// The images copy the value verbatim into a properties file, so parse it as a property.
 		if entries, err := kafkaconf.Parse([]byte("key=" + strings.ReplaceAll(b.Env[variable], "\n", " "))); err == nil && key != "" {
 			settings[key] = kafkaconf.Collect(entries)["key"]
 		}
@@ -189,7 +188,7 @@ func (b *Broker) writtenSettings() (kafkaconf.Properties, error) {
 
 var advertisedHost = regexp.MustCompile(`://[^:]*:`)
 
-// addDerived adds what the start scripts of Apache and Confluent make of other variables.
+// addDerived adds the settings that the Apache and Confluent start scripts derive from other variables.
 func (b *Broker) addDerived(settings kafkaconf.Properties) {
 	if advertised := b.Env["KAFKA_ADVERTISED_LISTENERS"]; b.Env["KAFKA_LISTENERS"] == "" && advertised != "" {
 		settings[kafkaconf.KeyListeners] = advertisedHost.ReplaceAllString(advertised, "://0.0.0.0:")
@@ -200,7 +199,7 @@ func (b *Broker) addDerived(settings kafkaconf.Properties) {
 			settings["ssl."+store+".location"] = secretsDir + file
 		}
 		if file := b.Env[variable+"_CREDENTIALS"]; file != "" {
-			// Without it the store is not opened, and the operator is told.
+			// Without the password the store cannot be opened, which is reported later.
 			if password, err := b.ReadFile(secretsDir + file); err == nil {
 				settings["ssl."+store+".password"] = strings.TrimSpace(string(password))
 			}
@@ -239,7 +238,7 @@ func (b *Broker) JAAS() (string, error) {
 	return string(raw), err
 }
 
-// HidesLogins reports whether the image's script writes logins that Settings has not seen.
+// HidesLogins reports whether the image's script generates SASL settings that are missing from Settings.
 func (b *Broker) HidesLogins() bool {
 	return b.image().takesOverrides && (b.running == nil || b.running.settings == nil)
 }

@@ -13,13 +13,13 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Records says where a broker's records are. The move replaces its container.
+// Records locates a broker's data, which must survive the replacement of its container.
 type Records struct {
 	dirs []string // its log directories
-	// Those of copied are on no volume, and kept has the mounts of the rest.
+	// copied are the directories that are on no volume. kept are the mounts of the others.
 	copied []string
 	kept   []Mount
-	// pinned is log.dirs, if a new container would have another.
+	// pinned is the log.dirs value to set if the default depends on the container's host name.
 	pinned string
 }
 
@@ -36,8 +36,7 @@ func (b *Broker) logDirs(settings kafkaconf.Properties) []string {
 	return kafkaconf.Properties{"": cmp.Or(settings[keyLogDirs], settings["log.dir"], otherwise)}.List("")
 }
 
-// Records finds the broker's records, and returns notes for the operator. A volume that neither
-// the Compose file nor the engine has named counts as none.
+// Records locates the broker's data, and returns notes for the operator. A volume whose name is unknown is treated as no volume.
 func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []string, err error) {
 	dirs := b.logDirs(settings)
 	if strings.Contains(b.image().logDir, "HOSTNAME") {
@@ -77,7 +76,7 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 
 var engineNamed = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// metadataHosts returns those of the broker's ZooKeeper or of its separate controller.
+// metadataHosts returns the hosts of the broker's ZooKeeper or separate controller.
 func metadataHosts(settings kafkaconf.Properties) (hosts []string) {
 	if slices.Contains(settings.List(keyRoles), "controller") {
 		return nil
@@ -98,8 +97,8 @@ func metadataHosts(settings kafkaconf.Properties) (hosts []string) {
 // metadataInside returns the directories of a ZooKeeper that shares the broker's container. Without them the
 // broker would not know its topics.
 func (b *Broker) metadataInside(settings kafkaconf.Properties) ([]string, error) {
-	if b.running != nil && b.running.keeper["dataDir"] != "" {
-		return distinct(b.running.keeper["dataDir"], b.running.keeper["dataLogDir"]), nil
+	if b.running != nil && b.running.zooKeeper["dataDir"] != "" {
+		return distinct(b.running.zooKeeper["dataDir"], b.running.zooKeeper["dataLogDir"]), nil
 	}
 	inside := func(host string) bool { return !b.HostNetwork && (kafkaconf.IsLoopback(host) || b.IsKnownAs(host)) }
 	if slices.ContainsFunc(metadataHosts(settings), inside) {
@@ -109,7 +108,7 @@ func (b *Broker) metadataInside(settings kafkaconf.Properties) ([]string, error)
 	return nil, nil
 }
 
-// sharedFiles returns the paths of the first machine that brokers of the same image need too, such as plug-ins.
+// sharedFiles returns the bind mounts that new brokers with the same image need too, such as plug-ins.
 func (b *Broker) sharedFiles() []Mount {
 	settings, _ := b.Settings() // they were checked when the broker was read
 	data := slices.Concat(b.logDirs(settings), settings.List("metadata.log.dir"), []string{b.image().data})

@@ -16,7 +16,7 @@ const (
 	// NodeService is the node's service, and BrokerHost the name by which it reaches its broker.
 	NodeService = "lockstep"
 	BrokerHost  = "lockstep-broker"
-	// DataDir and NodeGroup are those of the node's image.
+	// DataDir and NodeGroup are the data directory and the group id in the node's image.
 	DataDir   = "/var/lib/lockstep"
 	NodeGroup = 65532
 
@@ -30,7 +30,7 @@ const (
 	privateNetwork = "lockstep-private"
 	nodeVolume     = "lockstep-data"
 	brokerVolume   = "kafka-data"
-	// movedMark is a variable of a broker that stands behind a node.
+	// movedMark is the environment variable that marks a broker as being behind a node.
 	movedMark  = "BEHIND_LOCKSTEP"
 	restarting = "unless-stopped"
 )
@@ -43,15 +43,15 @@ type Node struct {
 	Alias     string
 	Listeners []Listener
 	OwnPorts  []int
-	// Broker is the new broker of this machine, nil on a witness. The first gets it at the exchange.
+	// Broker is the machine's new broker, nil on a witness (a node without one). The first machine uses it in exchange.sh.
 	Broker *Fresh
 }
 
 // Listener is a port of the broker that the node takes.
 type Listener struct {
 	Port, Published int
-	// Loopback says that only the broker's own container reached it. Private says that no other
-	// machine did. Guarded says that the node admits only some addresses.
+	// Loopback: it was reachable only inside the broker's container. Private: it was not reachable from other machines. Guarded:
+	// the node restricts it with allowed_clients.
 	Loopback, Private, Guarded bool
 }
 
@@ -96,7 +96,7 @@ func (e environment) setting(variable, value string) {
 	e[variable] = new(strings.TrimPrefix(kafkaconf.Line("key", value), "key="))
 }
 
-// tagged is a value with one of Compose's tags, which say that it is not merged with the user's.
+// tagged is a value with the Compose tag !reset or !override, which prevents merging with the user's file.
 type tagged struct {
 	tag   string
 	value any
@@ -140,7 +140,7 @@ func encode(head string, value any) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// escapeDollars keeps Compose from reading values as variables. It reads none in keys.
+// escapeDollars prevents Compose's variable interpolation in values. Keys are not interpolated.
 func escapeDollars(n *yaml.Node) {
 	n.Value = strings.ReplaceAll(n.Value, "$", "$$")
 	for i, child := range n.Content {
@@ -166,7 +166,7 @@ func condition(name string) map[string]any { return map[string]any{"condition": 
 func (l Listener) port() Port {
 	p := Port{Published: strconv.Itoa(l.Published), Target: l.Port}
 	if l.Guarded {
-		// The engine would pass connections over IPv6 on as its own, and the node would admit them.
+		// Publish on IPv4 only: Docker proxies IPv6 connections from its own address, which the allowlist would admit.
 		p.HostIP = "0.0.0.0"
 	}
 	return p
@@ -179,7 +179,7 @@ func (n Node) ownPorts() (all []Port) {
 	return all
 }
 
-// mountFiles gives a broker files of the node's directory. Only the node's group reads the secret ones.
+// mountFiles mounts files of the node's directory into a broker, and adds the group that may read the secret ones.
 func (s *service) mountFiles(files []string) {
 	for _, file := range files {
 		s.Volumes, s.GroupAdd = append(s.Volumes, Mount{Type: bind, Source: file, Target: file, ReadOnly: true}), []string{strconv.Itoa(NodeGroup)}

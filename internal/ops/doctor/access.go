@@ -28,8 +28,8 @@ type Authorizer interface {
 // maxListed is how many ACLs get a finding of their own.
 const maxListed = 20
 
-// hostACLCheck names the broker's ACLs that name a host. Before the move, one that will lock out a
-// client which works now is an error.
+// hostACLCheck reports the broker's host-specific ACLs. Before the broker is put behind a node, an ACL that would lock out a
+// working client is an error.
 func hostACLCheck(b Authorizer, beforeMove bool) Check {
 	return Check{"hosts in ACLs", func(ctx context.Context) (out []Finding) {
 		if class, err := b.Authorizer(ctx); err == nil && class == "" {
@@ -68,16 +68,15 @@ func hostACLCheck(b Authorizer, beforeMove bool) Check {
 
 var worst = map[Severity]int{Warning: 1, Error: 2}
 
-// locksOut reports whether an ACL with a problem will cost a client its permission. A grant still works if it is
-// for the node's own address, or if every host has the same.
+// locksOut reports whether a problematic host ACL would deny a client behind a node. An ALLOW still works if its host is the
+// node's address (127.0.0.1), or if the same ACL exists for "*".
 func locksOut(acl kafkawire.ACL, all []kafkawire.ACL) bool {
 	everywhere := acl
 	everywhere.Host = "*"
 	return acl.Permission != int8(kmsg.ACLPermissionTypeAllow) || acl.Host != "127.0.0.1" && !slices.Contains(all, everywhere)
 }
 
-// anonymousCheck reports what a client of a listener may do that has neither a login nor a
-// certificate. connect asks the broker as such a client.
+// anonymousCheck reports what a listener's clients may do without SASL or a certificate. connect connects as such a client.
 func anonymousCheck(b Authorizer, listener string, connect func(context.Context) (broker.ConnAuth, error)) Check {
 	return Check{"clients without a login", func(ctx context.Context) []Finding {
 		class, err := b.Authorizer(ctx)
@@ -101,8 +100,8 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 	}}
 }
 
-// clientCertificateCheck reports whether the broker knows clients by the certificates that the node
-// issues. connect asks the broker with one.
+// clientCertificateCheck verifies that the broker derives principals from the client certificates that the node issues. connect
+// connects with such a certificate.
 func clientCertificateCheck(connect func(context.Context) (broker.ConnAuth, error)) Check {
 	return Check{"clients with a certificate", func(ctx context.Context) []Finding {
 		const next = "give the broker's listener at broker.client_certificates.server ssl.client.auth=required, and ca_cert_file as its truststore"
@@ -125,8 +124,8 @@ type UserLister interface {
 	Users(ctx context.Context) ([]kafkawire.User, error)
 }
 
-// usersCheck names the SCRAM users that only some of the brokers have, by the ids of their nodes.
-// own is the user of the nodes themselves. A running node compares them by itself.
+// usersCheck reports SCRAM users that are missing on some brokers. brokers is keyed by node id, and own is the nodes' own user. A
+// running node makes this comparison itself.
 func usersCheck(brokers map[int32]UserLister, own string) Check {
 	return Check{"SCRAM users", func(ctx context.Context) (out []Finding) {
 		if len(brokers) < 2 {
@@ -156,7 +155,7 @@ func usersCheck(brokers map[int32]UserLister, own string) Check {
 	}}
 }
 
-// keyFileCheck checks scram.key_file. err is that of reading it.
+// keyFileCheck checks scram.key_file. err is the error from reading the file.
 func keyFileCheck(file, dataDir string, err error) Check {
 	return Check{"scram.key_file", func(context.Context) []Finding {
 		abs, _ := filepath.Abs(file)

@@ -17,15 +17,14 @@ func limitedTo(cfg configs.Config, listener string) string {
 	return ""
 }
 
-// mostOpen is withoutLogin, and prefers a listener that admits everyone.
+// mostOpen returns an unauthenticated listener, preferably one without an allowed_clients entry.
 func mostOpen(cfg configs.Config) string {
 	public := cfg
 	public.Listeners = slices.DeleteFunc(slices.Clone(cfg.Listeners), func(l configs.Listener) bool { return limitedTo(cfg, l.Name) != "" })
 	return cmp.Or(withoutLogin(public), withoutLogin(cfg))
 }
 
-// withAllowedClients adds to the findings about a listener who may connect to it. What only those clients can do
-// is a warning at most.
+// withAllowedClients appends a listener's allowed_clients to the findings of c, and downgrades its errors to warnings.
 func withAllowedClients(cfg configs.Config, listener string, c Check) Check {
 	who := limitedTo(cfg, listener)
 	if who == "" {

@@ -14,7 +14,6 @@ import (
 	"lockstep/internal/node"
 )
 
-// accessChecks check clients' permissions.
 func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	b := cfg.Broker
 	if b.AuthorizerHasACLs {
@@ -27,11 +26,11 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 			if err != nil {
 				return broker.ConnAuth{}, err
 			}
-			return standing(ctx, addr, secure)
+			return probeAsClient(ctx, addr, secure)
 		})))
 	}
 	if b.ClientCertificates.Enabled() {
-		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.ConnAuth, error) { return certifiedStanding(ctx, b) }))
+		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.ConnAuth, error) { return probeWithCertificate(ctx, b) }))
 	}
 	if b.AuthenticatesClients() {
 		brokers := map[int32]UserLister{l.self: l.own.Admin}
@@ -56,15 +55,15 @@ func withoutLogin(cfg configs.Config) string {
 	return ""
 }
 
-// standing connects to the broker as a client would, and returns what that client may do.
-func standing(ctx context.Context, addr string, secure *tls.Config) (broker.ConnAuth, error) {
+// probeAsClient connects to the broker as a client would, and returns what that client may do.
+func probeAsClient(ctx context.Context, addr string, secure *tls.Config) (broker.ConnAuth, error) {
 	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, RequestTimeout: requestTimeout})
 	s, err := a.ConnAuth(ctx)
 	return s, errors.Join(err, a.Close())
 }
 
-// certifiedStanding is standing for a client with a certificate.
-func certifiedStanding(ctx context.Context, b configs.Broker) (broker.ConnAuth, error) {
+// probeWithCertificate is probeAsClient for a client with a certificate.
+func probeWithCertificate(ctx context.Context, b configs.Broker) (broker.ConnAuth, error) {
 	certified, err := node.Certified(b)
 	if err != nil {
 		return broker.ConnAuth{}, err
@@ -74,5 +73,5 @@ func certifiedStanding(ctx context.Context, b configs.Broker) (broker.ConnAuth, 
 		return broker.ConnAuth{}, err
 	}
 	addr, secure := certified(&x509.Certificate{RawSubject: subject})
-	return standing(ctx, addr, secure)
+	return probeAsClient(ctx, addr, secure)
 }

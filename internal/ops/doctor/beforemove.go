@@ -26,14 +26,14 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// RunningBroker says how doctor reaches a broker that still has the port which its node is to take.
+// RunningBroker says how to reach a broker before the move, while it still serves clients on the port that its node will take.
 type RunningBroker struct {
 	Addr          string // --broker
 	CommandConfig string // --command-config
-	Name          string // that its certificate has; default: the host of Addr
+	Name          string // the host name in its certificate; default: the host of Addr
 }
 
-// Find returns that broker's connection, nil if no move is ahead.
+// Find returns the connection settings for that broker, or nil if no move is pending.
 func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
 	var props kafkaconf.Properties
 	var err error
@@ -43,7 +43,7 @@ func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Co
 		}
 	}
 	addr, name := r.Addr, ""
-	if addr == "" && movesAhead(cfg) && refuses(ctx, cfg.Broker.BootstrapServer) {
+	if addr == "" && movePending(cfg) && refuses(ctx, cfg.Broker.BootstrapServer) {
 		if addr, name = formerListener(cfg, props.ClientProtocol()); refuses(ctx, addr) {
 			addr = ""
 		}
@@ -60,8 +60,8 @@ func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Co
 	return bc, nil
 }
 
-// movesAhead reports whether the node's first start will take over from its broker.
-func movesAhead(cfg configs.Config) bool {
+// movePending reports whether the node's first start will adopt the broker's existing topics and clients.
+func movePending(cfg configs.Config) bool {
 	return cfg.Topics.Adopt == configs.AdoptAll && cfg.FoundsAlone() && neverStarted(cfg.DataDir)
 }
 
@@ -73,8 +73,7 @@ func refuses(ctx context.Context, addr string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// formerListener returns the address of the node's listener with a security protocol, or of its first,
-// and the host by which clients know it.
+// formerListener returns the address and advertised host of the node's listener for protocol, or else of its first listener.
 func formerListener(cfg configs.Config, protocol string) (addr, name string) {
 	l := cfg.Listeners[max(0, slices.IndexFunc(cfg.Listeners, func(l configs.Listener) bool {
 		return l.Authenticated() == configs.Authenticated(protocol) && l.Encrypted() == configs.Encrypted(protocol)
@@ -92,7 +91,7 @@ func formerListener(cfg configs.Config, protocol string) (addr, name string) {
 	return net.JoinHostPort(host, port), name
 }
 
-// ExamineBeforeMove is the doctor while the broker runs on its old port. Its new listeners do not exist yet.
+// ExamineBeforeMove runs doctor's checks while the broker is still on its old port, without its new listeners.
 func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []Finding, err error) {
 	own := newBrokerLists(bc)
 	defer func() { err = errors.Join(err, own.close()) }()
@@ -133,7 +132,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 // readAtOnce is how many logs the doctor reads at the same time, as the node will.
 const readAtOnce = 4
 
-// inspected is a broker whose topics are all its own.
+// inspected is a broker on which Lockstep manages no topic yet.
 type inspected struct {
 	brokerLists
 	readers *broker.Readers
@@ -146,7 +145,7 @@ func (b inspected) Batches(ctx context.Context, topic string, partition int32, f
 	return b.readers.Batches(ctx, topic, partition, from, to, fn)
 }
 
-// movedChecks reads every topic, which may take longer than a check may.
+// movedChecks scans every topic up front, because that can exceed the timeout of a check, and returns checks of the result.
 func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, profile func(context.Context) (*broker.Profile, error), bars io.Writer) ([]Check, error) {
 	infos, err := own.Topics(ctx)
 	if err != nil {

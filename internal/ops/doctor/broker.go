@@ -29,8 +29,7 @@ type Broker interface {
 	OwnQuotas(ctx context.Context, user string) (map[string]float64, error)
 }
 
-// setting is a setting of the broker on which Lockstep or its clients depend, with the
-// finding if it is bad.
+// setting is a rule for one broker setting: bad detects a harmful value, and Finding is what is then reported.
 type setting struct {
 	name string
 	bad  func(value string) bool
@@ -49,8 +48,7 @@ func below(limit int64) func(string) bool {
 	return func(v string) bool { n, err := strconv.ParseInt(v, 10, 64); return err == nil && n < limit }
 }
 
-// settings returns the rules for the broker's settings. maxMessage is the largest batch
-// that clients may send.
+// settings returns the rules for the broker's settings. maxMessage is the largest batch that clients may send.
 func settings(maxMessage int64) []setting {
 	file := "set %s in the broker's configuration file and restart it"
 	return []setting{
@@ -70,7 +68,7 @@ func settings(maxMessage int64) []setting {
 		{kafkaconfig.CompressionType, isNot("producer"), Finding{Severity: Warning,
 			Why:  "the broker compresses batches again in topics without their own setting. If a lockstep topic loses its setting, its replica differs and is quarantined",
 			Next: fmt.Sprintf(file, "compression.type=producer")}},
-		{"log.message.format.version", beforeBatches, Finding{Severity: Error, Why: oldFormat,
+		{"log.message.format.version", isPreBatchFormat, Finding{Severity: Error, Why: oldFormat,
 			Next: "remove it from the broker's configuration file, raise inter.broker.protocol.version to the broker's release, and restart it"}},
 		{"create.topic.policy.class.name", isNot(""), Finding{Severity: Warning,
 			Why: "it may refuse topics that lockstep creates on the broker, which then has no replica of them", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
@@ -85,8 +83,8 @@ func settings(maxMessage int64) []setting {
 	}
 }
 
-// brokerChecks check the broker. Clients reach this node at advertised. This node reaches
-// the broker at bootstrap, as user if that is not empty.
+// brokerChecks returns the checks of the broker. The node connects to it at bootstrap, as user if that is set. advertised are the
+// node's own client addresses.
 func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxMessage int64) []Check {
 	return []Check{
 		{"broker", func(ctx context.Context) []Finding {
@@ -131,8 +129,7 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 	return out
 }
 
-// quotas reports the broker's quotas for this node. They slow down the writes of all
-// clients together.
+// quotas reports quotas that apply to the node's own connection, because they throttle the writes of all clients together.
 func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 	found, err := b.OwnQuotas(ctx, user)
 	if err != nil {
@@ -149,8 +146,8 @@ func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 	return out
 }
 
-// bypass reports whether clients on other machines can write to the broker directly. Such
-// records exist on one node only, and the topic is quarantined there.
+// bypass reports whether clients on other machines can write to the broker directly. Such records are not replicated, and the
+// node then quarantines its replica (takes it out of service).
 func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
@@ -161,7 +158,7 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 			return []Finding{{Severity: Error, What: "the broker advertises " + addr + ", which is where clients reach this node",
 				Why: "one of the two is not reached by its clients", Next: "give the broker's advertised.listeners another port, on loopback"}}
 		}
-		// In the Compose files of lockstep init, only the node shares the network of that name.
+		// In the Compose files from lockstep init, this host name is on a private network that only the node shares.
 		if local(addr) || strings.HasPrefix(addr, container.BrokerHost+":") {
 			continue
 		}
@@ -172,7 +169,6 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	return ok("the broker advertises itself to this machine only")
 }
 
-// local reports whether an address leads to the machine on which it is used.
 func local(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && (strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback())

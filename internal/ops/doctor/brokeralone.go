@@ -11,8 +11,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// ExamineBroker is the doctor before a move that leaves the broker's settings as they are. It runs
-// elsewhere than the node will, so it looks at no machine. The move sets the passwords of users again.
+// ExamineBroker runs only the broker checks, before a Kubernetes broker is put behind a node. It does not run on the node's
+// machine, so it skips the machine checks. users are skipped too, because the migration sets their SCRAM passwords again.
 func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, users []string) (found []Finding, err error) {
 	own := newBrokerLists(bc)
 	defer func() { err = errors.Join(err, own.close()) }()

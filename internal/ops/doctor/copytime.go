@@ -7,14 +7,14 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// The rates that the estimate assumes: less than a small broker reaches.
+// Conservative copy rates per second. A filler is a placeholder record for an offset gap.
 const (
 	assumedBytes   = 100 << 20
 	assumedBatches = 10_000
 	assumedFillers = 5_000_000
 )
 
-// copyTime estimates how long a broker that joins copies the topics.
+// copyTime estimates how long a joining node takes to copy the topics to its broker.
 func (m *Move) copyTime() []Finding {
 	var bytes, batches, fillers int64
 	for _, t := range m.Topics {

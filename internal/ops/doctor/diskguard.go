@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/cluster/diskspace"
 )
 
-// diskGuardCheck says whether the node can see its broker's disks fill, and what stays free of each.
+// diskGuardCheck checks that the node can monitor its broker's free disk space, and reports the reserve of each disk.
 func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Disk, error)) Check {
 	return Check{"disk.reserve", func(ctx context.Context) []Finding {
 		const why = "three equal disks fill at the same moment, and the brokers die"

@@ -38,11 +38,10 @@ type Check struct {
 	Run  func(ctx context.Context) []Finding
 }
 
-// limit bounds each check. All checks run at the same time.
+// limit is the timeout of each check. All checks run concurrently.
 const limit = 10 * time.Second
 
-// runChecks returns the findings in the order of the checks. If a
-// check does not end in time, its finding is Unknown.
+// runChecks returns the findings in the order of the checks. A check that times out yields Unknown.
 func runChecks(ctx context.Context, checks []Check) []Finding { return runWithin(ctx, checks, limit) }
 
 func runWithin(ctx context.Context, checks []Check, limit time.Duration) []Finding {

@@ -70,7 +70,7 @@ func nodeChecks(cfg configs.Config, l *topicLister) []Check {
 	return append(checks, runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
 }
 
-// machineChecks do not depend on the port at which the broker listens.
+// machineChecks returns the checks that work both before and after the broker has moved to its new port.
 func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
 	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
@@ -80,8 +80,8 @@ func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
 	return append(checks, certificateChecks(cfg)...)
 }
 
-// resolvedHere leaves out the names of a node in a container that only other containers know. The doctor
-// runs on their machine.
+// resolvedHere returns the advertised addresses that must resolve on this host. It omits container-only names, because doctor
+// runs outside the containers.
 func resolvedHere(cfg configs.Config) []string {
 	return slices.DeleteFunc(advertisedAddresses(cfg), func(addr string) bool {
 		host, _, _ := net.SplitHostPort(addr) // the configuration was checked

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// flushCheck checks how a node knows that its broker's files are on disk. flushed reports whether the node can
-// flush them itself. If not, it waits for after, and kernel is the kernel's write-back delay.
+// flushCheck checks how the node knows that the broker's log files are durable. flushed reports whether the node can fsync them
+// itself. Otherwise it assumes so once the duration after has passed, which must cover kernel, the write-back delay.
 func flushCheck(flushed func(ctx context.Context) bool, after, kernel time.Duration) Check {
 	return Check{"flushing of the broker's logs", func(ctx context.Context) []Finding {
 		next := "set broker.log_dirs to the broker's log.dirs, as this node sees them"

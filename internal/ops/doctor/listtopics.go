@@ -19,8 +19,7 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// topicLister finds topics that the brokers held before Lockstep. It asks the node, or
-// the brokers if the node does not run.
+// topicLister finds the topics that brokers had before Lockstep. It asks the node, or the brokers if the node is down.
 type topicLister struct {
 	self   int32
 	peers  int // number of other nodes
@@ -109,7 +108,7 @@ func (l *topicLister) list(ctx context.Context) (*Topics, error) {
 	return out, nil
 }
 
-// running converts what a running node reports, and lists the cluster's topics on its broker.
+// running converts a running node's report, and adds the Lockstep-managed topics on its broker.
 func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) (*Topics, error) {
 	out := topicsOf(report.Topics, report.Silent)
 	infos, err := l.own.Topics(ctx)
@@ -132,7 +131,6 @@ func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) 
 
 func nodeName(id int32) string { return fmt.Sprintf("node %d", id) }
 
-// topicsOf converts a report.
 func topicsOf(found []adopt.ForeignTopic, silent map[int32]string) *Topics {
 	out := &Topics{Silent: make(map[string]string)}
 	for id, why := range silent {

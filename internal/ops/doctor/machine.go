@@ -19,8 +19,7 @@ const (
 	fullWarn  = 0.90
 )
 
-// diskChecks check data_dir and the broker's log directories. storeTimeout is
-// raft.store_timeout, logLimit the limit of the Raft log.
+// diskChecks check data_dir and the broker's log directories. storeTimeout and logLimit are the Raft log's settings.
 func diskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, logLimit int64) []Check {
 	checks := []Check{
 		{"disk of data_dir", func(context.Context) []Finding { return space(nearestExisting(dataDir), uint64(logLimit)) }},
@@ -45,7 +44,7 @@ func nearestExisting(dir string) string {
 func space(dir string, need uint64) []Finding {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); os.IsPermission(err) {
-		return unknown(asTheNode+"give yourself the right", "you may not look at %s", dir)
+		return unknown(runAsNodeUser+"give yourself the right", "you may not look at %s", dir)
 	} else if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node keeps its log there",
 			Next: "make the directory, and let the user who runs lockstep write there"}}
@@ -68,7 +67,7 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 	f, err := os.CreateTemp(dir, ".doctor-*")
 	if os.IsPermission(err) {
 		return []Finding{{Severity: Error, What: "you cannot write in " + dir, Why: "the node keeps its log there, and the disk is not measured",
-			Next: asTheNode + "give yourself the right"}}
+			Next: runAsNodeUser + "give yourself the right"}}
 	}
 	if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: "the node keeps its log there",
@@ -132,8 +131,8 @@ func limitChecks(connections int, budget int64) []Check {
 	}
 }
 
-// sharedAuthorityCheck warns if the CA that signs operators' certificates also signs others. file has that CA,
-// others are the other CAs' files by configuration key.
+// sharedAuthorityCheck warns if the CA in file, which signs operators' certificates, is also used for other certificates. others
+// maps configuration keys to the other CA files.
 func sharedAuthorityCheck(file string, others map[string]string) Check {
 	return Check{"authority of admin.tls", func(context.Context) []Finding {
 		own := certificatesIn(file)

@@ -36,8 +36,8 @@ func ReadMemory(root fs.FS) (Memory, error) {
 	return m, nil
 }
 
-// groupLimit returns the lowest memory limit of a control group and its parents, or most.
-// The line is ID:CONTROLLERS:PATH; version 2 names no controllers.
+// groupLimit returns the lowest memory limit of a cgroup and its parents, capped at most. line is ID:CONTROLLERS:PATH from
+// /proc/self/cgroup; with cgroup v2, CONTROLLERS is empty.
 func groupLimit(root fs.FS, line string, most int64) int64 {
 	fields := strings.SplitN(line, ":", 3)
 	if len(fields) != 3 {

@@ -15,13 +15,13 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Move is a broker that still serves its clients, and whose place a node is to take.
+// Move describes a broker that still serves clients directly, and is about to be put behind a node (the "move").
 type Move struct {
 	Broker    MovedBroker
 	ClusterID string // cluster.id
 
 	Topics  []MovedTopic
-	Reading time.Duration // of all topics
+	Reading time.Duration // time taken to read all topics
 
 	CopyRate      int64 // recovery.copy_bytes_per_second
 	MaxPartitions int
@@ -30,7 +30,7 @@ type Move struct {
 	Transactions, KeyFile bool
 	User                  string // by which the node will log in
 
-	// NewClusterFile lets the node found a cluster whatever its broker has; empty if it exists.
+	// NewClusterFile is the marker file that lets the node bootstrap a cluster whatever its broker holds; "" if it exists.
 	NewClusterFile string
 	HasPeers       bool
 
@@ -47,25 +47,25 @@ type MovedBroker interface {
 	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
 }
 
-// MovedTopic is one of its topics, read completely.
+// MovedTopic is the result of scanning one of the broker's topics.
 type MovedTopic struct {
 	Name       string
 	Partitions int
 	Bytes      int64
 	Batches    int64
 	Fillers    int64             // offsets that no record has
-	Config     map[string]string // its own
+	Config     map[string]string // topic-level configs
 	Dropped    []string          // settings that the cluster cannot keep
 	Problem    string            // why it cannot be adopted
 	Err        error             // why it could not be read
 
-	Transactions, Open bool // it has had some; one is open now
+	Transactions, Open bool // it has had transactions; a transaction is open now
 }
 
-// longPause is the wait after which a client with its defaults fails requests.
+// longPause is the outage after which clients with default settings start to fail requests.
 const longPause = 20 * time.Second
 
-// moveChecks name what stands in the way of the move, and what clients will notice.
+// moveChecks report what blocks the move, and what clients will notice.
 func moveChecks(m *Move) []Check {
 	return []Check{
 		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
@@ -111,7 +111,7 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	case t.Problem != "":
 		add(Error, t.Problem, waits, "delete the records up to there with kafka-delete-records.sh, or copy the topic to a new one")
 	}
-	if format := t.Config["message.format.version"]; beforeBatches(format) {
+	if format := t.Config["message.format.version"]; isPreBatchFormat(format) {
 		add(Error, "its message.format.version is "+format, oldFormat, "remove that config with kafka-configs.sh")
 	} else if t.Config["remote.storage.enable"] == "true" {
 		add(Error, "it has tiered storage", "each broker keeps all records on its own disk", "set remote.storage.enable=false with remote.log.delete.on.disable=true, which deletes the remote records, or copy the topic to a new one")
@@ -239,7 +239,7 @@ func (m *Move) users(ctx context.Context) []Finding {
 	return []Finding{f}
 }
 
-// settingsAtRestart checks the settings of a broker whose file may have changed since it started.
+// settingsAtRestart checks the running broker's settings, except for those that init overrides at the next restart.
 func settingsAtRestart(b Broker, maxMessage int64) Check {
 	return Check{"broker's settings", func(ctx context.Context) (out []Finding) {
 		for _, f := range brokerSettings(ctx, b, maxMessage) {

@@ -183,7 +183,7 @@ func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
 	return out
 }
 
-// pageOn returns the page of the manual for a warning of the status.
+// pageOn returns the manual page for a warning of lockstep status.
 func pageOn(warning string) string {
 	switch {
 	case strings.HasPrefix(warning, status.OneCopy):

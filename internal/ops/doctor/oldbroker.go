@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/broker"
 )
 
-// releaseFindings names a Kafka that is too old. Other checks name a broker that does not respond.
+// releaseFindings reports a Kafka that is too old. Other checks report an unreachable broker.
 func releaseFindings(ctx context.Context, check func(context.Context) error) []Finding {
 	if old, is := errors.AsType[*broker.OldKafkaError](check(ctx)); is {
 		return []Finding{{Check: "broker's release", Severity: Error, What: old.Error(),
@@ -17,12 +17,12 @@ func releaseFindings(ctx context.Context, check func(context.Context) error) []F
 	return nil
 }
 
-// beforeBatches matches the values of message.format.version from before Kafka 0.11.
-var beforeBatches = regexp.MustCompile(`^0\.(8|9|10)\b`).MatchString
+// isPreBatchFormat matches the values of message.format.version from before Kafka 0.11.
+var isPreBatchFormat = regexp.MustCompile(`^0\.(8|9|10)\b`).MatchString
 
 const oldFormat = "the broker converts every batch to a format without producers and headers"
 
-// unlistedUsers is for a Kafka before 2.7, and for other brokers without that request.
+// unlistedUsers warns about SCRAM users on a broker without DescribeUserScramCredentials, such as Kafka before 2.7.
 func (m *Move) unlistedUsers(ctx context.Context) []Finding {
 	nodes, err := m.Broker.Nodes(ctx)
 	scram := false

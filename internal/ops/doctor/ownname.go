@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-// ownNameCheck reports a configuration that is another machine's, and a name that leads to loopback.
-// It says nothing of an address that no interface has: that is usual behind NAT.
+// ownNameCheck reports a configuration that belongs to another machine, and a host name that resolves to loopback. It accepts an
+// address that is on no local interface, which is normal behind NAT.
 func ownNameCheck(m *whereis.Machine, cfg configs.Config) Check {
 	return Check{"own name", func(ctx context.Context) []Finding {
 		r := m.Find(ctx, cfg)

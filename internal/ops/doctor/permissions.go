@@ -12,11 +12,11 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-// asTheNode is the advice where the doctor's user lacks a permission that the node's may have.
-const asTheNode = "run doctor with sudo, or as the user who runs lockstep; if that is you, "
+// runAsNodeUser starts the advice for a permission that the user running doctor lacks, but the node's user may have.
+const runAsNodeUser = "run doctor with sudo, or as the user who runs lockstep; if that is you, "
 
-// WithoutPermissions returns nil if this user may read the node's files. Otherwise the other checks would
-// have to guess, such as whether the node has ever run. It then says so, with the checks that need no file.
+// WithoutPermissions returns nil if this user can read the node's files. Otherwise most checks would have to guess, so it returns
+// an error finding, plus the findings of the checks that need no files.
 func WithoutPermissions(ctx context.Context, cfg configs.Config) []Finding {
 	found := deniedFiles(cfg, func(path string) error {
 		f, err := os.Open(path)
@@ -37,7 +37,7 @@ func WithoutPermissions(ctx context.Context, cfg configs.Config) []Finding {
 }
 
 func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
-	// Of data_dir the doctor only needs to know what is in it.
+	// For data_dir it is enough that the directory can be listed.
 	files := []string{cfg.DataDir + string(filepath.Separator) + ".", cfg.Admin.TokenFile}
 	pairs := []configs.TLS{cfg.Raft.TLS, cfg.Admin.TLS}
 	if b := cfg.Broker; !cfg.Node.Witness {
@@ -60,5 +60,5 @@ func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
 		return nil
 	}
 	return []Finding{{Check: "rights", Severity: Error, What: "you may not read " + firstNames(denied),
-		Why: "the broker, the disks, the certificates and the node are not checked", Next: asTheNode + "give yourself the right"}}
+		Why: "the broker, the disks, the certificates and the node are not checked", Next: runAsNodeUser + "give yourself the right"}}
 }

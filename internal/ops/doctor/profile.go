@@ -34,8 +34,8 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 	}}
 }
 
-// brokerProfile returns the profile that the running node reports. If the node does not run,
-// brokerProfile examines the broker and deletes the topics that it created for that.
+// brokerProfile returns how the broker differs from Kafka, as reported by the running node. If the node is down, it probes the
+// broker itself, and deletes the probe topics afterwards.
 func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
 	if p := runningProfile(ctx, cfg.Admin); p != nil {
 		if p.Transactions == broker.TransactionsDisabled() { // the operator's choice is no finding

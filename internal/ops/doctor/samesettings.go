@@ -46,8 +46,7 @@ func byNode(values map[int32]string) string {
 	return strings.Join(out, ", ")
 }
 
-// differences returns the settings that differ between the nodes' brokers. It asks the
-// node, or the brokers if the node does not run.
+// differences returns the settings that differ between the brokers. It asks the node, or the brokers if the node is down.
 func (l *topicLister) differences(ctx context.Context) ([]topicdefaults.Difference, error) {
 	client, err := admin.OwnClient(l.admin)
 	if err != nil {

@@ -14,18 +14,18 @@ import (
 type Topics struct {
 	Foreign []Holding         // not Lockstep's
 	Own     []string          // Lockstep's, on the local broker
-	Unsure  int               // number on the local broker; only a running node knows whether they are Lockstep's
+	Unsure  int               // count of local topics that cannot be classified while the node is down
 	Silent  map[string]string // brokers that could not be asked, and why
 	Alone   bool              // no other broker was asked
 }
 
-// Holding is one topic from before Lockstep.
+// Holding is a topic that a broker had before Lockstep, and that is not replicated yet.
 type Holding struct {
 	Topic      string
 	Records    map[string]int64 // number of offsets, by the broker that holds them
 	Conflict   bool             // the brokers have different logs
 	Deleted    bool             // it may be a topic that was deleted
-	Unfinished bool             // a restore began it, and was lost
+	Unfinished bool             // left behind by an interrupted restore
 	Aside      bool             // the cluster has another topic of that name
 }
 
@@ -54,7 +54,7 @@ func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 	}}}
 }
 
-// holdings returns one finding for each broker that holds such topics.
+// holdings returns one finding for each broker with topics that wait to be adopted (replicated).
 func (t *Topics) holdings() (out []Finding) {
 	names, records := make(map[string][]string), make(map[string]int64)
 	for _, h := range t.Foreign {
@@ -168,7 +168,7 @@ func topics(n int) string {
 	return fmt.Sprintf("%d topics", n)
 }
 
-// firstNames returns the first of many names.
+// firstNames joins the first five names, and counts the rest.
 func firstNames(names []string) string {
 	const most = 5
 	if len(names) <= most {

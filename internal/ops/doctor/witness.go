@@ -14,14 +14,13 @@ import (
 )
 
 const (
-	// slowRoundTrip is the round trip above which a witness slows producers while a broker is down.
+	// slowRoundTrip is the RTT above which a witness (a voter without a broker) slows producers while a broker is down.
 	slowRoundTrip = 20 * time.Millisecond
-	// roundTrips are measured; the shortest counts.
+	// roundTrips is the number of samples. The shortest is used.
 	roundTrips = 3
 )
 
-// witnessChecks check a witness's limit, and where it is from its peers. logLimit is
-// raft.log_limit_bytes.
+// witnessChecks check a witness's raft.log_limit_bytes (logLimit), and its network distance from its peers.
 func witnessChecks(peers []Peer, logLimit int64, groups int) []Check {
 	checks := []Check{{"log limit", func(context.Context) []Finding {
 		part := logLimit / int64(groups)
@@ -40,7 +39,7 @@ func measurePeer(ctx context.Context, p Peer) []Finding {
 	}
 	_, port, _ := net.SplitHostPort(p.Address) // it was dialed
 	for range roundTrips {
-		// By number, so that no name is looked up.
+		// Dial the IP address, so that DNS is not part of the measurement.
 		if c, failed := connect(ctx, Peer{p.ID, net.JoinHostPort(best.remote.String(), port)}); failed == nil {
 			best.took = min(best.took, c.took)
 		}
@@ -61,7 +60,7 @@ func distanceFindings(p Peer, c connection) []Finding {
 	return ok("%s", what)
 }
 
-// witnessFindings compares the witness of a running cluster with the other nodes.
+// witnessFindings warns if the witness shares a rack with another node.
 func witnessFindings(nodes []status.Node) (out []Finding) {
 	i := slices.IndexFunc(nodes, func(n status.Node) bool { return n.Witness })
 	if i < 0 {

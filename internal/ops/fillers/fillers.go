@@ -1,9 +1,8 @@
-// Package fillers empties the fillers (batches that stand in for offsets without records) in the log directory of a
-// stopped Apache Kafka broker, for use without Lockstep. No request can do that: a broker accepts no empty batch,
-// and its cleaner skips the newest segment and topics that are not compacted.
+// Package fillers removes the records from fillers (placeholder batches that Lockstep writes for offset gaps) in the log
+// directory of a stopped Apache Kafka broker, so that it can be used without Lockstep. No Kafka request can do that: a broker
+// rejects empty batches, and its log cleaner skips the active segment and topics that are not compacted.
 //
-// An emptied batch keeps its offsets, and is what the cleaner itself leaves. Kafka builds the indexes
-// of a segment again if they are missing.
+// An emptied batch keeps its offset range, like those that the log cleaner leaves. Kafka rebuilds missing segment indexes.
 package fillers
 
 import (
@@ -30,11 +29,11 @@ type Result struct {
 	Fillers  int    `json:"fillers"`
 }
 
-// ErrRunning is returned while the broker has the directory.
+// ErrRunning is returned while a broker holds the directory's lock.
 var ErrRunning = errors.New("the broker still runs: stop its node, then the broker")
 
-// Empty empties every filler below one of the broker's log.dirs. It may be interrupted and repeated.
-// progress gets the number of finished segments.
+// Empty empties every filler in one of the broker's log.dirs. It is safe to interrupt and rerun. progress receives the number of
+// finished segments.
 func Empty(ctx context.Context, dir string, progress func(done, total int)) (Result, error) {
 	r := Result{Dir: dir}
 	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
@@ -60,7 +59,7 @@ func Empty(ctx context.Context, dir string, progress func(done, total int)) (Res
 	return r, nil
 }
 
-// lock takes the lock that a running broker holds, so none starts meanwhile.
+// lock takes Kafka's directory lock, so that no broker starts meanwhile.
 func lock(dir string) (unlock func(), err error) {
 	path := filepath.Join(dir, ".lock")
 	_, missing := os.Stat(path)
@@ -118,16 +117,16 @@ func segmentsOf(dir string) (segments []string, err error) {
 	return segments, nil
 }
 
-// filler is the position of one in a segment.
+// filler is the position of a filler batch in a segment, and its replacement.
 type filler struct {
 	at, size int64
 	emptied  []byte
 }
 
-// maxFillerBytes is more than a filler has, also after the cleaner.
+// maxFillerBytes is an upper bound on a filler's size, even after the log cleaner has rewritten it.
 const maxFillerBytes = 16 << 20
 
-// find reads the headers of a segment. It ends at the first thing that is no batch, as Kafka does.
+// find scans a segment's batch headers for fillers. Like Kafka, it stops at the first invalid batch.
 func find(ctx context.Context, f io.ReaderAt, size int64) (found []filler, err error) {
 	const lengthAt, lengthEnd = 8, 12
 	header := make(kafkawire.Batch, kafkawire.BatchHeaderLen)
@@ -153,8 +152,8 @@ func find(ctx context.Context, f io.ReaderAt, size int64) (found []filler, err e
 	return found, context.Cause(ctx)
 }
 
-// emptied returns a filler without records. It stays in its transaction: Kafka cannot load a log in
-// which a producer with an open transaction writes outside it.
+// emptied returns the filler without records. It keeps the transactional flag: Kafka cannot load a log in which a producer writes
+// a non-transactional batch during an open transaction.
 func emptied(b kafkawire.Batch) []byte {
 	empty := kafkawire.AppendEmptied(nil, b)
 	if b.IsTransactional() {
@@ -163,8 +162,8 @@ func emptied(b kafkawire.Batch) []byte {
 	return empty
 }
 
-// emptySegment replaces a segment if it has fillers. The indexes go first: after a crash Kafka then builds
-// them for whichever segment is there.
+// emptySegment rewrites a segment if it has fillers. It deletes the indexes before the rename, so that after a crash Kafka
+// rebuilds them for whichever version of the segment exists.
 func emptySegment(ctx context.Context, path string) (int, error) {
 	old, err := os.Open(path)
 	if err != nil {
@@ -193,7 +192,7 @@ func emptySegment(ctx context.Context, path string) (int, error) {
 	return len(found), durable.SyncDir(dir)
 }
 
-// write writes a segment with the fillers emptied. Retention may go by the file's time, so that stays.
+// write copies a segment with its fillers emptied. It preserves the modification time, which retention may use.
 func write(path string, old io.ReaderAt, like fs.FileInfo, found []filler) error {
 	if err := remove(path); err != nil {
 		return err

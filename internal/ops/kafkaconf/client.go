@@ -23,8 +23,8 @@ func (p Properties) ClientProtocol() string {
 	return cmp.Or(strings.ToUpper(p["security.protocol"]), configs.ProtocolPlaintext)
 }
 
-// ClientSecurity returns how a client with these settings, the --command-config of Kafka's
-// tools, connects to a broker that it calls host. nil means without.
+// ClientSecurity returns the TLS and SASL settings for connecting to host with these client properties (as in --command-config of
+// Kafka's tools). Each is nil if unused.
 func ClientSecurity(p Properties, host string) (secure *tls.Config, login sasl.Mechanism, err error) {
 	protocol := p.ClientProtocol()
 	if !slices.Contains(protocols, protocol) {
@@ -58,8 +58,8 @@ func (p Properties) clientTLS(host string) (*tls.Config, error) {
 		c.Certificates = []tls.Certificate{*pair}
 	}
 	check, set := p["ssl.endpoint.identification.algorithm"]
-	// Go's own check knows neither Kafka's switch for the name, nor a name in the subject, which
-	// Java still takes. So it is replaced, not left out.
+	// Verification is replaced, not skipped: Go's supports neither an empty ssl.endpoint.identification.algorithm nor a host name
+	// in the subject's CN, which Java still accepts.
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		leaf := s.PeerCertificates[0]
@@ -76,7 +76,7 @@ func (p Properties) clientTLS(host string) (*tls.Config, error) {
 
 func (p Properties) login() (sasl.Mechanism, error) {
 	options := jaasOptions(p["sasl.jaas.config"])
-	// The second names are librdkafka's.
+	// sasl.username and sasl.password are librdkafka's names.
 	user, password := cmp.Or(options["username"], p["sasl.username"]), cmp.Or(options["password"], p["sasl.password"])
 	var login sasl.Mechanism
 	switch mechanism := strings.ToUpper(cmp.Or(p["sasl.mechanism"], p["sasl.mechanisms"], "GSSAPI")); mechanism {

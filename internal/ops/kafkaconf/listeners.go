@@ -41,8 +41,7 @@ func IsLoopback(host string) bool {
 type Listener struct {
 	Name     string `json:"name"`
 	Protocol string `json:"protocol"`
-	// Bound is zero for the listener of a controller that runs elsewhere, Advertised if
-	// advertised.listeners lacks the listener.
+	// Bound is zero for a remote controller's listener. Advertised is zero if advertised.listeners omits the listener.
 	Bound      Endpoint `json:"bound"`
 	Advertised Endpoint `json:"advertised"`
 	Controller bool     `json:"controller,omitempty"`
@@ -51,7 +50,7 @@ type Listener struct {
 // Prefix begins the names of the settings that only one listener has.
 func Prefix(listener string) string { return "listener.name." + strings.ToLower(listener) + "." }
 
-// Of returns the settings as a listener sees them.
+// Of returns the effective settings of a listener: its listener.name.* settings override the general ones.
 func (p Properties) Of(listener string) Properties {
 	out := maps.Clone(p)
 	for key, value := range p {
@@ -81,8 +80,7 @@ func (p Properties) endpoints(key string) (list []Listener, _ error) {
 	return list, nil
 }
 
-// withoutHostAndPort returns the settings with listeners in place of host.name, port and their
-// advertised forms, as Kafka 2 reads those.
+// withoutHostAndPort translates Kafka 2's host.name, port and their advertised forms to listeners.
 func (p Properties) withoutHostAndPort() Properties {
 	if p["process.roles"] != "" {
 		return p
@@ -108,8 +106,7 @@ func Find(list []Listener, name string) *Listener {
 	return nil
 }
 
-// Listeners returns a broker's listeners: those for clients in their order, and those of its
-// controller in theirs.
+// Listeners returns a broker's client listeners and controller listeners, each in configuration order.
 func (p Properties) Listeners() (clients, controllers []Listener, err error) {
 	p = p.withoutHostAndPort()
 	if clients, err = p.endpoints(KeyListeners); err != nil {

@@ -1,6 +1,5 @@
-// Package kafkaconf reads the files that configure Kafka's brokers and clients, as Kafka reads
-// them: properties, config providers, listeners, JAAS options and keystores. No error has a
-// password in it.
+// Package kafkaconf reads the files that configure Kafka's brokers and clients, as Kafka reads them: properties, config
+// providers, listeners, JAAS options and keystores. Errors never contain passwords.
 package kafkaconf
 
 import (
@@ -53,7 +52,7 @@ func ReadFile(path string) ([]byte, error) {
 	return raw, err
 }
 
-// Collect returns the values that count.
+// Collect returns the last value of each key, trimmed.
 func Collect(entries []Entry) Properties {
 	p := make(Properties, len(entries))
 	for _, e := range entries {

@@ -14,7 +14,7 @@ import (
 // KeyProviders lists the config providers (KIP-421). Their own settings begin with it.
 const KeyProviders = "config.providers"
 
-// Surroundings are the files and the environment of the process that has the settings.
+// Surroundings give access to the files and the environment that config providers read.
 type Surroundings struct {
 	ReadFile  func(path string) ([]byte, error)
 	LookupEnv func(name string) (string, bool)
@@ -23,17 +23,17 @@ type Surroundings struct {
 // Here returns this program's own surroundings.
 func Here() Surroundings { return Surroundings{ReadFile: ReadFile, LookupEnv: os.LookupEnv} }
 
-// Reference is a value that comes from config providers, in whole or in part.
+// Reference is a setting's value that contains config provider variables.
 type Reference struct {
 	Text      string   // as written; the rest of it may be secret
 	Variables []string // such as ${file:/etc/kafka/secrets:store}
 	Err       error    // why one of them has no value here
 }
 
-// References are those of a file, by the names of their settings.
+// References maps setting names to their references.
 type References map[string]Reference
 
-// Need returns why one of the settings has no value.
+// Need returns an error if one of the settings could not be resolved.
 func (r References) Need(keys ...string) error {
 	for _, key := range keys {
 		if err := r[key].Err; err != nil {
@@ -53,9 +53,8 @@ func (r References) NeedAll(prefixes ...string) error {
 // ${provider:key} or ${provider:path:key}. The key may have colons.
 var variable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 
-// Resolve returns the settings with the values of their config providers. As in Kafka, a variable
-// of no provider is plain text, and what a provider gives is not resolved again. A setting that
-// cannot be resolved keeps its text.
+// Resolve substitutes config provider variables. As in Kafka, a variable with an unknown provider stays plain text, and
+// substitution is not recursive. A setting that cannot be resolved keeps its text.
 func (p Properties) Resolve(s Surroundings) (Properties, References) {
 	out, refs := make(Properties, len(p)), References{}
 	providers := p.List(KeyProviders)
@@ -84,7 +83,7 @@ func (p Properties) Resolve(s Surroundings) (Properties, References) {
 	return out, refs
 }
 
-// provide matches the class's simple name, because other projects have the same three in their packages.
+// provide matches on the simple class name, because other projects ship the same three providers in their own packages.
 func (s Surroundings) provide(class, path, key string) (string, error) {
 	switch class[strings.LastIndexByte(class, '.')+1:] {
 	case "EnvVarConfigProvider":
@@ -115,7 +114,7 @@ func (s Surroundings) read(path string) ([]byte, error) {
 // An escaped backslash, or a character outside ASCII with or without a backslash before it.
 var beyondASCII = regexp.MustCompile(`\\\\|\\?[^\x00-\x7f]`)
 
-// fromFile reads properties as UTF-8, as this provider does and the broker's own file does not.
+// fromFile emulates FileConfigProvider, which reads UTF-8, whereas server.properties is ISO 8859-1.
 func (s Surroundings) fromFile(path, key string) (string, error) {
 	raw, err := s.read(path)
 	if err != nil {
@@ -136,7 +135,7 @@ func (s Surroundings) fromFile(path, key string) (string, error) {
 	return "", errors.New("that file has no such key: correct one of them")
 }
 
-// ReadClient returns a client's settings, with what it needs to connect resolved.
+// ReadClient reads a client's properties, and fails if a connection setting cannot be resolved.
 func ReadClient(path string) (Properties, error) {
 	written, err := Read(path)
 	if err != nil {

@@ -63,7 +63,7 @@ func (p Properties) Trusted() ([]*x509.Certificate, error) {
 	return s.certs, nil
 }
 
-// openStore goes by the content and not by the type: Java, too, reads PKCS12 where JKS is set.
+// openStore detects the format from the content, not from the type setting: Java also reads PKCS12 when JKS is configured.
 func (p Properties) openStore(prefix, inline string, withKey bool) (s *store, name string, err error) {
 	raw, name := []byte(inline), prefix
 	if location := p[prefix+".location"]; inline == "" {
@@ -179,7 +179,7 @@ func readPKCS12(raw []byte, password string, withKey bool) (*store, error) {
 		return nil, fmt.Errorf("it is not JKS, PKCS12 or PEM, or its password is wrong: %w", err)
 	}
 	if !withKey && len(others) > 0 {
-		// Java trusts some of these, and the library does not tell which.
+		// Java trusts only certificates with a certain attribute, which the library does not expose.
 		return nil, errors.New("it has a private key and several certificates: export the trusted ones with keytool -exportcert -rfc")
 	}
 	signer, _ := key.(crypto.Signer)

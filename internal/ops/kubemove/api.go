@@ -1,5 +1,5 @@
-// Package kubemove puts node 1 of the Helm chart in the place of a broker that runs in Kubernetes.
-// The chart's Jobs run it: Check before anything is installed, and Move when the node has started.
+// Package kubemove puts node 1 of the Helm chart in front of an existing broker in Kubernetes (the "move"). The chart's Jobs call
+// Check before anything is installed, and Move once the node has started.
 package kubemove
 
 import (
@@ -44,10 +44,10 @@ func InPod() (*API, error) {
 	}, nil
 }
 
-// errGone is the response about an object that does not exist.
-var errGone = errors.New("it does not exist")
+// errNotFound is returned for HTTP 404.
+var errNotFound = errors.New("it does not exist")
 
-// groups has the kinds that are not in Kubernetes' core.
+// groups has the API paths of the kinds that are not in the core group.
 var groups = map[string]string{"networkpolicies": "/apis/networking.k8s.io/v1", "endpointslices": "/apis/discovery.k8s.io/v1"}
 
 // object is a manifest, or a part of one.
@@ -87,7 +87,7 @@ func (a *API) do(ctx context.Context, method, path string, body, into any) (err 
 	defer func() { _ = resp.Body.Close() }() // it was only read
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
-		return errGone
+		return errNotFound
 	case resp.StatusCode >= http.StatusMultipleChoices:
 		var status struct{ Message string }
 		_ = json.NewDecoder(io.LimitReader(resp.Body, 1<<16)).Decode(&status) // the code says enough without it
@@ -110,7 +110,7 @@ func list[T any](ctx context.Context, a *API, path string) ([]T, error) {
 
 // remove succeeds if the object is gone already.
 func (a *API) remove(ctx context.Context, path string, options any) error {
-	if err := a.do(ctx, http.MethodDelete, path, options, nil); !errors.Is(err, errGone) {
+	if err := a.do(ctx, http.MethodDelete, path, options, nil); !errors.Is(err, errNotFound) {
 		return err
 	}
 	return nil

@@ -22,7 +22,7 @@ import (
 	"lockstep/internal/ops/doctor"
 )
 
-// Takeover is one release of the chart, and the broker whose place its node 1 takes.
+// Takeover migrates the clients of an existing broker to node 1 of a Helm release.
 type Takeover struct {
 	API     *API
 	Release string
@@ -40,20 +40,19 @@ type Takeover struct {
 	lookup func(ctx context.Context, host string) ([]string, error)
 }
 
-// New completes t with the pod's network.
+// New sets t's poll interval, dialer and resolver to their defaults.
 func New(t Takeover) *Takeover {
 	t.every, t.dial, t.lookup = time.Second, (&net.Dialer{Timeout: 2 * time.Second}).DialContext, net.DefaultResolver.LookupHost
 	return &t
 }
 
-// planKey is the annotation that has the plan: of the clients' Service, and after the move of node 1's too.
+// planKey is the annotation that stores the plan: on the clients' Service and, after the move, on the private Service too.
 const planKey = "lockstep/takeover"
 
-// private is the name of the Service by which node 1 reaches the broker, and of the policy that keeps others out.
+// private is the name of the Service through which node 1 reaches the broker, and of the NetworkPolicy that blocks others.
 func (t *Takeover) private() string { return t.Release + "-old-broker" }
 
-// Check returns the doctor's findings about the broker, or what else stands in the way of the move.
-// Clients notice nothing of it.
+// Check returns doctor's findings about the broker, or an error if something else blocks the move. Clients are not affected.
 func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
 	p, begun, err := t.prepare(ctx)
 	if err != nil {
@@ -71,12 +70,12 @@ func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
 	return doctor.ExamineBroker(ctx, t.Node, bc, slices.Collect(maps.Keys(t.Passwords)))
 }
 
-// CheckSettings runs before each upgrade, until the old broker is exchanged. It changes nothing.
+// CheckSettings compares the chart's values with the old broker's settings, before each upgrade until that broker is replaced.
 func (t *Takeover) CheckSettings(ctx context.Context) error {
 	moved := false
 	for _, name := range []string{t.private(), t.Service} {
 		s, err := get[service](ctx, t.API, "services/"+name)
-		if err != nil && !errors.Is(err, errGone) {
+		if err != nil && !errors.Is(err, errNotFound) {
 			return err
 		}
 		var p plan
@@ -91,7 +90,7 @@ func (t *Takeover) CheckSettings(ctx context.Context) error {
 	return nil // the move has not begun, and will compare them itself
 }
 
-// MayRollBack runs before a rollback to a revision with the old broker. Node has the present settings.
+// MayRollBack rejects a rollback to a revision with the old broker once it has been replaced. Node has the current settings.
 func (t *Takeover) MayRollBack() error {
 	if strings.HasPrefix(t.Node.Broker.BootstrapServer, t.private()+".") {
 		return nil
@@ -102,12 +101,12 @@ func (t *Takeover) MayRollBack() error {
 // prepare returns the plan of a move that has begun, or else makes one.
 func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) {
 	clients, err := get[service](ctx, t.API, "services/"+t.Service)
-	if errors.Is(err, errGone) {
+	if errors.Is(err, errNotFound) {
 		return p, false, fmt.Errorf("namespace %s has no Service %s: install the chart beside the broker, and name its clients' Service in takeover.service", t.API.Namespace, t.Service)
 	} else if err != nil {
 		return p, false, err
 	}
-	// If the selector is the old one again, somebody has gone back to the broker.
+	// If the Service has its original selector again, the move was reverted, and starts over.
 	if json.Unmarshal([]byte(clients.Metadata.Annotations[planKey]), &p) == nil && len(p.Services) > 0 && !maps.Equal(p.Selector, clients.Spec.Selector) {
 		t.Log.Info("the move has begun earlier", "service", t.Service)
 		return p, true, nil
@@ -125,13 +124,13 @@ func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) 
 	p, err = makePlan(s, desired{service: t.Service, clusterID: t.Node.Cluster.ID, protocol: t.Node.Listeners[0].SecurityProtocol(),
 		port: portOf(t.Node.Broker.ClientServer), requirePolicy: t.RequirePolicy, login: t.Node.Broker.SASL.Username != "", values: t.Values})
 	if err == nil {
-		t.nameChanges(s)
+		t.logChanges(s)
 	}
 	return p, false, err
 }
 
-// nameChanges logs the settings whose effect no value keeps.
-func (t *Takeover) nameChanges(s *inventory) {
+// logChanges logs the broker settings whose effect the chart cannot preserve.
+func (t *Takeover) logChanges(s *inventory) {
 	listeners, _, _ := s.settings.Listeners() // the plan has checked them
 	m := brokersettings.Move{Settings: s.set(), Nodes: 3}
 	for _, l := range listeners {
@@ -210,7 +209,7 @@ func (s *inventory) askBroker(ctx context.Context, bc broker.Config) (err error)
 	return err
 }
 
-// asNode is node 1's own connection, to the broker at an address.
+// asNode returns node 1's broker connection settings, with ip as the host.
 func (t *Takeover) asNode(ip string) (bc broker.Config, err error) {
 	bc.BootstrapServer = at(ip, t.Node.Broker.BootstrapServer)
 	_, bc.SASL, err = node.BrokerSecurity(t.Node.Broker)
@@ -220,7 +219,7 @@ func (t *Takeover) asNode(ip string) (bc broker.Config, err error) {
 // at returns an address with another host.
 func at(host, address string) string { return net.JoinHostPort(host, strconv.Itoa(portOf(address))) }
 
-// portOf is for addresses of a valid configuration.
+// portOf returns the port of an address that is known to be valid.
 func portOf(address string) int {
 	_, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(text)

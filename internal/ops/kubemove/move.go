@@ -13,11 +13,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Move leads the broker's clients to the nodes. Node 1 reaches the broker only by a Service that
-// selects nothing until the last step, so it adopts nothing while a client can still write there.
-// Every step may be repeated.
+// Move redirects the broker's clients to the nodes. Node 1 reaches the broker only through a Service that gets its selector in
+// the last step, so it cannot start to replicate topics while clients still write to them directly. Every step is idempotent.
 func (t *Takeover) Move(ctx context.Context) error {
-	// Clients are not to wait for a volume or an image.
+	// Wait for node 1 first, so that clients' downtime does not include an image pull or volume provisioning.
 	if err := t.await(ctx, "node 1 has started", t.nodeStarted); err != nil {
 		return err
 	}
@@ -41,7 +40,7 @@ func (t *Takeover) Move(ctx context.Context) error {
 func (t *Takeover) cutOff(ctx context.Context, p plan, begun bool, nodes, private *service) error {
 	owner := object{"apiVersion": "v1", "kind": "Service", "name": private.Metadata.Name, "uid": private.Metadata.UID}
 	first := object{"podSelector": object{"matchLabels": labels{"statefulset.kubernetes.io/pod-name": t.Release + "-1"}}}
-	if err := t.shut(ctx, p, []object{owner}, first); err != nil {
+	if err := t.applyPolicy(ctx, p, []object{owner}, first); err != nil {
 		if !begun {
 			err = errors.Join(err, t.open(ctx, p))
 		}
@@ -52,7 +51,7 @@ func (t *Takeover) cutOff(ctx context.Context, p plan, begun bool, nodes, privat
 			return err
 		}
 	}
-	// Open connections work on meanwhile, so running clients do not wait for DNS.
+	// Existing connections keep working until the restart, so running clients do not wait for DNS.
 	for _, s := range p.Services {
 		if s.Headless {
 			if err := t.await(ctx, "the names of Service "+s.Name+" lead to the nodes", func(ctx context.Context) error { return t.redirect(ctx, p, s, nodes) }); err != nil {
@@ -63,7 +62,7 @@ func (t *Takeover) cutOff(ctx context.Context, p plan, begun bool, nodes, privat
 	if err := t.restart(ctx, p); err != nil {
 		return err
 	}
-	// Upgrades need the plan, and the clients' Service is not the chart's to keep.
+	// Copy the plan to the private Service: upgrades need it, and the chart does not own the clients' Service.
 	noted, err := p.annotation()
 	if err != nil {
 		return err
@@ -78,7 +77,7 @@ func (p plan) annotation() (object, error) {
 	return object{"annotations": labels{planKey: string(text)}}, err
 }
 
-// await has no limit: giving up would help no client. It logs what is missing whenever that changes.
+// await retries try without a timeout, because giving up would not help clients. It logs the error whenever that changes.
 func (t *Takeover) await(ctx context.Context, what string, try func(context.Context) error) error {
 	for logged := ""; ; {
 		err := try(ctx)
@@ -103,8 +102,8 @@ func (t *Takeover) nodeStarted(ctx context.Context) error {
 	return err
 }
 
-// moveService lets a Service select the nodes, or a headless one nothing. The clients' one gets the
-// plan by the same request.
+// moveService points a Service's selector at the nodes, or clears it if the Service is headless. For the clients' Service, the
+// same patch stores the plan.
 func (t *Takeover) moveService(ctx context.Context, p plan, s movedService, nodes *service) error {
 	patch := object{"spec": object{"selector": nil}}
 	if !s.Headless {
@@ -128,9 +127,9 @@ func (t *Takeover) moveService(ctx context.Context, p plan, s movedService, node
 	return t.API.do(ctx, http.MethodPatch, "services/"+s.Name, patch, nil)
 }
 
-// redirect gives a headless Service, and the pod's name in it, the address of the nodes' Service. It
-// writes Endpoints, which Kubernetes mirrors as an EndpointSlice: some DNS servers read only the first.
-// Kubernetes may write its own once more, so all is repeated until DNS agrees.
+// redirect points a headless Service, and the pod's DNS name in it, at the cluster IP of the nodes' Service. It writes Endpoints,
+// which Kubernetes mirrors to an EndpointSlice, because some DNS servers read only Endpoints. Kubernetes may overwrite them once
+// more, so the caller retries until DNS agrees.
 func (t *Takeover) redirect(ctx context.Context, p plan, s movedService, nodes *service) error {
 	address, name := object{"ip": nodes.Spec.ClusterIP}, s.Name
 	if p.Hostname != "" {
@@ -151,16 +150,16 @@ func (t *Takeover) redirect(ctx context.Context, p plan, s movedService, nodes *
 	return err
 }
 
-// cachedFor is for how many polls, a second apart, a client may keep an address that DNS no longer has.
+// cachedFor is how long clients may cache a stale DNS address, in polls of one second.
 const cachedFor = 60
 
-// restart ends the connections that were open before: neither a Service nor a policy does that.
+// restart deletes the broker's pod to close existing connections, which Service and NetworkPolicy changes leave open.
 func (t *Takeover) restart(ctx context.Context, p plan) error {
 	addresses, err := t.deletePods(ctx, p)
 	if err != nil || t.RequirePolicy {
 		return err
 	}
-	// Without a policy, a client that has kept an address must not find the new pod there.
+	// Without a NetworkPolicy, the new pod must not reuse an IP address that clients may have cached.
 	var pods []pod
 	err = t.await(ctx, "the broker has a new pod", func(ctx context.Context) (err error) {
 		if pods, err = t.runningPods(ctx, p.Selector); err == nil && (len(pods) == 0 || pods[0].Status.PodIP == "") {
@@ -179,8 +178,8 @@ func (t *Takeover) restart(ctx context.Context, p plan) error {
 	return err
 }
 
-// deletePods deletes the broker's pod of this moment, and returns its address when it has gone. That need
-// not be the pod of the plan: one that has replaced it since may have been found by clients, too.
+// deletePods deletes the broker's current pods, waits until they are gone, and returns their addresses. They may differ from the
+// pod in the plan: clients may also have connected to its replacement.
 func (t *Takeover) deletePods(ctx context.Context, p plan) (addresses []string, err error) {
 	var pods []pod
 	err = t.await(ctx, "the broker's pod is known", func(ctx context.Context) (err error) {
@@ -201,7 +200,7 @@ func (t *Takeover) deletePods(ctx context.Context, p plan) (addresses []string, 
 // deletePod returns nil once the pod has gone.
 func (t *Takeover) deletePod(ctx context.Context, old metadata) error {
 	now, err := get[pod](ctx, t.API, "pods/"+old.Name)
-	if errors.Is(err, errGone) || err == nil && now.Metadata.UID != old.UID {
+	if errors.Is(err, errNotFound) || err == nil && now.Metadata.UID != old.UID {
 		return nil
 	} else if err != nil {
 		return err

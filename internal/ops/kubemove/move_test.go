@@ -24,12 +24,12 @@ type cluster struct {
 	enforces, sameAddress bool
 	failAt                int // the change with this number fails, counted from 1
 
-	changes  []string
-	tried    int
-	shut     bool
-	restarts int
-	lookups  int
-	services map[string]string // by name, the last patch
+	changes     []string
+	tried       int
+	applyPolicy bool
+	restarts    int
+	lookups     int
+	services    map[string]string // by name, the last patch
 }
 
 func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -46,7 +46,7 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.changes = append(c.changes, r.Method+" "+path)
 	switch kind, name, _ := strings.Cut(path, "/"); kind {
 	case "networkpolicies":
-		c.shut = r.Method != http.MethodDelete
+		c.applyPolicy = r.Method != http.MethodDelete
 	case "pods":
 		c.restarts++
 	case "services":
@@ -76,7 +76,7 @@ func (c *cluster) takeover(t *testing.T, requirePolicy bool) *Takeover {
 		Release: "lockstep", Service: "kafka", RequirePolicy: requirePolicy, Log: hclog.NewNullLogger(), every: time.Microsecond}
 	to.Node.Broker.BootstrapServer = "lockstep-old-broker.prod.svc.cluster.local:9094"
 	to.dial = func(context.Context, string, string) (net.Conn, error) {
-		if c.shut && c.enforces {
+		if c.applyPolicy && c.enforces {
 			return nil, os.ErrDeadlineExceeded
 		}
 		end, _ := net.Pipe()
@@ -135,7 +135,7 @@ func TestInterruptedMoveContinues(t *testing.T) {
 			}
 		}
 		// After the last change has failed, nothing tells that the pod was restarted late enough.
-		if c.tried == len(c.changes) || c.restarts != 1+n/9 || !c.shut || c.changes[len(c.changes)-1] != "PATCH services/lockstep-old-broker" {
+		if c.tried == len(c.changes) || c.restarts != 1+n/9 || !c.applyPolicy || c.changes[len(c.changes)-1] != "PATCH services/lockstep-old-broker" {
 			t.Errorf("change %d: %q", n, c.changes)
 		}
 	}
@@ -181,7 +181,7 @@ func TestUpgradeComparesSettings(t *testing.T) {
 
 func TestPolicyThatIsNotEnforced(t *testing.T) {
 	c := &cluster{}
-	if err := begin(t, c.takeover(t, true)); err == nil || !strings.Contains(err.Error(), "requireNetworkPolicy") || c.shut || len(c.changes) != 2 {
+	if err := begin(t, c.takeover(t, true)); err == nil || !strings.Contains(err.Error(), "requireNetworkPolicy") || c.applyPolicy || len(c.changes) != 2 {
 		t.Errorf("%v, after %q", err, c.changes)
 	}
 	for same, want := range map[bool]int{false: 1, true: 2} {

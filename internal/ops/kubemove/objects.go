@@ -81,8 +81,7 @@ func (p *pod) port(ref any) int {
 	return 0
 }
 
-// keeps reports whether a directory outlives the pod, in every container that has a volume there,
-// and whether it does so only on the pod's machine.
+// keeps reports whether dir is on a persistent volume in every container that mounts it, and whether that is a hostPath.
 func (p *pod) keeps(dir string) (yes, onMachine bool) {
 	for _, c := range p.Spec.Containers {
 		at, name := "", ""
@@ -128,10 +127,10 @@ func (p *pod) pinned() bool {
 
 type labels map[string]string
 
-// selects is a Service's rule: without labels it selects nothing.
+// selects applies a Service's selector. An empty selector matches nothing.
 func (l labels) selects(p *pod) bool { return len(l) > 0 && selector{MatchLabels: l}.selects(p) }
 
-// query selects the same in a list.
+// query returns the labelSelector query for a list request.
 func (l labels) query() string {
 	var terms []string
 	for _, key := range slices.Sorted(maps.Keys(l)) {

@@ -24,7 +24,7 @@ type inventory struct {
 	policies  []policy  // all but the move's own
 	clusterID string
 	settings  kafkaconf.Properties
-	builtIn   kafkaconf.Properties // those of settings that nobody has set
+	builtIn   kafkaconf.Properties // the settings that have their default value
 	hidden    []string             // the names of the sensitive ones, which have no value
 	users     []kafkawire.User
 }
@@ -38,7 +38,7 @@ type desired struct {
 	values                       Values
 }
 
-// plan is all that the move must know once it cannot ask the broker. The clients' Service keeps it.
+// plan is everything the move needs once it can no longer query the broker. It is stored on the clients' Service.
 type plan struct {
 	Selector labels           `json:"selector"` // of that Service, before
 	Pod      string           `json:"pod"`
@@ -69,7 +69,7 @@ func (p *planner) refuse(format string, args ...any) {
 	p.obstacles = append(p.obstacles, fmt.Errorf(format, args...))
 }
 
-// makePlan changes nothing.
+// makePlan validates the move and returns its plan. It has no side effects.
 func makePlan(s *inventory, w desired) (plan, error) {
 	p := &planner{inventory: s, desired: w,
 		plan: plan{Pod: s.pod.Metadata.Name, IP: s.pod.Status.PodIP, Hostname: s.pod.Spec.Hostname, Users: s.users}}
@@ -113,7 +113,7 @@ func (p *planner) checkBroker() {
 	}
 }
 
-// checkPod makes sure that the pod may be deleted: it comes back, with its records and a network of its own.
+// checkPod verifies that the pod is safe to delete (it is recreated with its data), and uses no host network or port.
 func (p *planner) checkPod() {
 	name, owners := p.plan.Pod, p.pod.Metadata.OwnerReferences
 	if len(owners) == 0 || owners[0].Kind != "StatefulSet" && owners[0].Kind != "ReplicaSet" {
@@ -141,7 +141,7 @@ func (p *planner) checkPod() {
 	}
 }
 
-// chooseServices takes every Service that leads to a listener, or gives the pod its name.
+// chooseServices selects every Service that routes to the clients' listener, or gives the pod its DNS name.
 func (p *planner) chooseServices() {
 	for _, s := range p.services {
 		if !s.Spec.Selector.selects(&p.pod) {
@@ -200,7 +200,7 @@ func (p *planner) checkAdvertised() {
 	}
 }
 
-// checkOwnNames makes sure that the broker still reaches itself when its names lead to the nodes.
+// checkOwnNames verifies that the broker can still connect to itself once its DNS names resolve to the nodes.
 func (p *planner) checkOwnNames() {
 	var hosts []string
 	for _, l := range p.listeners {
@@ -226,7 +226,7 @@ func (p *planner) checkOwnNames() {
 	}
 }
 
-// checkPolicies looks for those that would keep the pod open: policies add up, and none can forbid.
+// checkPolicies rejects NetworkPolicies that admit clients to the pod: policies are additive, so ours cannot override them.
 func (p *planner) checkPolicies() {
 	for _, n := range p.policies {
 		if p.desired.requirePolicy && slices.ContainsFunc(p.listeners, func(l kafkaconf.Listener) bool { return n.admits(&p.pod, l.Bound.Port) }) {

@@ -11,17 +11,17 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Kubernetes accepts a NetworkPolicy whether or not its network enforces any. So the Job, which no
-// policy of the move admits, tries the broker's port.
+// Kubernetes accepts a NetworkPolicy even if the network plug-in does not enforce it. So the Job, which the move's policies
+// always block, tests enforcement by dialing the broker.
 
 const (
-	// probes is how often the port may be open before the policy counts as not enforced.
+	// probes is the number of successful dials after which the policy counts as not enforced.
 	probes = 30
 	// failedProbes in a row distinguish a policy from a lost packet.
 	failedProbes = 3
 )
 
-// tryPolicy shuts out this pod alone, for a moment.
+// tryPolicy tests enforcement by briefly blocking only the Job's own pod.
 func (t *Takeover) tryPolicy(ctx context.Context, p plan) (err error) {
 	if !t.RequirePolicy {
 		return nil
@@ -39,16 +39,16 @@ func (t *Takeover) tryPolicy(ctx context.Context, p plan) (err error) {
 	others := object{"matchExpressions": []object{{"key": "app.kubernetes.io/component", "operator": "NotIn", "values": []string{"takeover"}}}}
 	all, _ := own.Prefix(0) // every address has one
 	defer func() { err = errors.Join(err, t.open(ctx, p)) }()
-	return t.shut(ctx, p, nil, object{"namespaceSelector": object{}, "podSelector": others},
+	return t.applyPolicy(ctx, p, nil, object{"namespaceSelector": object{}, "podSelector": others},
 		object{"ipBlock": object{"cidr": all.String(), "except": []string{netip.PrefixFrom(own, own.BitLen()).String()}}})
 }
 
-// shut lets only some peers reach the broker's pod, and waits until that is in effect.
-func (t *Takeover) shut(ctx context.Context, p plan, owners []object, peers ...object) error {
+// applyPolicy applies a NetworkPolicy that admits only peers to the broker's pod, and waits until it is enforced.
+func (t *Takeover) applyPolicy(ctx context.Context, p plan, owners []object, peers ...object) error {
 	spec := object{"podSelector": object{"matchLabels": p.Selector}, "policyTypes": []string{"Ingress"}, "ingress": []object{{"from": peers}}}
 	manifest := object{"metadata": object{"name": t.private(), "ownerReferences": owners}, "spec": spec}
 	err := t.API.do(ctx, http.MethodPut, "networkpolicies/"+t.private(), manifest, nil)
-	if errors.Is(err, errGone) {
+	if errors.Is(err, errNotFound) {
 		err = t.API.do(ctx, http.MethodPost, "networkpolicies", manifest, nil)
 	}
 	if err != nil || !t.RequirePolicy {

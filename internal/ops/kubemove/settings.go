@@ -34,16 +34,16 @@ type Values struct {
 	Changed   []string // the settings that are meant to differ from the old broker's
 }
 
-// oldSettings are those of the old broker that the cluster must keep, as its clients' listener sees
-// them, and by Kafka 4's names. The plan has them, because later no Job reaches that broker.
+// oldSettings are the old broker's settings that the cluster must preserve, as in effect on its client listener and under Kafka
+// 4's names. They are stored in the plan, because later Jobs cannot reach that broker.
 type oldSettings struct {
 	Set      kafkaconf.Properties `json:"set"`
-	Defaults kafkaconf.Properties `json:"defaults"` // of its release, for the others
+	Defaults kafkaconf.Properties `json:"defaults"` // its Kafka release's defaults for the unset settings
 	SASL     bool                 `json:"sasl"`     // clients log in
-	Login    bool                 `json:"login"`    // node 1 does
+	Login    bool                 `json:"login"`    // node 1 logs in
 }
 
-// treatmentOf is for a name without its listener's prefix.
+// treatmentOf looks up a setting whose listener.name. prefix was already removed.
 func treatmentOf(key string) brokersettings.Treatment {
 	return brokersettings.TreatmentOf(kafkaconf.Prefix("any")+key, []string{"any"})
 }
@@ -52,7 +52,7 @@ func ofSASL(key string) bool {
 	return strings.Contains(key, "sasl.") || strings.HasSuffix(key, "connections.max.reauth.ms")
 }
 
-// set returns the settings that somebody has given the broker.
+// set returns the broker's explicitly configured settings.
 func (s *inventory) set() kafkaconf.Properties {
 	set := maps.Clone(s.settings)
 	maps.DeleteFunc(set, func(key, _ string) bool {
@@ -79,7 +79,7 @@ func (s *inventory) oldSettings(clients *kafkaconf.Listener, login bool) oldSett
 	return old
 }
 
-// shares reports whether all brokers need the same value. The broker reports a config provider's as a plain one.
+// shares reports whether all brokers need the same value for key. Config providers are skipped: values arrive resolved.
 func (o oldSettings) shares(key string) bool {
 	treatment := treatmentOf(key)
 	return treatment == brokersettings.Copied || treatment == brokersettings.Access && !strings.HasPrefix(key, kafkaconf.KeyProviders) && (o.SASL || !ofSASL(key))
@@ -96,7 +96,7 @@ type comparison struct {
 	sets     []string             // to add to config
 }
 
-// compare returns an error with the values to add, unless the cluster will do what the old broker did.
+// compare returns an error that lists the Helm values to add, unless the chart preserves the old broker's behaviour.
 func (o oldSettings) compare(v Values) (err error) {
 	c := &comparison{old: o, values: v, listener: configs.ProtocolPlaintext, lines: kafkaconf.Properties{}}
 	if c.nodes, err = c.readNodes(); err != nil {
@@ -140,7 +140,7 @@ func (c *comparison) compareNodes(sets []string) error {
 	return nil
 }
 
-// compareBrokers looks at what either side sets. The nodes keep the limits that are lifted.
+// compareBrokers compares every setting that either side sets. lifted are the broker limits that the nodes enforce instead.
 func (c *comparison) compareBrokers(lifted map[string]string) {
 	inEffect := kafkaconf.Properties{keyAuthorizer: "", keyEveryone: "false"}
 	maps.Copy(inEffect, c.old.Defaults)
@@ -156,7 +156,7 @@ func (c *comparison) compareBrokers(lifted map[string]string) {
 		if !c.old.shares(key) || key == keySuperUsers || idle || isLifted && !given || slices.Contains(c.values.Changed, key) {
 			continue
 		}
-		// Of several names for one default of topics, the one that overrules the others is asked for.
+		// Of synonyms such as log.retention.ms and log.retention.hours, require the one with the highest precedence.
 		for name := range synonyms.DefaultsOf(map[string]string{key: ""}) {
 			want, known = oldTopics[name]
 			key, got = synonyms.BrokerSettingOf(name), newTopics[name]
@@ -177,7 +177,7 @@ func (c *comparison) add(key, value string) {
 	}
 }
 
-// same can only check of a hidden value that one is given. Blanks around commas mean nothing.
+// same compares two values as comma-separated lists. For a sensitive value it can only check that one is set.
 func same(want, got string) bool {
 	if want == hidden {
 		return got != "" && !strings.Contains(got, hidden)
@@ -214,7 +214,7 @@ func (c *comparison) compareSuperUsers() error {
 	return nil
 }
 
-// missing writes a file of values. The keys of the nodes have two parts.
+// missing returns an error with the missing Helm values as YAML, or nil. Node settings have the form section.key.
 func (c *comparison) missing() error {
 	var out []string
 	if len(c.lines) > 0 {

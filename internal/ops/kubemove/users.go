@@ -22,7 +22,7 @@ import (
 // iterations is Kafka's default.
 const iterations = 4096
 
-// ReadPasswords reads a file that has one for each name, in their order. Several are separated by commas.
+// ReadPasswords reads a file with one comma-separated password for each name, in the same order.
 func ReadPasswords(names []string, file string) (map[string]string, error) {
 	if len(names) == 0 {
 		return nil, nil
@@ -45,7 +45,7 @@ func ReadPasswords(names []string, file string) (map[string]string, error) {
 	return passwords, nil
 }
 
-// asUser logs in, which proves the password, and then calls do.
+// asUser logs in as u, which verifies the password, and then calls do.
 func asUser(ctx context.Context, address string, u kafkawire.User, password string, do func(*broker.Admin) error) error {
 	login := scram.Auth{User: u.Name, Pass: password}
 	bc := broker.Config{BootstrapServer: address, SASL: login.AsSha512Mechanism()}
@@ -71,8 +71,8 @@ func (t *Takeover) checkPasswords(ctx context.Context, p plan) (all error) {
 	return all
 }
 
-// setPasswords lets each user set the password that it has. An error does not fail the move: lockstep status
-// names the user.
+// setPasswords logs in to node 1 as each user and sets the same password again, which replicates it. A rejection does not fail
+// the move: lockstep status reports the user.
 func (t *Takeover) setPasswords(ctx context.Context, p plan) error {
 	for _, u := range p.Users {
 		password, has := t.Passwords[u.Name]

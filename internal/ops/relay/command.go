@@ -9,8 +9,7 @@ import (
 	"syscall"
 )
 
-// Run runs the container's own command in place of its first process: the command gets the signals,
-// and its exit code is returned.
+// Run runs the container's original command as a child, forwards signals to it, and returns its exit code.
 func Run(words []string) (int, error) {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
@@ -35,7 +34,7 @@ func Run(words []string) (int, error) {
 	}
 }
 
-// waitFor also reaps the processes that a container's first one inherits.
+// waitFor waits for pid to exit. As PID 1 it also reaps orphaned processes.
 func waitFor(pid int) (status syscall.WaitStatus) {
 	which := pid
 	if os.Getpid() == 1 {

@@ -1,6 +1,6 @@
-// Package relay keeps a broker's old ports alive in its container. It passes their connections to
-// the node, so that the container's name, localhost in it and its health check lead to the cluster.
-// Clients only bootstrap there: the nodes advertise their own addresses.
+// Package relay is a TCP proxy that runs in a broker's container, and forwards the broker's old ports to the node. So the
+// container's name, localhost inside it and its health check all reach the cluster. Clients use it only to bootstrap: the nodes
+// advertise their own addresses.
 package relay
 
 import (
@@ -22,15 +22,15 @@ const (
 	pause       = 100 * time.Millisecond
 )
 
-// Relay has the ports.
+// Relay holds the listening sockets.
 type Relay struct {
 	node      string
 	listeners []net.Listener
 }
 
-// Listen opens addresses, whose connections go to the same port of the host node. It waits until the
-// broker listens, because a health check takes an open port for that. The broker's own address stays
-// free, for one whose port cannot be changed.
+// Listen binds addrs, each of which is forwarded to the same port on the host node. It first waits until the broker listens,
+// because health checks take an open port to mean that the broker is up. It leaves the broker's own address unbound, because some
+// brokers cannot change their port.
 func Listen(ctx context.Context, addrs []string, node, broker string) (*Relay, error) {
 	for {
 		if c, err := dial(ctx, broker); err == nil {
@@ -63,12 +63,12 @@ func dial(ctx context.Context, addr string) (net.Conn, error) {
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
 }
 
-// beside returns addr, or all addresses of it but the broker's.
+// beside returns addr or, if it is a wildcard on the broker's port, every local address except the broker's.
 func beside(ctx context.Context, addr, broker string) (parts []string, _ error) {
 	host, port, err := net.SplitHostPort(addr)
 	brokerHost, brokerPort, _ := net.SplitHostPort(broker) // it was dialled
 	if err != nil || host != "" || port != brokerPort {
-		return []string{addr}, nil // Listen names a mistake
+		return []string{addr}, nil // Listen reports a malformed address
 	}
 	taken, err := net.DefaultResolver.LookupIP(ctx, "ip", brokerHost)
 	if err != nil {
@@ -111,7 +111,7 @@ func (r *Relay) Serve(ctx context.Context) {
 	all.Wait()
 }
 
-// pass closes the connection if the node is away. Kafka's clients then try again.
+// pass proxies one connection. If the node is unreachable it closes the connection, and the Kafka client retries.
 func (r *Relay) pass(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	at, _ := client.LocalAddr().(*net.TCPAddr) // all listeners are TCP
@@ -128,7 +128,7 @@ func (r *Relay) pass(ctx context.Context, client net.Conn) {
 			_ = tcp.CloseWrite() // responses may still come
 		}
 	})
-	_, _ = io.Copy(client, node) // and so does the client
+	_, _ = io.Copy(client, node) // any error ends the client's connection too
 	_, _ = client.Close(), node.Close()
 	up.Wait()
 }

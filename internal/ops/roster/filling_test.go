@@ -9,7 +9,7 @@ import (
 func TestOneBarForAllNewNodes(t *testing.T) {
 	nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Witness: true}}
 	members := []status.Member{{ID: 1, State: stateMember}, {ID: 2, State: "joining"}}
-	f := filling{}
+	f := copyProgress{}
 	want := func(percent int) {
 		t.Helper()
 		if f.note(nodes, members); f.percent() != percent {

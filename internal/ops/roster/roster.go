@@ -1,5 +1,5 @@
-// Package roster brings the members of a cluster to a list: lockstep members set. It keeps no
-// state. Each round reads the members and sends at most one request, so it can be repeated.
+// Package roster implements lockstep members set, which reconciles a cluster's members with a desired list. It is stateless: each
+// round reads the members and sends at most one request, so it is safe to rerun.
 package roster
 
 import (
@@ -20,10 +20,10 @@ type Node struct {
 	Witness bool
 }
 
-// Goal says what the members shall be.
+// Goal is the desired membership.
 type Goal struct {
 	Nodes []Node
-	// ClusterID, unless it is empty, is the only cluster that the list is for.
+	// ClusterID, if set, must match the cluster's id.
 	ClusterID string
 	// Add and Remove say which requests may be sent.
 	Add, Remove bool
@@ -59,10 +59,10 @@ const (
 	stateGone    = string(fsm.NodeGone)
 )
 
-// Next returns the next step towards the goal. An error means that no request can reach it.
+// Next returns the next step towards the goal, or an error if the goal is unreachable.
 //
-// Nodes are added before others are removed, so the cluster never has fewer copies than at
-// either end. Only nodes that stand in the way of an addition go first.
+// It adds nodes before it removes others, so the number of replicas never drops below both the old and the new one. Only nodes
+// that block an addition are removed first.
 func (g Goal) Next(members []status.Member) (Step, error) {
 	members = slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool { return m.State == stateGone })
 	if err := g.check(members); err != nil {
@@ -137,8 +137,8 @@ func removal(m status.Member) Step {
 	return Step{Action: admin.MemberRemove, Node: Node{ID: m.ID, Address: m.Raft, Witness: m.Witness}}
 }
 
-// addition returns the step for the first node of the list that is no member yet. The witness
-// comes last: beside one broker it would be a vote without a second copy.
+// addition returns the step for the first listed node that is not a member yet. The witness (a voter without a broker) comes
+// last: next to a single broker it would add a vote but no second copy.
 func (g Goal) addition(members []status.Member) Step {
 	if !g.Add {
 		return Step{}
@@ -168,7 +168,7 @@ func rank(n Node) int64 {
 func unfinished(n Node, m *status.Member) (why string) {
 	switch {
 	case m.State == stateLeaving:
-		// It may be replaced, so the removal is not cancelled.
+		// Do not cancel the removal automatically: it may be part of a replacement.
 		why = fmt.Sprintf("node %d is leaving; lockstep members add %[1]d cancels that", n.ID)
 	case m.State == stateAwaited || m.Incarnation == "":
 		why = fmt.Sprintf("node %d has not come yet: start it at %s", n.ID, n.Address)

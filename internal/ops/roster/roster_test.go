@@ -173,7 +173,7 @@ func TestBarShowsTheCopy(t *testing.T) {
 	client := admin.NewClient(nil)
 	defer client.Close()
 	shown, said := -1, ""
-	cfg := Config{Goal: goal("1 2 3", ""), Addrs: []string{s.URL}, filled: filling{}, Waiting: func(what string, percent int) { shown, said = percent, what }}
+	cfg := Config{Goal: goal("1 2 3", ""), Addrs: []string{s.URL}, filled: copyProgress{}, Waiting: func(what string, percent int) { shown, said = percent, what }}
 	if _, _, err := cfg.round(t.Context(), client); err != nil || shown != 30 {
 		t.Errorf("one of two new nodes has 60 %%, and the bar shows %d: %v", shown, err)
 	}

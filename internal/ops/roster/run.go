@@ -20,25 +20,25 @@ type Config struct {
 	Goal  Goal
 	Addrs []string      // admin ports; one that responds is enough
 	Every time.Duration // between two rounds
-	// Accepted is called for each accepted request, and Waiting with what each other round waits for.
+	// Accepted is called for each accepted request. Waiting is called in the other rounds, with the reason and the progress.
 	Accepted func(step Step, warnings []string)
 	Waiting  func(what string, percent int)
 
-	filled filling
+	filled copyProgress
 }
 
 // Run sends requests until the goal is reached, and returns the members. It retries if nodes do not respond or
 // reject a request. If ctx ends, the error says what was left.
 func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member, error) {
 	tick := time.Tick(cfg.Every)
-	cfg.filled = filling{}
+	cfg.filled = copyProgress{}
 	left := "no node has responded"
 	for {
 		members, step, err := cfg.round(ctx, client)
 		switch {
 		case err == nil && step == Step{}:
 			return members, nil
-		case final(err):
+		case isPermanent(err):
 			return nil, err
 		case ctx.Err() != nil: // the previous round's reason says more
 		case err != nil:
@@ -58,8 +58,8 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member
 // goalError says that the goal does not fit the cluster.
 type goalError struct{ error }
 
-// final reports whether waiting cannot mend an error.
-func final(err error) bool {
+// isPermanent reports whether an error is permanent, so that retrying is pointless.
+func isPermanent(err error) bool {
 	if resp, ok := errors.AsType[*admin.ResponseError](err); ok {
 		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden
 	}
@@ -111,8 +111,8 @@ func send(ctx context.Context, client *admin.Client, addr string, s Step) (warni
 	return client.ChangeMember(ctx, addr, s.Action, s.Node.ID, s.Node.Address)
 }
 
-// Members returns the members as the first node sees them that is in touch with the catalog's
-// leader. A node that waits to join, was removed or is cut off has another list.
+// Members returns the member list from the first node that knows the leader of the catalog (the metadata Raft group). The list of
+// a joining, removed or partitioned node may be wrong.
 func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []status.Member, _ error) {
 	var errs []error
 	for _, addr := range addrs {
@@ -131,14 +131,14 @@ func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string)
 		}
 		errs = append(errs, err)
 	}
-	// One node's wrong certificate is no reason to give up on another that is starting.
-	if i := slices.IndexFunc(errs, func(err error) bool { return !final(err) }); i >= 0 {
+	// Prefer a retriable error: one node may have a bad certificate while another is still starting.
+	if i := slices.IndexFunc(errs, func(err error) bool { return !isPermanent(err) }); i >= 0 {
 		return "", nil, errs[i]
 	}
 	return "", nil, errors.Join(errs...)
 }
 
-// checkCluster is for every round, because another node may respond each time.
+// checkCluster verifies the cluster id. It runs in every round, because a different node may respond each time.
 func (g Goal) checkCluster(ctx context.Context, client *admin.Client, addr string) error {
 	if g.ClusterID == "" {
 		return nil
@@ -154,8 +154,8 @@ func leadsCatalog(m status.Member) bool {
 	return m.Incarnation != "" && slices.Contains(m.Leads, fsm.CatalogGroup)
 }
 
-// readyToGrow holds the second node back until the first is healthy. It may still adopt its
-// broker's topics, and would then have to wait for a broker that has not come yet.
+// readyToGrow delays adding a second node until the first is healthy. The first may still be adopting its broker's existing
+// topics, and would then block on the new node's broker, which is not there yet.
 func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 	st, _, err := client.Status(ctx, addr)
 	if err != nil || len(st.Nodes) > 1 || st.Healthy {
@@ -179,11 +179,11 @@ func copied(ctx context.Context, client *admin.Client, addr string, id int32) *m
 	return nil
 }
 
-// filling has the percentage of each new node with a broker. One bar shows them all, and does not
-// fall back when a copy ends or the next node begins.
-type filling map[int32]int
+// copyProgress tracks the copy progress of each new node with a broker, in percent. The progress bar shows the average, so it
+// does not jump back when the next node starts.
+type copyProgress map[int32]int
 
-func (f filling) note(nodes []Node, members []status.Member) {
+func (f copyProgress) note(nodes []Node, members []status.Member) {
 	for _, n := range nodes {
 		percent, isNew := f[n.ID]
 		if m := find(members, n.ID); !n.Witness && (m == nil || m.State != stateMember) {
@@ -194,8 +194,8 @@ func (f filling) note(nodes []Node, members []status.Member) {
 	}
 }
 
-// timeLeft says what a node has measured of its copy. Nothing is known yet of those that come after it.
-func (f filling) timeLeft(id int32, c *monitor.CopyReport) string {
+// timeLeft returns the estimated rest of a node's copy, and names the nodes that have yet to start theirs.
+func (f copyProgress) timeLeft(id int32, c *monitor.CopyReport) string {
 	left := c.TimeLeft()
 	for _, next := range slices.Sorted(maps.Keys(f)) {
 		if next != id && f[next] == 0 {
@@ -205,7 +205,7 @@ func (f filling) timeLeft(id int32, c *monitor.CopyReport) string {
 	return left
 }
 
-func (f filling) percent() (sum int) {
+func (f copyProgress) percent() (sum int) {
 	for _, percent := range f {
 		sum += percent
 	}

@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// ask adds what the running broker reports.
+// ask queries the running broker, and adds the results to b.
 func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol string) error {
 	if old, is := errors.AsType[*broker.OldKafkaError](admin.CheckRelease(ctx)); is {
 		return fmt.Errorf("%w: %s", old, old.Next())
@@ -28,7 +28,7 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	}
 	switch {
 	case err != nil:
-		// The cause is not wrapped: the general advice for it is about nodes.
+		// The error is not wrapped, or the CLI would add advice that applies to nodes, not to brokers.
 		cause := strings.NewReplacer("broker.ssl and broker.security_protocol", "--command-config", "broker.sasl", "--command-config").Replace(err.Error())
 		return fmt.Errorf("no Kafka broker responds to %s at %s: %s; start it, or pass --broker and --command-config; --new is for a cluster without a broker in service", protocol, addr, cause)
 	case len(nodes) == 0:
@@ -62,7 +62,7 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	return nil
 }
 
-// askTopics notes the largest max.message.bytes of all topics among the broker's dynamic configs. A note says if that is not known.
+// askTopics stores the largest max.message.bytes of any topic in b.Dynamic, or adds a note if it cannot be read.
 func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
 	topics, err := admin.Topics(ctx)
 	var names []string
@@ -86,8 +86,8 @@ func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
 	}
 }
 
-// askSettings lays the running broker's settings over the file's. New listeners in the file
-// would have no effect if the broker takes its own from elsewhere.
+// askSettings overlays the running broker's settings on those of the file. It fails if the listeners come from another source,
+// because editing the file would then have no effect.
 func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32) error {
 	static, err := admin.SettingsFrom(ctx, id, kmsg.ConfigSourceStaticBrokerConfig)
 	var dynamic, builtIn map[string]string
@@ -106,7 +106,7 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 		}
 	}
 	inFile, _, _ := b.Settings.Listeners() // newBroker has checked them
-	// Kafka 4 has another default, so this one counts as set.
+	// Treat the old default as explicitly set, because Kafka 4's default differs.
 	if key := "log." + kafkaconfig.TimestampDifferenceMaxMs; builtIn[key] != "" && b.Settings[key] == "" {
 		b.Settings[key] = builtIn[key]
 	}
@@ -125,7 +125,7 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 	if err != nil {
 		return fmt.Errorf("the broker's settings: %w", err)
 	}
-	// A container may have settings that only its image knows, and the new ones override those.
+	// Containers are exempt: their image may add settings, and the generated settings override those anyway.
 	if b.HasFile && b.Container == nil && !slices.EqualFunc(inFile, running, func(a, b kafkaconf.Listener) bool { return a.Name == b.Name && a.Bound == b.Bound }) {
 		return fmt.Errorf("the broker runs with the listeners %q, and --broker-config has others: name the file that it was started with, and set them there instead of by --override", b.Settings[kafkaconf.KeyListeners])
 	}

@@ -14,7 +14,7 @@ func (p *Plan) backup() configs.Backup {
 	return cfg.Backup
 }
 
-// makesBackupKey reports whether the nodes get a key that init has made.
+// makesBackupKey reports whether init generates the backup's encryption key.
 func (p *Plan) makesBackupKey() bool { return p.backup().To != "" && p.backup().KeyFile == "" }
 
 func (p *Plan) backupNotes() (notes []string) {

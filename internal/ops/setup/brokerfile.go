@@ -19,7 +19,7 @@ const (
 	blockEnd   = "# lockstep init: end"
 )
 
-// backupSuffix ends the name of a file's copy from before Install.
+// backupSuffix is appended to the name of the backup copy that Install makes of a file.
 const backupSuffix = ".before-lockstep"
 
 var (
@@ -45,8 +45,8 @@ func withoutBlock(raw []byte) ([]byte, error) {
 	return slices.Concat(before, after), nil
 }
 
-// editBrokerFile returns a broker's file with the lines at its end. Settings that would keep the
-// broker from starting beside them become comments. All else stays, byte for byte.
+// editBrokerFile appends lines to a server.properties, and comments out the settings that conflict with them. Everything else is
+// preserved byte for byte.
 func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config) ([]byte, error) {
 	raw, err := withoutBlock(raw)
 	if err != nil {
@@ -79,12 +79,12 @@ func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config)
 	if !bytes.HasSuffix(out, []byte("\n")) {
 		out = append(out, end...)
 	}
-	// The empty line ends a last line that has a backslash.
+	// The leading empty line terminates a dangling line continuation.
 	block := slices.Concat([]string{"", blockBegin}, formatLines(lines, false), []string{blockEnd, ""})
 	return append(out, strings.Join(block, end)...), nil
 }
 
-// conflicts reports whether Kafka refuses a setting beside the lines. An empty value would not help.
+// conflicts reports whether Kafka would reject key in combination with lines, even with an empty value.
 func conflicts(key string, own, lines kafkaconf.Properties) bool {
 	clients, controllers, _ := lines.Listeners() // withOwnController wrote them
 	switch key {
@@ -100,8 +100,8 @@ func conflicts(key string, own, lines kafkaconf.Properties) bool {
 	})
 }
 
-// withOwnController returns the lines with the controller's listeners of the broker's own file.
-// The broker's disk may have been formatted with their names and addresses.
+// withOwnController replaces the controller listeners in lines with those of the broker's own file, because its storage may have
+// been formatted with their names and addresses.
 func withOwnController(lines, own kafkaconf.Properties, node configs.Config) (kafkaconf.Properties, error) {
 	clients, planned, err := lines.Listeners()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// singleBroker are the settings without which a broker cannot stand alone behind a node.
+// singleBroker are the settings that a standalone broker needs behind a node.
 var singleBroker = kafkaconf.Properties{
 	"auto.create.topics.enable":                "false",
 	"delete.topic.enable":                      "true",
@@ -21,8 +21,8 @@ var singleBroker = kafkaconf.Properties{
 	"transaction.state.log.replication.factor": "1",
 }
 
-// brokerListeners returns the listeners of a node's broker but for its controller's. They keep
-// their names, so that their settings and JAAS sections still apply. TLS ends at the node.
+// brokerListeners returns the listeners of a node's broker, except the controller's. They keep their names, so that per-listener
+// settings and JAAS sections still apply. The node terminates TLS.
 func (p *Plan) brokerListeners(n Node) (all []kafkaconf.Listener) {
 	add := func(name, protocol string, port int) {
 		if at := p.brokerAddress(n, port); port != 0 {
@@ -45,8 +45,7 @@ func (p *Plan) brokerListeners(n Node) (all []kafkaconf.Listener) {
 	return all
 }
 
-// newController returns the controller's listener of a new broker. Install puts the one of that
-// broker's own file in its place.
+// newController returns the controller listener for a new broker. Install replaces it if the broker's file has its own.
 func (p *Plan) newController(n Node) kafkaconf.Listener {
 	l := kafkaconf.Listener{Name: "CONTROLLER", Protocol: configs.ProtocolPlaintext, Controller: true, Bound: n.onLoopback(9093)}
 	if len(p.Controllers) > 0 && p.Controllers[0].Bound.Port != 0 {
@@ -65,8 +64,8 @@ func (p *Plan) newController(n Node) kafkaconf.Listener {
 	return l
 }
 
-// quorumPorts returns the ports at which a broker dials ZooKeeper or controllers, but for its own. Any name
-// may be one of this machine.
+// quorumPorts returns the ports of the broker's ZooKeeper or remote controllers. They are kept free, because any of those hosts
+// may be this machine.
 func quorumPorts(settings kafkaconf.Properties, own []kafkaconf.Listener) (ports []int) {
 	zooKeeper, _, _ := strings.Cut(settings["zookeeper.connect"], "/")
 	for _, addr := range slices.Concat(strings.Split(zooKeeper, ","), settings.List("controller.quorum.voters"), settings.List("controller.quorum.bootstrap.servers")) {
@@ -78,7 +77,7 @@ func quorumPorts(settings kafkaconf.Properties, own []kafkaconf.Listener) (ports
 	return slices.Compact(slices.Sorted(slices.Values(ports)))
 }
 
-// controllerNote says what a separate controller needs, if the broker has one that authorizes.
+// controllerNote tells the operator to add the node's user to super.users on a separate controller, if ACLs are enabled.
 func controllerNote(settings kafkaconf.Properties, user string) []string {
 	if settings["process.roles"] != "broker" || settings[keyAuthorizer] == "" || user == "" {
 		return nil
@@ -86,13 +85,13 @@ func controllerNote(settings kafkaconf.Properties, user string) []string {
 	return []string{fmt.Sprintf("The broker's controller decides who may create topics and ACLs. Before the broker restarts, add User:%s to super.users in the controller's file, and restart the controller.", user)}
 }
 
-// uses reports whether a node or its broker has a port for anything but a controller.
+// uses reports whether a port is already assigned to a node or to a broker's client listener.
 func (p *Plan) uses(port int) bool {
 	return slices.Contains([]int{p.RaftPort, p.AdminPort, p.OwnPort, p.AnonymousPort}, port) ||
 		slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Bound.Port == port || l.BrokerPort == port })
 }
 
-// freshBroker returns all settings but log.dirs of an empty Kafka that is its own controller.
+// freshBroker returns the settings, except log.dirs, of a new Kafka in combined KRaft mode.
 func (p *Plan) freshBroker(n Node, password, storePassword string) kafkaconf.Properties {
 	lines := p.linesOf(n, false, password, storePassword)
 	lines["process.roles"], lines["node.id"] = "broker,controller", "1"
@@ -100,12 +99,12 @@ func (p *Plan) freshBroker(n Node, password, storePassword string) kafkaconf.Pro
 	return lines
 }
 
-// brokerLines returns the settings that are added to those of a node's broker.
+// brokerLines returns the settings to append to the server.properties of a node's broker.
 func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Properties {
 	return p.linesOf(n, p.isFirst(n), password, storePassword)
 }
 
-// linesOf returns the settings for the existing broker, or for a new one.
+// linesOf returns the settings for the existing broker if inService, and otherwise for a new broker.
 func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) kafkaconf.Properties {
 	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
 	if !inService {

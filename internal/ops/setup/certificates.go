@@ -22,8 +22,8 @@ const (
 	caLife = 3650 * day
 	// backdated allows for machines whose clocks are behind.
 	backdated = time.Hour
-	// warnedFor is how long before its end nodes warn of a certificate.
-	warnedFor = 30 * day
+	// expiryWarning is how long before a certificate expires the nodes start to warn.
+	expiryWarning = 30 * day
 )
 
 // secret returns 256 random bits as text.
@@ -82,7 +82,7 @@ func loadCA(certFile, keyFile string) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("the CA %s with its key %s: %w", certFile, keyFile, err)
 	case !ca.Leaf.IsCA:
 		return nil, fmt.Errorf("%s is not the certificate of a CA: name the one that signs the broker's", certFile)
-	case time.Until(ca.Leaf.NotAfter) < warnedFor:
+	case time.Until(ca.Leaf.NotAfter) < expiryWarning:
 		return nil, fmt.Errorf(`the CA %s ends on %s: roll out another, as "A new CA" in docs/operating/certificates.md says`, certFile, ca.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return &ca, nil
@@ -105,7 +105,7 @@ func (t tree) putPair(certName, keyName string, pair *tls.Certificate) error {
 	return nil
 }
 
-// signers issue the certificates that must be renewed.
+// signers holds the CAs that issue and renew certificates.
 type signers struct {
 	ca    *tls.Certificate
 	trust []byte // the CAs that nodes trust; during a change there are two
@@ -114,7 +114,7 @@ type signers struct {
 	life       time.Duration
 }
 
-// putNodeCertificate adds what the node shows its peers and at its admin port.
+// putNodeCertificate adds the node's certificate for Raft connections and the admin port.
 func (s signers) putNodeCertificate(t tree, n Node) error {
 	pair, err := issue(s.ca, s.life, []string{n.peerName(), n.Name, "localhost", "127.0.0.1", "::1"}, x509.ExtKeyUsageClientAuth)
 	if err != nil {
@@ -146,8 +146,8 @@ func covers(c *x509.Certificate, hosts []string) bool {
 	return !slices.ContainsFunc(hosts, func(host string) bool { return c.VerifyHostname(host) != nil })
 }
 
-// putIssuer adds the node's own CA for broker.client_certificates, and the broker's stores. Those
-// are PKCS12, because Kafka refuses PEM where another listener's store has a password.
+// putIssuer adds the node's CA for broker.client_certificates, and the broker's keystore and truststore. The stores are PKCS12,
+// because Kafka rejects PEM if another listener's store has a password.
 func (t tree) putIssuer(n Node, brokerHost, storePassword string) error {
 	ca, err := newCA("clients of " + n.peerName())
 	if err != nil {

@@ -21,17 +21,17 @@ const (
 	starterFile    = "broker/kafka-server-start.sh"
 )
 
-// machine is the content of containersFile: what install and doctor must know of the containers.
+// machine is the content of containersFile: what install and doctor need to know about a machine's containers.
 type machine struct {
 	Image string `json:"image"`
-	// Relay is where the broker's container expects lockstep.
+	// Relay is the host path of the lockstep binary that the broker's container mounts to forward its old ports.
 	Relay string `json:"relay,omitempty"`
-	// Broker is the existing one, and Hosts are the names that its certificates have, by port.
+	// Broker identifies the existing broker's container. Hosts are its advertised host names by port, for TLS verification.
 	Broker *container.Place `json:"broker,omitempty"`
 	Hosts  map[int]string   `json:"hosts,omitempty"`
 }
 
-// putCompose adds a machine's Compose file to its folder, with what that mounts.
+// putCompose adds a machine's Compose file to its folder, with the files that it mounts.
 func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err error) {
 	c := p.Containers
 	node := container.Node{Image: c.Image, Config: p.installed(n, configFile), OwnPorts: []int{p.RaftPort, p.AdminPort}}
@@ -61,8 +61,8 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 	return errors.Join(err, jsonErr)
 }
 
-// aliased reports whether containers know the node by its machine's name. The node then does not
-// learn that machine's addresses from the name, so they must be known.
+// aliased reports whether the node's container gets its machine's name as a network alias. The name then no longer resolves to
+// the machine there, so the machine's addresses must be known in advance.
 func (p *Plan) aliased(n Node) bool {
 	return p.Containers != nil && p.Containers.Aliased && n.Addresses != nil && !n.Witness
 }
@@ -74,7 +74,7 @@ func (p *Plan) brokerStores(n Node) []string {
 	return []string{p.installed(n, brokerKeystore), p.installed(n, brokerTrust)}
 }
 
-// putMove adds the files of the first machine.
+// putMove adds the files and scripts that put the existing broker's container behind node 1.
 func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
 	c, n := p.Containers, p.Nodes[0]
 	m := container.Move{Node: node, Records: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
@@ -108,7 +108,7 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 	return err
 }
 
-// moveSecrets lets Kafka read the secret lines from a file, and returns its text, nil if there are none.
+// moveSecrets replaces the secrets in lines with FileConfigProvider references, and returns that file's content, or nil.
 func moveSecrets(lines, own kafkaconf.Properties, file string) (text []byte) {
 	const provider = "lockstep"
 	for _, key := range slices.Sorted(maps.Keys(lines)) {
@@ -129,7 +129,7 @@ func IsForCompose(folder string) bool {
 	return exists(filepath.Join(folder, container.WholeFile)) || exists(filepath.Join(folder, container.OverrideFile))
 }
 
-// programToCopy returns the quoted path of lockstep itself, if the machines have no package.
+// programToCopy returns a shell expression for the lockstep binary, which machines with containers have not installed.
 func (p *Plan) programToCopy() []string {
 	if p.Containers == nil {
 		return nil

@@ -33,7 +33,7 @@ func readMachine(dir string) (m *machine, err error) {
 	return m, nil
 }
 
-// prepareContainers adds what the containers mount, and gives the engine the node's image.
+// prepareContainers plans the files that the containers mount, and builds the node's Docker image if needed.
 func (in *installer) prepareContainers() error {
 	m, err := readMachine(in.Folder)
 	if m == nil || in.Certificates {
@@ -57,7 +57,7 @@ func (in *installer) prepareContainers() error {
 		return nil
 	}
 	has, engineErr := in.Engine.HasImage(context.Background(), m.Image)
-	// An image with a registry in its name is the operator's, and is pulled.
+	// An image name with a slash refers to a registry, so the image is pulled instead of built.
 	makes := engineErr == nil && !has && !strings.Contains(m.Image, "/")
 	if engineErr != nil {
 		in.notes = append(in.notes, fmt.Sprintf("The engine was not asked for the image %s: %v. Run this command again when it responds.", shellWord(m.Image), engineErr))
@@ -80,7 +80,7 @@ func (in *installer) prepareContainers() error {
 	return nil
 }
 
-// staticProgram reads a program that runs in any container.
+// staticProgram reads the lockstep binary, which must be statically linked to run in any container.
 func staticProgram(file string) ([]byte, error) {
 	program, err := os.ReadFile(file)
 	if err != nil {
@@ -93,11 +93,11 @@ func staticProgram(file string) ([]byte, error) {
 	return program, nil
 }
 
-// ErrInContainer says that a node runs in a container, from which alone its broker is reached.
+// ErrInContainer means that the broker is only reachable from the node's container.
 var ErrInContainer = errors.New("the node runs in a container, and only that reaches the broker: run docker compose exec lockstep lockstep doctor in its project")
 
-// FindContainer returns where this machine reaches the broker of a node before the move, and the name
-// that its certificate has. The address is empty unless the broker is in a container of this machine's engine.
+// FindContainer returns the address and TLS host name of a broker that is not behind its node yet. The address is empty unless
+// the broker runs in a container on this machine.
 func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, commandConfig string) (addr, name string, err error) {
 	m, err := readMachine(strings.TrimSuffix(cfg.Raft.TLS.CAFile, "/"+caFile))
 	if m == nil || m.Broker == nil {

@@ -13,16 +13,16 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Containers says that each machine runs its broker and its node with Compose.
+// Containers is the part of a Plan for machines that run their broker and node with Docker Compose.
 type Containers struct {
 	Broker *container.Broker `json:"broker"`
 	Image  string            `json:"image"` // the nodes'
-	// BrokerImage is that of new brokers. Empty means the first one's.
+	// BrokerImage is the image of new brokers. Empty means the first broker's image.
 	BrokerImage string `json:"broker_image,omitempty"`
 	// JAAS is the text of the first broker's JAAS file.
 	JAAS string `json:"jaas,omitempty"`
-	// Aliased says that containers reach the node of their machine by that machine's name, without
-	// leaving their network. A firewall on the machine would stop them otherwise.
+	// Aliased is true if each machine's name is a network alias of its node's container. Other containers then reach the node
+	// without leaving their network, where the host's firewall could block them.
 	Aliased bool `json:"aliased,omitempty"`
 
 	// These only concern the existing broker.
@@ -47,7 +47,7 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 	}
 	b, err := newBroker(written, c.Surroundings())
 	if b.Container = c; err == nil && c.Kind() != "" {
-		err = b.become(c.Kind())
+		err = b.setKind(c.Kind())
 	}
 	if c.Project.EngineErr != nil {
 		b.notes = append(b.notes, fmt.Sprintf("The engine was not asked, so the image is only known by its name: %v.", c.Project.EngineErr))
@@ -70,7 +70,7 @@ func (b *Broker) reached(ctx context.Context, l kafkaconf.Listener) kafkaconf.En
 // bridged reports whether a node and its broker each have a network namespace of their own.
 func (p *Plan) bridged() bool { return p.Containers != nil && !p.Containers.Broker.HostNetwork }
 
-// takeContainer puts the broker's settings as the machine sees them, and returns notes for the operator.
+// takeContainer prepares the plan for a broker in a container, and translates its paths and addresses to the host's.
 func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 	c := b.Container
 	if c == nil {
@@ -115,8 +115,8 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 	return append(notes, around...), errors.Join(err, forgetAddresses(b))
 }
 
-// forgetAddresses takes the container's own addresses out of its listeners. They are no limit on
-// who gets there, and the next container has others.
+// forgetAddresses removes the container's own IP addresses from its listeners. They do not restrict access, and a new container
+// gets different ones.
 func forgetAddresses(b *Broker) error {
 	clients, controllers, err := b.Settings.Listeners()
 	for i := range clients {
@@ -139,8 +139,8 @@ func forgetAddresses(b *Broker) error {
 	return err
 }
 
-// publish gives each listener a port of the machines, and an address that all of them know. One
-// that no other machine reached stays private.
+// publish assigns each listener a host port, and an advertised address that every machine can resolve. A listener that was not
+// reachable from other machines stays private.
 func (p *Plan) publish(c *container.Broker) {
 	first, aliased, blocked := p.Nodes[0].Name, false, false
 	for i := range p.Listeners {
@@ -160,7 +160,7 @@ func (p *Plan) publish(c *container.Broker) {
 		if l.Published = c.Published(l.Bound.Port).Port; l.Published == 0 {
 			l.Published = p.freePort(c, l.Bound.Port)
 		}
-		// A name without a dot is only known to the engine, or to some /etc/hosts.
+		// A name without a dot only resolves in Docker's DNS, or through /etc/hosts.
 		old := l.Advertised.Host
 		near := c.IsKnownAs(old) || old != first && !strings.ContainsAny(old, ".:") && !kafkaconf.IsLoopback(old)
 		if near || kafkaconf.IsLoopback(old) || strings.HasSuffix(old, ".docker.internal") {
@@ -169,11 +169,11 @@ func (p *Plan) publish(c *container.Broker) {
 		aliased = aliased || near
 		blocked = blocked || !kafkaconf.IsLoopback(old) && l.Published != l.Bound.Port
 	}
-	// The name would also lead to the node for a service that wants another port of the machine.
+	// No alias if a service uses a machine's name: it may want another port of the host, and would reach the node.
 	p.Containers.Aliased = aliased && !blocked && !slices.ContainsFunc(p.Nodes, func(n Node) bool { return c.Mentions(n.Name) })
 }
 
-// freePort returns the first port from this one on that the first machine does not publish.
+// freePort returns the first port, starting at own, that is not yet published on the first machine.
 func (p *Plan) freePort(c *container.Broker, own int) (port int) {
 	for port = own; port < 65535; port++ {
 		taken := slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Published == port || port != own && l.Bound.Port == port })
@@ -184,7 +184,7 @@ func (p *Plan) freePort(c *container.Broker, own int) (port int) {
 	return port
 }
 
-// takeLogins gives new containers what the first one's logins need, and returns notes for the operator.
+// takeLogins copies the first broker's JAAS file for the new brokers, checks their image, and returns notes for the operator.
 func (p *Plan) takeLogins(b *Broker) (notes []string, err error) {
 	c := p.Containers
 	if c == nil {

@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Files of the operator's directory, beside the nodes' folders and copies of their shared files.
+// Files in the output directory of init, next to the nodes' folders.
 const (
 	planFile   = "cluster.json"
 	ownCA      = "ca.pem"
@@ -61,7 +61,7 @@ type Options struct {
 	Certificates
 }
 
-// Check finds the mistakes that show without a broker.
+// Check validates the options that can be checked without a broker.
 func (o Options) Check() error {
 	if _, err := o.plan(); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (o Options) plan() (*Plan, error) {
 	return p, err
 }
 
-// Create writes the operator's directory, and returns the next steps.
+// Create writes the output directory, with a folder for each node, and returns the operator's next steps.
 func Create(o Options, b *Broker) (string, error) {
 	p, err := o.plan()
 	if err == nil {
@@ -177,7 +177,7 @@ func (p *Plan) encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// newSecrets returns the CA and what all nodes share.
+// newSecrets generates the CA, and the keys and the token that all nodes share.
 func newSecrets(p *Plan, c Certificates) (tree, signers, error) {
 	files := tree{tokenFile: []byte(secret() + "\n"), scramFile: []byte(secret() + "\n")}
 	if p.makesBackupKey() {
@@ -197,15 +197,14 @@ func newSecrets(p *Plan, c Certificates) (tree, signers, error) {
 	return files, s, err
 }
 
-// readStores copies the broker's certificate and the CAs of its clients. What cannot be read is
-// left to the operator.
+// readStores copies the broker's certificate and its clients' CAs. It returns a note for each store that it cannot read.
 func (p *Plan) readStores(b *Broker, shared tree) (notes []string) {
 	i := slices.IndexFunc(p.Listeners, func(l Listener) bool { return configs.Encrypted(l.Protocol) })
 	if i < 0 {
 		return nil
 	}
 	settings := b.Settings.Of(p.Listeners[i].Name)
-	// A store that cannot be opened may only lack what a config provider has.
+	// If a store fails to open, report an unresolved config provider variable as the likelier cause.
 	cause := func(err error, prefix string) error {
 		return cmp.Or(b.References.NeedAll(kafkaconf.Prefix(p.Listeners[i].Name)+prefix, prefix), err)
 	}
@@ -266,7 +265,7 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 func (p *Plan) putListenerCertificate(t tree, n Node, s signers, shared tree) (notes []string, _ error) {
 	hosts := p.clientHosts(n)
 	old, err := tls.X509KeyPair(shared[listenerCert], shared[listenerKey])
-	// The first node shows what clients have seen so far, whatever names that has. Those of a container are not enough.
+	// Node 1 keeps the broker's certificate whatever its names, unless in a bridged container, whose names are only local.
 	if err == nil && (p.isFirst(n) && !p.bridged() || covers(old.Leaf, hosts)) {
 		t[listenerCert], t[listenerKey] = shared[listenerCert], shared[listenerKey]
 		return nil, nil
@@ -294,7 +293,7 @@ func (p *Plan) putBroker(t tree, n Node, password, storePassword string) error {
 	return nil
 }
 
-// checkConfig loads a configuration as its node will.
+// checkConfig validates a generated configuration by loading it as the node will.
 func (p *Plan) checkConfig(n Node, folder string) error {
 	cfg, err := configs.Load(filepath.Join(folder, configFile), nil, nil)
 	switch {

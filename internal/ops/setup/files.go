@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// tree has files by their paths below a directory.
+// tree is a set of file contents by relative path.
 type tree map[string][]byte
 
 // put adds the files of another tree below dir.
@@ -32,8 +32,7 @@ func (t tree) changes(dir string) (all []change) {
 	return all
 }
 
-// create makes the directory dir with the files, whole or not at all. check sees it first, under
-// another name. An empty directory is replaced.
+// create atomically creates dir with the files, after check has approved a staged copy. It replaces an empty directory.
 func (t tree) create(dir string, check func(staged string) error) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -47,7 +46,7 @@ func (t tree) create(dir string, check func(staged string) error) error {
 		err = check(staged)
 	}
 	if err == nil {
-		// Unlike os.Rename, this takes an empty directory.
+		// Unlike os.Rename, syscall.Rename can replace an empty directory.
 		if err = syscall.Rename(staged, dir); err == nil {
 			return durable.SyncDir(filepath.Dir(dir))
 		}
@@ -73,8 +72,8 @@ func (c change) like(info fs.FileInfo) change {
 	return c
 }
 
-// replacing returns the change for an existing file, which keeps its mode and owner, and before
-// it one for a copy of the file. It returns none if the content stays.
+// replacing returns two changes: a backup copy of an existing file, and then its new content with the same mode and owner. It
+// returns nil if the content is unchanged.
 func replacing(path string, data []byte) ([]change, error) {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -100,11 +99,11 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// undoLog has the steps that take a failed apply back.
+// undoLog has the steps that roll back a failed apply.
 type undoLog []func() error
 
-// apply makes all changes or none. It writes every file under another name first, so a full disk or a missing
-// permission shows before anything is replaced. A crash leaves each file old or new.
+// apply makes all changes or none. It first writes every file under a temporary name, so that a full disk or a permission error
+// occurs before anything is replaced. After a crash each file is either old or new.
 func apply(changes []change, dirMode fs.FileMode) (err error) {
 	var undo undoLog
 	var temporary []string
@@ -177,7 +176,7 @@ func (u *undoLog) rename(from, to string) error {
 	return nil
 }
 
-// stage writes the file beside its place, and returns its name there.
+// stage writes the content to a temporary file in the target directory, and returns that file's name.
 func (c change) stage() (string, error) {
 	f, err := os.CreateTemp(filepath.Dir(c.path), "."+filepath.Base(c.path)+"-")
 	if err != nil {

@@ -24,15 +24,15 @@ import (
 type InstallOptions struct {
 	Folder     string
 	BrokerFile string // to which the broker's lines are added; may be empty
-	// NewBroker.Kafka without BrokerFile prepares a new broker. With it, it only formats that one's storage.
+	// With NewBroker.Kafka set, Install prepares a new broker or, if BrokerFile is set too, only formats its storage.
 	NewBroker NewBroker
-	// Group may read the secrets. With -1 only the owner may.
+	// Group is the gid that may read the secrets. With -1 only the owner may.
 	Group int
-	// Force replaces files that differ. Certificates replaces only those that Renew writes.
+	// Force replaces files that differ. Certificates installs only the files that Renew writes.
 	Force, Certificates bool
-	// Machine must be the folder's. With nil any will do.
+	// Machine is used to verify that the folder is meant for this machine. Nil skips the check.
 	Machine *whereis.Machine
-	// Program is the lockstep that containers get. Without it Engine is left alone.
+	// Program is the path of the lockstep binary for containers. If it is empty, Docker is not used.
 	Program string
 	Engine  container.Engine
 }
@@ -44,15 +44,15 @@ type installer struct {
 	dir     string // where the configuration says that its files are
 	changes []change
 	notes   []string
-	did     []string // besides the changes
+	did     []string // actions other than file changes, for the output
 
 	brokerFile string   // of a new broker
-	storage    []string // directories that owner gets
+	storage    []string // directories to chown to owner
 	owner      account
 }
 
-// Install puts a node's folder in place, whole or not at all, and returns what it did and the
-// next steps. It starts nothing, and can be repeated.
+// Install copies a node's folder into place, all or nothing, and returns what it did and the next steps. It starts nothing, and
+// is idempotent.
 func Install(o InstallOptions) (string, error) {
 	cfg, err := configs.Load(filepath.Join(o.Folder, configFile), nil, nil)
 	if err != nil {
@@ -119,13 +119,13 @@ func (in *installer) hasRun() bool {
 	return len(files) > 0
 }
 
-// installed reports whether this folder's node is in place, perhaps with later edits and certificates.
+// installed reports whether this folder was installed earlier, even if its settings or certificates have changed since.
 func (in *installer) installed() bool {
 	own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
 	if err != nil || own.Node.ID != in.cfg.Node.ID || own.Cluster != in.cfg.Cluster {
 		return false
 	}
-	// Two runs of init for one broker differ in their secrets.
+	// Two runs of init for the same broker have the same cluster id, so compare their secrets.
 	mine, errMine := os.ReadFile(filepath.Join(in.dir, passwordFile))
 	theirs, errTheirs := os.ReadFile(filepath.Join(in.Folder, passwordFile))
 	cert, err := tlsfiles.ReadCertificates(filepath.Join(in.Folder, nodeCert))
@@ -172,7 +172,7 @@ func (in *installer) readFolder() (tree, error) {
 	return files, in.checkPairs(files)
 }
 
-// checkPairs refuses certificates with which the node would not start.
+// checkPairs rejects certificates and keys with which the node would not start.
 func (in *installer) checkPairs(files tree) error {
 	for cert, key := range map[string]string{nodeCert: nodeKey, listenerCert: listenerKey} {
 		if files[cert] == nil && files[key] == nil {
@@ -191,7 +191,7 @@ func (in *installer) checkPairs(files tree) error {
 				in.notes = append(in.notes, fmt.Sprintf("%s is not valid for %q, which the node advertises. Clients that check names may refuse it.", cert, l.Host))
 			}
 		}
-		// The operator may have renewed this one on the machine since.
+		// Keep an installed listener certificate that is newer: the operator may have renewed it in place.
 		if now, err := tls.LoadX509KeyPair(filepath.Join(in.dir, cert), filepath.Join(in.dir, key)); in.Certificates && cert == listenerCert &&
 			err == nil && now.Leaf.NotBefore.After(pair.Leaf.NotBefore) {
 			in.notes = append(in.notes, cert+" stays: the installed one is newer.")
@@ -202,8 +202,8 @@ func (in *installer) checkPairs(files tree) error {
 	return nil
 }
 
-// trusts reports whether an installed CA has signed a certificate. Two runs of init for one broker have
-// the same cluster id, and the other's certificate would cut the node off.
+// trusts reports whether an installed CA signed cert. Two runs of init for one broker have the same cluster id but different CAs,
+// and a certificate from the wrong run would disconnect the node.
 func (in *installer) trusts(cert *x509.Certificate) bool {
 	cas, err := tlsfiles.ReadCertificates(filepath.Join(in.dir, caFile))
 	return errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil })
@@ -232,14 +232,14 @@ func (in *installer) place(name string, data []byte) error {
 	case err != nil:
 		return err
 	case (replace == nil || in.Certificates) && c.mode&0o007 == 0 && info.Mode()&0o007 != 0:
-		// A secret that was copied by hand, or a certificate that now comes with its key.
+		// Tighten the mode of a world-readable secret: it was copied by hand, or a certificate file now includes its key.
 		c.path, err = filepath.EvalSymlinks(c.path)
 		in.changes = append(in.changes, c)
 		return err
 	case replace == nil:
 	case in.Certificates:
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
-	case in.NewBroker.Kafka != "" && in.installed(): // an exchange may come long after the move: Force is for the broker then
+	case in.NewBroker.Kafka != "" && in.installed(): // a new broker for an installed node: Force covers only the broker's files
 		in.notes = append(in.notes, c.path+" has changed since it was installed, and stays.")
 	case in.Force || name == configFile && unfilled(c.path):
 		c.path = replace[1].path
@@ -287,7 +287,7 @@ func (in *installer) editBroker() error {
 	}
 	in.changes = append(in.changes, replace...)
 	in.notes = append(in.notes, controllerNote(settings, in.cfg.Broker.SASL.Username)...)
-	// The mode stays: the broker may read its file only as one of the others.
+	// Warn instead of changing the mode: the broker's user may depend on the file being world-readable.
 	if info, _ := os.Stat(in.BrokerFile); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
 		in.notes = append(in.notes, fmt.Sprintf("%s now has the password of a super user, and every user of this machine can read it. Let only the broker's user read it.", shellWord(in.BrokerFile)))
 	}

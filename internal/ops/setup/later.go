@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/security/tlsfiles"
 )
 
-// directory is the operator's directory, locked against another command.
+// directory is the output directory of lockstep init, locked against concurrent commands.
 type directory struct {
 	path string
 	plan *Plan

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Listeners that the brokers get for Lockstep.
+// Names of the listeners that init adds to the brokers.
 const (
 	ownListener       = "LOCKSTEP"
 	anonymousListener = "LOCKSTEP_ANONYMOUS"
@@ -38,7 +38,7 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 		taken := Listener{Listener: l}
 		take := slices.ContainsFunc(o.Listeners, func(name string) bool { return strings.EqualFold(name, l.Name) })
 		if len(o.Listeners) == 0 {
-			// A node's listener must be reached from other machines, and nothing is opened unasked.
+			// A node's listener is reachable from other machines, so a private listener is restricted, or else closed.
 			hidden := kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(p.Nodes[0].Name)
 			if take = !hidden || !secured || needsLogin(b, taken); hidden {
 				taken.Allowed = []string{allowCluster}
@@ -68,10 +68,9 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	return slices.Concat(notes, moved, p.privateNotes()), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
 }
 
-// movedInterfaces names the listeners that are bound to another interface than that of the first
-// node's name. New nodes know only their names, and bind these listeners there. If the broker has
-// users and such a listener has no login, its network was its only protection: the operator must
-// have chosen it.
+// movedInterfaces returns notes on listeners that are bound to a specific interface other than that of node 1's name. New nodes
+// bind them to their own names, which may expose them. If such a listener has no authentication although the broker has users,
+// the network was its only protection, so the operator must have listed it in --listeners (chosen).
 func (p *Plan) movedInterfaces(b *Broker, chosen bool) (notes []string, err error) {
 	first := p.Nodes[0].Name
 	for _, l := range p.Listeners {
@@ -100,8 +99,8 @@ func names(listeners []kafkaconf.Listener) string {
 	return strings.Join(all, ",")
 }
 
-// controllersOnLoopback binds the controller's listener to loopback if it is only dialled there.
-// Its address is part of the broker's quorum, and must not change.
+// controllersOnLoopback binds the controller listener to loopback if the quorum only dials it there. The dialed address must not
+// change.
 func controllersOnLoopback(settings kafkaconf.Properties, controllers []kafkaconf.Listener) []kafkaconf.Listener {
 	if len(controllers) == 0 || !controllers[0].Bound.Everywhere() {
 		return controllers
@@ -158,13 +157,13 @@ func (p *Plan) chooseSecurity(b *Broker) error {
 	if !b.HasFile {
 		return errors.New("the broker knows users, and does not tell its super.users and its JAAS settings: pass its server.properties as --broker-config")
 	}
-	// No client may have this name by chance: it becomes a super user.
+	// The random suffix prevents a clash with a client's name, because this user becomes a super user.
 	p.User = "lockstep-" + secret()[:12]
 	return nil
 }
 
-// choosePorts gives the brokers' listeners their ports on loopback. None is a port that the broker has now: a
-// client of a listener that is closed would bypass the node.
+// choosePorts assigns the brokers' new loopback ports. It reuses none of the broker's current ports, or a client of a closed
+// listener would bypass the node.
 func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 	taken := map[int]string{p.RaftPort: "--raft-port", p.AdminPort: "--admin-port"}
 	if len(taken) < 2 {
@@ -210,8 +209,7 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 
 var notInNames = regexp.MustCompile(`[^A-Z0-9_]`)
 
-// nodeName returns the listener's name on the nodes, which allow fewer characters than Kafka. Clients never see
-// it.
+// nodeName returns the listener's name on the nodes, which allow fewer characters than Kafka. Clients never see it.
 func (l Listener) nodeName() string {
 	name := notInNames.ReplaceAllString(l.Name, "_")
 	if name[0] < 'A' || name[0] > 'Z' {
@@ -220,8 +218,8 @@ func (l Listener) nodeName() string {
 	return name
 }
 
-// addresses returns where a node has a listener. The first keeps the broker's addresses, if other
-// machines can use them. A listener that was bound to one interface does not get all.
+// addresses returns a listener's bind and advertised address on a node. Node 1 keeps the broker's addresses if other machines can
+// use them. A listener that was bound to one interface is not widened to all.
 func (p *Plan) addresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoint) {
 	bound, advertised = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}, kafkaconf.Endpoint{Host: n.Name, Port: l.published()}
 	oneMachine := kafkaconf.IsLoopback(n.Name)

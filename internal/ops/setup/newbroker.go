@@ -18,7 +18,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// DefaultUnit is not kafka, so that the new broker can be prepared beside one that runs.
+// DefaultUnit is the new broker's systemd unit. It is not "kafka", so that it can be installed next to a running broker.
 const DefaultUnit = "lockstep-kafka"
 
 // NewBroker are the choices for a broker that Install prepares.
@@ -64,7 +64,7 @@ WantedBy=multi-user.target
 // root is / unless the cluster was made with --root.
 func (in *installer) root() string { return filepath.Dir(filepath.Dir(in.dir)) }
 
-// checkNewBroker completes the choices. Nothing in them may need quotes: Kafka's scripts have none.
+// checkNewBroker fills in defaults and validates the options. Paths must need no quoting, which Kafka's scripts lack.
 func (in *installer) checkNewBroker() (err error) {
 	b := &in.NewBroker
 	b.Unit = cmp.Or(b.Unit, DefaultUnit)
@@ -78,7 +78,7 @@ func (in *installer) checkNewBroker() (err error) {
 	case b.User != "" && !unitName.MatchString(b.User):
 		return fmt.Errorf("--user %q: write a name such as kafka", b.User)
 	}
-	if in.root() != "/" { // such a cluster leaves the machine alone
+	if in.root() != "/" { // with --root, no system user is created
 		b.User = ""
 	}
 	b.LogDir = cmp.Or(b.LogDir, filepath.Join(in.root(), "var/lib", b.Unit))
@@ -130,7 +130,7 @@ func (in *installer) planNewBroker() error {
 	return in.placeUnit(file)
 }
 
-// placeBrokerFile returns what the file will have. Only the broker's user reads it, for its password.
+// placeBrokerFile plans the broker's properties file, and returns its content. It has a password, so its mode is 0640.
 func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
 	if !exists(file) {
 		in.changes = append(in.changes, change{path: file, data: text, mode: 0o640, uid: -1, gid: -1})
@@ -147,7 +147,7 @@ func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker beside that one; --force replaces it, and keeps a copy", file)
 }
 
-// placeUnit leaves a unit alone that is there.
+// placeUnit plans the broker's systemd unit, unless it exists.
 func (in *installer) placeUnit(file string) error {
 	b, name := in.NewBroker, in.NewBroker.User
 	if name == "" {
@@ -225,7 +225,7 @@ func (in *installer) addUser() error {
 	return nil
 }
 
-// handOver gives the broker's user its storage and its file. A repeat mends what a crash left to root.
+// handOver chowns the storage and the properties file for the broker's user. A rerun fixes files that a crash left to root.
 func (in *installer) handOver() error {
 	if in.brokerFile != "" {
 		if err := os.Chown(in.brokerFile, -1, in.owner.gid); err != nil {
@@ -233,15 +233,15 @@ func (in *installer) handOver() error {
 		}
 	}
 	for _, dir := range in.storage {
-		if err := giveTo(dir, in.owner); err != nil {
+		if err := chownTree(dir, in.owner); err != nil {
 			return fmt.Errorf("give %s to the broker's user: %w", dir, err)
 		}
 	}
 	return nil
 }
 
-// giveTo changes the owner of what the process itself has made in a directory, and follows no link out of it.
-func giveTo(dir string, to account) error {
+// chownTree chowns the files in dir that this process's user owns. It does not follow symlinks.
+func chownTree(dir string, to account) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -261,7 +261,7 @@ func giveTo(dir string, to account) error {
 	})
 }
 
-// formattedFor reports whether the storage is that user's already. Its broker may be running then.
+// formattedFor reports whether the user already owns the formatted storage, in which case the broker may be running.
 func formattedFor(root *os.Root, to account) bool {
 	info, err := root.Stat(metaFile)
 	return err == nil && ownerOf(info).uid == to.uid

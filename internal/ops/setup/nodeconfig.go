@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Files of a node's folder. All but the last two have the same names in /etc/lockstep.
+// Files of a node's folder. All but the last two are installed under the same names in /etc/lockstep.
 const (
 	configFile     = "lockstep.yaml"
 	tokenFile      = "admin.token"
@@ -32,7 +32,7 @@ const (
 	freshFile      = "server.properties"
 )
 
-// document is a configuration file in the making. Only the YAML library writes values.
+// document is a configuration file under construction. It is a YAML tree, so that the library quotes all values.
 type document struct{ root yaml.Node }
 
 func scalar(value any) *yaml.Node {
@@ -153,8 +153,7 @@ func (p *Plan) setBroker(d *document, n Node) {
 	d.set("broker.sasl.mechanism", configs.MechanismPlain)
 	d.set("broker.sasl.username", p.User)
 	d.set("broker.sasl.password_file", p.installed(n, passwordFile))
-	// client_server is a listener without a login if there is one: the doctor looks there at what
-	// such clients may do.
+	// Prefer an unauthenticated listener as client_server, because doctor checks there what anonymous clients may do.
 	ways := slices.DeleteFunc(p.brokerListeners(n), func(l kafkaconf.Listener) bool { return l.Name == ownListener || configs.Encrypted(l.Protocol) })
 	if len(ways) > 0 {
 		usual := ways[max(0, slices.IndexFunc(ways, func(l kafkaconf.Listener) bool { return !configs.Authenticated(l.Protocol) }))]

@@ -11,25 +11,25 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// kind is how a broker that is not Kafka differs. In its texts {host} and {port} stand for where
-// the broker moves, {node} for where node 1 serves clients, and {file} for the broker's own file.
+// kind describes a broker implementation other than Kafka. In its texts, {host} and {port} stand for the broker's new address,
+// {node} for node 1's client address, and {file} for the broker's configuration file.
 type kind struct {
 	name      string
-	clusterID string // how its cluster id begins; empty if that is no sign
+	clusterID string // prefix of its cluster ids; empty if they are not distinctive
 	file      string // where its settings usually are
 	unit      string // of systemd
 
 	exchangeFlags []string // of lockstep exchange begin
 
-	// fixedPort: it cannot change its port, so it moves to another loopback address.
+	// fixedPort is true if the broker cannot change its port, so it moves to another loopback address instead.
 	fixedPort bool
-	// defaults are its own, by Kafka's names. It reports the true values of those in reported.
+	// defaults are its default settings, under Kafka's names. reported are the settings that it describes correctly.
 	defaults kafkaconf.Properties
 	reported []string
 
-	steps []string // move it behind the node, and start the node
-	notes []string // apply until the exchange, wherever it runs
-	cares []string // notes on the steps
+	steps     []string // commands that put it behind the node, and start the node
+	notes     []string // apply until the exchange, wherever it runs
+	stepNotes []string // notes on the steps
 }
 
 const (
@@ -41,8 +41,7 @@ const (
 
 const keyRetention = "log.retention.ms"
 
-// lenient are the defaults of every kind, unless it reports others: what is unknown must neither delete
-// a record nor refuse one.
+// lenient are the fallback defaults of every kind: an unknown setting must neither delete nor reject records.
 var lenient = kafkaconf.Properties{keyRetention: "-1", "log.message.timestamp.after.max.ms": synonyms.NoLimit}
 
 const startNode = "systemctl enable --now lockstep"
@@ -62,7 +61,7 @@ var kinds = map[string]kind{
 			"Until Chronik is exchanged, the cluster takes no transactions, and each partition has one batch in flight on node 1. Node 1 refuses lookups by timestamp, and lz4 is stored as gzip.",
 			"Chronik keeps no configs of topics: it compacts by its own settings. A deleted topic's name can be used again only after it has restarted.",
 		},
-		cares: []string{
+		stepNotes: []string{
 			"Chronik's HTTP API, at port 6092, moves to {host} too. What is written through it reaches no other broker: only read there. It ends with the exchange.",
 		},
 	},
@@ -86,7 +85,7 @@ var kinds = map[string]kind{
 			"Redpanda's schema registry and HTTP proxy write straight to their own broker, past the node, unless schema_registry_client.brokers and pandaproxy_client.brokers name the node. " +
 				"Both end with the exchange: replace them before it.",
 		},
-		cares: []string{
+		stepNotes: []string{
 			"Remove --kafka-addr and --advertise-kafka-addr if Redpanda is started with them: they override its file. The steps take _schemas out of kafka_nodelete_topics, because the node must change that topic's configs.",
 		},
 	},
@@ -110,7 +109,7 @@ var kinds = map[string]kind{
 // BrokerKinds returns the values of Source.Kind.
 func BrokerKinds() []string { return append([]string{kindKafka}, slices.Sorted(maps.Keys(kinds))...) }
 
-// kindNotes says what differs until a broker of this kind is exchanged.
+// kindNotes returns the limitations that apply until the broker is exchanged (replaced with Apache Kafka).
 func (p *Plan) kindNotes() []string {
 	notes := kinds[p.Kind].notes
 	if p.Kind == "" || p.Shared[keyRetention] != lenient[keyRetention] {
@@ -123,7 +122,7 @@ func (p *Plan) kindNotes() []string {
 // movesOtherBroker reports whether the existing broker is not Kafka, and runs in no container.
 func (p *Plan) movesOtherBroker() bool { return p.Moved && p.Kind != "" && p.Containers == nil }
 
-// ownLoopback is the address of a broker that keeps its port. No client finds it there by chance.
+// ownLoopback is the address of a broker that keeps its port. It is unusual, so that no client connects to it by accident.
 const ownLoopback = "127.0.0.92"
 
 // keepsPort reports whether the node's broker stays at the port of the node's listener.
@@ -131,10 +130,9 @@ func (p *Plan) keepsPort(n Node) bool {
 	return p.movesOtherBroker() && kinds[p.Kind].fixedPort && p.isFirst(n)
 }
 
-// besideBroker returns the listeners of a node, as in its configuration, if the first broker keeps
-// its port. Linux lets nobody bind 0.0.0.0 beside that broker, so node 1 binds its name, and
-// 127.0.0.1 with a second listener. Clients only bootstrap there. The other nodes need a listener of
-// that name for its clients to be told of them, but nobody connects to it.
+// besideBroker adjusts a node's listeners if the first broker cannot change its port. Linux does not allow binding 0.0.0.0 on a
+// port that the broker has bound, so node 1 binds its host name, and 127.0.0.1 with a second listener, for bootstrapping only.
+// The other nodes get an unused listener of the same name, so that Metadata responses on that listener include them.
 func (p *Plan) besideBroker(n Node, bound, advertised []string) (_, _ []string) {
 	if !p.keepsPort(p.Nodes[0]) || kafkaconf.IsLoopback(n.Name) {
 		return bound, advertised
@@ -169,7 +167,7 @@ func (p *Plan) otherSteps(s Source) (commands, notes []string) {
 	for _, step := range k.steps {
 		commands = append(commands, fill.Replace(step))
 	}
-	for _, note := range k.cares {
+	for _, note := range k.stepNotes {
 		notes = append(notes, fill.Replace(note))
 	}
 	if p.keepsPort(first) && !kafkaconf.IsLoopback(first.Name) {
@@ -179,7 +177,7 @@ func (p *Plan) otherSteps(s Source) (commands, notes []string) {
 	return commands, notes
 }
 
-// putOtherSteps replaces the lines for a server.properties in the first folder, and returns notes.
+// putOtherSteps replaces node 1's broker.properties with the manual steps for a broker other than Kafka, and returns notes.
 func (p *Plan) putOtherSteps(files tree, s Source) (notes []string) {
 	if !p.movesOtherBroker() {
 		return nil
@@ -216,7 +214,7 @@ func (w *page) moveOtherBroker(p *Plan, o Options, b *Broker, files tree) {
 	w.commands(files[filepath.Join(first.Folder(), otherStepsFile)])
 }
 
-// absolute returns a path that holds in any directory, or usual if there is none.
+// absolute returns the absolute form of path, or usual if path is empty.
 func absolute(path, usual string) string {
 	if abs, err := filepath.Abs(path); err == nil && path != "" {
 		return abs

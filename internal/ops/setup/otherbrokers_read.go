@@ -16,11 +16,11 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// errSecured refuses a broker whose users and permissions the new brokers would not get.
+// errSecured rejects a broker other than Kafka that has security settings, which the new brokers would not get.
 var errSecured = errors.New("init copies TLS, users and ACLs only from Apache Kafka, and the new brokers would be open to all: " +
 	"write the nodes' configurations by hand, as docs/operating/security.md says")
 
-// nameKind sets the broker's kind as the operator has named it.
+// nameKind applies --broker-kind.
 func (b *Broker) nameKind(name string) error {
 	switch {
 	case name == "":
@@ -33,11 +33,11 @@ func (b *Broker) nameKind(name string) error {
 	if b.kindGiven = true; name == kindKafka {
 		return nil
 	}
-	return b.become(name)
+	return b.setKind(name)
 }
 
-// become makes b a broker of another kind than Kafka.
-func (b *Broker) become(name string) error {
+// setKind marks b as an implementation other than Kafka, and applies that implementation's defaults.
+func (b *Broker) setKind(name string) error {
 	if b.HasFile && b.Container == nil && b.Kind != name {
 		return fmt.Errorf("the broker is of the kind %s, and --broker-config is not its file: leave that out, or name its redpanda.yaml if it has one", name)
 	}
@@ -50,8 +50,8 @@ func (b *Broker) become(name string) error {
 	return nil
 }
 
-// kindOf tells by a broker's responses what it is. Every release of Kafka describes log.dir and
-// broker.id, whether they are set or not.
+// kindOf detects the broker implementation from its cluster id and settings. Every Kafka release returns log.dir and broker.id in
+// DescribeConfigs, even if they are unset.
 func (b *Broker) kindOf(settings map[string]string, described bool) string {
 	for name, k := range kinds {
 		if k.clusterID != "" && strings.HasPrefix(b.ClusterID, k.clusterID) {
@@ -66,12 +66,12 @@ func (b *Broker) kindOf(settings map[string]string, described bool) string {
 	return b.Kind
 }
 
-// askKind recognises a running broker that is not Kafka, and reads it. The broker has this id and advertised
-// address, and was reached at addr with this protocol. Kind stays empty for Kafka.
+// askKind detects a running broker that is not Kafka, and reads its settings. id and advertised are from its Metadata; addr and
+// protocol are how it was reached. Kind stays empty for Kafka.
 func (b *Broker) askKind(ctx context.Context, admin *broker.Admin, id int32, addr, advertised, protocol string) error {
 	settings, err := admin.Settings(ctx, id) // askSettings reports Kafka's error, and others need not respond
 	if name := b.kindOf(settings, err == nil); name != "" && !b.kindGiven {
-		if err := b.become(name); err != nil {
+		if err := b.setKind(name); err != nil {
 			return err
 		}
 	}
@@ -134,7 +134,7 @@ func (b *Broker) takeOtherListeners(reported, addr, advertised string) error {
 	return nil
 }
 
-// looseEndpoint reads host:port, where an IPv6 host may lack its brackets. What is neither has port 0.
+// looseEndpoint parses host:port, and accepts an IPv6 host without brackets. Malformed input yields port 0.
 func looseEndpoint(text string) kafkaconf.Endpoint {
 	host, port, err := net.SplitHostPort(text)
 	if i := strings.LastIndex(text, ":"); err != nil && i >= 0 {

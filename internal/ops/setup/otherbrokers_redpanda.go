@@ -94,7 +94,7 @@ func parseRedpanda(raw []byte) (*Broker, error) {
 	if _, _, err := b.Settings.Listeners(); err != nil {
 		return nil, fmt.Errorf("redpanda.kafka_api: %w", err)
 	}
-	return b, b.become(kindRedpanda)
+	return b, b.setKind(kindRedpanda)
 }
 
 func (f *redpandaFile) listeners() (all []kafkaconf.Listener, err error) {

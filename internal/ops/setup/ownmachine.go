@@ -8,8 +8,7 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-// checkMachine refuses the folder of another machine, and one with which no other machine would
-// reach the node.
+// checkMachine rejects a folder that is meant for another machine, or whose node would listen only on loopback.
 func (in *installer) checkMachine() error {
 	if in.Machine == nil || in.Certificates { // those are compared with the installed node
 		return nil

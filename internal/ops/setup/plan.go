@@ -1,7 +1,7 @@
-// Package setup writes what the machines of a cluster need: lockstep init. It reads a broker,
-// makes a Plan of it, and writes a folder for each node. Install puts a folder in place.
+// Package setup implements lockstep init. It reads an existing broker, derives a Plan, and writes a folder of configuration files
+// and keys for each node. Install copies such a folder into place on its machine.
 //
-// The Plan stays in the operator's directory with the CA, so that later nodes fit the first.
+// The Plan and the CA stay in the output directory, so that nodes that are added later match the first.
 package setup
 
 import (
@@ -26,7 +26,7 @@ const (
 	newestVersion = 3 // of a Plan with Containers, or with a private listener
 )
 
-// Plan is everything that the nodes' folders are made from, but for keys.
+// Plan is everything that the nodes' folders are generated from, except for the keys.
 type Plan struct {
 	Version   int    `json:"version"`
 	ClusterID string `json:"cluster_id"`
@@ -34,7 +34,7 @@ type Plan struct {
 	// Moved says that node 1 takes the place of an existing broker, and bootstraps the cluster alone.
 	Moved    bool    `json:"moved"`
 	Founders []int32 `json:"founders"`
-	// Kind is that of the first broker.
+	// Kind is the first broker's implementation, empty for Kafka.
 	Kind string `json:"kind,omitempty"`
 
 	Root      string   `json:"root,omitempty"`
@@ -44,15 +44,15 @@ type Plan struct {
 
 	Listeners  []Listener `json:"listeners"`
 	ClientAuth string     `json:"client_auth"`
-	// Controllers are the first broker's.
+	// Controllers are the first broker's controller listeners.
 	Controllers []kafkaconf.Listener `json:"controllers,omitempty"`
-	// QuorumPorts are those of the first broker's ZooKeeper or of its other controllers, which may run beside it.
+	// QuorumPorts are the ports of the first broker's ZooKeeper or separate controllers, which may share its machine.
 	QuorumPorts []int `json:"quorum_ports,omitempty"`
-	// OwnPort is the brokers' port for their nodes. AnonymousPort, if not 0, is for clients of a
-	// listener that asks for a certificate, if they show none.
+	// OwnPort is the broker port that the node itself uses. AnonymousPort, if not 0, is the broker port for clients that present
+	// no certificate where one is optional.
 	OwnPort       int `json:"own_port"`
 	AnonymousPort int `json:"anonymous_port,omitempty"`
-	// User is the nodes' name at their brokers. It is empty if the brokers know no users.
+	// User is the nodes' SASL user on their brokers. It is empty if the brokers have no authentication or ACLs.
 	User string `json:"user,omitempty"`
 	// Shared are the first broker's settings that the others get too.
 	Shared kafkaconf.Properties `json:"shared,omitempty"`
@@ -65,18 +65,18 @@ type Node struct {
 	ID      int32  `json:"id"`
 	Name    string `json:"name"`
 	Witness bool   `json:"witness,omitempty"`
-	// Addresses are those of Name but for loopback, if containers need them. Nil means not known.
+	// Addresses are the non-loopback addresses of Name, if containers need them. Nil means unknown.
 	Addresses []string `json:"addresses,omitzero"`
 }
 
 // Listener is a listener of the first broker that the nodes take over.
 type Listener struct {
 	kafkaconf.Listener
-	// BrokerPort is where the brokers have it afterwards, on loopback; 0 if they do not.
+	// BrokerPort is the listener's new loopback port on the brokers, 0 if they drop the listener.
 	BrokerPort int `json:"broker_port,omitempty"`
 	// Published is its port on the machines, if the nodes run in containers.
 	Published int `json:"published,omitempty"`
-	// Allowed are its allowed_clients. Without any it is open.
+	// Allowed are its allowed_clients entries. If there are none, everyone may connect.
 	Allowed []string `json:"allowed,omitempty"`
 }
 
@@ -85,8 +85,7 @@ func (l Listener) published() int { return cmp.Or(l.Published, l.Bound.Port) }
 // Folder is the name of the node's folder.
 func (n Node) Folder() string { return "node-" + strconv.Itoa(int(n.ID)) }
 
-// bind returns the host on which the node's own ports listen. Several nodes on one machine have
-// a loopback address each.
+// bind returns the node's listen host. Nodes that share a machine each have their own loopback address.
 func (n Node) bind() string {
 	if kafkaconf.IsLoopback(n.Name) {
 		return n.Name
@@ -94,7 +93,7 @@ func (n Node) bind() string {
 	return "0.0.0.0"
 }
 
-// onLoopback returns a port of the node's broker.
+// onLoopback returns the loopback address of a port of the node's broker.
 func (n Node) onLoopback(port int) kafkaconf.Endpoint {
 	if _, err := netip.ParseAddr(n.Name); err == nil && kafkaconf.IsLoopback(n.Name) {
 		return kafkaconf.Endpoint{Host: n.Name, Port: port}
@@ -142,7 +141,7 @@ func (p *Plan) encrypted() bool {
 	return slices.ContainsFunc(p.Listeners, func(l Listener) bool { return configs.Encrypted(l.Protocol) })
 }
 
-// certified returns the listener at which the brokers learn of clients' certificates, or nil.
+// certified returns the broker listener that authenticates clients by certificate, or nil.
 func (p *Plan) certified() *Listener {
 	i := slices.IndexFunc(p.Listeners, func(l Listener) bool { return l.Protocol == configs.ProtocolSSL })
 	if i < 0 || p.ClientAuth == configs.ClientAuthNone {
@@ -156,8 +155,7 @@ var (
 	allNumbers  = regexp.MustCompile(`^[0-9.]+$`)
 )
 
-// cleanHost returns a DNS name or an IP address in one spelling. Nothing else gets into a file,
-// a certificate or a printed command.
+// cleanHost validates and normalizes a DNS name or IP address, before it is used in files, certificates or commands.
 func cleanHost(text string) (string, error) {
 	host := strings.ToLower(strings.TrimSpace(text))
 	if addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")); err == nil {
@@ -206,7 +204,7 @@ func (p *Plan) addNode(text string, witness bool) (Node, error) {
 	return n, nil
 }
 
-// peerName and the id are the name by which nodes know each other's certificates.
+// peerName plus the node id is the name that identifies a node in its Raft certificate.
 const peerName = "lockstep-node-"
 
 func (n Node) peerName() string { return peerName + strconv.Itoa(int(n.ID)) }

@@ -15,7 +15,7 @@ const (
 	allowLocal   = "local"
 )
 
-// privateNetworks are all from which a private address is reached.
+// privateNetworks are the ranges from which clients can reach a private address.
 var privateNetworks = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"}
 
 func isPrivate(host string) bool {
@@ -28,7 +28,7 @@ func needsLogin(b *Broker, l Listener) bool {
 	return configs.Authenticated(l.Protocol) || configs.Encrypted(l.Protocol) && b.Settings.ClientAuth(l.Listener) == configs.ClientAuthRequired
 }
 
-// isSecured reports whether the broker keeps anybody out.
+// isSecured reports whether the broker has an authorizer, or a listener that requires authentication.
 func isSecured(b *Broker, all []kafkaconf.Listener) bool {
 	return b.Settings[keyAuthorizer] != "" || slices.ContainsFunc(all, func(l kafkaconf.Listener) bool { return needsLogin(b, Listener{Listener: l}) })
 }
@@ -51,8 +51,7 @@ func (p *Plan) privateNotes() (notes []string) {
 	return notes
 }
 
-// resolveNames finds the machines' addresses, if their names are to lead to containers.
-// It returns notes for the operator.
+// resolveNames looks up the machines' addresses if their names become container aliases. It returns notes for the operator.
 func (p *Plan) resolveNames(resolve func(string) ([]string, error)) (notes []string) {
 	if p.Containers == nil || !p.Containers.Aliased || resolve == nil {
 		return nil

@@ -23,7 +23,7 @@ type Source struct {
 	Address       string // default: from File
 	CommandConfig string // a client's properties; may be empty
 	Kind          string // one of BrokerKinds; default: what File or the broker shows
-	// Engine is asked about a broker in a container. It may be nil.
+	// Engine queries Docker about a broker in a container. It may be nil.
 	Engine  container.Engine
 	Offline bool // read only File, and the cluster id in its log directory
 }
@@ -33,13 +33,13 @@ type Broker struct {
 	ClusterID string
 	// Kind is empty for Apache Kafka and its distributions.
 	Kind string
-	// Settings are the file's, and over them what the running broker reports as set.
+	// Settings are the file's settings, overlaid with the non-default settings that the running broker reports.
 	Settings kafkaconf.Properties
 	HasFile  bool
 	// References are the settings that come from config providers. Dynamic are the dynamic configs.
 	References kafkaconf.References
 	Dynamic    map[string]string
-	// Users have SCRAM passwords.
+	// Users are the names of its SCRAM users.
 	Users []string
 	// Container is nil unless the broker runs in one.
 	Container *container.Broker
@@ -93,8 +93,7 @@ func readSettings(ctx context.Context, s Source) (*Broker, error) {
 	return b, nil
 }
 
-// newBroker returns a broker with the settings that it is started with, wherever they are written.
-// Its config providers read from around.
+// newBroker builds a Broker from its startup settings. around is the environment that resolves config providers.
 func newBroker(written map[string]string, around kafkaconf.Surroundings) (*Broker, error) {
 	b := &Broker{HasFile: true}
 	b.Settings, b.References = kafkaconf.Properties(written).Resolve(around)
@@ -108,7 +107,7 @@ func newBroker(written map[string]string, around kafkaconf.Surroundings) (*Broke
 	return b, err
 }
 
-// complete adds what the running broker reports, or with Offline what its log directory has.
+// complete adds what the running broker reports or, with Offline, only the stored cluster id.
 func (b *Broker) complete(ctx context.Context, s Source) error {
 	if s.Offline {
 		if b.ClusterID = storedClusterID(b.Settings); b.Container != nil {

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// checkKind refuses the settings of anything but a broker.
+// checkKind rejects the settings of a controller-only process.
 func checkKind(settings kafkaconf.Properties) error {
 	if slices.Equal(settings.List("process.roles"), []string{"controller"}) {
 		return errors.New("these are the settings of a controller (process.roles): name those of the broker")
@@ -24,8 +24,8 @@ func checkKind(settings kafkaconf.Properties) error {
 // listenerKeys are the settings from which a broker's listeners are read.
 var listenerKeys = []string{kafkaconf.KeyListeners, kafkaconf.KeyProtocols, kafkaconf.KeyControllers, kafkaconf.KeyAdvertised}
 
-// check refuses a broker of which too little is known. Other values of config providers are not
-// needed: they reach the new brokers as they are written.
+// check fails if a setting that init needs has an unresolved config provider variable. Other variables are copied to the new
+// brokers unresolved.
 func (b *Broker) check() error {
 	needed := slices.Concat(listenerKeys, brokersettings.Translated())
 	for _, key := range slices.Sorted(maps.Keys(b.References)) {
@@ -39,8 +39,8 @@ func (b *Broker) check() error {
 	return b.References.Need(needed...)
 }
 
-// takeSettings gives the nodes and the new brokers what keeps the effect of the broker's settings.
-// It returns notes on those whose effect changes.
+// takeSettings derives the node and broker settings that preserve the existing broker's behaviour. It returns notes on the
+// settings whose effect changes.
 func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 	var listeners []string
 	for _, l := range p.Listeners {
@@ -55,7 +55,7 @@ func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 		if _, lifted := v.Lines[key]; lifted || treatment != brokersettings.Copied && (treatment != brokersettings.Access || p.User == "") {
 			continue
 		}
-		// What a provider gives for a login may be a secret. Topic defaults are not.
+		// Copy authentication settings unresolved, because their values may be secrets.
 		if ref, is := b.References[key]; is && (treatment == brokersettings.Access || ref.Err != nil) {
 			value, variables = ref.Text, append(variables, ref.Variables...)
 		}
@@ -92,7 +92,7 @@ func (b *Broker) dynamicNotes(lifted map[string]string) (notes []string) {
 	return notes
 }
 
-// advertisedNote says so if the first node does not advertise a listener as the broker did.
+// advertisedNote warns if node 1 will advertise a different address for a listener than the broker did.
 func (p *Plan) advertisedNote(l Listener) []string {
 	old := l.Advertised
 	if old.Port == 0 {

@@ -29,7 +29,7 @@ func shellWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// page is text for the operator. No control character gets into it.
+// page collects the instructions that are printed for the operator. It replaces unprintable characters.
 type page struct{ strings.Builder }
 
 func (w *page) line(format string, args ...any) {
@@ -70,7 +70,7 @@ func (w *page) copy(dir string, n Node, others ...string) {
 	w.command("scp -rp %s %s", strings.Join(append(others, shellWord(folder)), " "), shellWord(host+":"))
 }
 
-// brokerLines shows the lines of a folder.
+// brokerLines prints the settings in a folder's broker.properties, without secrets.
 func (w *page) brokerLines(whose, path string, raw []byte) {
 	if raw == nil { // they are in a Compose file
 		return
@@ -102,7 +102,7 @@ func (w *page) start(p *Plan, n Node) {
 // someKafka is where the manual unpacks Kafka.
 const someKafka = "/opt/kafka_2.13-4.3.1"
 
-// exchange shows the last step of a move on machines.
+// exchange prints the optional last step: replacing the original broker with a new Kafka.
 func (w *page) exchange(p *Plan, dir string) {
 	first := p.Nodes[0]
 	if !p.Moved || !slices.ContainsFunc(p.Nodes[1:], func(n Node) bool { return !n.Witness }) {
@@ -117,7 +117,7 @@ func (w *page) exchange(p *Plan, dir string) {
 	w.swapBroker(p.program(first), cmp.Or(kinds[p.Kind].unit, "kafka"), DefaultUnit, kinds[p.Kind].exchangeFlags...)
 }
 
-// swapBroker stops no broker unless lockstep exchange begin allows it.
+// swapBroker prints commands that switch the systemd units, but only if lockstep exchange begin succeeds.
 func (w *page) swapBroker(program, oldUnit, newUnit string, flags ...string) {
 	w.command("%s && systemctl disable --now %s && systemctl enable --now %s", strings.Join(append([]string{program, "exchange begin"}, flags...), " "), oldUnit, newUnit)
 	w.command("%s exchange finish", program)
@@ -170,7 +170,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	return w.String()
 }
 
-// flags returns how the doctor reaches the broker before its restart.
+// flags returns the flags with which doctor reaches the broker before its restart.
 func (s Source) flags() (text string) {
 	if s.Address != "" {
 		text += " --broker " + shellWord(s.Address)
@@ -181,7 +181,7 @@ func (s Source) flags() (text string) {
 	return text
 }
 
-// program returns the beginning of a command that finds the node.
+// program returns the lockstep command, prefixed with LOCKSTEP_CONFIG if the node's file is not in the default place.
 func (p *Plan) program(n Node) string { return programFor(p.installed(n, configFile)) }
 
 func programFor(config string) string {

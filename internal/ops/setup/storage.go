@@ -101,8 +101,8 @@ func ownerOf(info fs.FileInfo) account {
 	return account{c.uid, c.gid}
 }
 
-// format plans the files of empty storage. Kafka's tool writes them elsewhere, so a failure leaves
-// nothing behind. It does not run as root unless the broker does.
+// format runs kafka-storage.sh in a temporary directory, so that a failure leaves nothing behind, and plans the copy of the
+// resulting files. The tool runs as the broker's user.
 func (in *installer) format(s *storage, tool string, as account) error {
 	for _, dir := range s.dirs {
 		if above := storageAbove(dir); above != "" {
@@ -153,10 +153,10 @@ func runTool(work string, as account, tool string, args []string) error {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, tool, args...)
 	cmd.Dir, cmd.WaitDelay = work, time.Second
-	// The broker's own variables, such as JMX_PORT, are not for a tool.
+	// Use a minimal environment: the broker's variables, such as JMX_PORT, would break the tool.
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=" + os.Getenv("JAVA_HOME"), "LOG_DIR=" + work}
 	if os.Geteuid() == 0 && as.uid != 0 {
-		if err := giveTo(work, as); err != nil {
+		if err := chownTree(work, as); err != nil {
 			return err
 		}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(as.uid), Gid: uint32(as.gid)}}
@@ -166,7 +166,7 @@ func runTool(work string, as account, tool string, args []string) error {
 		return nil
 	}
 	output := strings.Join(strings.Fields(string(out)), " ")
-	// The cause is not wrapped: the general advice for it is about nodes.
+	// The error is not wrapped, or the CLI would add advice that applies to nodes.
 	return fmt.Errorf("%s failed, so nothing is changed: %s: %.600s\nKafka 4 needs Java 17 or later, and the broker's user must be able to read Kafka's directory", tool, err.Error(), output)
 }
 
@@ -198,8 +198,8 @@ func newKafkaID() string {
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
-// formatOwn formats the empty storage of a broker with a file of its own, if that is its own controller.
-// Without --kafka it is done if it can be: the operator may have other plans.
+// formatOwn formats the empty storage of a combined-mode KRaft broker whose file the operator supplied. Without --kafka this is
+// best effort, because the operator may intend to format it by hand.
 func (in *installer) formatOwn(text []byte) error {
 	s, err := storageOf(text)
 	if err != nil || s.used() != "" || !slices.Contains(s.settings.List("process.roles"), "controller") {
@@ -230,7 +230,7 @@ func (in *installer) formatOwn(text []byte) error {
 	return nil
 }
 
-// findStorageTool looks where the operator says, else where Kafka's archive has it beside that file.
+// findStorageTool looks for kafka-storage.sh in --kafka, then in the installation that contains file, then in PATH.
 func findStorageTool(kafka, file string) string {
 	if kafka != "" {
 		return storageTool(kafka)

@@ -22,7 +22,7 @@ type log struct {
 	next   int64              // the offset after cur
 }
 
-// step reads the next batch and checks its own consistency.
+// step advances to the next batch, and checks its offsets and CRC.
 func (l *log) step(p *Partition) error {
 	b, err := l.digest.Next()
 	if errors.Is(err, io.EOF) {
@@ -42,7 +42,7 @@ func (l *log) step(p *Partition) error {
 	return nil
 }
 
-// compare reads a partition's logs in parallel over their overlap, up to the first
+// compare reads all replicas of a partition side by side over their common offset range (the overlap), up to the first
 // difference. It returns an error only if ctx ends.
 func (r *run) compare(ctx context.Context, p *Partition) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -152,8 +152,8 @@ func (p *Partition) overlap(logs []*log) error {
 // errStartInsideBatch means that the logs must be compared record by record.
 var errStartInsideBatch = errors.New("a log begins with the rest of a batch")
 
-// startsInsideBatch reports whether a log has only the rest of the batch around the log start, and
-// another one has more of it. A power cut after DeleteRecords leaves that.
+// startsInsideBatch reports whether the replicas' first batches end at the same offset but begin at different ones. A power
+// failure after DeleteRecords can leave a replica with only the tail of that batch.
 func startsInsideBatch(logs []*log, start int64) bool {
 	first := logs[0].cur
 	return first != nil && first.Base <= start && slices.ContainsFunc(logs, func(l *log) bool {
@@ -200,8 +200,7 @@ func sameBytes(a, b *admin.BatchDigest) bool {
 	return x == y
 }
 
-// compareMarks compares the hash of the log up to this batch with a state machine that
-// ends here.
+// compareMarks compares the log's running hash with that of a node's Raft state machine that ends at this batch.
 func (p *Partition) compareMarks(here []*log) {
 	m, ok := p.run.marks[here[0].next]
 	if !ok {
@@ -217,7 +216,7 @@ func (p *Partition) compareMarks(here []*log) {
 	}
 }
 
-// complete checks that no log ends early, and that a batch ends wherever a state machine does.
+// complete checks that no log ends early, and that every state machine's end offset is at a batch boundary.
 func (p *Partition) complete(logs []*log) error {
 	for _, l := range logs {
 		if l.cur == nil && l.next < p.End && p.Start < p.End { // a log whose records are all deleted has no batch

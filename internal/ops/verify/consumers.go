@@ -11,11 +11,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Equal batches are not enough. A consumer must also find the same log start through every node, and
-// in a compacted partition the same last value of each key.
+// Equal batches are not enough: consumers must also see the same log start offset through every node and, in a compacted
+// partition, the same latest value of each key.
 
-// checkLogStarts compares where consumers' logs start: at the committed offset, or at the broker's if that is
-// higher. fsms were read after the brokers, so they have every deletion that was requested.
+// checkLogStarts compares each node's effective log start: the higher of the committed one and the broker's. The state machines
+// in fsms were read after the brokers, so they include every requested deletion.
 func (r *run) checkLogStarts(fsms map[int32]state) {
 	for k, p := range r.parts {
 		var committed int64
@@ -34,8 +34,8 @@ func (r *run) checkLogStarts(fsms map[int32]state) {
 	}
 }
 
-// compareKeys has one node compare its keys with those of each other node. If that fails,
-// a node does not serve the partition now.
+// compareKeys has one node compare the latest value of each key with every other node. A failed comparison marks the other node
+// as behind.
 func (r *run) compareKeys(ctx context.Context, p *Partition) {
 	read := r.replicaNodes(p)
 	i := slices.IndexFunc(read, func(n target) bool { return p.run.comparesKeys[n.id] })
@@ -56,14 +56,14 @@ func (r *run) compareKeys(ctx context.Context, p *Partition) {
 	}
 }
 
-// askKeys asks again while a node does not serve the partition, as after a restart of its broker. All
-// partitions together wait as long as for a node that is behind.
+// askKeys retries while a node does not serve the partition, as after a broker restart. All partitions share one retry budget of
+// Config.Wait.
 func (r *run) askKeys(ctx context.Context, p *Partition, n, other target) (*repair.KeyDifference, error) {
 	for {
 		d, err := r.client.CompareKeys(ctx, n.addr, p.TopicID, p.Partition, other.id)
-		if err == nil || r.waitedForKeys >= r.cfg.Wait || !watch.Pause(ctx, askAgain) {
+		if err == nil || r.waitedForKeys >= r.cfg.Wait || !watch.Pause(ctx, pollInterval) {
 			return d, err
 		}
-		r.waitedForKeys += askAgain
+		r.waitedForKeys += pollInterval
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// gaps is what the nodes report of a partition's offsets without records.
+// gaps is what the nodes report about a partition's offset gaps, which come from compaction or accept-loss.
 type gaps struct {
-	some     bool    // a broker's log may have gaps
-	anywhere []int32 // the nodes that know of compaction, or of a loss whose offsets were not kept
-	over     bool    // one of them says that the topic is not compacted now
-	lost     fsm.LostRanges
-	excused  int64 // records that not every broker has
+	some              bool    // a broker's log may have gaps
+	anywhere          []int32 // nodes that expect gaps at any offset: compaction, or a loss with an unrecorded range
+	noLongerCompacted bool    // a node reports that the topic is no longer compacted
+	lost              fsm.LostRanges
+	tolerated         int64 // records that not every broker has
 }
 
-// note adds a node's report, and returns whether that added anything.
+// note merges a node's report, and returns whether it had new information.
 func (h *gaps) note(node int32, i *admin.PartitionInfo) (news bool) {
 	news = i.Compacted && !h.some
-	h.some, h.over = h.some || i.Compacted, h.over || i.NoLongerCompacted
+	h.some, h.noLongerCompacted = h.some || i.Compacted, h.noLongerCompacted || i.NoLongerCompacted
 	if i.Compacted && !i.OnlyLost && !slices.Contains(h.anywhere, node) {
 		h.anywhere, news = append(h.anywhere, node), true
 	}
@@ -31,30 +31,30 @@ func (h *gaps) note(node int32, i *admin.PartitionInfo) (news bool) {
 	return news
 }
 
-// excuse reports whether compaction may be why only some logs have a record. Every node learns that a topic
-// is compacted, so one that does not know it proves the opposite.
-func (h *gaps) excuse(all []*reading) bool {
+// tolerateMissing reports whether compaction can explain a record that only some replicas have, and counts it if so. All nodes
+// must report compaction, because every node learns that a topic is compacted.
+func (h *gaps) tolerateMissing(all []*reading) bool {
 	if slices.ContainsFunc(all, func(r *reading) bool { return !slices.Contains(h.anywhere, r.node) }) {
 		return false
 	}
-	h.excused++
+	h.tolerated++
 	return true
 }
 
 // uneven reports whether a topic that is not compacted now has records that only some brokers have.
-func (h *gaps) uneven() bool { return h.over && h.excused > 0 }
+func (h *gaps) uneven() bool { return h.noLongerCompacted && h.tolerated > 0 }
 
-// noteExcused reports the differences that were tolerated in such a topic. No node knows their cause.
-func (p *Partition) noteExcused() {
+// noteTolerated reports the missing records that were tolerated in a formerly compacted topic. Their cause is unknown.
+func (p *Partition) noteTolerated() {
 	if h := &p.run.gaps; h.uneven() {
 		p.run.problem("%d records are not on every broker, so what a consumer gets depends on its node. If the topic was once compacted, "+
 			"that is expected, and there is nothing to do. If it never was, they were given up with accept-loss before feature level %d: "+
-			"if you need them, read them directly from the broker that has them, before it is rebuilt or replaced", h.excused, fsm.LostRangesLevel)
+			"if you need them, read them directly from the broker that has them, before it is rebuilt or replaced", h.tolerated, fsm.LostRangesLevel)
 	}
 }
 
-// noGap checks the offsets [from, to), at which no log has a record. Markers and aborted records leave such gaps
-// too, and only a node's own scrub can distinguish those.
+// noGap reports a difference if no replica has a record in [from, to) and nothing explains that. It skips transactional logs:
+// markers and aborted records leave gaps too, which only a node's scrub (its background log check) can tell apart.
 func (p *Partition) noGap(from, to int64) {
 	h := &p.run.gaps
 	if from >= to || len(h.anywhere) > 0 || p.run.flat {
@@ -70,8 +70,8 @@ func (p *Partition) noGap(from, to int64) {
 	}
 }
 
-// gapsSince reports whether a node has learnt of gaps during the comparison, which then looked like
-// differences. It never forgets them, so the next comparison is right.
+// gapsSince reports whether a node learned of new gaps during the comparison, which may have caused false differences. Nodes
+// never forget gaps, so a rerun is accurate.
 func (r *run) gapsSince(fsms map[int32]state) bool {
 	for k, p := range r.parts {
 		for node, st := range fsms {

@@ -13,10 +13,10 @@ import (
 // ErrOtherKeys is returned when the nodes' hashes cannot be compared.
 var ErrOtherKeys = errors.New("the nodes do not have the same key for their hashes: one of them has not read the catalog to its end; see lockstep status")
 
-// readPartitions reads the state machines, when all nodes hash with one key. They get it at slightly
-// different moments, at the end of an upgrade.
+// readPartitions reads every node's partitions, and retries until all nodes use the same HMAC key for their hashes. At the end of
+// an upgrade they receive the key at slightly different times.
 func (r *run) readPartitions(ctx context.Context) (map[int32]state, error) {
-	for waited := time.Duration(0); ; waited += askAgain {
+	for waited := time.Duration(0); ; waited += pollInterval {
 		fsms, err := r.askPartitions(ctx)
 		if err != nil {
 			return nil, err
@@ -29,7 +29,7 @@ func (r *run) readPartitions(ctx context.Context) (map[int32]state, error) {
 		if waited >= r.cfg.Wait {
 			return nil, err
 		}
-		if !watch.Pause(ctx, askAgain) {
+		if !watch.Pause(ctx, pollInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -77,8 +77,7 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 	return missing, nil
 }
 
-// reach asks a node at its registered address. It checks which node responds: 127.0.0.1 is another one on every
-// machine.
+// reach queries a node at its registered admin address, and verifies its id: a loopback address may reach a different node.
 func (r *run) reach(ctx context.Context, clusterID string, n *status.Node) (target, error) {
 	if n.Admin == "" {
 		return target{}, errors.New("it registered no admin address; name it with --admin")

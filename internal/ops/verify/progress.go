@@ -2,8 +2,7 @@ package verify
 
 import "fmt"
 
-// countTotal adds up the offsets to compare. The number of bytes is not known before they
-// are read.
+// countTotal sums the offsets to compare, for the progress bar. The size in bytes is not known in advance.
 func (r *run) countTotal() {
 	for _, p := range r.parts {
 		r.total += p.run.committed

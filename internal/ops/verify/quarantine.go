@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// noteQuarantines asks each node which partitions it has quarantined. Such a replica is compared too, to show
-// where it differs. The partition does not count as identical, even if no difference was found.
+// noteQuarantines asks each node which replicas it has quarantined (taken out of service as untrusted). They are still compared,
+// to show where they differ, but the partition never counts as identical.
 func (r *run) noteQuarantines(ctx context.Context) error {
 	for _, n := range r.nodes {
 		st, _, err := r.client.Status(ctx, n.addr)

@@ -22,9 +22,9 @@ type reading struct {
 	batches int64
 }
 
-// survivors compares the records that compaction has kept. If two brokers have a record
-// at the same offset, it must be the same one. Batches cannot be compared: each broker
-// compacts at its own time, and a copy of a compacted log has other ones.
+// survivors compares the records that compaction has kept. If two brokers have a record at the same offset, it must be the same
+// one. Batches cannot be compared: each broker compacts at its own time, and a replica that was copied from a peer is batched
+// differently.
 func (p *Partition) survivors(logs []*log) error {
 	p.bound(logs)
 	var all []*reading
@@ -54,14 +54,14 @@ func (p *Partition) survivors(logs []*log) error {
 		}
 	}
 	p.Digest = fmt.Sprintf("%016x", chain.Hash)
-	p.noteExcused()
+	p.noteTolerated()
 	for _, r := range all {
 		p.Batches = max(p.Batches, r.batches)
 	}
 	return nil
 }
 
-// sameRecord compares the logs at a record. Only compaction removes one, or a copy that omits aborted records.
+// sameRecord compares the logs at one offset. A replica may lack the record only if it was compacted or aborted.
 func (p *Partition) sameRecord(all []*reading, at *survivor) {
 	var here []*log
 	for _, r := range all {
@@ -77,7 +77,7 @@ func (p *Partition) sameRecord(all []*reading, at *survivor) {
 		p.differ(at.offset, "its loss was accepted, but %s", describeRecords(all, at.offset))
 		return
 	}
-	if len(here) < len(all) && here[0].cur.TxnStatus != broker.Aborted && !p.run.gaps.excuse(all) {
+	if len(here) < len(all) && here[0].cur.TxnStatus != broker.Aborted && !p.run.gaps.tolerateMissing(all) {
 		p.differ(at.offset, "%s", describeRecords(all, at.offset))
 		return
 	}

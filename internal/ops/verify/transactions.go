@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// Equal batches and markers are not enough either. Each broker computes by itself which records are aborted, and
-// the last stable offset. Consumers with read_committed depend on both.
+// Equal batches and markers are not enough: each broker computes the aborted records and the last stable offset on its own, and
+// read_committed consumers depend on both.
 
 func (c *comparison) noteTransactions(i *admin.PartitionInfo) {
 	c.stable = max(c.stable, i.End-i.Unstable)

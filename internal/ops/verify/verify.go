@@ -1,6 +1,5 @@
-// Package verify compares the logs of all nodes' brokers, batch by batch, with each other
-// and with the nodes' state machines. It asks the nodes' admin ports and holds no log in
-// memory.
+// Package verify compares the logs of all brokers, batch by batch, with each other and with the nodes' Raft state machines. It
+// streams hashes from the nodes' admin ports, and holds no log in memory.
 package verify
 
 import (
@@ -24,12 +23,11 @@ var (
 	ErrOtherCluster = errors.New("the addresses are of different clusters")
 )
 
-// DefaultWait is how long a node may take to catch up with what was committed when the
-// comparison began.
+// DefaultWait is how long a node may take to catch up with what was committed when the comparison began.
 const DefaultWait = 30 * time.Second
 
-// askAgain is how often nodes that are behind are asked.
-const askAgain = 200 * time.Millisecond
+// pollInterval is the poll interval for nodes that are behind.
+const pollInterval = 200 * time.Millisecond
 
 // Config says what to compare.
 type Config struct {
@@ -67,8 +65,8 @@ type Report struct {
 	Problems   []string     `json:"problems"`
 }
 
-// Partition is the result for one partition. Start and End bound the overlap of all logs.
-// Digest is the hash of the overlap; if Start is 0, the state machines have the same.
+// Partition is the result for one partition. [Start, End) is the offset range that all replicas have, and Digest its hash. If
+// Start is 0, Digest equals the hash in the state machines.
 type Partition struct {
 	Topic     string      `json:"topic"`
 	TopicID   uint64      `json:"topic_id"`
@@ -90,13 +88,13 @@ type Partition struct {
 type comparison struct {
 	group        uint32
 	gaps         gaps
-	flat         bool                      // it has a part that was adopted with transactions
+	flat         bool                      // compare by record: batches may differ, as in transactional data from before Lockstep
 	stable       int64                     // highest last stable offset of any state machine when the comparison began
 	heads        map[int32]admin.LogDigest // of the brokers' logs
 	committed    int64                     // highest end of any state machine when the comparison began
 	start        int64                     // and their highest log start
 	starts       map[int32]int64           // of the brokers' logs
-	comparesKeys map[int32]bool            // nodes that can
+	comparesKeys map[int32]bool            // nodes that support /keys
 	marks        map[int64]mark            // state machines' hashes, by end offset
 	met          map[int64]bool            // marks at which a batch of the brokers ends
 	lateWhy      map[int32]string          // nodes that lack committed records, with the reason
@@ -106,7 +104,7 @@ type comparison struct {
 	reached      func(offset int64)        // reports the progress
 }
 
-// mark is the hash of a node's state machine at an offset.
+// mark is the running hash of a partition at its end offset, according to one node's state machine.
 type mark struct {
 	hash string
 	node int32
@@ -138,8 +136,7 @@ type run struct {
 	waitedForKeys time.Duration
 }
 
-// Run compares the logs. It returns an error if nothing could be compared. Differences
-// are in the report.
+// Run compares the logs. It returns an error if nothing could be compared. Differences are in the report.
 func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error) {
 	r := &run{cfg: cfg, client: client, parts: make(map[key]*Partition), placed: make(map[uint32][]int32),
 		report: Report{Nodes: []int32{}, Partitions: []*Partition{}, Problems: []string{}}}
@@ -269,7 +266,6 @@ func (r *run) mark(fsms map[int32]state) {
 	}
 }
 
-// differ records a difference.
 func (p *Partition) differ(offset int64, format string, args ...any) {
 	p.Result = Differs
 	p.run.differences++
@@ -283,7 +279,7 @@ func (p *Partition) differ(offset int64, format string, args ...any) {
 // awaitCommitted waits until every node's state machine and broker have what was
 // committed when the comparison began. A node that takes too long is behind.
 func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
-	deadline, tick := time.After(r.cfg.Wait), time.Tick(askAgain)
+	deadline, tick := time.After(r.cfg.Wait), time.Tick(pollInterval)
 	for _, p := range r.parts {
 		for _, n := range r.replicaNodes(p) {
 			p.run.lateWhy[n.id] = "not asked yet"
@@ -323,7 +319,7 @@ func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 	}
 }
 
-// late returns what a node lacks of a partition, "" if nothing.
+// late returns why a node's replica is behind, or "" if it has caught up.
 func (r *run) late(ctx context.Context, n target, p *Partition, i admin.PartitionInfo) string {
 	if i.Topic == "" && p.run.committed > 0 {
 		return "its state machine does not have the partition yet"
@@ -370,7 +366,6 @@ func (r *run) checkCommitted(fsms map[int32]state) {
 	}
 }
 
-// conclude sets the verdict.
 func (r *run) conclude(missing []string) {
 	for _, n := range r.nodes {
 		r.report.Nodes = append(r.report.Nodes, n.id)

@@ -1,5 +1,4 @@
-// Package whereis tells which node of a configuration this machine is, by names and addresses.
-// It dials nothing.
+// Package whereis determines which configured node this machine is, from DNS and interface addresses. It dials nothing.
 package whereis
 
 import (
@@ -15,7 +14,7 @@ import (
 	"lockstep/configs"
 )
 
-// Machine is what a machine knows of the network.
+// Machine provides a machine's resolver and interface addresses.
 type Machine struct {
 	// Lookup is called from several goroutines at once.
 	Lookup    func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -39,11 +38,11 @@ func interfaceAddresses() (all []netip.Addr, _ error) {
 	return all, err
 }
 
-// Place is where a name leads.
+// Place classifies what a host name resolves to.
 type Place int
 
-// Loopback is a name that leads to a loopback address, as Debian's /etc/hosts has it for the
-// machine's own. Behind NAT, a machine's own public address is Elsewhere.
+// Loopback is a name that resolves to a loopback address, as Debian's /etc/hosts does for the machine's own name. Behind NAT, the
+// machine's public address counts as Elsewhere.
 const (
 	Unknown Place = iota
 	Here
@@ -66,15 +65,15 @@ func (h Host) String() string {
 	return fmt.Sprintf("%s (%s)", h.Name, h.Addr)
 }
 
-// Result is what a machine finds of a node's configuration.
+// Result is how a node's configuration relates to this machine.
 type Result struct {
 	Own Host
-	// Instead is another node's id if this machine is that one and not the configuration's, else 0.
+	// Instead is the id of the node that this machine really is, if that is not the configured node; else 0.
 	Instead     int32
 	InsteadHost Host
 	// Alone says that no other node is on another machine, so loopback does no harm.
 	Alone bool
-	// Hidden are the settings that listen on the node's name although it leads to loopback.
+	// Hidden are the settings that bind the node's name although it resolves to loopback, so no other machine can connect.
 	Hidden []string
 }
 
