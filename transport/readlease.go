@@ -26,16 +26,16 @@ type leasePromise struct {
 	last         time.Time
 	leased       time.Time // until then a leader may rely on this node
 	rejectedTerm uint64    // the term whose leader is rejected
-	deafTill     time.Time
+	rejectUntil  time.Time
 }
 
 // acceptsLeader is called for each AppendEntries, and reports whether it may be accepted.
 func (g *GroupTransport) acceptsLeader(a *raft.AppendEntriesRequest, from Hello) bool {
-	h := &g.hearing
+	h := &g.promise
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
-	if a.Term == h.rejectedTerm && now.Before(h.deafTill) {
+	if a.Term == h.rejectedTerm && now.Before(h.rejectUntil) {
 		return false
 	}
 	h.last = now
@@ -54,20 +54,20 @@ func (g *GroupTransport) acceptsLeader(a *raft.AppendEntriesRequest, from Hello)
 // LastAppendAt returns when the last AppendEntries arrived. No leader has a later confirmation from this node.
 // Raft's own last contact may be earlier, because it does not respond to all heartbeats itself.
 func (g *GroupTransport) LastAppendAt() time.Time {
-	g.hearing.mu.Lock()
-	defer g.hearing.mu.Unlock()
-	return g.hearing.last
+	g.promise.mu.Lock()
+	defer g.promise.mu.Unlock()
+	return g.promise.last
 }
 
 // LeaseLeft returns how long a leader may still rely on this node.
 func (g *GroupTransport) LeaseLeft() time.Duration {
-	g.hearing.mu.Lock()
-	defer g.hearing.mu.Unlock()
+	g.promise.mu.Lock()
+	defer g.promise.mu.Unlock()
 	return g.leaseLeftLocked()
 }
 
 func (g *GroupTransport) leaseLeftLocked() time.Duration {
-	return max(0, time.Until(g.hearing.leased), g.formerLeaseLeft())
+	return max(0, time.Until(g.promise.leased), g.formerLeaseLeft())
 }
 
 // formerLeaseLeft returns how long a leader may still rely on this node's previous process.
@@ -83,12 +83,12 @@ func (g *GroupTransport) awaitFormerLease() {
 // RejectLeader refuses the requests of a term's leader for a time, so that it cannot renew its lease. It
 // reports false, and does nothing, while a lease lasts.
 func (g *GroupTransport) RejectLeader(term uint64, d time.Duration) bool {
-	h := &g.hearing
+	h := &g.promise
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if g.leaseLeftLocked() > 0 {
 		return false
 	}
-	h.rejectedTerm, h.deafTill = term, time.Now().Add(d)
+	h.rejectedTerm, h.rejectUntil = term, time.Now().Add(d)
 	return true
 }

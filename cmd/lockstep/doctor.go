@@ -65,7 +65,7 @@ func doctorCommand() *cobra.Command {
 			if cfg.Node.Witness {
 				return failed(showFindings(cmd.OutOrStdout(), output, doctor.ExamineWitness(ctx, cfg)))
 			}
-			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // there is no docker inside the node's own container
+			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
 				if running.Addr, running.Name, err = setup.FindContainer(ctx, container.Docker, cfg, running.CommandConfig); err != nil {
 					return failed(err)
 				}

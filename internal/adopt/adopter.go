@@ -75,12 +75,12 @@ type Adopter struct {
 	transactions Transactions
 	brokers      *BrokerTopics // nil: nothing can be adopted
 
-	takenOver  chan struct{}               // closed when clients may be accepted
-	progress   watch.Value[string]         // of the takeover
-	rulesLeft  watch.Value[string]         // why the takeover did not adopt ACLs or quotas
-	unlisted   watch.Value[string]         // the nodes that the initial topic listing waits for
-	deleted    watch.Value[[]string]       // the topics in the state CopyDeleted, at the last topic listing
-	unfinished watch.Value[[]ForeignTopic] // likewise, in the state CopyUnfinished
+	takenOver     chan struct{}               // closed when clients may be accepted
+	progress      watch.Value[string]         // of the takeover
+	unadoptedACLs watch.Value[string]         // why the takeover did not adopt ACLs or quotas
+	unlisted      watch.Value[string]         // the nodes that the initial topic listing waits for
+	deleted       watch.Value[[]string]       // the topics in the state CopyDeleted, at the last topic listing
+	unfinished    watch.Value[[]ForeignTopic] // likewise, in the state CopyUnfinished
 
 	rejoinUntil watch.Value[time.Time] // see InitialRebalanceDelay
 

@@ -12,8 +12,8 @@ import (
 
 const (
 	adoptEvery = 5 * time.Second
-	// adoptAgain is the backoff after a failed adoption.
-	adoptAgain = time.Minute
+	// adoptBackoff is the backoff after a failed adoption.
+	adoptBackoff = time.Minute
 )
 
 // adoptLoop logs the local broker's foreign topics (those from before Lockstep) once. On the catalog's leader it also lists all
@@ -110,7 +110,7 @@ func (a *autoAdopt) adoptNext(ctx context.Context, r *ForeignReport) {
 			continue
 		}
 		if _, err := a.c.Adopt(ctx, AdoptRequest{Topic: t.Name, automatic: true}); err != nil && ctx.Err() == nil {
-			a.retryAt[t.Name] = time.Now().Add(adoptAgain)
+			a.retryAt[t.Name] = time.Now().Add(adoptBackoff)
 			a.c.log.Warn("a topic that brokers hold was not adopted", "topic", t.Name, "error", err)
 		}
 	}

@@ -169,12 +169,12 @@ func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 	}
 	var nodes []string
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
-		if len(byNode[id]) > 0 && c.inTheWay(&byNode[id][0]) {
+		if len(byNode[id]) > 0 && c.blocksCreation(&byNode[id][0]) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}
 	}
 	if len(nodes) == 0 {
-		return c.notYet(name, silent)
+		return c.refuseUntilListed(name, silent)
 	}
 	if wasDeleted(c.node, name) {
 		return proxy.Errorf(kerr.TopicAlreadyExists, "the broker of node %s still holds a topic %q, and one of that name was deleted: "+

@@ -50,8 +50,8 @@ const (
 	topicAttempts = 5
 	// idsAtOnce bounds the transactional ids in one entry.
 	idsAtOnce = 200
-	// leadersWithin bounds the wait for the partitions' leaders. Clients without one try again.
-	leadersWithin = 5 * time.Second
+	// leadersTimeout bounds the wait for the partitions' leaders. Clients without one try again.
+	leadersTimeout = 5 * time.Second
 )
 
 // AwaitTakeOver returns when clients may be accepted. Any goroutine.
@@ -125,7 +125,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	defer cancel()
 	if err := c.cfg.TakeOver.Access(access); isPermanent(err) {
 		c.log.Error("the broker's ACLs or quotas were not adopted", "error", err)
-		c.rulesLeft.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
+		c.unadoptedACLs.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
 	} else if err != nil {
 		return fmt.Errorf("adopt ACLs and quotas: %w", err)
 	}
@@ -266,7 +266,7 @@ func (c *Adopter) adoptProducers(ctx context.Context, name string, content *fore
 
 // awaitLeaders waits until all partitions have leaders, because some clients retry rarely, or back off for seconds.
 func (c *Adopter) awaitLeaders(ctx context.Context) {
-	late := time.After(leadersWithin)
+	late := time.After(leadersTimeout)
 	for {
 		v, changed := c.view.Changed()
 		ready := v.CatalogReady && !v.Adoption.Unlisted && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")

@@ -101,9 +101,9 @@ func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
 	return deleted
 }
 
-// inTheWay reports whether a broker's own topic blocks creating one of that name. An empty one without a topic id does so only if
-// it was listed, because some brokers auto-create a topic when it is looked up.
-func (c *BrokerTopics) inTheWay(t *foreigntopics.ForeignTopic) bool {
+// blocksCreation reports whether a broker's own topic blocks creating one of that name. An empty one without a topic id does so
+// only if it was listed, because some brokers auto-create a topic when it is looked up.
+func (c *BrokerTopics) blocksCreation(t *foreigntopics.ForeignTopic) bool {
 	known, awaited := topicListing(c.node)
 	return !t.Empty() || !upgraded(c.node) && !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
 }
@@ -120,9 +120,9 @@ func (c *BrokerTopics) unlisted(silent map[int32]string) string {
 	return strings.Join(missing, "; ")
 }
 
-// notYet refuses a new topic for now if an unreachable broker may hold one of that name. Admin clients retry after
+// refuseUntilListed refuses a new topic for now if an unreachable broker may hold one of that name. Admin clients retry after
 // NOT_CONTROLLER.
-func (c *BrokerTopics) notYet(name string, silent map[int32]string) *proxy.KafkaError {
+func (c *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *proxy.KafkaError {
 	if len(silent) == 0 {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (c *BrokerTopics) notYet(name string, silent map[int32]string) *proxy.Kafka
 
 // Findings reports pending adoptions for lockstep status. Only the catalog's leader does, so that they appear once.
 func (c *Adopter) Findings() (problems, warnings []string) {
-	if why := c.rulesLeft.Get(); why != "" {
+	if why := c.unadoptedACLs.Get(); why != "" {
 		return []string{why}, nil
 	}
 	if c.brokers == nil || c.node.Catalog().Leading.Get() == nil {

@@ -32,13 +32,13 @@ type reread struct {
 	touched int // how many ranges the cleaner reached first
 }
 
-// eagerRanges is how many times the next point is taken at once, to read the newest records before they are compacted.
-const eagerRanges = 8
+// maxImmediatePoints is how many times the next point is taken at once, to read the newest records before they are compacted.
+const maxImmediatePoints = 8
 
 // awaitsRange reports whether a reread has finished, and only needs one more range that the cleaner has not touched.
 func (p *point) awaitsRange() bool {
 	for _, r := range p.rereads {
-		if r.touched > 0 && r.touched <= eagerRanges {
+		if r.touched > 0 && r.touched <= maxImmediatePoints {
 			return true
 		}
 	}
@@ -68,8 +68,8 @@ func (p *point) countRecords(at format.Place, b kafkawire.Batch) {
 // checkCompacted continues a partition that is read to its end, but whose last range the cleaner has touched.
 func (p *point) checkCompacted(ctx context.Context, at format.Place, part *format.Partition) (err error) {
 	r, intact := p.rereads[at]
-	if intact && time.Since(r.began) >= p.tombstonesLast(at.Topic)/2 {
-		intact, err = p.unshrunk(ctx, at, r, part.End)
+	if intact && time.Since(r.began) >= p.tombstoneRetention(at.Topic)/2 {
+		intact, err = p.sameRecordCount(ctx, at, r, part.End)
 	}
 	if !intact {
 		*part = p.restart(at, *part)
@@ -80,8 +80,8 @@ func (p *point) checkCompacted(ctx context.Context, at format.Place, part *forma
 	return nil
 }
 
-// tombstonesLast returns delete.retention.ms, the shorter one if it has just changed. Unknown counts as 0.
-func (p *point) tombstonesLast(topic uint64) time.Duration {
+// tombstoneRetention returns delete.retention.ms, the shorter one if it has just changed. Unknown counts as 0.
+func (p *point) tombstoneRetention(topic uint64) time.Duration {
 	const name = kafkaconfig.DeleteRetentionMs
 	shortest := int64(24 * time.Hour / time.Millisecond)
 	for _, s := range []*format.State{p.state, p.g.progress.state} {
@@ -93,8 +93,8 @@ func (p *point) tombstonesLast(topic uint64) time.Duration {
 	return time.Duration(shortest) * time.Millisecond
 }
 
-// unshrunk reads a log again, and reports whether its record count is unchanged: the cleaner has then removed nothing.
-func (p *point) unshrunk(ctx context.Context, at format.Place, r reread, end int64) (bool, error) {
+// sameRecordCount reads a log again, and reports whether its record count is unchanged: the cleaner has then removed nothing.
+func (p *point) sameRecordCount(ctx context.Context, at format.Place, r reread, end int64) (bool, error) {
 	for from := r.from; from < end; {
 		s, err := p.read(ctx, r.node, at, from)
 		if err != nil {

@@ -14,10 +14,10 @@ import (
 // records to the same folder. So it forks: it switches to a new folder for good. That is safe whether the recovery is a drill or
 // real, which the cluster cannot know.
 
-// placesWithin is how long a node waits for all members to announce whether their data_dir is the original or a copy.
-const placesWithin = 10 * time.Second
+// dataDirReportTimeout is how long a node waits for all members to announce whether their data_dir is the original or a copy.
+const dataDirReportTimeout = 10 * time.Second
 
-var errPlaces = errors.New("this node's data_dir is another directory than before, and it waits to hear whether that is so on all nodes")
+var errAwaitingDataDirs = errors.New("this node's data_dir is another directory than before, and it waits to hear whether that is so on all nodes")
 
 // forkError says why the folder is not this cluster's.
 type forkError struct{ kind, why string }
@@ -49,15 +49,15 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 		}
 	}
 	if same > 0 || other == 0 {
-		u.doubted = time.Time{}
+		u.cloneSuspectedAt = time.Time{}
 		u.book.edit(folder, func(n *notes) { n.Places = knownPlaces(n.Places, c.Places) })
 		return nil
 	}
-	if u.doubted.IsZero() {
-		u.doubted = time.Now()
+	if u.cloneSuspectedAt.IsZero() {
+		u.cloneSuspectedAt = time.Now()
 	}
-	if unannounced > 0 && time.Since(u.doubted) < placesWithin {
-		return errPlaces
+	if unannounced > 0 && time.Since(u.cloneSuspectedAt) < dataDirReportTimeout {
+		return errAwaitingDataDirs
 	}
 	return copied("the nodes run on copies of their data_dirs")
 }
@@ -81,8 +81,8 @@ func (u *Uploader) fork(ctx context.Context, c *clusterState, p *forkError) erro
 	return nil
 }
 
-// behind returns why the restore point s cannot be from this cluster's past, or "". c must have been read after the point.
-func (c *clusterState) behind(s *format.State) string {
+// whyNotAncestor returns why the restore point s cannot be from this cluster's past, or "". c must be read after the point.
+func (c *clusterState) whyNotAncestor(s *format.State) string {
 	if c.State.Cluster.Version < s.Cluster.Version {
 		return "its last point has a newer catalog than the cluster"
 	}

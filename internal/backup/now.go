@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// unreadFor is how long Now waits for a partition that cannot be read. An election takes far less.
-const unreadFor = 30 * time.Second
+// unreadableTimeout is how long Now waits for a partition that cannot be read. An election takes far less.
+const unreadableTimeout = 30 * time.Second
 
 // Taken is the result of lockstep backup now.
 type Taken struct {
@@ -48,7 +48,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 				lost = true // retry once: the next rounds report the loss, or start a full backup
 				u.listingDue.Store(true)
 				watch.Signal(u.wake)
-			case time.Since(read) > unreadFor:
+			case time.Since(read) > unreadableTimeout:
 				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.unread)
 			}
 		}

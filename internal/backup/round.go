@@ -79,7 +79,7 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterS
 		}
 		c, err = u.refresh(ctx, c, full, o)
 	}
-	if errors.Is(err, errPlaces) {
+	if errors.Is(err, errAwaitingDataDirs) {
 		o.unread = err
 	} else {
 		o.failed = err

@@ -54,7 +54,7 @@ func (l *storeScan) resume(ctx context.Context, full bool) error {
 	defer cancel()
 	for _, g := range l.listing.Generations {
 		l.newest = max(l.newest, g.Number)
-		if err := l.sort(ctx, g); err != nil {
+		if err := l.classify(ctx, g); err != nil {
 			return err
 		}
 	}
@@ -73,8 +73,8 @@ func (l *storeScan) resume(ctx context.Context, full bool) error {
 	return nil
 }
 
-// sort adds g to own or others, or returns a forkError if a clone wrote it. An unreadable generation counts as own.
-func (l *storeScan) sort(ctx context.Context, g *archive.Generation) error {
+// classify adds g to own or others, or returns a forkError if a clone wrote it. An unreadable generation counts as own.
+func (l *storeScan) classify(ctx context.Context, g *archive.Generation) error {
 	n, _ := l.u.book.read()
 	var damage error
 	for o, err := range l.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
@@ -162,7 +162,7 @@ func (l *storeScan) continueNewest(ctx context.Context) error {
 			l.u.noteDamage(g.Generation, l.c.at, err)
 		} else if err != nil {
 			return err
-		} else if why := l.c.behind(resumed.progress.state); why != "" {
+		} else if why := l.c.whyNotAncestor(resumed.progress.state); why != "" {
 			return copied(why)
 		} else {
 			l.writing = slices.Insert(l.writing, 0, resumed)
@@ -200,7 +200,7 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 			return nil, err
 		}
 	}
-	if was, at := l.old.knows(last.Name); was != nil {
+	if was, at := l.old.cachedPosition(last.Name); was != nil {
 		resumed.progress, resumed.backlog, resumed.wrong, resumed.unreadTopics = at.progress, was.backlog, was.wrong, was.unreadTopics
 		return resumed, nil
 	}
@@ -208,8 +208,8 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 	return resumed, err
 }
 
-// knows returns the cached generation and position of a point that this node wrote recently, or nil.
-func (s *session) knows(name format.Name) (*generation, position) {
+// cachedPosition returns the cached generation and position of a point that this node wrote recently, or nil.
+func (s *session) cachedPosition(name format.Name) (*generation, position) {
 	for i := 0; s != nil && i < len(s.writing); i++ {
 		for _, at := range append(slices.Clone(s.writing[i].recent), s.writing[i].position) {
 			if at.last.ID == name.ID && at.last.Number == name.Number {

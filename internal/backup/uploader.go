@@ -54,10 +54,10 @@ type Uploader struct {
 	keeper  keeper
 
 	// These belong to the goroutine of run.
-	session *session
-	writer  *format.Writer
-	starts  map[fsm.TP]int64 // the log starts that were last read; without zeros
-	doubted time.Time        // since when all members seem to run on copied data_dirs
+	session          *session
+	writer           *format.Writer
+	starts           map[fsm.TP]int64 // the log starts that were last read; without zeros
+	cloneSuspectedAt time.Time        // since when all members seem to run on copied data_dirs
 
 	wake                chan struct{} // capacity 1
 	begun               atomic.Int64  // counts the rounds

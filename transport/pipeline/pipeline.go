@@ -94,7 +94,7 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		return nil, raft.ErrPipelineShutdown
 	}
 	p.accept(f)
-	for awaited && len(p.waiting) > 0 || p.crowded() {
+	for awaited && len(p.waiting) > 0 || p.backlogFull() {
 		mu.Unlock()
 		select {
 		case <-p.room:
@@ -143,8 +143,8 @@ func (p *Pipeline) queue(entries []*raft.Log, commit uint64) {
 	}
 }
 
-// crowded reports whether Raft's pending requests, except the newest, are so large that it must wait.
-func (p *Pipeline) crowded() bool {
+// backlogFull reports whether Raft's pending requests, except the newest, are so large that it must wait.
+func (p *Pipeline) backlogFull() bool {
 	entries, bytes := 0, 0
 	for _, f := range p.waiting[:max(len(p.waiting)-1, 0)] {
 		entries, bytes = entries+len(f.req.Entries), bytes+f.bytes()

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// deleting are the topic configs that govern the deletion of records.
-var deleting = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
+// retentionConfigs are the topic configs that govern the deletion of records.
+var retentionConfigs = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
 // shortened lists the topic defaults that would retain less without the local broker. The cluster uses the value that retains
 // most, and the new broker's settings are not known yet.
@@ -25,7 +25,7 @@ func shortened(s *topicdefaults.State, others []int32) (string, error) {
 		}
 	}
 	var changes []string
-	for _, name := range deleting {
+	for _, name := range retentionConfigs {
 		var values []string
 		for _, id := range others {
 			if value, known := s.Nodes[id][name]; known {

@@ -52,8 +52,8 @@ type Point struct {
 	// Missing means that the store has lost the object. It is known from the copy of its header in the next point.
 	Missing bool
 
-	child   *Point   // any point that has this one as its parent
-	givenUp []uint64 // topics whose unreadable batches are skipped; see Gap
+	child         *Point   // any point that has this one as its parent
+	skippedTopics []uint64 // topics whose unreadable batches are skipped; see Gap
 }
 
 // Listing is the store's objects, grouped by generation.
@@ -66,8 +66,8 @@ type Listing struct {
 
 const (
 	maxForeign = 20
-	// silentFor bounds the wait for a listing's next name. The whole listing may take any time.
-	silentFor = 5 * time.Minute
+	// listIdleTimeout bounds the wait for a listing's next name. The whole listing may take any time.
+	listIdleTimeout = 5 * time.Minute
 )
 
 var errSilent = errors.New("the store does not respond")
@@ -102,7 +102,7 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 func (l *Listing) markWrongClocks() {
 	for i, g := range l.Generations {
 		last := g.Points[len(g.Points)-1].TimeMs
-		if !slices.ContainsFunc(g.Points, func(p Point) bool { return p.TimeMs > last+sideBySide.Milliseconds() }) || len(g.Tips(time.Time{}, false)) > 1 {
+		if !slices.ContainsFunc(g.Points, func(p Point) bool { return p.TimeMs > last+maxUploaderOverlap.Milliseconds() }) || len(g.Tips(time.Time{}, false)) > 1 {
 			continue
 		}
 		for _, earlier := range l.Generations[:i] {
@@ -130,10 +130,10 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 	l, found := new(Listing), make(map[format.Generation]*Generation)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(silentFor, func() { cancel(errSilent) })
+	silence := time.AfterFunc(listIdleTimeout, func() { cancel(errSilent) })
 	defer silence.Stop()
 	err := a.Store.List(ctx, cluster, func(text string, size int64) {
-		silence.Reset(silentFor)
+		silence.Reset(listIdleTimeout)
 		name, ok := format.ParseName(text)
 		if !ok {
 			if len(l.Foreign) < maxForeign {
@@ -201,7 +201,7 @@ func (l *Listing) Find(name string) (*Generation, Point, error) {
 
 // addMissing adds a Missing point for each lost object whose header survives as a copy in its child.
 func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
-	ctx, cancel := context.WithTimeout(ctx, silentFor)
+	ctx, cancel := context.WithTimeout(ctx, listIdleTimeout)
 	defer cancel()
 	added := make(map[uint64]bool)
 	for o, err := range a.Objects(ctx, g.orphans()) {

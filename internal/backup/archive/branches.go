@@ -20,11 +20,11 @@ import (
 //   - Full, of a point: its header is a snapshot of the metadata, not a delta. That says nothing about records.
 
 const (
-	// sameMoment is how long reading the cluster's state may take. Points closer than this may have their log ends in either
+	// stateReadTime is how long reading the cluster's state may take. Points closer than this may have their log ends in either
 	// order.
-	sameMoment = 10 * time.Second
-	// sideBySide is longer than two nodes of one cluster ever upload complete points concurrently.
-	sideBySide = 10 * time.Minute
+	stateReadTime = 10 * time.Second
+	// maxUploaderOverlap is longer than two nodes of one cluster ever upload complete points concurrently.
+	maxUploaderOverlap = 10 * time.Minute
 )
 
 // tip is a point with its generation (a full backup and its increments).
@@ -92,9 +92,9 @@ func (e *DivergedError) Error() string {
 		Branch(e.Last), FormatTime(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), FormatTime(e.Other.Time()), e.Other.Generation.Number)
 }
 
-// oneHistory returns a DivergedError unless the newest point is consistent with the tips of all other branches. note warns if
-// that point follows a lockstep recover, which may have been a drill on a clone.
-func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at time.Time) (note string, err error) {
+// checkSingleHistory returns a DivergedError unless the newest point is consistent with the tips of all other branches. note
+// warns if that point follows a lockstep recover, which may have been a drill on a clone.
+func (a *Archive) checkSingleHistory(ctx context.Context, generations []*Generation, at time.Time) (note string, err error) {
 	type known struct {
 		tip
 		state *format.State
@@ -146,7 +146,7 @@ func diverges(later, earlier tip, now, was *format.State) string {
 	case interleaved(later, earlier):
 		return "two clusters have written it at the same time"
 	}
-	apart := later.Time().Sub(earlier.Time()) > sameMoment
+	apart := later.Time().Sub(earlier.Time()) > stateReadTime
 	for id, t := range was.Topics {
 		if other, known := now.Topics[id]; known && other.Name != t.Name {
 			return "they have other topics"
@@ -166,7 +166,7 @@ func diverges(later, earlier tip, now, was *format.State) string {
 	return ""
 }
 
-// interleaved reports whether two branches took complete points alternately for longer than sideBySide: two clusters wrote them.
+// interleaved reports whether two branches alternate in complete points beyond maxUploaderOverlap, as two clusters would.
 func interleaved(a, b tip) bool {
 	var chains [2][]Point
 	for i, t := range []tip{a, b} {
@@ -190,5 +190,5 @@ func interleaved(a, b tip) bool {
 	slices.SortStableFunc(marks, func(x, y mark) int { return cmp.Compare(x.ms, y.ms) })
 	// Ignore the first and last alternations, which a node causes by going down and coming back.
 	turns := slices.CompactFunc(marks, func(x, y mark) bool { return x.side == y.side })
-	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > sideBySide.Milliseconds()
+	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > maxUploaderOverlap.Milliseconds()
 }

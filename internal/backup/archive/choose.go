@@ -34,8 +34,8 @@ type Choice struct {
 	Notes []string
 }
 
-// otherWays is the advice appended to errors about damaged objects.
-const otherWays = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
+// damageAdvice is the advice appended to errors about damaged objects.
+const damageAdvice = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
 
 // Choose finds the point to restore. Skipped newer points and lost data always cause a note or an error.
 func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
@@ -64,7 +64,7 @@ func (a *Archive) chooseOf(ctx context.Context, generations []*Generation, w Wan
 		}
 	}
 	c = new(Choice)
-	if note, err := a.oneHistory(ctx, generations, w.At); err != nil {
+	if note, err := a.checkSingleHistory(ctx, generations, w.At); err != nil {
 		return nil, err
 	} else if note != "" {
 		c.Notes = append(c.Notes, note)
@@ -84,7 +84,7 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 	lives := slices.DeleteFunc(slices.Clone(h.Lives), func(l *Life) bool { return l.Points == 0 })
 	switch {
 	case len(lives) == 0 && h.damage != nil:
-		return fmt.Errorf("%w; %s", h.damage, otherWays)
+		return fmt.Errorf("%w; %s", h.damage, damageAdvice)
 	case len(lives) == 0 && len(h.Lives) > 0:
 		return fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points", until(w.At), w.Topic)
 	case len(lives) == 0:
@@ -114,7 +114,7 @@ func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generati
 	if newer.of != nil && (!found || newer.TimeMs > t.TimeMs) {
 		state, _ := a.stateAt(ctx, newer) // if unreadable, assume that it has newer data
 		switch {
-		case found && state != nil && a.sameCluster(ctx, t, state): // a full backup of an idle cluster is in progress
+		case found && state != nil && a.sameContents(ctx, t, state): // a full backup of an idle cluster is in progress
 		case w.Incomplete:
 			t, found = newer, true
 		case found:
@@ -127,8 +127,8 @@ func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generati
 	return a.setPoint(ctx, c, t, w, true)
 }
 
-// sameCluster reports whether a later state differs from a point's only in the progress of the upload.
-func (a *Archive) sameCluster(ctx context.Context, t tip, later *format.State) bool {
+// sameContents reports whether a later state differs from a point's only in the progress of the upload.
+func (a *Archive) sameContents(ctx context.Context, t tip, later *format.State) bool {
 	was, err := a.stateAt(ctx, t)
 	if err != nil || !maps.EqualFunc(was.Partitions, later.Partitions, func(a, b format.Partition) bool { return a.End == b.End }) {
 		return false
@@ -148,7 +148,7 @@ func lacking(s *format.State) string {
 			names = append(names, s.Topics[id].Name)
 		}
 	}
-	return "some of " + some(names, ", ")
+	return "some of " + joinFirst(names, ", ")
 }
 
 // setPoint fills in the choice for a point. doubted means that some headers may be unreadable, so it searches for gaps.
@@ -176,9 +176,9 @@ func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, doub
 	}
 	switch {
 	case len(named) > 0 && len(c.State.Topics) == 0:
-		return fmt.Errorf("%s, and nothing that is left names a topic", some(named, "; "))
+		return fmt.Errorf("%s, and nothing that is left names a topic", joinFirst(named, "; "))
 	case len(named) > 0 && !w.AcceptGaps:
-		return &GapError{some(named, "; ")}
+		return &GapError{joinFirst(named, "; ")}
 	}
 	c.Notes = append(c.Notes, named...)
 	c.Chain, err = t.of.ChainWith(t.Point, c.Gaps)
@@ -188,7 +188,7 @@ func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, doub
 // GapError is returned for a point with gaps that the operator has not accepted.
 type GapError struct{ gaps string }
 
-func (e *GapError) Error() string { return e.gaps + "; " + otherWays }
+func (e *GapError) Error() string { return e.gaps + "; " + damageAdvice }
 
 // Is makes IsPermanent return true for a GapError.
 func (e *GapError) Is(target error) bool { return errors.Is(target, format.ErrDamaged) }

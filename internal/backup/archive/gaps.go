@@ -47,11 +47,11 @@ func (g Gap) String() string {
 	for _, r := range g.Ranges {
 		ranges = append(ranges, fmt.Sprintf("%d to %d of partition %d", r.First, r.Last, r.Partition))
 	}
-	return fmt.Sprintf("topic %s may lack the offsets %s, because object %s cannot be read", g.Topic, some(ranges, ", "), g.Object)
+	return fmt.Sprintf("topic %s may lack the offsets %s, because object %s cannot be read", g.Topic, joinFirst(ranges, ", "), g.Object)
 }
 
-// some joins the first namedRanges strings, and counts the rest.
-func some(all []string, separator string) string {
+// joinFirst joins the first namedRanges strings, and counts the rest.
+func joinFirst(all []string, separator string) string {
 	text := strings.Join(all[:min(len(all), namedRanges)], separator)
 	if more := len(all) - namedRanges; more > 0 {
 		text += fmt.Sprintf("%sand %d more", separator, more)
@@ -74,7 +74,7 @@ func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
 		return chain, err
 	}
 	for i := range chain {
-		chain[i].givenUp = givenUp[chain[i].String()]
+		chain[i].skippedTopics = givenUp[chain[i].String()]
 	}
 	return slices.DeleteFunc(chain, func(p Point) bool { return unknown[p.String()] }), nil
 }

@@ -22,7 +22,7 @@ const (
 // Objects yields the headers of points (restore points) in order, and continues after an error. For an unreadable object it
 // yields the copy of its header that the next point holds, if any.
 func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
-	return ahead(ctx, func(yield func(request[*format.Object]) bool) {
+	return prefetch(ctx, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
 			if !yield(request[*format.Object]{0, func(ctx context.Context) (*format.Object, error) { return a.open(ctx, p) }}) {
 				return
@@ -110,7 +110,7 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 				}
 			}
 		}
-		for f, err := range ahead(ctx, requests) {
+		for f, err := range prefetch(ctx, requests) {
 			if !yield(f, err) {
 				cancel() // do not wait for prefetched headers
 				return
@@ -121,7 +121,7 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 
 func (a *Archive) frame(ctx context.Context, p Point, o *format.Object, i int) (Frame, error) {
 	f, err := readFrame(o, i, a.reader(ctx, p))
-	if IsPermanent(err) && slices.Contains(p.givenUp, f.Topic) {
+	if IsPermanent(err) && slices.Contains(p.skippedTopics, f.Topic) {
 		return f, nil
 	}
 	return f, err
@@ -153,7 +153,7 @@ type Checked struct {
 // Check reads points in their order, each with one request, and checks every batch. It yields an error only
 // if the store does not respond.
 func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, error] {
-	return ahead(ctx, func(yield func(request[Checked]) bool) {
+	return prefetch(ctx, func(yield func(request[Checked]) bool) {
 		for _, p := range points {
 			// Twice the size: the frames are also unpacked.
 			if !yield(request[Checked]{2 * p.Size, func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
@@ -195,8 +195,8 @@ type request[T any] struct {
 	do    func(context.Context) (T, error)
 }
 
-// ahead prefetches: it runs requests concurrently, and yields their results in order. If ctx ends, it yields that error last.
-func ahead[T any](ctx context.Context, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
+// prefetch runs requests concurrently, and yields their results in order. If ctx ends, it yields that error last.
+func prefetch[T any](ctx context.Context, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
 	type result struct {
 		value T
 		err   error

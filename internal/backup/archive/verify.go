@@ -66,7 +66,7 @@ func (a *Archive) report(ctx context.Context) (*Listing, *Report, error) {
 	r := &Report{Generations: []Summary{}, Foreign: l.Foreign, Warnings: a.inspect(ctx)}
 	for _, folder := range l.Clusters() {
 		generations, _ := l.Of(folder, "") // the folder is from this listing
-		_, err := a.oneHistory(ctx, generations, time.Time{})
+		_, err := a.checkSingleHistory(ctx, generations, time.Time{})
 		if diverged, ok := errors.AsType[*DivergedError](err); ok {
 			r.Warnings = append(r.Warnings, diverged.Error())
 		} else if err != nil {
@@ -155,7 +155,7 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 			progress(done, total, g.String())
 		}
 		if len(bad) > 0 { // the uploader may be deleting the generation, newest first
-			if g, err = a.stillThere(ctx, g); err != nil {
+			if g, err = a.withoutDeleted(ctx, g); err != nil {
 				return nil, err
 			}
 		}
@@ -166,8 +166,8 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 	return r, nil
 }
 
-// stillThere lists a generation again, to drop the objects that were deleted meanwhile.
-func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, error) {
+// withoutDeleted lists a generation again, to drop the objects that were deleted meanwhile.
+func (a *Archive) withoutDeleted(ctx context.Context, g *Generation) (*Generation, error) {
 	l, err := a.List(ctx, g.String())
 	left := &Generation{Generation: g.Generation, untilMs: g.untilMs}
 	if err == nil && len(l.Generations) > 0 {

@@ -89,8 +89,8 @@ func (l *lastRecords) runs(base int64, records []kafkawire.Record) iter.Seq2[int
 	}
 }
 
-// noting returns a Log that only indexes its records in l. keys counts the keys of all partitions.
-func (l *lastRecords) noting(keys *int) *Log {
+// indexingLog returns a Log that only indexes its records in l. keys counts the keys of all partitions.
+func (l *lastRecords) indexingLog(keys *int) *Log {
 	l.byKey = make(map[[16]byte]lastRecord)
 	return &Log{note: func(base int64, records []kafkawire.Record) error {
 		had := len(l.byKey)
@@ -110,7 +110,7 @@ func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s 
 		for n := int32(0); t.Compact && n < t.Partitions; n++ {
 			at := format.Place{Topic: t.ID, Partition: n}
 			last[at] = new(lastRecords)
-			logs[at] = last[at].noting(&keys)
+			logs[at] = last[at].indexingLog(&keys)
 		}
 	}
 	if len(logs) == 0 {

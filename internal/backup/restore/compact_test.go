@@ -52,7 +52,7 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 		}
 	}
 	last, keys := new(lastRecords), 0
-	replay(last.noting(&keys))
+	replay(last.indexingLog(&keys))
 	want := map[int64]string{3: "c", 4: "", 5: "a", 6: "d", 7: "e", 8: "f", 11: "", 12: "b"}
 	if bytes := int64(6*4 + 2*3 + len(want)*recordBytes); last.bytes != bytes || keys != 6 {
 		t.Errorf("%d keys and %d bytes, want 6 and %d", keys, last.bytes, bytes)
@@ -77,7 +77,7 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 		delete(want, from)
 	}
 	keys = maxKeys
-	if err := new(lastRecords).noting(&keys).take(sections[0], s); !errors.Is(err, errTooManyKeys) {
+	if err := new(lastRecords).indexingLog(&keys).take(sections[0], s); !errors.Is(err, errTooManyKeys) {
 		t.Errorf("beyond the limit: %v", err)
 	}
 }

@@ -63,17 +63,17 @@ func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTop
 	switch {
 	case len(lost) > 0:
 		return nil, fmt.Errorf("these topics were restored before, but no running broker is known to have all of them: %s; "+
-			"wait if the broker that had them returns, which lockstep status shows; otherwise delete them, and restore again", some(lost))
+			"wait if the broker that had them returns, which lockstep status shows; otherwise delete them, and restore again", joinFirst(lost))
 	case len(foreign) > 0:
 		return nil, fmt.Errorf("--all needs a cluster without topics, but for those restored from this point, and these were not: %s; "+
-			"to continue a restore, pass its --at and --skip-offsets; otherwise delete them, or restore the others with --topic", some(foreign))
+			"to continue a restore, pass its --at and --skip-offsets; otherwise delete them, or restore the others with --topic", joinFirst(foreign))
 	case len(p.Kept) > 0:
-		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+some(p.Kept))
+		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+joinFirst(p.Kept))
 	}
 	return others, nil
 }
 
-func some(names []string) string {
+func joinFirst(names []string) string {
 	if more := len(names) - namedTopics; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedTopics], ", "), more)
 	}

@@ -38,8 +38,8 @@ var (
 	errNoStore   = errors.New("backup.to is no longer set")
 )
 
-// untouched disables retention and compaction while a topic is restored.
-var untouched = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1"}
+// noRetentionConfig disables retention and compaction while a topic is restored.
+var noRetentionConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1"}
 
 // run retries until the restore is done. Each attempt resumes from the state of the catalog and the broker.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
@@ -268,7 +268,7 @@ func (r *Restorer) create(ctx context.Context, t Topic) error {
 		return r.cfg.Broker.ExtendTopic(ctx, t.Name, t.Partitions)
 	}
 	// This fails while the broker still has the deleted topic of that name.
-	_, err = r.cfg.Broker.CreateTopic(ctx, t.Name, t.Partitions, untouched)
+	_, err = r.cfg.Broker.CreateTopic(ctx, t.Name, t.Partitions, noRetentionConfig)
 	return err
 }
 

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// credentialsLast is how long credentials are cached before their file is read again.
-	credentialsLast = time.Minute
+	// credentialsTTL is how long credentials are cached before their file is read again.
+	credentialsTTL = time.Minute
 	// renewEarly is how long before their end a role's credentials are replaced.
 	renewEarly  = 5 * time.Minute
 	roleTimeout = 30 * time.Second
@@ -69,7 +69,7 @@ const (
 
 func credentialsOf(get func(string) string) aws.Credentials {
 	return aws.Credentials{AccessKeyID: get(keyVariable), SecretAccessKey: get(secretVariable), SessionToken: get("AWS_SESSION_TOKEN"),
-		CanExpire: true, Expires: time.Now().Add(credentialsLast)}
+		CanExpire: true, Expires: time.Now().Add(credentialsTTL)}
 }
 
 // readCredentials parses an AWS credentials file or an env file. Of several profiles it takes the default.

@@ -28,7 +28,7 @@ func (f *front) stopCompaction(t *kfake.TopicInfo) error {
 	if t.Configs[policy] == nil || !strings.Contains(*t.Configs[policy], compact) {
 		return nil
 	}
-	resp, err := askAlone[*kmsg.IncrementalAlterConfigsResponse](f, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+	resp, err := askOnNewConn[*kmsg.IncrementalAlterConfigsResponse](f, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Topic,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: policy, Value: respell(t.Configs[policy], compact, hiddenCompact)}}}}})
 	if err != nil {
@@ -60,7 +60,7 @@ func (f *front) alterConfigs(req kmsg.Request) (kmsg.Response, error) {
 			}
 		}
 	}
-	return askAlone[kmsg.Response](f, req)
+	return askOnNewConn[kmsg.Response](f, req)
 }
 
 func describeConfigs(kfakeConn net.Conn, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {

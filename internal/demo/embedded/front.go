@@ -108,7 +108,7 @@ func (f *front) serve(client net.Conn) {
 
 // reply returns the response to a frame, nil if it gets none.
 func (f *front) reply(ctx context.Context, kfakeConn net.Conn, frame []byte) ([]byte, error) {
-	h, req := concerning(frame)
+	h, req := decodeIntercepted(frame)
 	var resp kmsg.Response
 	var err error
 	switch req := req.(type) {
@@ -144,9 +144,9 @@ func (f *front) reply(ctx context.Context, kfakeConn net.Conn, frame []byte) ([]
 	return kafkawire.AppendResponse(nil, h.Key, h.Version, h.CorrelationID, resp), nil
 }
 
-// concerning decodes a request that may concern transactions. It returns nil for any other, and for a
+// decodeIntercepted decodes a request that may concern transactions. It returns nil for any other, and for a
 // malformed one, at which kfake closes the connection.
-func concerning(frame []byte) (kafkawire.RequestHeader, kmsg.Request) {
+func decodeIntercepted(frame []byte) (kafkawire.RequestHeader, kmsg.Request) {
 	h, body, err := kafkawire.ParseRequestHeader(frame[sizeLen:])
 	if err != nil {
 		return h, nil
@@ -197,8 +197,8 @@ func ask[R kmsg.Response](kfakeConn net.Conn, req kmsg.Request) (R, error) {
 	return resp, err
 }
 
-// askAlone is ask on a connection of its own, so that the front learns the outcome whatever the client does.
-func askAlone[R kmsg.Response](f *front, req kmsg.Request) (R, error) {
+// askOnNewConn is ask on a connection of its own, so that the front learns the outcome whatever the client does.
+func askOnNewConn[R kmsg.Response](f *front, req kmsg.Request) (R, error) {
 	kfakeConn := f.inner.dial(f.ln.Addr())
 	defer kfakeConn.Close()
 	defer context.AfterFunc(f.ctx, func() { _ = kfakeConn.Close() })()

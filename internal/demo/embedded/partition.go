@@ -155,7 +155,7 @@ func (f *front) prepare(name string, number int32) (*partition, error) {
 func (f *front) deleteTopics(req *kmsg.DeleteTopicsRequest) (kmsg.Response, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	resp, err := askAlone[kmsg.Response](f, req)
+	resp, err := askOnNewConn[kmsg.Response](f, req)
 	for name, t := range f.topics {
 		if f.cluster.TopicIDInfo(t.id) == nil {
 			delete(f.topics, name)
@@ -168,7 +168,7 @@ func (f *front) deleteTopics(req *kmsg.DeleteTopicsRequest) (kmsg.Response, erro
 func (f *front) readLogs() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	all, err := askAlone[*kmsg.MetadataResponse](f, &kmsg.MetadataRequest{Version: 1})
+	all, err := askOnNewConn[*kmsg.MetadataResponse](f, &kmsg.MetadataRequest{Version: 1})
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (f *front) readLog(name string, number int32, from, end int64) error {
 	const most = 1 << 20
 	for before := int64(-1); from > before && from < end; {
 		before = from
-		resp, err := askAlone[*kmsg.FetchResponse](f, &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: most, Topics: []kmsg.FetchRequestTopic{{
+		resp, err := askOnNewConn[*kmsg.FetchResponse](f, &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: most, Topics: []kmsg.FetchRequestTopic{{
 			Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{{Partition: number, FetchOffset: from, PartitionMaxBytes: most}}}}})
 		if err != nil {
 			return err

@@ -75,7 +75,7 @@ func (f *front) append(req *kmsg.ProduceRequest, batches map[place]kafkawire.Bat
 			return batches[at] != nil && sent[at] == nil
 		})
 	}
-	resp, err := askAlone[*kmsg.ProduceResponse](f, req)
+	resp, err := askOnNewConn[*kmsg.ProduceResponse](f, req)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (f *front) writeMarkers(req *kmsg.WriteTxnMarkersRequest) (kmsg.Response, e
 func (f *front) writeMarker(m kmsg.WriteTxnMarkersRequestMarker, at place) (code int16, err error) {
 	if p := f.find(at.topic, [16]byte{}, at.partition); p == nil || p.producers[m.ProducerID] == nil {
 		if info := f.cluster.PartitionInfo(at.topic, at.partition); info != nil && info.LastStableOffset < info.HighWatermark {
-			return f.endOwnOfKfake(m, at)
+			return f.forwardMarker(m, at)
 		}
 	}
 	b := newMarker(&m)
@@ -130,10 +130,10 @@ func (f *front) writeMarker(m kmsg.WriteTxnMarkersRequestMarker, at place) (code
 	return resp.Topics[0].Partitions[0].ErrorCode, nil
 }
 
-// endOwnOfKfake passes a marker on, for a transaction that a client began on the broker itself.
-func (f *front) endOwnOfKfake(m kmsg.WriteTxnMarkersRequestMarker, at place) (code int16, err error) {
+// forwardMarker passes a marker on, for a transaction that a client began on the broker itself.
+func (f *front) forwardMarker(m kmsg.WriteTxnMarkersRequestMarker, at place) (code int16, err error) {
 	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: at.topic, Partitions: []int32{at.partition}}}
-	resp, err := askAlone[*kmsg.WriteTxnMarkersResponse](f, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{m}})
+	resp, err := askOnNewConn[*kmsg.WriteTxnMarkersResponse](f, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{m}})
 	if err != nil {
 		return 0, err
 	}

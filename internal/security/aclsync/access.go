@@ -23,8 +23,8 @@ import (
 
 const minBackoff = 20 * time.Millisecond
 
-// compareAgain is the interval of reconciliation without a change: an operator or a delayed request may have altered the broker.
-const compareAgain = 5 * time.Second
+// reconcileInterval applies while nothing changes, because an operator or a delayed request may have altered the broker.
+const reconcileInterval = 5 * time.Second
 
 // Broker is the local broker's ACLs, quotas and users. Any goroutine may call its methods. They
 // pass changes that the broker permanently refuses to refused, and return every other error.
@@ -75,7 +75,7 @@ type Config struct {
 	Peers func() []int32
 	Call  func(ctx context.Context, node int32, payload []byte) ([]byte, error)
 
-	Interval   time.Duration // 0: compareAgain; shorter in tests
+	Interval   time.Duration // 0: reconcileInterval; shorter in tests
 	CurrentFor time.Duration // 0: currentFor; shorter in tests
 	Logger     hclog.Logger
 }
@@ -110,7 +110,7 @@ type Enforcer struct {
 
 // New returns an Enforcer that does nothing until Open.
 func New(cfg Config) *Enforcer {
-	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, compareAgain), cmp.Or(cfg.CurrentFor, currentFor)
+	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, reconcileInterval), cmp.Or(cfg.CurrentFor, currentFor)
 	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), warned: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 

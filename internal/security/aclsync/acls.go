@@ -35,7 +35,7 @@ func (k *knownACLs) valid() bool {
 // HostRules returns the per-host ACL rules while the broker's ACLs are known to match the cluster's. Otherwise it returns nil,
 // because the broker may allow a request on a deleted ALLOW or a missing DENY.
 func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
-	if k := a.acls.Get(); k.valid() && a.holds(&a.aclsValidity) {
+	if k := a.acls.Get(); k.valid() && a.leaseValid(&a.aclsValidity) {
 		return k.hosts
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclsWait)
@@ -44,7 +44,7 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 		k, changed := a.acls.Changed()
 		_, renewed := a.aclsValidity.until.Changed()
 		switch {
-		case k.valid() && a.holds(&a.aclsValidity):
+		case k.valid() && a.leaseValid(&a.aclsValidity):
 			return k.hosts
 		case !a.cfg.BrokerUp():
 			return nil
@@ -139,7 +139,7 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 		}
 	}
 	if len(refusals) > 0 {
-		s.problem("its broker refuses to create or delete these ACLs: %s; make Lockstep's user one of its super.users, and compare the brokers' releases", some(refusals))
+		s.problem("its broker refuses to create or delete these ACLs: %s; make Lockstep's user one of its super.users, and compare the brokers' releases", joinFirst(refusals))
 	}
 	if len(create)+len(remove) > len(refusals) {
 		a.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
@@ -155,5 +155,5 @@ func unenforceable(acls []kafkawire.ACL) string {
 			named = append(named, acl.String())
 		}
 	}
-	return some(named)
+	return joinFirst(named)
 }

@@ -29,13 +29,13 @@ type validity struct {
 	until   watch.Index // in nanoseconds since the Enforcer was made
 }
 
-func (a *Enforcer) holds(l *validity) bool { return uint64(time.Since(a.made)) < l.until.Get() }
+func (a *Enforcer) leaseValid(l *validity) bool { return uint64(time.Since(a.made)) < l.until.Get() }
 
 // confirm keeps asking whether the catalog is current. Without authentication and authorization, once is enough.
 func (a *Enforcer) confirm(ctx context.Context) {
 	every := a.cfg.CurrentFor / confirmations
 	for pause, backoff := time.Duration(0), minBackoff; watch.Pause(ctx, pause); {
-		if pause = every; a.confirmed.Get() != nil && !a.judgesClients() {
+		if pause = every; a.confirmed.Get() != nil && !a.checksClients() {
 			continue
 		}
 		asked := time.Now()
@@ -49,7 +49,7 @@ func (a *Enforcer) confirm(ctx context.Context) {
 	}
 }
 
-func (a *Enforcer) judgesClients() bool { return a.cfg.Authenticates || a.cfg.Authorizes() }
+func (a *Enforcer) checksClients() bool { return a.cfg.Authenticates || a.cfg.Authorizes() }
 
 // renew extends a validity at each confirmation, once the broker has its revision.
 func (a *Enforcer) renew(ctx context.Context, l *validity) {
@@ -85,7 +85,7 @@ func (a *Enforcer) awaitConfirmation(ctx context.Context) bool {
 
 // unconfirmed returns the problem of a node whose ACLs and users have expired for lack of a confirmation.
 func (a *Enforcer) unconfirmed() []string {
-	if c := a.confirmed.Get(); c == nil || time.Since(c.asked) < a.cfg.CurrentFor || !a.judgesClients() {
+	if c := a.confirmed.Get(); c == nil || time.Since(c.asked) < a.cfg.CurrentFor || !a.checksClients() {
 		return nil
 	}
 	return []string{"it authorizes no request and no SCRAM login, because its catalog may lack changes of ACLs and users: check the network between it and the catalog's leader"}

@@ -29,7 +29,7 @@ func (a *Enforcer) OnlyHere(ctx context.Context) (users, acls, quotas Direct, _ 
 		if err != nil && !broker.IsPermanent(err) {
 			again = append(again, err)
 		}
-		return Direct{some(names), err}
+		return Direct{joinFirst(names), err}
 	}
 	if a.cfg.Authenticates {
 		has, err := a.cfg.Broker.Users(ctx)

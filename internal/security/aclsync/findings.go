@@ -45,8 +45,8 @@ func (a *Enforcer) Findings() (problems, warnings []string) {
 	return slices.Concat(a.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
 }
 
-// some joins the first maxNamed names, and counts the rest.
-func some(names []string) string {
+// joinFirst joins the first maxNamed names, and counts the rest.
+func joinFirst(names []string) string {
 	slices.Sort(names)
 	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
 	if more := len(names) - maxNamed; more > 0 {

@@ -68,7 +68,7 @@ func lacks(own, theirs []string) string {
 			missing = append(missing, name)
 		}
 	}
-	return some(missing)
+	return joinFirst(missing)
 }
 
 // HandleCall returns this node's Holdings to a peer, or nothing if known is their digest.

@@ -50,7 +50,7 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	}
 	changes, undecryptable := a.userChanges(want, users)
 	if len(undecryptable) > 0 {
-		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", some(undecryptable))
+		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", joinFirst(undecryptable))
 	}
 	if len(changes) == 0 {
 		return nil
@@ -69,7 +69,7 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 		}
 	}
 	if len(names) > 0 {
-		s.problem("its broker refuses SCRAM users of the cluster: %s", some(names))
+		s.problem("its broker refuses SCRAM users of the cluster: %s", joinFirst(names))
 	}
 	if len(changes) > len(names) {
 		a.log.Info("changed the broker's SCRAM users", "changed", len(changes)-len(names), "revision", want.Revision)
