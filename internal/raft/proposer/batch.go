@@ -11,10 +11,10 @@ import (
 // Batch is one producer's batch, from its proposal until its outcome is known.
 type Batch struct {
 	kafkawire.Part
-	// Transaction is nil for a plain batch. Only plain batches merge.
+	// Transaction is nil for a non-transactional batch. Only such batches are merged with others of their partition.
 	Transaction *partlog.Transaction
 	Proposed    time.Time
-	// OutcomeTimeout is how long it waits for its outcome after leadership was lost.
+	// OutcomeTimeout is how long to wait for the batch's outcome after leadership was lost.
 	OutcomeTimeout time.Duration
 	// Owner is for the caller's use.
 	Owner any
@@ -33,8 +33,7 @@ type Batch struct {
 type Sink interface {
 	// Failed reports ErrNotLeader, ErrStopped or ErrUnknownOutcome.
 	Failed(b *Batch, err error)
-	// Committed reports the batches of one command. The sink owns the slice. It must call stored
-	// once: when the local broker has what the command appended, or will not get it. The
-	// partition's next batches wait for that.
+	// Committed reports the batches of one command. The sink owns the slice. It must call stored exactly once, when the local
+	// broker has the records or never will. The partition's next batches wait for that call.
 	Committed(batches []*Batch, r *fsm.Result, stored func())
 }

@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// advanceClock returns how far the next entry advances the replicated clock, at most fsm.MaxElapsedMs.
-// It counts only time of this leadership: other leaders may have counted what came before.
+// advanceClock returns how far the next entry advances the group's replicated clock, at most fsm.MaxElapsedMs. It counts only
+// time since this node became leader, because earlier leaders may have counted the time before.
 func (pr *Proposer) advanceClock(now time.Time) time.Duration {
 	const longest = fsm.MaxElapsedMs * time.Millisecond
 	since, leads := pr.cfg.LeadingSince()

@@ -15,16 +15,16 @@ const (
 	quickYield  = 40 * time.Microsecond
 	quickYields = 3
 
-	// On a busy machine one CPU is often free for a moment, while work waits for another. So a group sleeps for
-	// cpuPause and yields again, up to maxPauses times. Each pause must be earned by pausePrice of time that
-	// was yielded to other threads, so an idle machine never pauses.
+	// On a busy machine one CPU is often briefly idle while work queues on another. So a group sleeps for cpuPause and yields
+	// again, up to maxPauses times. Each pause costs pausePrice from a budget of time that was actually yielded to other
+	// threads, so an idle machine never pauses.
 	cpuPause   = time.Millisecond
 	pausePrice = cpuPause / 2
 	maxPauses  = 3
 )
 
-// cpuWait lets a group's next entry wait while the machine has other work. Its zero value is ready. Any
-// goroutine may call its methods.
+// cpuWait delays a group's next Raft entry while the CPUs are busy, so that the entry collects more batches. Its zero value is
+// ready. Any goroutine may call its methods.
 type cpuWait struct {
 	yield func() // nil: yieldCPU
 

@@ -10,20 +10,20 @@ import (
 // A Raft entry costs three fsyncs and three requests to brokers, however little it holds. So after an entry
 // with many small batches, the next one lingers for two things:
 //
-//   - Until the leader's broker has this one. Otherwise a group's partitions take turns, each
-//     with entries and requests of its own.
-//   - While other threads wait for this CPU. The entry would only take its time from them, and
-//     more batches arrive meanwhile. With a CPU to spare, there is no such wait.
+//   - Until the leader's broker has stored the previous entry. Otherwise a group's partitions get out of
+//     step, and each causes its own entries and requests.
+//   - While other threads wait for this CPU. The entry would only take CPU time from them, and
+//     more batches arrive meanwhile. With an idle CPU, there is no such wait.
 //
-// Transactional batches never merge, and each transaction needs several small entries to begin and to end.
-// While they bring much data, every entry is followed by the second wait, so that they share entries.
+// Transactional batches never merge, and each transaction needs several small entries to begin and to end. Under heavy
+// transactional load every entry is followed by the CPU wait, so that transactions share entries.
 
 const (
 	// busyParts is how many batches an entry must have saved by merging for the next one to linger.
 	busyParts = 4
-	// brokerTimeout bounds the first wait. An offline partition causes it once, and then proposes nothing more.
+	// brokerTimeout bounds the wait for the broker. An offline partition hits it only once, then proposes nothing more.
 	brokerTimeout = 10 * time.Millisecond
-	// The second wait takes at most yieldFactor times as long as the entry did, and longestYield.
+	// The CPU wait is at most yieldFactor times the entry's latency, and at most longestYield.
 	yieldFactor  = 5
 	longestYield = 30 * time.Millisecond
 	// After an entry with heavyBytes of transactional batches, the group counts as busy for heavyFor.
@@ -31,7 +31,7 @@ const (
 	heavyFor   = 250 * time.Millisecond
 )
 
-// entryLinger is the wait that follows a busy entry. The proposer's mu guards left.
+// entryLinger delays the next entry after one with many merged batches. The proposer's mu guards left.
 type entryLinger struct {
 	left    int // merged batches of the entry that the broker lacks
 	done    chan struct{}
@@ -68,7 +68,7 @@ func (pr *Proposer) beginLinger(proposals []*proposal) *entryLinger {
 	return l
 }
 
-// transactionLinger returns a linger that waits for no broker, nil unless transactions keep the group busy.
+// transactionLinger returns a linger with only the CPU wait under heavy transactional load, else nil.
 func (g *busyGroup) transactionLinger(proposals []*proposal, now time.Time) *entryLinger {
 	bytes := 0
 	for _, p := range proposals {

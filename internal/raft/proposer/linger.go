@@ -18,8 +18,8 @@ const (
 	// merged batches linger too.
 	maxPartitionInFlight = 5
 
-	// aloneFor is how long a partition merges nothing after a truncation. If brokers refused a merged batch,
-	// all its producers send their parts again, and the invalid one must not be merged again.
+	// aloneFor is how long merging is disabled for a partition after a truncation. If brokers rejected a merged batch, all its
+	// producers retry, and the invalid batch must not be merged with the valid ones again.
 	aloneFor = time.Minute
 )
 
@@ -36,7 +36,7 @@ type batchLinger struct {
 type partition struct {
 	tp        fsm.TP
 	inFlight  int         // commands that are queued, or proposed and not in the broker yet
-	lingering []*proposal // before the queue; all but the last are full
+	lingering []*proposal // not queued yet; all but the last are full
 	open      *proposal   // the newest merged batch, while batches may join it
 }
 
@@ -66,7 +66,7 @@ func (pr *Proposer) release(pt *partition) {
 	watch.Signal(pr.wake)
 }
 
-// endLinger flushes every partition. After a change of leader, the outcome of earlier commands may take long.
+// endLinger flushes every partition, because after a leader change the commands in flight may take long to resolve.
 func (pr *Proposer) endLinger() {
 	for _, pt := range pr.linger.partitions {
 		pr.flush(pt)
@@ -119,8 +119,8 @@ func (pr *Proposer) Withdraw(batch *Batch) bool {
 	return true
 }
 
-// StartOver is called when batches of a partition were not written, and their producers are about to send them
-// again. Those that are still queued must not overtake them, so they fail too. For aloneFor none is merged.
+// StartOver is called when batches of a partition were not written, and their producers will retry. Queued batches must not
+// overtake those retries, so they are failed too. Merging is disabled for aloneFor.
 func (pr *Proposer) StartOver(tp fsm.TP) {
 	now := time.Now()
 	pr.mu.Lock()
@@ -136,7 +136,7 @@ func (pr *Proposer) StartOver(tp fsm.TP) {
 	}
 }
 
-// flushTimeout bounds how long a leadership transfer waits for the batches that waited for the broker.
+// flushTimeout bounds how long a leadership transfer waits for lingering batches to be proposed.
 const flushTimeout = 250 * time.Millisecond
 
 // BeginTransfer gives Raft the lingering batches, and lets none linger until resume is called. The next leader
@@ -178,8 +178,8 @@ func (pr *Proposer) noteSent() {
 	}
 }
 
-// BrokerDelay returns the longest time, since the last call, for which the local broker delayed a
-// batch: before its proposal and after its commit. The age of committed entries shows only the second.
+// BrokerDelay returns the longest time, since the last call, that a batch waited for the local broker: lingering before its
+// proposal, plus being appended after its commit. The broker's lag shows only the second part.
 func (pr *Proposer) BrokerDelay() time.Duration {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()

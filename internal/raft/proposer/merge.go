@@ -48,7 +48,7 @@ func (pr *Proposer) ProposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 			pr.resize(p, func() { p.merged.add(p, batch) })
 			return
 		}
-		if !suits { // waiting gains nothing
+		if !suits { // the open batch can no longer grow, so stop lingering
 			pr.flush(pt)
 		}
 	}
@@ -131,7 +131,7 @@ func (w *merger) release() {
 	mergers.Put(w)
 }
 
-// command returns a merged batch's command. A lone batch stays as it came.
+// command returns a merged batch's command. A single batch is passed through unchanged.
 func (w *merger) command(tp fsm.TP, m *mergedBatch) (cmd fsm.Command, err error) {
 	if b := m.batches[0]; b.Transaction != nil {
 		return fsm.AppendInTransactionCommand(tp, *b.Transaction, b.Batch), nil

@@ -12,7 +12,7 @@ import (
 	"lockstep/fsm"
 )
 
-// recentResults limits the results that are kept for proposers that may still ask.
+// recentResults caps the cached results of applied entries, which proposals in flight may still look up.
 const recentResults = 1 << 14
 
 // entryOutcome is what happened to an entry.
@@ -27,7 +27,7 @@ type entryOutcome struct {
 // its methods.
 type Outcomes struct {
 	mu          sync.Mutex     // guards what follows
-	inFlight    int            // proposals that may still ask
+	inFlight    int            // proposals that may still look up their outcome
 	recent      []appliedEntry // entries applied while inFlight was above 0, in order
 	resultCount int            // results in recent
 	unknownUpTo uint64         // outcomes up to here are unknown, unless they are in recent
@@ -130,7 +130,7 @@ func (t *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
 	})
 }
 
-// NoteRestored is called for a leader's snapshot. The entries that it replaces are not known.
+// NoteRestored is called for a leader's snapshot. The outcomes of the entries that it replaces become unknown.
 func (t *Outcomes) NoteRestored(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -175,7 +175,7 @@ func (pr *Proposer) resolve(ctx context.Context, index, term uint64, proposals [
 			}
 		}
 		if next == 0 {
-			deliver(proposals, entryOutcome{err: ErrUnknownOutcome}) // ends the merged batches
+			deliver(proposals, entryOutcome{err: ErrUnknownOutcome}) // releases the merged batches' in-flight slots
 			return
 		}
 		select {

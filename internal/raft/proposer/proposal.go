@@ -25,8 +25,8 @@ type proposal struct {
 	cmd            fsm.Command
 	outcomeTimeout time.Duration
 	done           func(fsm.Result, error) // nil once it was called
-	tp             fsm.TP                  // of records, which keep their order; else zero
-	merged         *mergedBatch            // of batches: it makes the command, and gets the outcome
+	tp             fsm.TP                  // set for a partition's records, which stay in order; else zero
+	merged         *mergedBatch            // set for producer batches; it builds the command and gets the outcome
 
 	// guarded by the proposer's mu
 	queued bool // and not withdrawn
@@ -54,8 +54,8 @@ func (p *proposal) deliver(r *fsm.Result, err error) {
 	}
 }
 
-// expire fails what has waited too long for its outcome. It returns how long the rest may still wait, 0 if
-// there is none.
+// expire fails the parts of a proposal whose outcome timeout has passed. It returns the time until the next timeout, 0 if
+// nothing is left.
 func (p *proposal) expire(waited time.Duration) time.Duration {
 	switch {
 	case p.merged != nil:

@@ -121,7 +121,7 @@ func (pr *Proposer) Run(ctx context.Context) {
 			pr.mu.Unlock()
 		}
 		leadingBefore = leadingChanged
-		for ctx.Err() == nil && pr.hasRoom() { // the end of the context also makes room
+		for ctx.Err() == nil && pr.hasRoom() { // check ctx: at shutdown entries fail at once, so there is always room
 			proposals := pr.next(full)
 			if proposals == nil {
 				break

@@ -95,9 +95,9 @@ func (q *proposals) noteRemoved(p *proposal) {
 	}
 }
 
-// next takes proposals of up to entryBytes together, or one that is larger; nil if there is
-// none. While such a large one is in flight, the next one waits: what is small waits behind
-// all that is in flight, and the disk is busy with one of each group.
+// next takes proposals of up to entryBytes together, or a single oversized one; nil if there is none. Only one oversized entry
+// is in flight at a time, because small commands queue behind everything in flight, and one per group already keeps the disk
+// busy.
 func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
 	q.small.compact()
 	q.large.compact()
@@ -137,9 +137,8 @@ func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
 	return q.dequeued(batch)
 }
 
-// nextControl takes commands for an entry, but neither records nor commands of consumer groups.
-// Those must keep their order: if a generation passed a member's commit, the next owner of the
-// partition would read an older offset.
+// nextControl takes commands for an entry, but neither records nor commands of consumer groups. Those must stay in order: if a
+// rebalance overtook a member's offset commit, the partition's next owner would read an older offset.
 func (q *proposals) nextControl(entryBytes int) []*proposal {
 	q.small.compact()
 	var batch []*proposal

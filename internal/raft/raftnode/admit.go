@@ -11,7 +11,8 @@ import (
 
 var errNotRegistered = errors.New("not registered yet")
 
-// Admit implements transport.Gate.
+// Admit implements transport.Gate. It checks a peer's incarnation (the random id of its data_dir), and its recovery number
+// (how often lockstep recover has rebuilt its cluster from a single node).
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	member := n.Member()
 	if member && peer.Recovery > n.identity.Load().Recovery {
@@ -37,8 +38,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	return err
 }
 
-// checkRecovery refuses a node that missed a recovery of the cluster. It may hold
-// records that the recovery gave up.
+// checkRecovery rejects a node that missed a recovery of the cluster. It may hold records that the recovery discarded.
 func (n *Node) checkRecovery(peer transport.Hello) error {
 	if own := n.identity.Load().Recovery; peer.Recovery < own {
 		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): %s", peer.NodeID, own, peer.Recovery,
@@ -64,16 +64,14 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if no other machine runs as node %[1]d, run `lockstep members replace %[1]d`", id, incarnation, want)
 }
 
-// inConfiguration reports whether an incarnation is in the newest configuration of the
-// catalog's group. This node may not have applied its registration yet, and may need
-// that very node to do so.
+// inConfiguration reports whether an incarnation is in the newest configuration of the catalog's Raft group. This node may not
+// have applied the peer's registration yet, and may need that same peer to replicate it.
 func (n *Node) inConfiguration(id int32, incarnation string) bool {
 	s, ok := serverOf(n.Catalog().Servers(), id)
 	return ok && incarnation != "" && s.ID == (&fsm.CatalogNode{ID: id, Incarnation: incarnation, JoinedLater: true}).RaftServer()
 }
 
-// removalReason returns why an incarnation no longer belongs to the cluster, empty if it
-// may belong to it.
+// removalReason returns why an incarnation was removed from the cluster, or "".
 func (n *Node) removalReason(id int32, incarnation string) string {
 	if c := n.catalogNode(id); c != nil {
 		if why := c.Refusal(incarnation); why != "" {
@@ -86,15 +84,13 @@ func (n *Node) removalReason(id int32, incarnation string) string {
 	return ""
 }
 
-// catalogNodes returns the nodes in this node's copy of the catalog, and its version. The
-// caller must not change them.
+// catalogNodes returns the local catalog's version and nodes. The caller must not change the nodes.
 func (n *Node) catalogNodes() (version uint64, nodes map[int32]*fsm.CatalogNode) {
 	n.Catalog().Read(func(s *fsm.Group) { version, nodes = s.Catalog.Version, s.Catalog.Nodes })
 	return version, nodes
 }
 
-// catalogNode returns a node of the catalog, nil if it is not there or if the identity is
-// from a newer catalog.
+// catalogNode returns a node of the catalog; nil if it is missing, or if identity.json reflects a newer catalog.
 func (n *Node) catalogNode(id int32) *fsm.CatalogNode {
 	version, nodes := n.catalogNodes()
 	if version < n.identity.Load().Catalog {
@@ -109,8 +105,7 @@ func (n *Node) catalogVersion() uint64 {
 	return max(version, n.identity.Load().Catalog)
 }
 
-// knownIncarnation returns the incarnation that the cluster knows of a node: from the
-// catalog, else from the identity.
+// knownIncarnation returns a node's registered incarnation: from the catalog, else from identity.json.
 func (n *Node) knownIncarnation(id int32) (string, bool) {
 	if c := n.catalogNode(id); c != nil {
 		return c.Incarnation, c.Incarnation != ""
@@ -126,7 +121,7 @@ func (n *Node) knownIncarnation(id int32) (string, bool) {
 	return incarnation, ok
 }
 
-// HasMet reports whether a node took part in the founding, or has registered since.
+// HasMet reports whether a node took part in bootstrapping the cluster, or has registered since.
 func (n *Node) HasMet(id int32) bool {
 	_, ok := n.knownIncarnation(id)
 	return ok

@@ -7,7 +7,7 @@ import (
 	"lockstep/fsm"
 )
 
-// These methods read the catalog as this node has it. Any goroutine may call them.
+// These methods read the local copy of the catalog (the replicated cluster metadata). Any goroutine may call them.
 
 // FeatureLevel is the feature level that every member knows. Commands of a newer one must not be
 // proposed.
@@ -29,8 +29,7 @@ func (n *Node) KnownNodes(nodes map[int32]*fsm.CatalogNode) []int32 {
 	return slices.Compact(ids)
 }
 
-// ListedNodes returns the nodes that a status lists: nodes except the gone ones, and founders that
-// have not registered yet.
+// ListedNodes returns the nodes that status shows: all but the removed ones, including unregistered initial members.
 func (n *Node) ListedNodes(nodes map[int32]*fsm.CatalogNode) []int32 {
 	return slices.DeleteFunc(n.KnownNodes(nodes), func(id int32) bool {
 		return nodes[id] != nil && nodes[id].State == fsm.NodeGone
@@ -43,8 +42,8 @@ func (n *Node) Remaining(ids []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return nodes[id] != nil && !nodes[id].BelongsInGroups() })
 }
 
-// Placements returns the placements by group; a group without one is on every node. The caller must
-// not change them.
+// Placements returns the nodes assigned to each Raft group. A group without an entry is on every node. The caller must not
+// change the result.
 func (n *Node) Placements() (places map[uint32]*fsm.Placement) {
 	n.Catalog().Read(func(g *fsm.Group) { places = g.Catalog.Placements })
 	return places
@@ -60,13 +59,13 @@ func (n *Node) TopicNamed(name string) (t *fsm.CatalogTopic) {
 	return t
 }
 
-// AcceptedLoss returns the loss that the catalog has for a partition.
+// AcceptedLoss returns the offsets of a partition that an operator has declared lost.
 func (n *Node) AcceptedLoss(tp fsm.TP) (l fsm.Loss, ok bool) {
 	n.Catalog().Read(func(g *fsm.Group) { l, ok = g.Catalog.Loss(tp) })
 	return l, ok
 }
 
-// LostRanges returns the offsets that were filled after accepted losses. The caller must not change them.
+// LostRanges returns the lost offset ranges that brokers have filled. The caller must not change them.
 func (n *Node) LostRanges() (lost fsm.LostRanges) {
 	n.Catalog().Read(func(g *fsm.Group) { lost = g.Catalog.Lost })
 	return lost

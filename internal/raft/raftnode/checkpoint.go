@@ -12,7 +12,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// checkpoint is the state from which the applier reads the log after a restart.
+// checkpoint is the state machine as of an index that the local broker has flushed. After a restart the applier (which writes
+// committed batches to the broker) replays the log from there.
 type checkpoint struct {
 	mu    sync.Mutex // guards what follows
 	index uint64
@@ -34,7 +35,7 @@ func (c *checkpoint) set(index uint64, state []byte) {
 	c.moved.Set(index)
 }
 
-// advance reports whether index is above the checkpoint, which then moves there.
+// advance moves the checkpoint to index if that is higher, and reports whether it did.
 func (c *checkpoint) advance(index uint64, state []byte) bool {
 	c.mu.Lock()
 	if index <= c.index {
@@ -47,8 +48,8 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 	return true
 }
 
-// retained returns the bytes after the checkpoint or the floor, which cannot be trimmed, and the limit above which
-// records wait.
+// retained returns the log bytes that cannot be trimmed, and the limit above which producers block. These are the bytes after
+// the checkpoint or, if lower, after the floor (the lowest checkpoint in a cluster with a witness).
 func (m *machine) retained() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
@@ -107,8 +108,8 @@ func (m *machine) SetCheckpoint(index uint64, state []byte) {
 // Gone implements apply.Log.
 func (m *machine) Gone(err error) bool { return errors.Is(err, raft.ErrLogNotFound) }
 
-// Bytes implements apply.Log. With a floor the applier must act before the limit: the other nodes
-// wait for its checkpoint, and their producers with them.
+// Bytes implements apply.Log. With a floor it reports a lower limit, so that the applier checkpoints early: the other nodes
+// and their producers wait for this node's checkpoint.
 func (m *machine) Bytes() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
@@ -132,7 +133,7 @@ func (m *machine) Missing() uint64 {
 	if disk == nil {
 		return 0
 	}
-	missing := disk.replacedUpTo.Load() // Raft may delete the log, and so record the gap, later
+	missing := disk.replacedUpTo.Load() // Raft may not have deleted the log and recorded the gap yet
 	if gaps := disk.marks.knownGaps(); len(gaps) > 0 {
 		missing = max(missing, gaps[len(gaps)-1].upTo)
 	}

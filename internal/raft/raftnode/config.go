@@ -25,9 +25,9 @@ type Config struct {
 	Listen string             // internode port
 	Peers  map[int32]string   // host:port by node id, this node included
 	TLS    func() *tls.Config // nil: plaintext
-	Join   bool               // enter an existing cluster, never found one
+	Join   bool               // only join an existing cluster, never bootstrap one
 
-	// Founders are those of Peers that begin the cluster; empty: all. The others only join.
+	// Founders are the peers that bootstrap the cluster; empty means all. The others only join.
 	Founders []int32
 
 	Groups   uint32
@@ -41,8 +41,7 @@ type Config struct {
 	Timing    Timing
 	Retention Retention
 
-	// Self is this node in the catalog. Init fills in its id and incarnation. Self.Witness
-	// is its role.
+	// Self is this node's catalog entry. Init fills in its id and incarnation (the random id of its data_dir).
 	Self fsm.CatalogNode
 
 	// Broker detects an old or lost data_dir; nil turns that off. See setback.go.
@@ -51,15 +50,15 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// LocalBroker still has the records that this node applied.
+// LocalBroker is the node's Kafka broker. Its records show whether data_dir is stale or lost.
 type LocalBroker interface {
 	// WaitUp returns when the broker is reachable.
 	WaitUp(ctx context.Context) error
 	// Ahead describes committed records that the broker has and the groups' state machines lack, empty if there
 	// are none. copied says that data_dir was copied or moved since the last start.
 	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
-	// Objection returns why no cluster must be founded with this node, empty if one may. An error says that the
-	// broker cannot tell yet. silentPeers says that some peers do not respond.
+	// Objection returns why this node must not bootstrap a cluster, or "". An error means that the broker cannot tell yet.
+	// silentPeers is set if some peers do not respond.
 	Objection(ctx context.Context, silentPeers bool) (string, error)
 }
 
@@ -69,10 +68,9 @@ type Timing struct {
 
 	StoreTimeout time.Duration // if a write to disk takes longer, the node stops
 
-	// JoinGrace is how long a majority without state waits for the other peers before it founds
-	// the cluster (default 2 s).
+	// JoinGrace is how long a majority of empty nodes waits for the other peers before it bootstraps (default 2 s).
 	JoinGrace time.Duration
-	// BrokerWait is how long a member waits at its start for the broker to confirm its log (default 0).
+	// BrokerWait is how long a starting member waits for the broker to confirm that the Raft log is not stale (default 0).
 	BrokerWait time.Duration
 }
 
@@ -83,8 +81,8 @@ type Retention struct {
 	// LogRetainBytes is how much log all groups together keep for followers that lag (default
 	// 512 MiB).
 	LogRetainBytes int64
-	// LogLimitBytes is how much log all groups together may hold above the durable index
-	// (default 4 GiB). Above that, leaders accept no new records.
+	// LogLimitBytes caps the log of all groups that the broker has not flushed yet (default 4 GiB). Above it, leaders accept
+	// no new records.
 	LogLimitBytes int64
 }
 

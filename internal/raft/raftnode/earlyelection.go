@@ -15,17 +15,17 @@ import (
 // other, in place of Raft's pre-vote. If a majority has seen the process end, the one with the newest log
 // starts an election, as after a leadership transfer.
 //
-// A leader that is slow or suspended keeps its connections, so it is not taken for dead. A firewall can fake a
-// death for a single follower, which is no majority. If it fakes one for all, the leader is cut off, and they
-// wait until its read lease has ended.
+// A slow or suspended leader keeps its connections, so it is not taken for dead. A firewall can make it look dead to one
+// follower, but that is no majority. If it looks dead to all, the leader is cut off, and the followers wait until its read
+// lease (the time in which it serves reads without a quorum check) has expired.
 
 const (
-	// earlyFor is how long a follower tries. Raft's own timeouts go on meanwhile.
+	// earlyFor is how long a follower tries for an early election. Raft's own timeouts keep running meanwhile.
 	earlyFor   = 2 * time.Second
 	earlyPause = 10 * time.Millisecond
-	// earlyPollTimeout is how long it waits for the others' responses: another of them may be dead too.
+	// earlyPollTimeout bounds the poll, because a second node may be dead too.
 	earlyPollTimeout = 100 * time.Millisecond
-	// lateRequest is how long after a process's end its last request may be read.
+	// lateRequest is how long after a process died its last request may still arrive.
 	lateRequest = time.Second
 )
 
@@ -45,7 +45,7 @@ type electionPoll struct {
 	LastIndex uint64 `json:"last_index"`
 }
 
-// before reports whether s rather than o should be the candidate. A witness would have to hand over.
+// before reports whether s is a better candidate than o. On a tie a witness loses: it has no broker to serve clients.
 func (s electionPoll) before(o electionPoll) bool {
 	if newer := cmp.Or(cmp.Compare(s.LastTerm, o.LastTerm), cmp.Compare(s.LastIndex, o.LastIndex)); newer != 0 {
 		return newer > 0
@@ -67,14 +67,12 @@ func (n *Node) handleLeaderGone(_ context.Context, q leaderGone) (electionPoll, 
 	return s, nil
 }
 
-// giveUpLeader keeps the leader from renewing its lease with this node while another is elected. It fails while
-// the leader's read lease lasts.
+// giveUpLeader stops renewing the old leader's lease during the election. It fails while that read lease still runs.
 func (g *Group) giveUpLeader(q leaderGone) bool {
 	return g.running.Load().trans.RejectLeader(q.Term, g.n.cfg.Timing.ElectionTimeout)
 }
 
-// ownPoll agrees if this node has seen the leader's process end, and no leader's read lease relies on it any
-// more.
+// ownPoll returns this node's response. It agrees if it saw the leader's process die, and has no unexpired lease promise.
 func (g *Group) ownPoll(q leaderGone) electionPoll {
 	i := g.running.Load()
 	if i == nil || i.raft.CurrentTerm() != q.Term {
@@ -111,7 +109,7 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 	}
 }
 
-// mayCampaign reports whether a majority agrees, and none of those who do comes before this node.
+// mayCampaign reports whether a majority agrees, and this node is the best candidate among them.
 func (g *Group) mayCampaign(ctx context.Context, q leaderGone, own electionPoll) bool {
 	ctx, cancel := context.WithTimeout(ctx, earlyPollTimeout)
 	defer cancel()

@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// A follower stores every entry that it is sent. If it refused some, a new leader could commit nothing, not
-// even the commands that make room. So the leader delays new records while its majority needs a follower whose
-// log is full. A full disk there would end the majority.
+// A follower stores every entry that it is sent. If it rejected some, a new leader could commit nothing, not even the commands
+// that free log space. So the leader applies back pressure: it delays new records while its majority needs a follower whose
+// log is full, because a full disk on that follower would cost the majority.
 
-// LogRoom is how much more a node's log takes before it is over its limit. The leader counts the
-// entries after the index in its own log, so a report that is late lets nothing more through.
+// LogRoom is the free space in a node's log as of index After. The leader subtracts its own entries after that index, so a
+// delayed report cannot admit too much.
 type LogRoom struct {
 	After uint64 `json:"after"`
 	Bytes int64  `json:"bytes"` // negative: the log is full
 }
 
-// lastingDelay is how long records must have been delayed before it is reported. They are also delayed for
-// moments, whenever a full follower is quicker than the others.
+// lastingDelay is how long back pressure must last to be reported. Brief delays are normal whenever a full follower
+// acknowledges sooner than the others.
 const lastingDelay = 500 * time.Millisecond
 
-// followers is a leader's picture of the other voters.
+// followers is what a leader knows about the other voters' logs.
 type followers struct {
 	mu        sync.Mutex         // guards what follows
 	rooms     map[int32]*LogRoom // of every other voter; nil: not known
@@ -34,7 +34,7 @@ type followers struct {
 func (g *Group) LogRoom() LogRoom {
 	var room LogRoom
 	if r := g.Raft(); r != nil {
-		room.After = r.LastIndex() // first: an entry that comes in between counts twice
+		room.After = r.LastIndex() // read first, so that a concurrent entry is counted twice rather than missed
 	}
 	retained, limit := g.machine.retained()
 	if room.Bytes = limit - retained; g.limiter.full.Get() {
@@ -74,8 +74,8 @@ func (g *Group) noteStored(node int32, index uint64) {
 	}
 }
 
-// needsFullFollower reports whether a follower's log is full, and what is committed is not on a
-// majority without it. So a node that dies is missed at once. The proposer calls it.
+// needsFullFollower reports whether a follower's log is full, and the other voters that have the commit index are no majority.
+// Using the commit index makes a dead node drop out at once. The proposer calls it.
 func (g *Group) needsFullFollower() bool {
 	fs, committed := &g.limiter.followers, g.Raft().CommitIndex()
 	fs.mu.Lock()
@@ -100,7 +100,7 @@ func (g *Group) needsFullFollower() bool {
 	return len(full) > 0
 }
 
-// overflows reports whether this log has more entries than fit a follower's room, which may be unknown.
+// overflows reports whether the leader's log exceeds a follower's room. An unknown room (nil) never overflows.
 func (g *Group) overflows(room *LogRoom) bool {
 	return room != nil && g.limiter.disk.sizes.BytesAfter(room.After) > room.Bytes
 }

@@ -12,7 +12,7 @@ import (
 	"lockstep/transport"
 )
 
-// founders returns the nodes that begin the cluster, by ascending id.
+// founders returns the nodes that bootstrap (found) the cluster, by ascending id.
 func (n *Node) founders() []int32 {
 	if len(n.cfg.Founders) == 0 {
 		return slices.Sorted(maps.Keys(n.cfg.Peers))
@@ -31,8 +31,8 @@ func (n *Node) onlyJoins() string {
 	return ""
 }
 
-// brokerObjection asks the broker, and keeps its response for the peers. If all nodes have lost their
-// data_dir, only the brokers know that there was a cluster.
+// brokerObjection asks the broker whether bootstrapping is safe, and caches the result for the peers. If all nodes have lost
+// their data_dir, only the brokers know that there was a cluster.
 func (n *Node) brokerObjection(ctx context.Context, silent int) (why string, err error) {
 	if n.cfg.Broker == nil {
 		return "", nil
@@ -43,8 +43,7 @@ func (n *Node) brokerObjection(ctx context.Context, silent int) (why string, err
 	return why, err
 }
 
-// outsider reports whether raft.peers lists a node that is no founder, and that this member's
-// cluster has not added. The cluster neither waits for it nor misses it.
+// outsider reports whether a node is in raft.peers, but is neither a founder nor added yet. The cluster ignores it.
 func (n *Node) outsider(id int32) bool {
 	own := n.identity.Load()
 	if len(n.cfg.Founders) == 0 || own == nil || !own.Member || id == n.cfg.NodeID {
@@ -65,11 +64,11 @@ func isRefusal(err error) bool {
 // obstacle is why a peer keeps this node from founding a cluster.
 type obstacle struct {
 	why     string
-	passing bool // it ends if the peer stops responding
+	passing bool // cleared when the peer stops responding
 }
 
-// noteOutcome notes the outcome of a join request. A peer that refused, objected or was a member is an obstacle
-// until it responds that it has no state: if it stops responding, it may only be restarting.
+// noteOutcome records the outcome of a join request. A peer that rejected the handshake, objected or was a member blocks
+// bootstrapping until it responds that it has no state. Silence does not clear that: the peer may only be restarting.
 func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	f := &n.founding
 	f.mu.Lock()

@@ -25,14 +25,13 @@ type Group struct {
 	ID       uint32
 	n        *Node
 	log      hclog.Logger
-	raftLog  *repeatlog.Logger // log, as Raft gets it
+	raftLog  *repeatlog.Logger // wraps log for Raft, and suppresses repeated lines
 	machine  *machine
 	limiter  *raftLogLimiter
 	disk     diskUse
 	proposer *proposer.Proposer
 
-	// Leading is nil unless this node leads the group and has applied every earlier
-	// entry.
+	// Leading is nil unless this node leads the group and has applied every earlier entry.
 	Leading watch.Value[*Leadership]
 	// Leader is the node that leads the group as far as this node knows, 0 if none.
 	Leader  watch.Value[int32]
@@ -83,11 +82,10 @@ func (g *Group) Raft() *raft.Raft {
 // Log returns the group's log for the applier. It may be read once Applied has grown.
 func (g *Group) Log() *machine { return g.machine }
 
-// Read calls f with the group's state machine, which f must neither keep nor change. Any
-// goroutine.
+// Read calls f with the group's state machine, which f must neither keep nor change. Any goroutine.
 func (g *Group) Read(f func(*fsm.Group)) { g.machine.read(f) }
 
-// ChangedAt returns when this node last changed the state. The replicated clock has stood still since.
+// ChangedAt returns when this node last applied an entry or snapshot. The replicated clock has not advanced since.
 func (g *Group) ChangedAt() time.Time { return time.UnixMilli(g.machine.changes.atMs.Load()) }
 
 // CatalogChanged grows when the catalog changes (group 0).
@@ -175,8 +173,8 @@ type raftTransport interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 }
 
-// sendAhead returns what sends a leader's entries before it writes them. Only Raft's main loop may call
-// that: elsewhere the commit index could be a later leader's.
+// sendAhead returns a hook that replicates a leader's entries in parallel with its own disk write. Only Raft's main loop may
+// call the hook: elsewhere the commit index could be a later leader's.
 func (g *Group) sendAhead(trans raftTransport) func([]*raft.Log) {
 	return func(entries []*raft.Log) {
 		if g.raftLeads() && len(entries) > 0 {
@@ -193,7 +191,7 @@ func (g *Group) term() uint64 {
 	return 0
 }
 
-// raftLeads is true before Leading is set, too.
+// raftLeads reports Raft's own state, which says leader before Leading is set.
 func (g *Group) raftLeads() bool {
 	r := g.Raft()
 	return r != nil && r.State() == raft.Leader
@@ -220,7 +218,7 @@ func (g *Group) stop() error {
 		return nil
 	}
 	down := i.raft.Shutdown()
-	err := i.trans.Close() // before the wait: it ends the calls that Raft waits for
+	err := i.trans.Close() // before waiting for Shutdown: this aborts the RPCs that Raft waits for
 	err = errors.Join(err, down.Error())
 	close(g.down)
 	g.wg.Wait()

@@ -44,9 +44,8 @@ func (g *Group) openSnapshots(s *stores) error {
 	return s.check(incarnation)
 }
 
-// prepare makes the stores of a node that is no member yet. On a founder they hold the
-// cluster's first configuration; otherwise they are empty, and the leader fills them. It
-// may be repeated until the identity says that the node is a member.
+// prepare creates the stores of a node that is not a member yet. On a founder (a node that bootstraps the cluster) they get
+// the first configuration; otherwise the leader fills them. It may be repeated until identity.json says Member.
 func (g *Group) prepare(founders *raft.Configuration) error {
 	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {
@@ -60,14 +59,12 @@ func (g *Group) prepare(founders *raft.Configuration) error {
 	if err != nil {
 		err = fmt.Errorf("prepare Raft group %d: %w", g.ID, err)
 	}
-	// The identity is written next. It must not outlive a power cut that the stores'
-	// directories do not.
+	// Sync the directories, so that a power cut cannot lose the stores but keep identity.json, which is written next.
 	dir := groupDir(g.n.cfg.DataDir, g.ID)
 	return errors.Join(err, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)), durable.SyncDir(g.n.cfg.DataDir))
 }
 
-// wipe removes what an interrupted attempt to enter the cluster left. The node never
-// voted on it.
+// wipe removes the stores of an interrupted attempt to join. That is safe, because the node never voted with them.
 func (g *Group) wipe() error {
 	if err := os.RemoveAll(groupDir(g.n.cfg.DataDir, g.ID)); err != nil {
 		return fmt.Errorf("reset Raft group %d: %w", g.ID, err)

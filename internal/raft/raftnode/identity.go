@@ -18,15 +18,15 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// identity makes a node the same node after a restart. It is in data_dir/identity.json, and it is written
-// before the node contacts anyone. A node that lost the file is rejected by its peers.
+// identity is data_dir/identity.json, written before the node contacts any peer. Its Incarnation is random, and identifies
+// this data_dir across restarts. A node that lost the file is rejected by its peers.
 type identity struct {
 	ClusterID   string `json:"cluster_id"`
 	NodeID      int32  `json:"node_id"`
 	Incarnation string `json:"incarnation"`
 	Groups      uint32 `json:"groups"`
 
-	// Witness is the node's role. It is fixed, or else a voter could have an empty broker.
+	// Witness is set on a voter without a broker. It cannot change, or a voter could have an empty broker.
 	Witness bool `json:"witness,omitempty"`
 	// KnownWitness is the witness in the catalog, 0 if it has none.
 	KnownWitness int32 `json:"known_witness,omitempty"`
@@ -35,12 +35,11 @@ type identity struct {
 	// start over.
 	Member bool `json:"member"`
 
-	// Recovery is the node's recovery number. A peer with a lower number is rejected, because it may hold
-	// records that a recovery gave up.
+	// Recovery counts the runs of lockstep recover. A peer with a lower number is rejected, because it may hold records that a
+	// recovery discarded.
 	Recovery int16 `json:"recovery,omitempty"`
 
-	// Known holds the incarnations of the other members, from the founding or from the catalog.
-	// It is read before the catalog is.
+	// Known holds the other members' incarnations, for use before the catalog (cluster metadata) is loaded.
 	Known map[int32]string `json:"known"`
 
 	// Catalog is the version of the catalog that Known and Peers are from. After a restart the
@@ -52,8 +51,7 @@ type identity struct {
 	// each. The catalog remembers only the last.
 	Former map[int32][]string `json:"former,omitempty"`
 
-	// Server is this node's id in the groups' configurations, empty for a founder. See
-	// fsm.CatalogNode.RaftServer.
+	// Server is this node's Raft server id, empty for an initial member. See fsm.CatalogNode.RaftServer.
 	Server string `json:"server,omitempty"`
 
 	// Peers holds the newest Raft addresses from the catalog. After a restart the node needs
@@ -118,13 +116,13 @@ func (id *identity) clone() *identity {
 	return &next
 }
 
-// sameNodes reports whether two identities know the same of all nodes.
+// sameNodes reports whether two identities have the same information about the peers.
 func (id *identity) sameNodes(other *identity) bool {
 	return maps.Equal(id.Known, other.Known) && maps.Equal(id.Peers, other.Peers) && maps.Equal(id.Outdated, other.Outdated) &&
 		maps.EqualFunc(id.Former, other.Former, slices.Equal) && id.KnownWitness == other.KnownWitness
 }
 
-// adviceIdentity ends the errors about an identity that cannot be read.
+// adviceIdentity is appended to errors about an unreadable identity.
 const adviceIdentity = "restore the file. Otherwise " + advice.Replace
 
 // identityFor reads the identity, or makes a new one for an empty data_dir.

@@ -20,14 +20,12 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A node without state asks every peer. If a majority of the founders responds, no peer has state, none rejects
-// the handshake and no broker objects, they found a cluster of the founders. If a peer responds that it is a
-// member, this node waits until the cluster knows its incarnation: from the founding, or from a committed
-// registration.
+// A node without state asks every peer. The founders (the initial members) bootstrap a cluster if a majority of them responds,
+// no peer has state, none rejects the handshake and no broker objects. If a peer is already a member, this node waits until
+// the cluster knows its incarnation (the random id of its data_dir): from the bootstrap, or from a committed registration.
 //
-// A node that comes back with a new incarnation lost its disk. hashicorp/raft would let
-// it vote with an empty log, against records that it acknowledged. So it gets no Raft
-// stream and starts no group.
+// A node that returns with a new incarnation has lost its disk. hashicorp/raft would let it vote with an empty log, which
+// could lose records that it acknowledged. So it gets no Raft stream and starts no group.
 
 const (
 	joinPause   = 300 * time.Millisecond
@@ -40,31 +38,29 @@ type joinRequest struct {
 	// member that knows another incarnation of the node must be able to object.
 	Enter bool            `json:"enter,omitempty"`
 	Node  fsm.CatalogNode `json:"node"`
-	// EnterAsWitness is a witness's Enter. An older build would register it as a node with a broker.
+	// EnterAsWitness replaces Enter on a witness (no broker), which an older build would register as a full node.
 	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
-	// Served: this data_dir has belonged to a member before.
+	// Served is set if this data_dir has belonged to a member before.
 	Served bool `json:"served,omitempty"`
 }
 
 type joinResponse struct {
 	Incarnation string  `json:"incarnation"` // of the node that responds
-	Peers       []int32 `json:"peers"`       // the founders, by its settings
+	Peers       []int32 `json:"peers"`       // the founders, as the responder has them configured
 	Member      bool    `json:"member"`
 	Admitted    bool    `json:"admitted"`
-	Witness     bool    `json:"witness,omitempty"` // the node that responds is one
-	// Changed: before the cluster was founded, the caller was seen with another
-	// incarnation.
+	Witness     bool    `json:"witness,omitempty"` // the responder is a witness
+	// Changed is set if the caller was seen with another incarnation before the cluster was founded.
 	Changed bool `json:"changed,omitempty"`
 	// Refused: the cluster knows another incarnation of the caller.
 	Refused bool             `json:"refused,omitempty"`
 	Problem string           `json:"problem,omitempty"`
 	Known   map[int32]string `json:"known,omitempty"`
-	// Catalog is the version of the catalog that the response is from. If two responses
-	// disagree, the newer one wins.
+	// Catalog is the responder's catalog version. If two responses disagree, the newer one wins.
 	Catalog uint64 `json:"catalog,omitempty"`
 	// Former are the removed incarnations that the member remembers, by node.
 	Former map[int32][]string `json:"former,omitempty"`
-	// Recovery is the member's recovery number.
+	// Recovery counts how often the responder's cluster was recovered (lockstep recover).
 	Recovery int16 `json:"recovery,omitempty"`
 	// Server is the caller's id in the groups' configurations.
 	Server string `json:"server,omitempty"`
@@ -76,7 +72,7 @@ type joinResponse struct {
 	Unsure    bool   `json:"unsure,omitempty"`
 }
 
-// founding is what a node without state knows of the others without state.
+// founding is the bootstrap state: what an empty node knows about the other empty nodes.
 type founding struct {
 	mu        sync.Mutex // guards what follows
 	done      bool       // this node enters a cluster, and no longer responds that it has no state
@@ -94,8 +90,8 @@ type sighting struct {
 	changed     bool   // it had another one earlier
 }
 
-// see records the incarnation of a node without state. It fails once this node enters a cluster: the caller
-// could count on being one of the founders.
+// see records an empty node's incarnation. It fails once this node is entering a cluster, because the caller would wrongly
+// assume that it was included among the founders.
 func (f *founding) see(id int32, incarnation string) (sighting, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -186,10 +182,9 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 	return n.enter(ctx, *admission, nil)
 }
 
-// admissionFrom returns the response that admits this node, or the newest objection. A
-// removed or lagging machine may object to a node that the cluster admitted meanwhile.
-// So the newest response wins; if both are equally new, the objection does. An objection
-// from a member without a catalog always counts: it is about the founders.
+// admissionFrom returns the response that admits this node, or the newest rejection. A removed or lagging member may reject a
+// node that was admitted meanwhile, so the newest response wins; on a tie the rejection does. A rejection from a member
+// without a catalog always wins, because it concerns the set of founders.
 func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, problem string) {
 	var refusal *joinResponse
 	var refusedBy int32
@@ -253,8 +248,7 @@ func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResp
 	return a, err
 }
 
-// foundCluster makes this node a founder. All founders write the same first
-// configuration, so their number does not matter.
+// foundCluster bootstraps this node. All founders write the same first configuration, so any number of them may do so.
 func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
 	founders := n.founders()
 	for id, a := range responses {
@@ -283,8 +277,8 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 	return n.enter(ctx, joinResponse{Known: known}, conf)
 }
 
-// fixFounders returns the incarnations that the cluster is founded with: all that were
-// seen, because each of these nodes may count on it.
+// fixFounders freezes the incarnations that the cluster is founded with. It includes every founder that was seen, because each
+// may rely on being included.
 //
 // A node that was seen with two incarnations may have founded the cluster with the
 // first. That is ruled out only if all peers respond and none has state.

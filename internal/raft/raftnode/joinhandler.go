@@ -15,7 +15,7 @@ import (
 // registerTimeout bounds one attempt of a node to register itself.
 const registerTimeout = 5 * time.Second
 
-// errNotItsTurn is returned for a node that may enter after another one. It is not listed as a rejected peer.
+// errNotItsTurn tells a node to wait for another membership change. The node is not listed as a rejected peer.
 var errNotItsTurn = errors.New("this one is let in after that")
 
 // handleJoin serves transport.MethodJoin, which rejected peers may call too.
@@ -63,8 +63,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	return json.Marshal(response)
 }
 
-// serverIDOf returns the id of an admitted node in the groups' configurations, empty if
-// this node has not applied its registration yet.
+// serverIDOf returns an admitted node's Raft server id, or "" if this node has not applied its registration yet.
 func (n *Node) serverIDOf(id int32, incarnation string) string {
 	if c := n.catalogNode(id); c != nil {
 		if c.Incarnation != incarnation {
@@ -100,23 +99,22 @@ func (n *Node) registerPeer(ctx context.Context, from transport.Hello, req joinR
 	return nil
 }
 
-// updateAddress registers the new address of a member that moved. No peer can dial the
-// old one, so the member itself hears of no leader.
+// updateAddress registers the new address of a member that moved. The member cannot do that itself: peers dial its old
+// address, so it hears from no leader.
 func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm.CatalogNode) {
 	c := n.catalogNode(node.ID)
 	if node.ID != from.NodeID || node.Incarnation != from.Incarnation || c == nil || c.Raft == node.Raft {
 		return
 	}
 	if _, err := n.submitRegistration(ctx, node); err != nil {
-		n.log.Debug("cannot register a node's new address yet", "node", node.ID, "error", err) // it asks again
+		n.log.Debug("cannot register a node's new address yet", "node", node.ID, "error", err) // the member retries
 		return
 	}
 	n.log.Info("node has a new address", "node", node.ID, "old", c.Raft, "new", node.Raft)
 }
 
-// mayRegister returns why a node that is not in the catalog must not register. Founders may, and nodes that an
-// operator added. A data_dir that a member has used (served) belongs to a removed incarnation, so it cannot be
-// the awaited new one.
+// mayRegister returns why a node must not register in the catalog. Only initial members and nodes that an operator added may.
+// A replacement needs an empty data_dir: one that a member has used (served) belongs to the removed node.
 func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	id := node.ID
 	version, nodes := n.catalogNodes()
@@ -147,15 +145,15 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	}
 	for _, other := range nodes {
 		if other.ID != id && (other.State == fsm.NodeJoining || other.State == fsm.NodeLeaving) {
-			// The catalog would refuse it, too, but each refusal is an entry in the log.
+			// The catalog would reject it too, but each rejection would add an entry to the log.
 			return fmt.Errorf("node %d is %s: %w", other.ID, other.State, errNotItsTurn)
 		}
 	}
 	return nil
 }
 
-// register tells the catalog this node's incarnation and address, until it has them. If
-// the node moved, it hears of no leader, and its peers register it.
+// register retries until the catalog has this node's incarnation (the random id of its data_dir) and address. If the node
+// moved, it hears from no leader, and its peers register it.
 func (n *Node) register(ctx context.Context) {
 	for ctx.Err() == nil {
 		try, cancel := context.WithTimeout(ctx, registerTimeout)

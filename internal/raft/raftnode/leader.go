@@ -35,8 +35,8 @@ const noteTimeout = 5 * time.Second
 
 // watchLeader logs every change of the group's leader.
 //
-// An observation only says that something may have changed; Raft says what is true. The
-// first leader may precede the observer, and Raft drops observations if too many wait.
+// An observation is only a hint, so the leader is read from Raft. The first leader may precede the observer, and Raft drops
+// observations when the channel is full.
 func (g *Group) watchLeader(ctx context.Context, r *raft.Raft, changes <-chan raft.Observation) {
 	h := leaderHistory{noneYet: true, startedAt: time.Now()}
 	_, now := r.LeaderWithID()
@@ -54,7 +54,7 @@ func (g *Group) watchLeader(ctx context.Context, r *raft.Raft, changes <-chan ra
 	}
 }
 
-// leaderHistory is what the next change of the leader is compared with.
+// leaderHistory is the previous leader, for detecting and timing a change.
 type leaderHistory struct {
 	last      int32     // the last leader, 0 if there was none
 	lostAt    time.Time // zero if there is a leader
@@ -89,11 +89,11 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 	g.setLeader(func(s *leaderSources) { s.raft = leader })
 }
 
-// leaderSources are what Group.Leader is made of.
+// leaderSources are the inputs of Group.Leader.
 type leaderSources struct {
 	mu        sync.Mutex // guards what follows
 	raft      int32      // from Raft on this node; set by watchLeader
-	announced int32      // from the other nodes' announcements
+	announced int32      // from the peers' announcements (heartbeats)
 }
 
 // NoteAnnouncedLeader sets the leader of a group that this node does not hold, 0 if it is
@@ -113,8 +113,7 @@ func (g *Group) setLeader(change func(*leaderSources)) {
 	}
 }
 
-// lostSince returns when this node last heard of the old leader. A node that led the group
-// itself heard of no leader in its term.
+// lostSince returns the last contact with the old leader, or now if that is unknown or this node was the leader.
 func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 	if t := r.LastContact(); old != g.n.cfg.NodeID && !t.IsZero() && time.Since(t) < time.Minute {
 		return t
@@ -140,9 +139,8 @@ func (g *Group) changeReason(first bool, old, leader int32) string {
 	}
 }
 
-// Transfer transfers leadership to another voter, which must have the whole log. It returns
-// when this node no longer leads. After an error this node may still lead, or the voters
-// elect.
+// Transfer transfers leadership to another voter, which must have the whole log. It returns when this node no longer leads.
+// After an error this node may still lead, or an election may follow.
 func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	r := g.Raft()
 	if r == nil || r.State() != raft.Leader {

@@ -19,8 +19,8 @@ import (
 type Leadership struct {
 	Term  uint64
 	Since time.Time
-	// Required is the log end offset of each partition when the term began. Metadata names this leader once its
-	// broker has the log up to there. A partition that is missing was opened later. It is never changed.
+	// Required is each partition's log end offset when the term began. Metadata names this leader only once its broker has
+	// reached that offset. Partitions created later are missing. The map is immutable.
 	Required map[fsm.TP]int64
 }
 
@@ -111,8 +111,7 @@ func awaitBarrier(ctx context.Context, r *raft.Raft) error {
 	}
 }
 
-// awaitRaft makes a request to Raft and returns its error. If the context ends first, it returns
-// the cause.
+// awaitRaft makes a request to Raft and returns its error, or the context's cause if that ends first.
 func awaitRaft(ctx context.Context, request func() raft.Future) error {
 	responded := make(chan error, 1)
 	go func() { responded <- request().Error() }()
@@ -127,10 +126,10 @@ func awaitRaft(ctx context.Context, request func() raft.Future) error {
 // barrierPause is the pause before another barrier is proposed.
 const barrierPause = 20 * time.Millisecond
 
-// HoldsLease reports whether this node leads, and no other can yet: a majority has accepted one of its requests
-// within the read lease. A transfer ends the lease: its target does not wait for the election timeout, and may
-// commit before this node learns of it. That holds for the rest of the term, because TimeoutNow may arrive
-// after the transfer has failed.
+// HoldsLease reports whether this node may serve reads without a quorum check: a majority has accepted one of its requests
+// within the read lease, so no other leader can exist yet. A transfer voids the lease, because its target skips the election
+// timeout and may commit before this node notices. The lease stays void for the rest of the term, because TimeoutNow may
+// arrive after the transfer has failed.
 func (g *Group) HoldsLease() bool {
 	g.mu.Lock()
 	l, transferred := g.Leading.Get(), g.transfers.ownTerm
@@ -170,16 +169,16 @@ func (g *Group) leasedUntil(term uint64, limit time.Time) time.Time {
 	return ends[(len(ends)-1)/2]
 }
 
-// knownLease is a time up to which the read lease of a term lasts, at least.
+// knownLease caches a time until which a term's read lease is known to last.
 type knownLease struct {
 	term  uint64
 	until time.Time
 }
 
-// readLease is how long a leader serves reads without a quorum check after a majority has accepted a request,
-// and so how long an early election waits. Between two nodes the shorter one counts. Unless
-// transport.MaxReadLease limits it, it outlasts the pause between two heartbeats, which is up to a fifth of
-// their timeout. A leader whose read lease has ended asks a majority. It steps down only after LeaseTimeout.
+// readLease is how long a leader serves reads without a quorum check after a majority has accepted a request; an early
+// election must wait that long. If two nodes differ, the shorter lease applies. Unless transport.MaxReadLease caps it, it
+// outlasts the heartbeat interval (up to a fifth of HeartbeatTimeout). When the lease expires, the leader checks the quorum;
+// it steps down only after LeaseTimeout.
 func (t Timing) readLease() time.Duration {
 	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, transport.MaxReadLease)
 }
@@ -216,9 +215,8 @@ func (g *Group) majorityFollowed(term uint64, since time.Time) bool {
 	return followed > len(voters)/2 && i.raft.CurrentTerm() == term
 }
 
-// Confirm returns nil when a majority has confirmed this node's leadership after the
-// call, or when Leading is nil. It commits an entry of Raft's own, so unlike
-// VerifyLeader it also serves a leader whose term has only begun.
+// Confirm returns nil once a majority has confirmed this node's leadership after the call, or Leading is nil. It commits a
+// barrier, so unlike VerifyLeader it also works at the very start of a term.
 func (g *Group) Confirm(ctx context.Context) error {
 	r := g.Raft()
 	if r == nil {

@@ -19,8 +19,7 @@ type lifecycle struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	// starting is held while groups start and while ctx is cancelled. So Close finds
-	// every group that runs.
+	// starting is held while groups start and while ctx is cancelled, so that Close finds every running group.
 	starting sync.Mutex
 	spawning sync.Mutex // held while wg grows and while ctx is cancelled
 
@@ -47,8 +46,7 @@ func (l *lifecycle) beginClose() {
 	l.cancel()
 }
 
-// spawn runs f in a goroutine that Close waits for. After Close began it does
-// nothing.
+// spawn runs f in a goroutine that Close waits for. It does nothing once Close has begun.
 func (n *Node) spawn(f func()) {
 	n.life.spawning.Lock()
 	defer n.life.spawning.Unlock()
@@ -120,9 +118,8 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// diskFailed is called when a write to data_dir fails or hangs. It closes the Raft
-// streams, because Raft would go on sending heartbeats and the others would not
-// elect.
+// diskFailed is called when a write to data_dir fails or hangs. It closes the Raft streams, because Raft would otherwise keep
+// sending heartbeats, and the peers would not elect a new leader.
 func (n *Node) diskFailed(err error) {
 	n.DisableRaft()
 	n.fail(fmt.Errorf("the disk under data_dir failed: %w", err))

@@ -16,7 +16,7 @@ type LogStatus struct {
 	LogBytes   int64  `json:"log_bytes"` // readable entries, without the store's overhead
 
 	CheckpointIndex uint64 `json:"tail_index"`  // the broker's durable index as of the last checkpoint
-	RetainedBytes   int64  `json:"held_bytes"`  // entries after the checkpoint or the floor
+	RetainedBytes   int64  `json:"held_bytes"`  // entries that cannot be trimmed until brokers flush them
 	LimitBytes      int64  `json:"limit_bytes"` // above it leaders accept no new records
 	Throttled       bool   `json:"throttled"`
 

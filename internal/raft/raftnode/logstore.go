@@ -24,7 +24,7 @@ import (
 // errDamaged is wrapped by all errors about a log that is not what was written.
 var errDamaged = walstore.ErrDamaged
 
-// guardedLog is a group's log on disk, behind the guard.
+// guardedLog is a group's log on disk. Its writes go through a diskguard.Guard, which stops the node if they fail.
 //
 // It adds a checksum to every entry, because neither store detects a flipped bit: raft-wal
 // checks only the newest batch, and bbolt has no checksums for data. The checksum is in
@@ -54,8 +54,7 @@ func newGuardedLog(inner raft.LogStore, marks raft.StableStore, g *diskguard.Gua
 		rules: trimRules{covered: none, limit: none}, onResize: func() {}}
 }
 
-// logMarks are facts about the log in the stable store. With them a start detects a log that is
-// gone or lost its end.
+// logMarks are facts about the log that are kept in the stable store, to detect a missing or truncated log at startup.
 type logMarks struct {
 	stable raft.StableStore
 
@@ -92,8 +91,7 @@ func (m *logMarks) noteBegan() error {
 	return nil
 }
 
-// noteReplaced notes that the log is deleted on purpose, because a snapshot replaces it up to
-// index. The log ended at last.
+// noteReplaced records that the log, which ended at last, is deleted on purpose: a snapshot replaces it up to index.
 //
 // The order matters. The mark of the snapshot comes first, then the gap. Otherwise a start from
 // an older snapshot could count the deleted entries as present.
@@ -213,8 +211,8 @@ func (s raftLog) StoreLogs(ls []*raft.Log) error {
 	return s.Log.StoreLogs(ls)
 }
 
-// GetLog implements raft.LogStore. Of the entry before a log that began with a snapshot, it may have
-// the term: Raft asks for nothing else of that one.
+// GetLog implements raft.LogStore. For the last entry of an installed snapshot, which the log never held, it may return a
+// placeholder with the right term. Raft needs only the term of that entry.
 func (s raftLog) GetLog(index uint64, l *raft.Log) error {
 	err := s.Log.GetLog(index, l)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && s.guard.Failed() {

@@ -20,8 +20,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// machine is a group's state machine, as Raft applies to it. It also holds the checkpoint.
-// It gives nothing to the broker and never waits for it: the applier reads the log itself.
+// machine is a group's raft.FSM. It also holds the checkpoint: an older state, whose entries the broker has flushed. It never
+// writes to the broker or waits for it; the applier does that, and reads the log itself.
 type machine struct {
 	group   uint32
 	fatal   func(error)
@@ -41,15 +41,15 @@ type machine struct {
 	// Set before Raft starts.
 	log         hclog.Logger
 	incarnation string
-	witness     bool          // there is no applier
+	witness     bool          // the node has no broker, and so no applier
 	logs        raft.LogStore // as the applier reads it
 	disk        atomic.Pointer[guardedLog]
 	limit       int64           // bytes that the log may hold after the checkpoint
 	onProgress  func(bytes int) // called with the bytes applied, or 0 when the checkpoint moved; never waits
-	onRefused   func(fsm.TP)    // called when a committed batch did not stay in a partition's log
+	onRefused   func(fsm.TP)    // called when a committed batch was rejected or truncated
 }
 
-// changes signal a state machine's last change.
+// changes lets others watch the state machine for changes.
 type changes struct {
 	partitions watch.Index  // fsm.Group.PartitionsVersion
 	catalog    watch.Index  // fsm.Catalog.Version
@@ -82,11 +82,11 @@ func (m *machine) Apply(l *raft.Log) any {
 	return results
 }
 
-// mergeCounts counts the merged commands that were applied since the start.
+// mergeCounts counts applied merged batches (several producers' batches in one), their parts, and duplicate parts.
 type mergeCounts struct{ batches, parts, repeats atomic.Int64 }
 
-// noteMerges counts merged commands, and reports where merging must pause. Every node does, because
-// it may lead when the producers try again.
+// noteMerges counts merged batches, and reports the partitions where merging must pause after a rejected batch. Followers do
+// that too, because they may be the leader when the producers retry.
 func (m *machine) noteMerges(results []fsm.Result) {
 	for i := range results {
 		switch r := &results[i]; {
@@ -106,8 +106,8 @@ func (m *machine) noteMerges(results []fsm.Result) {
 	}
 }
 
-// publish wakes those who wait for the state at index. It reads the state without the
-// lock: only Raft's FSM goroutine calls it, and only that goroutine changes the state.
+// publish wakes the goroutines that wait for index. It needs no lock: only Raft's FSM goroutine calls it, and only that
+// goroutine changes the state.
 func (m *machine) publish(index uint64) {
 	m.applied.Set(index)
 	m.changes.partitions.Set(m.state.PartitionsVersion)
@@ -128,7 +128,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.mu.RLock()
 	index, state := m.state.Index, m.state.Encode()
 	m.mu.RUnlock()
-	if m.witness { // no broker needs an older state
+	if m.witness { // without a broker, the checkpoint can be the current state
 		m.checkpoint.advance(index, state)
 	}
 	checkpointIndex, checkpoint := m.checkpoint.get()

@@ -21,7 +21,7 @@ func init() {
 // laziness is how long entries stay in memory while Raft believes that they are on disk.
 const laziness = 2 * time.Second
 
-// writeLater reports entries as stored before they are on disk, while lazy says so.
+// writeLater is a deliberate bug for mutation tests: while lazy returns true, it acknowledges entries before writing them.
 func writeLater(s raft.LogStore, lazy func() bool) raft.LogStore {
 	return &lazyLog{LogStore: s, lazy: lazy, waiting: make(map[uint64]*raft.Log)}
 }

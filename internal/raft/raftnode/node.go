@@ -23,7 +23,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Node runs this node's instances of all Raft groups. Each part guards itself.
+// Node runs this node's instances of all Raft groups. Each field does its own locking.
 type Node struct {
 	cfg       Config
 	log       hclog.Logger
@@ -73,7 +73,7 @@ func (n *Node) Group(id uint32) *Group {
 	return n.groups[id]
 }
 
-// Catalog returns group 0.
+// Catalog returns Raft group 0, which holds the cluster metadata.
 func (n *Node) Catalog() *Group { return n.groups[fsm.CatalogGroup] }
 
 // UseNetwork replaces TCP, for tests in simulated time. Call it before Init.
@@ -179,11 +179,11 @@ func (n *Node) Member() bool {
 	return id != nil && id.Member
 }
 
-// Incarnation returns this node's incarnation.
+// Incarnation returns the random id of this node's data_dir.
 func (n *Node) Incarnation() string { return n.cfg.Self.Incarnation }
 
-// startGroups opens all groups and starts them. If data_dir was set back to an older
-// copy, the node runs without its groups, and its status says why.
+// startGroups opens and starts all groups. If data_dir was restored from a stale copy, the groups do not start, and the node's
+// status says why.
 func (n *Node) startGroups() (err error) {
 	opened, err := n.openGroups()
 	if err != nil {
@@ -226,7 +226,7 @@ func (n *Node) openGroups() ([]*stores, error) {
 	return opened, nil
 }
 
-// eachGroup calls f for all groups at the same time: each reads its whole log.
+// eachGroup calls f for all groups in parallel, because opening a group reads its whole log.
 func (n *Node) eachGroup(f func(i int, g *Group) error) error {
 	errs := make([]error, len(n.groups))
 	var wg sync.WaitGroup

@@ -23,13 +23,13 @@ const (
 	// watchAccepted is how long a watch must stay open to show that the peer still accepts this node as a
 	// member.
 	watchAccepted = time.Second
-	// refuseTries and refusePause limit how often portClosed asks.
+	// refuseTries and refusePause are the attempts and the backoff of portClosed.
 	refuseTries = 10
 	refusePause = 10 * time.Millisecond
 )
 
-// handleWatch serves transport.MethodWatch when the caller gives up or this node stops. A
-// removed node gets an error at once.
+// handleWatch serves transport.MethodWatch. It blocks until the caller gives up or this node stops. A removed node gets an
+// error at once.
 func (n *Node) handleWatch(ctx context.Context, from transport.Hello, _ []byte) ([]byte, error) {
 	if why := n.removalReason(from.NodeID, from.Incarnation); why != "" {
 		return nil, errors.New(why)
@@ -62,8 +62,8 @@ func (n *Node) watchPeer(ctx context.Context, peer int32) {
 	}
 }
 
-// noteRemovalClaim notes a peer's claim that this node was removed; nil takes it back. A lagging member may
-// claim so for a while. A rejected peer's claim does not count: it could keep a healthy node from leading.
+// noteRemovalClaim records a peer's claim that this node was removed; nil clears it. A lagging member may be wrong for a
+// while. Claims of unregistered peers are ignored, because they could keep a healthy node from leading.
 func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
 	claim := ""
 	if refusal != nil {
@@ -76,8 +76,8 @@ func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
 	n.setRemovalClaim(peer, claim)
 }
 
-// portClosed reports whether a peer's port refuses connections. A dying process loses
-// its connections shortly before its port, so it asks several times.
+// portClosed reports whether a peer's port refuses connections. It retries, because a dying process closes its connections
+// shortly before its listener.
 func (n *Node) portClosed(ctx context.Context, peer int32) bool {
 	for range refuseTries {
 		try, cancel := context.WithTimeout(ctx, watchRetry)

@@ -13,11 +13,10 @@ import (
 	"lockstep/transport"
 )
 
-// peerList holds the nodes that this one knows, itself included. It begins with
-// raft.peers and the identity; then it follows the catalog.
+// peerList holds the known nodes, this one included. It starts from raft.peers and identity.json, then follows the catalog.
 //
-// The address in raft.peers holds until the catalog has a new address for the node.
-// A node may announce an address that only others can dial.
+// An address in raft.peers is used until the node's address in the catalog changes, because a node may advertise an address
+// that this node cannot dial.
 type peerList struct {
 	mu        sync.Mutex                   // guards what follows
 	addresses map[int32]string             // of Raft, by node id
@@ -37,8 +36,7 @@ func (p *peerList) restore(id *identity) map[int32]string {
 	return maps.Clone(p.addresses)
 }
 
-// Peers returns the ids of all known nodes, this one included, in ascending order.
-// Any goroutine.
+// Peers returns the ids of all known nodes, this one included, in ascending order. Any goroutine.
 func (n *Node) Peers() []int32 {
 	n.peers.mu.Lock()
 	defer n.peers.mu.Unlock()
@@ -83,8 +81,7 @@ func (n *Node) watchPeers() {
 	}
 }
 
-// followCatalog keeps the catalog's nodes in the identity, which is read before the
-// catalog is.
+// followCatalog copies the catalog's nodes to identity.json, which is available at startup before the catalog is.
 func (n *Node) followCatalog(ctx context.Context) {
 	for {
 		_, changed := n.Catalog().CatalogChanged().Changed()
@@ -122,9 +119,8 @@ func (n *Node) saveCatalogNodes() error {
 	return n.saveIdentity(next)
 }
 
-// mergeCatalogNodes returns the identity with the catalog's nodes, and the new
-// addresses of peers that moved. Nodes that the catalog lacks stay: it may be an old
-// catalog.
+// mergeCatalogNodes returns the identity updated with the catalog's nodes, and the new addresses of peers that moved. Nodes
+// missing from the catalog are kept, because the catalog may be stale.
 func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode) (next *identity, moved map[int32]string) {
 	next = old.clone()
 	moved = make(map[int32]string)
@@ -135,7 +131,7 @@ func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode
 		switch {
 		case c.State == fsm.NodeGone:
 			if id != n.cfg.NodeID {
-				delete(n.peers.addresses, id) // the transport keeps it, to send it the reason for its rejection
+				delete(n.peers.addresses, id) // the transport keeps the address, to tell the node why it is rejected
 			}
 			next.forget(id)
 			continue
@@ -165,9 +161,8 @@ func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode
 	return next, moved
 }
 
-// warnOfUnlistedMembers warns once about each set of members that raft.peers lacks. A
-// node founds a cluster with a majority of raft.peers. If it lists only itself and
-// lost its data_dir, it founds one alone.
+// warnOfUnlistedMembers warns once about each set of members that raft.peers lacks. Bootstrapping needs a majority of
+// raft.peers, so a node that lists only itself and loses its data_dir would start a second cluster.
 func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 	var unlisted []int32
 	for id, c := range nodes {
@@ -197,8 +192,7 @@ func (n *Node) checkServerID(c *fsm.CatalogNode) {
 	n.setProblem(&n.problems.serverID, "this member cannot lead", why)
 }
 
-// dropRemovedPeers closes the connections of incarnations that were removed. They were
-// admitted before the removal.
+// dropRemovedPeers closes the connections of removed incarnations (data_dir ids), which were admitted before the removal.
 func (n *Node) dropRemovedPeers(old *identity, nodes map[int32]*fsm.CatalogNode) {
 	for id, c := range nodes {
 		if id != n.cfg.NodeID && c.PreviousIncarnation != "" && old.Known[id] == c.PreviousIncarnation {

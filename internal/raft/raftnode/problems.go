@@ -15,8 +15,7 @@ type problems struct {
 	removal  map[int32]string // by peer that claims that this node was removed
 }
 
-// Problem returns why this node does not vote or cannot lead, empty if there is no
-// reason.
+// Problem returns why this node does not vote or cannot lead, or "".
 func (n *Node) Problem() string {
 	p := &n.problems
 	p.mu.Lock()
@@ -46,8 +45,7 @@ func (n *Node) setProblem(field *string, message, why string) {
 	}
 }
 
-// setRemovalClaim notes that a peer claims that this node was removed. An empty
-// claim takes that back.
+// setRemovalClaim records a peer's claim that this node was removed. An empty claim clears it.
 func (n *Node) setRemovalClaim(peer int32, claim string) {
 	n.problems.mu.Lock()
 	old := n.problems.removal[peer]

@@ -32,8 +32,8 @@ func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 	g.proposer.Propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)
 }
 
-// ProposeRefused queues the command that records a broker's refusal of a batch; see proposer.Proposer.Propose.
-// It keeps its place among the partition's batches.
+// ProposeRefused queues the command that records a broker's rejection of a batch; see proposer.Proposer.Propose. It is ordered
+// with the partition's batches.
 func (g *Group) ProposeRefused(b fsm.RefusedBatch, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
 	if g.Leading.Get() == nil {
 		go done(fsm.Result{}, proposer.ErrNotLeader)
@@ -42,7 +42,7 @@ func (g *Group) ProposeRefused(b fsm.RefusedBatch, outcomeTimeout time.Duration,
 	return g.proposer.Propose(b.TP, fsm.Control(fsm.KindRefusedBatch, b), outcomeTimeout, done)
 }
 
-// ProposeBatch queues a batch without blocking. A batch may be mergeable only from fsm.MergeLevel on.
+// ProposeBatch queues a batch without blocking. Callers may mark it mergeable only from feature level fsm.MergeLevel on.
 func (g *Group) ProposeBatch(tp fsm.TP, b *proposer.Batch, sink proposer.Sink) {
 	if g.Leading.Get() == nil {
 		go sink.Failed(b, proposer.ErrNotLeader)

@@ -38,15 +38,15 @@ type RecoveredGroup struct {
 // Entries of this node that were not committed become committed. No node can tell how far this
 // node's log was committed.
 //
-// Every log gets two entries in a new term: a configuration of this node alone, and the new
-// recovery number, which is also the applier's producer epoch. raft.RecoverCluster is not used,
-// because it deletes the log that the broker may still need.
+// Every log gets two entries in a new term: a configuration of this node alone, and the new recovery number (the count of
+// recoveries), which is also the producer epoch for writes to the broker. raft.RecoverCluster is not used, because it deletes
+// the log that the broker may still need.
 //
 // The recovery number is saved first. Nodes of the old cluster are rejected from then on, and stop unless they
 // still are a majority. After a crash Recover may be repeated.
 func Recover(cfg Config) (*Recovered, error) { return New(cfg).Recover() }
 
-// Recover is the function of that name, for a node on another network (UseNetwork).
+// Recover is the method form of the function Recover, for tests that call UseNetwork.
 func (n *Node) Recover() (*Recovered, error) {
 	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
@@ -73,7 +73,7 @@ func (n *Node) Recover() (*Recovered, error) {
 		return nil, whole
 	}
 	peers := n.transportConfig(id)
-	peers.Peers[cfg.NodeID] = cmp.Or(id.Peers[cfg.NodeID], n.ownAddress()) // where the original of a copy runs
+	peers.Peers[cfg.NodeID] = cmp.Or(id.Peers[cfg.NodeID], n.ownAddress()) // if this data_dir is a clone, the original node runs there
 	peers.Logger = nil                                                     // silent peers are expected
 	if err := recovery.CheckPeers(peers, cmp.Or(voters, len(peers.Peers))); err != nil {
 		return nil, err
@@ -94,8 +94,7 @@ func (n *Node) Recover() (*Recovered, error) {
 	return out, nil
 }
 
-// recover makes this node the group's only one. With number 0 it only checks whether that is
-// possible.
+// recover makes this node the group's only member. With number 0 it is a dry run.
 func (g *Group) recover(number int16) (RecoveredGroup, error) {
 	var disk error
 	s, err := g.openStores(func(err error) { disk = err })

@@ -9,10 +9,10 @@ import (
 	"lockstep/transport"
 )
 
-// Findings names the recovered nodes that this node refuses.
+// Findings returns status warnings about rejected peers on which lockstep recover was run.
 func (n *Node) Findings() (problems, warnings []string) { return n.rejectedPeers.recovered.Findings() }
 
-// patience is how long a cluster without a leader still counts as running.
+// patience is the grace period in which a cluster without a leader still counts as running.
 func (n *Node) patience() time.Duration { return 10 * n.cfg.Timing.ElectionTimeout }
 
 // hasMajority reports whether this node has been in contact with a majority lately.
@@ -23,8 +23,8 @@ func (n *Node) hasMajority() bool {
 	})
 }
 
-// meetRecovered handles a peer at a member's address that was recovered (lockstep recover). This node stops
-// unless its own cluster runs: with other old nodes it could form a second majority. See package recovery.
+// meetRecovered handles a member that lockstep recover has made a cluster of its own. This node stops unless its own cluster
+// still has a majority, because with other old nodes it could cause a split brain. See package recovery.
 func (n *Node) meetRecovered(ctx context.Context, peer *recovery.Error) {
 	_, id := n.Catalog().Raft().LeaderWithID()
 	n.rejectedPeers.recovered.Outvote(id != "" && transport.NodeOf(id) != peer.Node, n.patience())

@@ -8,8 +8,7 @@ import (
 	"lockstep/internal/raft/raftnode/recovery"
 )
 
-// rejectionTimeout is how long a peer counts as rejected after it was last seen. One that runs calls, or is
-// called, several times a second.
+// rejectionTimeout is how long a peer stays listed after its last rejection. A running peer renews it several times a second.
 const rejectionTimeout = 10 * time.Second
 
 // rejectedPeers are the peers that get no Raft stream, such as nodes that lost their data_dir.
@@ -19,7 +18,7 @@ type rejectedPeers struct {
 	keptOut  map[int32]rejection // only those that KeepOut names
 	messages map[int32]rejection // those for which Tell has a message
 
-	recovered recovery.Refusals // not in seen: the member with that id may be well
+	recovered recovery.Refusals // kept apart from seen: the real member with that id may be healthy
 }
 
 type rejection struct {
@@ -42,8 +41,7 @@ func (n *Node) RejectedPeers() map[int32]string {
 	return out
 }
 
-// note lists a peer as rejected for the reason err, or no longer if err is nil. A peer that may still be
-// registered is not listed.
+// note lists a peer as rejected, or unlists it if err is nil. A peer that merely has not registered yet is not listed.
 func (s *rejectedPeers) note(id int32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,11 +77,11 @@ func (s *rejectedPeers) keepOutReason(id int32) error {
 	return nil
 }
 
-// tellFor is how long Tell refuses a peer's calls. A peer dials several times in it.
+// tellFor is how long Tell rejects a peer's calls: long enough for several of its redials.
 const tellFor = time.Second
 
-// Tell puts a message into a peer's log. Every build logs why a handshake was refused, so the
-// peer's connections are closed, and those for calls are refused for a moment.
+// Tell gets a message into a peer's log, even on an old build. Every build logs why its handshake was rejected, so Tell closes
+// the peer's connections and briefly rejects its RPC handshakes with the message.
 func (n *Node) Tell(id int32, message string) {
 	n.rejectedPeers.mu.Lock()
 	n.rejectedPeers.messages[id] = rejection{message, time.Now()}

@@ -14,13 +14,12 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A data_dir that was replaced by an older copy looks intact. Its node would vote against
-// records that it acknowledged after the copy was made. But the broker beside it still has
-// these records. So the node asks the broker before it votes.
+// A data_dir that was set back (replaced by an older copy) looks intact, but its votes could lose records that the node
+// acknowledged after the copy was made. The local broker still has those records, so the node checks the broker before it
+// votes.
 //
-// A broker that does not respond only delays a node whose data_dir was copied or moved. After a power cut two
-// of three nodes must be able to start, whatever their brokers do. So any other node waits for
-// Timing.BrokerWait at most.
+// Only a node whose data_dir was copied or moved waits indefinitely for its broker. Any other node waits for at most
+// Timing.BrokerWait, because after a power cut two of three nodes must be able to start even if their brokers do not.
 
 // brokerTimeout bounds the first request to the broker.
 const brokerTimeout = 2 * time.Second
@@ -62,8 +61,8 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	return nil
 }
 
-// askBroker asks the broker. If data_dir was copied or moved, it repeats that until the broker responds, else
-// for Timing.BrokerWait.
+// askBroker compares the states with the broker. If data_dir was copied or moved, it retries until the broker responds;
+// otherwise for at most Timing.BrokerWait.
 func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
 	timeout, copied := brokerTimeout, n.dataDirMoved()
 	try := func() error {
@@ -109,8 +108,8 @@ func (n *Node) dataDirMoved() bool {
 	return last != "" && now != "" && last != now
 }
 
-// Place identifies data_dir, so that a copy of its files can be told from it; "" if unknown. moved says that it
-// has changed since the last start.
+// Place returns a fingerprint of the data_dir directory that differs for a copy, or "" if unknown. moved is set if the
+// fingerprint has changed since the last start.
 func (n *Node) Place() (place string, moved bool) {
 	if p := n.place.Load(); p != nil {
 		return p.id, p.moved
@@ -123,7 +122,7 @@ type dataDirPlace struct {
 	moved bool
 }
 
-// savePlace saves which directory data_dir is. Call it after checkSetBack.
+// savePlace persists the fingerprint of data_dir. Call it after checkSetBack.
 func (n *Node) savePlace() error {
 	next := n.identity.Load().clone()
 	place := placeOf(n.cfg.DataDir)

@@ -18,7 +18,7 @@ func (s stableStore) Set(key, value []byte) error {
 	return s.Update(func(tx *boltfile.Tx) error { return tx.Put(stableBucket, key, value) })
 }
 
-// Get returns the error by whose text Raft knows a key that was never set.
+// Get returns ErrKeyNotFound for an unset key, because Raft matches on that error's text.
 func (s stableStore) Get(key []byte) ([]byte, error) {
 	value, err := s.File.Get(stableBucket, key)
 	if err == nil && value == nil {

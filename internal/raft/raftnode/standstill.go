@@ -11,16 +11,15 @@ import (
 	"lockstep/transport"
 )
 
-// standstillSteps is the number of steps in which a standstill is measured. If the process is suspended,
-// that costs one step.
+// A standstill is a stall of Raft's main loop. It is measured in standstillSteps steps, so that a suspension of the process
+// costs only one step.
 const standstillSteps = 10
 
-// standstillLimit is how long Raft's main loop may stand still. It waits for each write, so it gets
-// as long as a write may take.
+// standstillLimit is how long the main loop may stall. The loop blocks on each write, so it gets the write timeout.
 func (t Timing) standstillLimit() time.Duration { return max(t.StoreTimeout, t.ElectionTimeout) }
 
-// watchMainLoop stops a leader's heartbeats while Raft's main loop stands still, so that the others
-// elect. It only looks at the loop from outside, and adds nothing to the path of an entry.
+// watchMainLoop stops a leader's heartbeats while Raft's main loop is stalled, so that the peers elect a new leader. It probes
+// the loop from outside, and adds no cost to the write path.
 func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport) {
 	limit := g.n.cfg.Timing.standstillLimit()
 	for missed := 0; ctx.Err() == nil; {
@@ -40,9 +39,9 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 	}
 }
 
-// mainLoopMoves reports whether the loop does anything within a time. It picks its next task at random, so
-// on a slow disk it may pass a request over many times. Its indexes show that it works meanwhile. A follower
-// reads a snapshot in that loop, for as long as the network needs.
+// mainLoopMoves reports whether the loop makes progress in time. The loop selects its next task at random, so on a slow disk
+// it may skip the probe many times; advancing indexes count as progress too. So does receiving a snapshot, which blocks a
+// follower's loop for the whole transfer.
 func mainLoopMoves(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -30,8 +30,7 @@ const (
 const (
 	raftDir = "raft"
 
-	// cacheBytes is how much of the newest log one group keeps in memory. Followers that keep up
-	// and the applier read from there, not from disk.
+	// cacheBytes is how much of the newest log a group caches, for followers that keep up and for writes to the broker.
 	cacheBytes = 32 << 20
 
 	// Keys in the stable store, besides Raft's term and vote.
@@ -64,11 +63,11 @@ type storeConfig struct {
 	logger       hclog.Logger
 	fatal        func(error)
 	retain       int64  // bytes of the log to keep for followers that lag
-	witness      bool   // this node is the witness
+	witness      bool   // this node is a voter without a broker
 	inFlight     uint64 // see floor.Keeper.Open
 	group        uint32 // for hooks
 	hooks        testHooks
-	leads        func() bool // for a mutant
+	leads        func() bool // only for mutation tests
 }
 
 func groupDir(dataDir string, group uint32) string {
@@ -146,8 +145,8 @@ func adviseDamaged(err error) error {
 	return err
 }
 
-// openLog opens the log and the note of its end. migrated says that an older build ran last: it may
-// have shortened the log without the note.
+// openLog opens the log and its end marker (package logend). migrated is set if an older build ran last, which may have
+// truncated the log without updating the marker.
 func (s *stores) openLog(c storeConfig, migrated bool) error {
 	log, err := s.openLogStore(c)
 	if err != nil {

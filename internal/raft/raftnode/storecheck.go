@@ -65,8 +65,7 @@ func (s *stores) checkLog(last uint64) (err error) {
 	return nil
 }
 
-// termDiffers reports whether the log has another entry at a snapshot's index than the
-// snapshot.
+// termDiffers reports whether the log's entry at the snapshot's index has a different term than the snapshot.
 func (s *stores) termDiffers(snap snapstore.Stored) bool {
 	var l raft.Log
 	return s.disk.read(snap.Index, &l) == nil && l.Term != snap.Term

@@ -19,8 +19,7 @@ import (
 // log stores take.
 const maxCommandBytes = 32 << 20
 
-// checkCommand returns an error if a command would stop the nodes. Once it was in the log, it
-// would stop them again at every start.
+// checkCommand rejects a command that would crash the nodes. Once in the log, it would crash them again at every start.
 func checkCommand(cmd fsm.Command) error {
 	if cmd.Size() > maxCommandBytes {
 		return fmt.Errorf("it has %d bytes, more than %d", cmd.Size(), maxCommandBytes)
@@ -91,7 +90,7 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 	payload = append(payload, fsm.EncodeEntry(0, []fsm.Command{cmd})...)
 	response, err := n.transport.Call(ctx, leader, transport.MethodSubmit, payload)
 	switch {
-	case errors.Is(err, transport.ErrTooLarge): // no later try would do better
+	case errors.Is(err, transport.ErrTooLarge): // a retry would fail too
 		return g.refusal(cmd, err), nil
 	case errors.Is(err, transport.ErrNotSent):
 		return fsm.Result{}, proposer.ErrNotLeader

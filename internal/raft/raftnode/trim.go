@@ -6,8 +6,8 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// Every node trims its log when Raft asks for it after a snapshot, but no further than trimRules and
-// the floor allow. A witness has no broker, so the floor keeps what the others' brokers may lack.
+// A node trims its log when Raft asks after a snapshot, but no further than trimRules and the floor allow. The floor (the
+// lowest checkpoint of any broker) exists only in a cluster with a witness, and retains what those brokers may lack.
 
 // trimRules limit how much of a log may be deleted.
 type trimRules struct {
@@ -16,9 +16,8 @@ type trimRules struct {
 	retain  int64         // bytes to keep for followers that lag
 }
 
-// DeleteRange implements raft.LogStore. Raft deletes the end of a log if a leader has other
-// entries there, the beginning if a snapshot replaces it, and all of it after it installed a
-// leader's snapshot. Only the beginning may be kept.
+// DeleteRange implements raft.LogStore. Raft deletes a suffix that conflicts with the leader's log, a prefix that a snapshot
+// covers, or the whole log after installing a leader's snapshot. Only a prefix deletion may be reduced.
 func (s *guardedLog) DeleteRange(from, to uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {
@@ -28,7 +27,7 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	if from > s.rules.covered() { // entries above every snapshot: a leader has others
+	if from > s.rules.covered() { // a conflicting suffix
 		return s.deleteRange(from, to, func() { s.sizes.DeleteFrom(from) })
 	}
 	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {

@@ -15,22 +15,20 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// A witness is a voter without a broker (Config.Self.Witness). It has no checkpoint of its own, and
-// keeps its logs down to the floor. The methods of Node here read the catalog, so they must not be
-// called from within its Read. Any goroutine may call them.
+// A witness is a voter without a broker (Config.Self.Witness). It retains its logs down to the floor: the lowest checkpoint
+// (flushed index) of the nodes with a broker. The methods of Node here read the catalog, so they must not be called from
+// within its Read. Any goroutine may call them.
 
 // witnessCacheBytes replaces cacheBytes. Only a witness's own state machine reads its newest entries.
 const witnessCacheBytes = 2 << 20
 
-// appendsInFlight is more than the full AppendEntries that a leader has in flight to one follower
-// (pipeline.Config).
+// appendsInFlight exceeds the number of full AppendEntries in flight to one follower (pipeline.Config).
 const appendsInFlight = 4
 
 // errMovedWitness is errSetBack for a node that has no broker to ask.
 var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one: " + advice.ReplaceWitness)
 
-// Witness returns the cluster's witness, 0 if none is known. A founder is known from its own report, until it
-// has registered.
+// Witness returns the cluster's witness, or 0. Until an initial member has registered, its own report is trusted.
 func (n *Node) Witness() int32 {
 	if n.cfg.Self.Witness {
 		return n.cfg.NodeID
@@ -65,14 +63,14 @@ func (n *Node) NoteRole(id int32, witness bool) {
 	}
 }
 
-// Excused returns the nodes that the logs do not wait for, by ascending id.
+// Excused returns the nodes that are exempt from the floor, so that the logs do not wait for them, by ascending id.
 func (n *Node) Excused() []int32 {
 	_, nodes := n.catalogNodes()
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id int32) bool { return !nodes[id].Excused })
 }
 
-// submitRegistration registers a node. A witness waits for its feature level, because an older build
-// stops at the field.
+// submitRegistration registers a node in the catalog. A witness must wait for the feature level fsm.WitnessLevel, because an
+// older build would stop at the unknown field.
 func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fsm.Result, error) {
 	level := 0
 	n.Catalog().Read(func(g *fsm.Group) { level = g.Catalog.FeatureLevel })
@@ -82,8 +80,7 @@ func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fs
 	return n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))
 }
 
-// foundingRoles returns why the roles of this node and of the founders that responded make no cluster, empty if
-// they do.
+// foundingRoles returns why the initial members' roles are invalid (several witnesses, or no broker), or "".
 func (n *Node) foundingRoles(responses map[int32]joinResponse) string {
 	witnesses := slices.DeleteFunc(n.founders(), func(id int32) bool {
 		return !responses[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
@@ -109,15 +106,14 @@ func (g *Group) awaited() []int32 {
 	}
 	brokers := g.n.WithBroker(voters)
 	kept := slices.DeleteFunc(slices.Clone(brokers), func(id int32) bool { return nodes[id] != nil && nodes[id].Excused })
-	if len(kept) == 0 { // the others were removed
+	if len(kept) == 0 { // all brokers that were not excused have been removed
 		return brokers
 	}
 	return kept
 }
 
-// NoteCheckpoints moves the floor. reported has what is known of the other nodes' checkpoints, and limit is the
-// smallest that a voter has for its log, 0 if none is known. current says that this node has the newest
-// catalog.
+// NoteCheckpoints updates the floor. reported has the peers' known checkpoints, and limit is the smallest log limit of any
+// voter, 0 if unknown. current is set if the local catalog is up to date.
 func (g *Group) NoteCheckpoints(reported map[int32]uint64, limit int64, current bool) {
 	i := g.running.Load()
 	if i == nil {

@@ -15,15 +15,15 @@ import (
 // appender is the newest segment. It implements types.SegmentWriter; raft-wal calls Append from
 // one goroutine at a time.
 //
-// A disk takes whole blocks, so each batch writes the last block again: the same bytes as before,
-// the new frames, then zeros. However that write is torn, what was acknowledged is the same in the
-// old sectors and the new ones. The page cache writes a page in the same way.
+// Direct I/O writes whole blocks, so each batch rewrites the last block: the same bytes as before, the new frames, then zeros.
+// A torn write is harmless, because the acknowledged bytes are identical in the old and the new sectors. The page cache
+// rewrites a page in the same way.
 type appender struct {
 	*segmentFile
 	buffer   *writeBuffer
-	incoming *[]*raft.Log // the entries that the arguments of Append stand for
+	incoming *[]*raft.Log // the real entries; Append's arguments are placeholders (see Log.StoreLogs)
 	tornTo   int64        // a crash left a part of a batch up to here; 0: zeros follow the last batch
-	failed   error        // after a failed write or sync, nobody knows what the file holds
+	failed   error        // sticky: after a failed write or sync the file's contents are unknown
 }
 
 // recover continues after the last complete batch in raw, the contents of the file.
@@ -87,8 +87,8 @@ func (a *appender) Append(entries []types.LogEntry) error {
 	return a.failed
 }
 
-// clearTorn writes zeros over a torn batch. Otherwise the next torn batch could have its bytes in
-// place of lost sectors, and checkTorn would take it for damage.
+// clearTorn zeroes a torn batch. Otherwise its stale bytes could show through the unwritten sectors of a later torn batch, and
+// checkTorn would report corruption.
 func (a *appender) clearTorn() error {
 	if a.tornTo == 0 {
 		return nil

@@ -13,7 +13,7 @@ const (
 	// largeWrite is the size of the buffer for larger batches, and so of the largest write. It is
 	// one huge page: the kernel pins it at once, and the disk gets it in one piece.
 	largeWrite = 2 << 20
-	// keepLarge is how long the large buffer outlives its last use, at least.
+	// keepLarge is the minimum idle time before the large buffer is freed.
 	keepLarge = 2 * time.Second
 )
 
@@ -59,7 +59,7 @@ func (b *writeBuffer) mapLarge() bool {
 	return true
 }
 
-// expire gives the large buffer back if it was not used. Then no timer runs any more.
+// expire frees the large buffer if it was idle, and otherwise restarts the timer.
 func (b *writeBuffer) expire() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -71,7 +71,7 @@ func (b *writeBuffer) expire() {
 	b.unmap()
 }
 
-// release gives the large buffer back.
+// release frees the large buffer.
 func (b *writeBuffer) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

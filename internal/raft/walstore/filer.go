@@ -46,9 +46,9 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer, incoming: &f.incoming}, nil
 }
 
-// RecoverTail implements types.SegmentFiler. It accepts only the damage that a crash can cause. Then it syncs
-// the segment. Entries that a killed process had written but not synced count from now on, and a full segment
-// is not written again. A power cut would otherwise leave a gap in the log.
+// RecoverTail implements types.SegmentFiler. It accepts only the damage that a crash can cause. Then it syncs the segment,
+// because entries that a killed process wrote but did not sync now count as stored, and a full segment is never synced again.
+// A power cut would otherwise leave a gap in the log.
 func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	noted, err := f.list.checkNewest(f.dir, info)
 	if err != nil {

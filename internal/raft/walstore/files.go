@@ -30,7 +30,7 @@ type File interface {
 	io.Closer
 	// Block is the unit of writes, a power of two.
 	Block() int
-	// Sync makes what was written durable, and the file's name.
+	// Sync makes the written data and the file's directory entry durable.
 	Sync() error
 	// Prefetch starts to read bytes that will be needed soon.
 	Prefetch(at, n int64)
@@ -45,7 +45,7 @@ const (
 	maxBlock = 64 << 10
 )
 
-// Disk is the real Files. It writes past the page cache where the file system allows that.
+// Disk is the real Files. It uses direct I/O where the file system allows it.
 type Disk struct {
 	log        hclog.Logger
 	openDirect func(path string) (directWriter, error)
@@ -114,7 +114,7 @@ func (d *Disk) refuses(err error) bool {
 	return true
 }
 
-// diskFile has two descriptors: the embedded one reads and syncs, and direct writes.
+// diskFile has two descriptors: the embedded File for reads and syncs, and direct for O_DIRECT writes.
 type diskFile struct {
 	*os.File
 	disk   *Disk
@@ -137,8 +137,7 @@ func (f *diskFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
-// Sync implements File. A direct write needs it too: for the disk's own cache, and for the file
-// system's note that the blocks are in use.
+// Sync implements File. Direct writes need it too, to flush the disk's cache and the file system's block allocation.
 func (f *diskFile) Sync() error {
 	if f.named {
 		return syncData(f.File)

@@ -27,7 +27,7 @@ func syncData(f *os.File) error {
 	}
 }
 
-// The rest is advice. If the kernel does not take it, the log is slower.
+// The remaining functions are hints to the kernel. Errors are ignored: they only make the log slower.
 
 func setReadAhead(f *os.File, on bool) {
 	advice := unix.FADV_RANDOM

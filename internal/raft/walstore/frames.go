@@ -80,9 +80,9 @@ func checksumOK(raw []byte, from, commit int) bool {
 	return crc32.Checksum(raw[from:commit], castagnoli) == binary.LittleEndian.Uint32(raw[commit+4:])
 }
 
-// checkTorn returns the end of the complete batches of the newest segment. After a crash only the
-// last batch may be incomplete, and it was never acknowledged. raft-wal treats any damage like that,
-// and would drop the batches after it.
+// checkTorn returns the end of the newest segment's complete batches, and tells a torn write from corruption. A crash can tear
+// only the last batch, which was never acknowledged. raft-wal would treat any damage as a torn write, and silently drop the
+// batches after it.
 func checkTorn(raw []byte) (end int, err error) {
 	from, at := 0, fileHeaderLen
 	for {
@@ -115,8 +115,8 @@ func checkTorn(raw []byte) (end int, err error) {
 	return from, nil
 }
 
-// oneBitOff reports whether a batch whose frames lead to no commit is complete with another bit in
-// one of their headers. No crash does that. The first frame is at first.
+// oneBitOff reports whether flipping one bit in a frame header makes an unterminated batch valid. That means corruption, not a
+// crash. The first frame is at offset first.
 func oneBitOff(raw []byte, first int) bool {
 	// The checksum in the commit may end with zeros.
 	batch := bytes.Clone(raw[:min(len(raw), len(bytes.TrimRight(raw, "\x00"))+frameHeaderLen)])
@@ -135,9 +135,9 @@ func oneBitOff(raw []byte, first int) bool {
 	return false
 }
 
-// fullyWritten reports whether every sector of a batch was written; the file held zeros before. A batch that
-// was fully written and has a wrong checksum is damaged, not torn. Its first and last sector have a header, and
-// its commit says how many of the others were written as zeros.
+// fullyWritten reports whether every sector of a batch reached the disk, so that a wrong checksum means corruption and not a
+// torn write. Unwritten sectors read as zeros. The first and last sector have a header, and the commit frame records how many
+// of the others were legitimately all zeros.
 func fullyWritten(raw []byte, from, commit int) bool {
 	return zeroSectors(raw[:commit], from) <= binary.LittleEndian.Uint32(raw[commit:])>>8
 }

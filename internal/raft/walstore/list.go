@@ -14,11 +14,11 @@ import (
 	"lockstep/internal/sys/boltfile"
 )
 
-// newestKey is beside raft-wal's own key. Builds that do not know it leave it alone.
+// newestKey stores a newest record beside raft-wal's own key. Older builds ignore it.
 const newestKey = "lockstep-newest"
 
-// newest is a segment whose file was durable with a size. raft-wal lists a segment before it
-// creates the file, and so takes a missing or empty one for the work of a crash.
+// newest records that the newest segment's file was durably created, and its size. Without it a lost file would go unnoticed:
+// raft-wal lists a segment before creating the file, and so blames a missing or empty file on a crash.
 type newest struct {
 	ID   uint64 `json:"id"`
 	Size int64  `json:"size"`
@@ -30,7 +30,7 @@ type segmentList struct {
 	rotation *rotation
 }
 
-// openList opens or creates the list. With a new one, raft-wal would delete every segment.
+// openList opens or creates the list. It fails if segments exist without a list, because raft-wal would delete them.
 func openList(f *filer) (segmentList, error) {
 	path := filepath.Join(f.dir, metadb.FileName)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
@@ -84,7 +84,7 @@ func (segmentList) GetStable([]byte) ([]byte, error) { return nil, errors.ErrUns
 // SetStable implements types.MetaStore.
 func (segmentList) SetStable(_, _ []byte) error { return errors.ErrUnsupported }
 
-// noteNewest saves that a segment's file exists. It is synced, and has no new entry yet.
+// noteNewest records that a segment's file exists. Call it after syncing the file, and before appending to it.
 func (m segmentList) noteNewest(dir string, info types.SegmentInfo) error {
 	file, err := os.Stat(filepath.Join(dir, segment.FileName(info)))
 	if err != nil {

@@ -29,7 +29,7 @@ type Config struct {
 	SegmentBytes int
 	Logger       hclog.Logger
 
-	// Tests put a disk that fails below the log. Both are nil otherwise.
+	// Files and Meta let tests inject disk faults. Both are nil otherwise.
 	Files Files
 	Meta  func(types.MetaStore) types.MetaStore
 }
@@ -80,8 +80,8 @@ func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs implements raft.LogStore. It returns when the entries are on disk.
 //
-// raft-wal would copy each entry into a new buffer, which costs as much as writing it. So it gets
-// only the indexes, and the appender that it calls encodes the entries where they are written from.
+// raft-wal would copy each entry into a new buffer, which costs as much as writing it. So it gets placeholders with only the
+// indexes, and the appender encodes the real entries directly into the write buffer.
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	l.storing.Lock()
 	defer l.storing.Unlock()

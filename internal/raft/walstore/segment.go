@@ -24,9 +24,9 @@ var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // segmentFile reads one segment. It implements types.SegmentReader.
 //
-// Reads go through the page cache, so that followers and lanes that lag share them. Writes go past
-// it. The two never meet in a block: while the segment grows, the kernel does not read ahead, and
-// the last block, which is written again, is read from memory.
+// Reads go through the page cache, so that lagging followers and replays to the broker share them. Writes bypass it. The two
+// never touch the same block: while the segment grows, read-ahead is off, and the last block, which is rewritten, is read from
+// memory.
 type segmentFile struct {
 	info types.SegmentInfo
 	file File

@@ -23,7 +23,7 @@ func viewFile(path string, f func(raw []byte) error) (err error) {
 	if err != nil {
 		return fmt.Errorf("map %s: %w", path, err)
 	}
-	// a page that cannot be read is a fault
+	// An I/O error on a mapped page raises a fault; turn it into an error.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {

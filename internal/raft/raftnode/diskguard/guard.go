@@ -47,9 +47,8 @@ func (g *Guard) Write(what string, f func() error) error {
 // limitSteps is the number of steps in which watch measures a write.
 const limitSteps = 10
 
-// watch calls Fail if done is not called within limit. It measures the time in steps that
-// start one after the other. If the process is suspended, for example by SIGSTOP, that costs
-// one step, and the disk is not blamed for the rest.
+// watch calls Fail if done is not called within limit. It counts consecutive short timers instead of using one long one, so
+// that a suspension of the process (SIGSTOP) costs only one step and is not blamed on the disk.
 func (g *Guard) watch(what string) (done func()) {
 	w := &struct {
 		sync.Mutex
@@ -89,7 +88,7 @@ func (g *Guard) Fail(err error) {
 // Failed reports whether writing has ended.
 func (g *Guard) Failed() bool { return g.err.Load() != nil }
 
-// What an operator does next.
+// Advice for the operator, appended to errors.
 const (
 	AdviceDisk = "check the disk, then start the node again; if what was written is lost, " + advice.Replace
 	AdviceFull = "free disk space, then start the node again"
@@ -103,8 +102,7 @@ func adviceFor(err error) string {
 	return AdviceDisk
 }
 
-// Stable puts a store of term and vote behind the guard. If a term cannot be written, the writing
-// goroutine ends.
+// Stable wraps the store of term and vote in the guard. If a term cannot be written, the writing goroutine exits.
 func (g *Guard) Stable(s raft.StableStore) raft.StableStore { return &guardedStable{s, g} }
 
 type guardedStable struct {

@@ -1,7 +1,7 @@
-// Package floor keeps a Raft group's floor: the lowest checkpoint among its voters with a broker.
+// Package floor tracks a Raft group's floor: the lowest checkpoint (log index flushed by a broker) among its voters.
 //
-// Only a cluster with a witness has floors. Its majority may have a single broker, so a node that
-// was away must get everything from a Raft log: no node trims its log at or above the floor.
+// Only a cluster with a witness (a voter without a broker) has floors. Its majority may have a single broker, so a node that
+// was down must be able to catch up from a Raft log: no node trims its log at or above the floor.
 package floor
 
 import (
@@ -25,7 +25,7 @@ const (
 	baseKey        = "lockstep-log-base"
 )
 
-// saveEvery is the pause between two writes of a floor that rose. An older one only keeps more log.
+// saveEvery is how often a rising floor is persisted. A stale floor is safe: it only retains more log.
 const saveEvery = 2 * time.Second
 
 // Floor is immutable.
@@ -48,8 +48,8 @@ func (f *Floor) Index() uint64 {
 type News struct {
 	// Awaited are the nodes that the log must wait for; none without a witness.
 	Awaited []int32
-	// Current says that Awaited is from the newest catalog. Only then does the log stop waiting for a node: an
-	// older catalog may still have it excused, or lack the witness.
+	// Current is set if Awaited is from the newest catalog. Only then is a node dropped from the floor: a stale catalog may
+	// lack the witness, or still show the node as excused (exempt from the floor).
 	Current bool
 	// Checkpoints may be old, and need not have every node.
 	Checkpoints map[int32]uint64
@@ -83,7 +83,7 @@ type Keeper struct {
 	base   atomic.Pointer[base]
 }
 
-// indexed saves computing the index at every write to the log.
+// indexed caches the floor's index, which every write to the log needs.
 type indexed struct {
 	Floor
 	index uint64
@@ -155,7 +155,7 @@ func (k *Keeper) Note(news News) bool {
 	return true
 }
 
-// Index returns the floor's index; without a floor, one that holds nothing back.
+// Index returns the floor's index, or MaxUint64 if there is no floor.
 func (k *Keeper) Index() uint64 {
 	if f := k.now.Load(); f != nil {
 		return f.index
@@ -163,9 +163,9 @@ func (k *Keeper) Index() uint64 {
 	return math.MaxUint64
 }
 
-// TrimLimit returns the highest index that may be deleted. The entry at the floor stays: Raft needs
-// the term of the entry before the first one that it sends, or else it sends a snapshot. So do some
-// before it, because a leader that missed a node's last responses begins there.
+// TrimLimit returns the highest index that may be deleted. The entry at the floor is kept, because Raft needs the term of the
+// entry before the first that it sends, or else it sends a snapshot. inFlight earlier entries are kept too, because a leader
+// that missed a follower's last responses resends from there.
 func (k *Keeper) TrimLimit() uint64 {
 	if mutant.On(mutant.IgnoreFloor) {
 		return math.MaxUint64
@@ -191,9 +191,9 @@ func (k *Keeper) NoteInstalled(index, term uint64) error {
 	return nil
 }
 
-// TermOf returns the term of an entry that the log never held, if a leader's snapshot ended with it.
-// Raft forgets that term at the next snapshot, and another node's log may end just there. Entry 1 is
-// left out, because Raft would send it without asking for the one before.
+// TermOf returns the term of an installed snapshot's last entry, which the log never held. Raft forgets that term at the next
+// snapshot, but needs it for a follower whose log ends exactly there. Index 1 is excluded, because Raft would send the
+// placeholder entry itself instead of only reading its term.
 func (k *Keeper) TermOf(index uint64) (term uint64, ok bool) {
 	if b := k.base.Load(); b != nil && b.Index == index && index > 1 && k.Get() != nil {
 		return b.Term, true

@@ -1,8 +1,8 @@
 // Package logend keeps a file beside a Raft log with an index that the log has reached.
 //
-// A log that lost its end looks like one whose last write a crash tore. This note tells them apart. It is
-// written after the entries are durable and before they are acknowledged, and is not synced: whichever note a
-// power cut leaves is true. Only a lower index is synced, before the entries are deleted.
+// A log that lost acknowledged entries at its end looks like one whose last write was torn by a crash. This file (the note)
+// tells them apart. It is written after entries are durable and before they are acknowledged. It needs no fsync, since any
+// older value is still a valid lower bound. Only lowering the index is synced, before entries are deleted.
 package logend
 
 import (
@@ -32,8 +32,7 @@ type Log struct {
 	end uint64
 }
 
-// Open reads the note in dir. One that is missing or damaged says nothing, and the next entry
-// replaces it.
+// Open reads the note in dir. A missing or damaged note counts as 0, and the next append overwrites it.
 func Open(dir string, log raft.LogStore) (*Log, error) {
 	file, err := os.OpenFile(filepath.Join(dir, File), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -66,7 +65,7 @@ func (l *Log) End() uint64 {
 	return l.end
 }
 
-// Lower durably notes that the log may end as early as at end.
+// Lower lowers the note to end, and syncs it.
 func (l *Log) Lower(end uint64) error {
 	if err := l.note(end); err != nil {
 		return err

@@ -92,8 +92,7 @@ func (s *Sizes) BytesBetween(after, to uint64) int64 {
 // TotalBytes returns the size of all entries.
 func (s *Sizes) TotalBytes() int64 { return s.BytesAfter(0) }
 
-// IndexKeeping returns the highest index after which at least so many bytes remain, 0 if the
-// log is smaller.
+// IndexKeeping returns the highest index that can be trimmed while at least bytes remain, 0 if the log is smaller.
 func (s *Sizes) IndexKeeping(bytes int64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

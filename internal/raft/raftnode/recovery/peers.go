@@ -1,5 +1,5 @@
-// Package recovery keeps a recovery from ending a cluster that still has its majority. It asks the
-// peers before a node is recovered, and decides whether a node gives way to a recovered one.
+// Package recovery keeps lockstep recover from destroying a cluster that still has its majority. It probes the peers before a
+// node is recovered, and decides whether an old node must stop when it meets a recovered one.
 package recovery
 
 import (
@@ -20,8 +20,8 @@ import (
 // askTimeout is how long a peer may take before it counts as lost.
 const askTimeout = 5 * time.Second
 
-// ownAddress stands for this node's own address, because the transport does not dial its own id.
-// If this node is a copy, the original runs there.
+// ownAddress is a fake node id for dialing this node's own address, because the transport does not dial its own id. If this
+// node is a clone, the original runs there.
 const ownAddress = math.MaxInt32
 
 // response is the part of the response to transport.MethodJoin that every build sends.
@@ -58,7 +58,7 @@ func CheckPeers(cfg transport.Config, voters int) error {
 // askPeers returns the responses, by node.
 func askPeers(cfg transport.Config) map[int32]response {
 	self, peers := cfg.Self, cfg.Peers
-	cfg.Self.Recovery = 0 // an older build stops for a higher number
+	cfg.Self.Recovery = 0 // an older build would stop on seeing a higher number
 	cfg.Peers = maps.Clone(peers)
 	cfg.Peers[ownAddress] = peers[self.NodeID]
 	t := transport.New(cfg, admitAll{})
@@ -82,7 +82,7 @@ func askPeers(cfg transport.Config) map[int32]response {
 }
 
 func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (a response, ok bool) {
-	if id == self.NodeID { // a node refuses its own id, which shows that it is there
+	if id == self.NodeID { // the original rejects a handshake with its own id, which proves that it runs
 		_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
 		_, refused := errors.AsType[*transport.RefusedError](err)
 		return response{Member: true, Recovery: self.Recovery}, refused

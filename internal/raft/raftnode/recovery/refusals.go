@@ -10,9 +10,9 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// A recovery number is only one node's claim. It may come from a drill with a backup, or from an operator who
-// could not see the majority. So a node with a higher number is always refused, and a node stops for it only if
-// all this holds:
+// A higher recovery number (the count of lockstep recover runs) is only one node's claim. It may come from a drill, or from an
+// operator who could not see the majority. So such a node is always rejected, and this node stops for it only if all of these
+// hold:
 //
 //   - It runs at the member's address. A copy elsewhere says nothing about the member.
 //   - This node has had no contact with a majority lately.
@@ -20,7 +20,7 @@ import (
 //
 // Nodes that come back after a real recovery meet these conditions before they elect a leader.
 
-// shownFor is how long status shows a refusal. A recovered node soon forgets its old peers.
+// shownFor is how long status shows a rejected node, which soon forgets its old peers and stops calling.
 const shownFor = 10 * time.Minute
 
 // Error is the refusal of a node with a higher recovery number.
@@ -63,9 +63,9 @@ func (r *Refusals) Refuse(node int32, number, own int16) error {
 	return &Error{Node: node, Number: number, Own: own}
 }
 
-// Outvote is called each time that a recovered node is found at a member's address. led says that this node's
-// cluster has a leader. From then on the cluster counts as running, also while it has no leader, until the
-// recovered node has been away for patience.
+// Outvote is called whenever a recovered node is found at a member's address. led is set if this node's cluster has a leader.
+// From then on the cluster counts as running, even during elections, until the recovered node has not been seen for the
+// duration patience.
 func (r *Refusals) Outvote(led bool, patience time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

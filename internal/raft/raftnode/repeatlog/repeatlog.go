@@ -1,4 +1,4 @@
-// Package repeatlog counts the lines that hashicorp/raft logs again and again.
+// Package repeatlog deduplicates and counts the lines that hashicorp/raft logs repeatedly.
 package repeatlog
 
 import (
@@ -118,7 +118,7 @@ func (l *Logger) reportDueLocked(now time.Time) {
 	}
 }
 
-// reportLocked keeps the message as it is, so that filters of the log treat the count like the line.
+// reportLocked logs a count under the original message, so that log filters match both.
 func (l *Logger) reportLocked(r *repeatedLine) {
 	if r.count > 0 {
 		l.Logger.Log(r.level, r.msg, append(slices.Clip(r.args), "repeated", r.count)...)
@@ -126,7 +126,7 @@ func (l *Logger) reportLocked(r *repeatedLine) {
 	}
 }
 
-// frozenArgs replaces values that print their present state, as Raft itself does, by their text.
+// frozenArgs replaces Stringers with their text, because some (such as *raft.Raft) print state that changes later.
 func frozenArgs(args []any) []any {
 	args = slices.Clone(args)
 	for i, a := range args {

@@ -33,13 +33,13 @@ func sumOf(m *raft.SnapshotMeta) []byte {
 	return fmt.Appendf(nil, "%08x\n", crc32.Checksum(fields, castagnoli))
 }
 
-// writeSum lets sumFile appear whole, or not at all.
+// writeSum writes sumFile atomically.
 func writeSum(dir string, m *raft.SnapshotMeta) error {
 	path := filepath.Join(dir, sumFile)
 	return durable.WriteVia(path+".tmp", path, sumOf(m), os.O_TRUNC, 0o600)
 }
 
-// Open implements raft.SnapshotStore. It checks at every call: a leader sends what it returns.
+// Open implements raft.SnapshotStore. It verifies the metadata on every call, because a leader sends it to followers.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	dir := filepath.Join(s.dir, id)
 	m, r, err := s.SnapshotStore.Open(id)

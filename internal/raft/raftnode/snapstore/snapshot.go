@@ -13,15 +13,14 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// A snapshot has two states of a group. Raft needs the state machine at the snapshot's index.
-// The applier needs the checkpoint, from which it reads the log on. The size of both depends on
-// partitions and producers, not on data.
+// A snapshot has two states of a group: the state machine at the snapshot's index, for Raft, and the checkpoint, an older
+// state from which the log is replayed to the broker. Their size depends on partitions and producers, not on data.
 //
 //	magic "LKSN" | version 1 | index 8 | checkpoint index 8
 //	| incarnation length 1 | incarnation
 //	| state length 8 | state | checkpoint length 8 | checkpoint | CRC-32C of all before 4
 //
-// Integers are big-endian. The incarnation is that of the node that took the snapshot. The
+// Integers are big-endian. The incarnation (the random id of a data_dir) identifies the node that took the snapshot. The
 // checkpoint is only valid for that node's broker.
 const (
 	snapshotMagic    = "LKSN"
@@ -143,8 +142,7 @@ func Read(r io.Reader) (*Snapshot, error) {
 	return decodeSnapshot(raw)
 }
 
-// Persist implements raft.FSMSnapshot. The sink has the snapshot's index, which may be above the
-// Last entry with commands.
+// Persist implements raft.FSMSnapshot. The sink has the snapshot's index, which may be above the last entry with commands.
 func (s *Snapshot) Persist(to raft.SnapshotSink) error {
 	if sink, ok := to.(*snapshotSink); ok {
 		s.Index = max(s.Index, sink.index)

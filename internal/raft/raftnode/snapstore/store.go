@@ -33,8 +33,7 @@ type Stored struct {
 	ID   string
 }
 
-// Store holds a group's snapshots on disk, behind the guard. It knows how much of the
-// log they need.
+// Store holds a group's snapshots on disk, and knows how much of the log they need. All writes go through a Guard.
 type Store struct {
 	raft.SnapshotStore
 	dir         string
@@ -116,7 +115,7 @@ func indexOf(id string) (index uint64) {
 	return index
 }
 
-// Missing says which files to look for if the log needs a snapshot that is not there.
+// Missing returns a hint for error messages: where to look for a snapshot that the log needs.
 func (s *Store) Missing() string {
 	aside := filepath.Join(filepath.Dir(s.dir), asidePrefix+"*")
 	return strings.Join(append([]string{fmt.Sprintf("snapshots are in %s, damaged ones in %s", s.dir, aside)}, s.damage...), "; ")
@@ -258,7 +257,7 @@ func (k *snapshotSink) Close() error {
 	return nil
 }
 
-// finish adds the checksum before the file store gives the directory its name.
+// finish writes the checksum before the file store renames the temporary directory.
 func (k *snapshotSink) finish() error {
 	if err := writeSum(filepath.Join(k.store.dir, k.ID()+".tmp"), &k.meta); err != nil {
 		return errors.Join(err, k.Cancel())
