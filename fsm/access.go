@@ -9,7 +9,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Package access describes these.
+// Aliases of types in package access.
 type (
 	Access        = access.Access
 	Rule          = access.Rule

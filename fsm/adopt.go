@@ -10,14 +10,12 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// A topic that brokers held before Lockstep is adopted: its partitions start with the
-// offsets, the log start offset and the hash of the existing log. Other producers wrote
-// those records. Nodes compare, copy and hash them as if an applier had written the log
-// from offset 0: with the applier's producer id, epoch 0, and the offset modulo 2^31 as the
-// sequence. The broker that held the records keeps its own bytes; see AsCommitted.
+// A topic that brokers held before Lockstep is adopted: its partitions start with the offsets, log start offset and hash of the
+// existing log. Nodes compare, copy and hash its records as if the applier (which writes committed batches to the broker) had
+// written them from offset 0: with its producer id, epoch 0, and the offset modulo 2^31 as the sequence. The broker that held the
+// records keeps its own bytes; see partlog.AsCommitted.
 
-// MaxAdoptedHashPoints is the most hash points of an adopted partition. Every Open of its
-// topic carries them.
+// MaxAdoptedHashPoints limits an adopted partition's hash points (offset and running hash), because every Open carries them.
 const MaxAdoptedHashPoints = 16
 
 // maxReserved is the most topic ids that may be reserved at a time.
@@ -32,8 +30,7 @@ type Adopted struct {
 	// Sources are the ids of the source brokers' replicas, which are adopted; internal/replica/foreigntopics makes and
 	// reads them. Each has exactly the logs in Partitions.
 	Sources []string `json:"holders"`
-	// Discard are the ids of copies with other records. The operator gave them up:
-	// their brokers may delete them.
+	// Discard are the ids of diverging replicas that the operator gave up. Their brokers may delete them.
 	Discard    []string           `json:"discard,omitempty"`
 	Partitions []AdoptedPartition `json:"partitions"`
 	// Transactions says that the logs have had transactions. The source brokers keep their bytes and the others get
@@ -65,7 +62,7 @@ type AdoptedPartition struct {
 	Hash       uint64              `json:"hash"` // of [Start, End), with the applier's identity
 	Last       partlog.Header      `json:"last"` // Count is 0 if the last batch is not known
 	HashPoints []partlog.HashPoint `json:"checkpoints,omitempty"`
-	// Senders are producers' last batches, which they may retry once the partition is open. They need WitnessLevel.
+	// Senders are producers' last batches, kept to deduplicate retries once the partition is open. They need WitnessLevel.
 	Senders []AdoptedBatch `json:"senders,omitempty"`
 }
 
@@ -95,7 +92,7 @@ type AdoptTopic struct {
 
 	// From WitnessLevel on.
 	KnownAs      *KnownAs `json:"known_as,omitempty"`
-	LastProducer int64    `json:"last_producer,omitempty"` // the highest id of a client in its logs
+	LastProducer int64    `json:"last_producer,omitempty"` // the highest client producer id in the topic's logs
 
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // from ShareLevel on
 }
@@ -106,7 +103,7 @@ type AdoptedOffset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Metadata  []byte `json:"metadata,omitempty"`
-	// Share says that it is the start offset of a share group, which may be -1. From ShareLevel on.
+	// Share marks Offset as a share group's start offset, which may be -1. From ShareLevel on.
 	Share bool `json:"share,omitempty"`
 }
 
@@ -190,7 +187,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	c.Topics[t.ID] = t
 	c.names.ids[t.Name] = t.ID
 	c.setWaiting(c.Adoption.Waiting)
-	c.avoidProducer(a.LastProducer)
+	c.skipProducerID(a.LastProducer)
 	c.adoptGroups(a, c.consumersEnv(clockMs))
 	return Result{Topic: t.ID}
 }

@@ -9,15 +9,15 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// The offsets of a topic may be too many for one entry. They then come in parts and are kept, unseen by clients, with
-// the topic's reservation. AdoptTopic stores them with the topic. If the reservation ends otherwise, they are dropped.
+// An adopted topic's committed offsets may not fit one Raft entry. They are then proposed in parts and buffered with the reserved
+// topic id, invisible to clients. AdoptTopic commits them; if the reservation ends without it, they are dropped.
 
 // RestoreLevel is the feature level of AdoptGroups and RestoreAccess.
 const RestoreLevel = 10
 
 // AdoptGroups is one part of an adopted topic's group offsets and configs. It is never modified.
 type AdoptGroups struct {
-	Topic   uint64                  `json:"topic"` // reserved
+	Topic   uint64                  `json:"topic"` // a reserved topic id
 	Offsets []GroupOffsets          `json:"offsets,omitempty"`
 	Configs []consumers.GroupConfig `json:"configs,omitempty"`
 }
@@ -40,7 +40,7 @@ func belowRestoreLevel() Result {
 	return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", RestoreLevel)
 }
 
-func (c *Catalog) keepGroups(a *AdoptGroups) Result {
+func (c *Catalog) bufferAdoptedGroups(a *AdoptGroups) Result {
 	if c.FeatureLevel < RestoreLevel {
 		return belowRestoreLevel()
 	}
@@ -103,7 +103,7 @@ func (a *AdoptGroups) size() int {
 	return n
 }
 
-// InParts moves the offsets and group configs into parts of about that many bytes, unless they fit one.
+// InParts moves the offsets and group configs into parts of about the given size. It returns nil if they fit one part.
 func (a *AdoptTopic) InParts(bytes int) (parts []*AdoptGroups) {
 	var part *AdoptGroups
 	room, whole := 0, 0

@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A broker may hold topics from before Lockstep. Until the catalog knows their names, no topic can be
-// called unknown or be created. Everything here needs WitnessLevel.
+// A broker may hold topics from before Lockstep, which the cluster adopts (imports in place). Until the catalog has their names,
+// no topic may be reported as unknown or be created. Everything here needs feature level WitnessLevel.
 
-// Adoption is what the catalog knows of the brokers' own topics and clients. It is replaced, never modified.
+// Adoption tracks the import of the brokers' existing topics and clients. It is replaced, never modified.
 type Adoption struct {
 	Done    bool     `json:"done,omitempty"`    // every broker's topics have been listed once
 	Waiting []string `json:"waiting,omitempty"` // the topics that wait for adoption, sorted
@@ -38,8 +38,8 @@ func (t *CatalogTopic) KafkaID(seed TopicSeed) [16]byte {
 	return seed.ID(t.ID)
 }
 
-// BrokersUnasked reports whether the cluster is new, and brokers may hold topics that it has not listed. An older
-// cluster is not new once it has had a topic.
+// BrokersUnasked reports whether the cluster is new and has not yet listed its brokers' existing topics. A cluster from an older
+// release stops being new with its first topic.
 func (c *Catalog) BrokersUnasked() bool {
 	if c.Adoption.Done || len(c.names.deleted) > 0 {
 		return false
@@ -52,7 +52,7 @@ func (c *Catalog) BrokersUnasked() bool {
 	return true
 }
 
-// AwaitsBrokerTopics is BrokersUnasked where a NoteBrokerTopics will come. A new cluster begins at level 0.
+// AwaitsBrokerTopics reports BrokersUnasked at the feature levels that lead to a NoteBrokerTopics. New clusters begin at 0.
 func (c *Catalog) AwaitsBrokerTopics() bool {
 	return (c.FeatureLevel == 0 || c.FeatureLevel >= WitnessLevel) && c.BrokersUnasked()
 }
@@ -76,7 +76,7 @@ func (c *Catalog) noteBrokerTopics(index uint64, a *NoteBrokerTopics) Result {
 	return Result{}
 }
 
-// setWaiting stores those of the sorted names that no topic has.
+// setWaiting records the sorted names as waiting for adoption, except names that are already in the catalog.
 func (c *Catalog) setWaiting(names []string) {
 	c.Adoption.Waiting = nil
 	for _, name := range names {
@@ -86,9 +86,9 @@ func (c *Catalog) setWaiting(names []string) {
 	}
 }
 
-// avoidProducer keeps an id that a running client has from being given out. Only an earlier cluster's
-// ids come near those of the catalog.
-func (c *Catalog) avoidProducer(id int64) {
+// skipProducerID makes sure that an existing client's producer id is never allocated again. Only ids from an earlier Lockstep
+// cluster come near the catalog's range.
+func (c *Catalog) skipProducerID(id int64) {
 	if id >= c.counters.nextProducer && id < 1<<60 {
 		c.counters.nextProducer = id + 1
 	}

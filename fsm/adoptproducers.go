@@ -2,10 +2,10 @@ package fsm
 
 import "lockstep/kafkawire"
 
-// A broker's idempotent producers continue when a node takes its place. Everything here needs WitnessLevel.
+// Idempotent producers keep working when Lockstep takes over their broker. Everything here needs feature level WitnessLevel.
 
-// AdoptProducers tells an adopted partition the last batches of idempotent producers, which they may retry. It changes
-// nothing once the log has grown.
+// AdoptProducers loads the producers' last batches into an adopted (imported) partition, so that retries are deduplicated. It is
+// ignored once the log has grown.
 type AdoptProducers struct {
 	TP      TP             `json:"tp"`
 	End     int64          `json:"end"`
@@ -24,7 +24,7 @@ type AdoptedBatch struct {
 // LastSequence returns the sequence of the batch's last record.
 func (b AdoptedBatch) LastSequence() int32 { return addSequence(b.Sequence, b.Count-1) }
 
-// Precedes reports whether next goes on where the batch ends.
+// Precedes reports whether next directly follows b in epoch and sequence.
 func (b AdoptedBatch) Precedes(next AdoptedBatch) bool {
 	return b.Epoch == next.Epoch && addSequence(b.Sequence, b.Count) == next.Sequence
 }
@@ -40,7 +40,7 @@ func (g *Group) adoptProducers(a *AdoptProducers) Result {
 	return Result{TP: a.TP}
 }
 
-// remember notes batches that the log had when it was adopted.
+// remember rebuilds the producer state from batches that the log had when it was adopted.
 func (p *Partition) remember(batches []AdoptedBatch, clockMs int64) {
 	next := int64(0)
 	for _, b := range batches {

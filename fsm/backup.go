@@ -8,14 +8,14 @@ const BackupLevel = 10
 // maxBackupNotes is several times what an uploader writes.
 const maxBackupNotes = 64 << 10
 
-// BackupNotes are what the cluster knows of its own backup, so that no uploader has to trust its memory or the store's
-// content. Only package backup reads the text. As a command, they replace the notes whose number is one less.
+// BackupNotes is the backup's replicated metadata, so that the uploading node need not trust its memory or the backup store. Only
+// package backup parses Text. As a command it is a compare-and-set: Number must be the current number plus 1.
 type BackupNotes struct {
 	Number uint64 `json:"number"`
 	Text   string `json:"text"`
 }
 
-// noteBackup leaves the catalog's version alone. Otherwise each backup point would be a change that needs the next.
+// noteBackup does not bump the catalog's version. Otherwise each restore point would be a change that triggers another.
 func (c *Catalog) noteBackup(a BackupNotes) Result {
 	switch {
 	case c.FeatureLevel < BackupLevel:

@@ -47,8 +47,8 @@ type CatalogTopic struct {
 	Revision   uint64 `json:"revision,omitempty"`   // counts the changes of Config
 	Configured uint64 `json:"configured,omitempty"` // the newest revision that every group has
 
-	Adopted *Adopted `json:"adopted,omitempty"`  // the topic as brokers had it before; nil if it was not adopted
-	KnownAs *KnownAs `json:"known_as,omitempty"` // to the clients of those brokers
+	Adopted *Adopted `json:"adopted,omitempty"`  // the topic's logs when it was imported from brokers; nil if it was not
+	KnownAs *KnownAs `json:"known_as,omitempty"` // the topic id and leader epochs that those brokers' clients have
 
 	// From feature level 1 on.
 	Replicas  int32 `json:"replicas,omitempty"`  // per partition, as clients see them; 0: all nodes
@@ -67,15 +67,15 @@ type CatalogNode struct {
 	Raft        string            `json:"raft,omitempty"`
 
 	State               NodeState `json:"state,omitempty"`
-	JoinedLater         bool      `json:"later,omitempty"`  // not a founder; see RaftServer
+	JoinedLater         bool      `json:"later,omitempty"`  // not in the initial cluster; see RaftServer
 	PreviousIncarnation string    `json:"former,omitempty"` // the last removed incarnation, which may not return
 	Replace             bool      `json:"again,omitempty"`  // after it has left, a new incarnation is awaited
 	StateIndex          uint64    `json:"since,omitempty"`  // when State last changed
 
 	// From WitnessLevel on.
-	Witness     bool   `json:"witness,omitempty"`       // it has no broker
-	Excused     bool   `json:"excused,omitempty"`       // the Raft logs do not wait for its broker
-	ExcuseIndex uint64 `json:"excused_since,omitempty"` // when it was excused
+	Witness     bool   `json:"witness,omitempty"`       // a voter without a broker
+	Excused     bool   `json:"excused,omitempty"`       // the Raft logs are trimmed without waiting for its broker
+	ExcuseIndex uint64 `json:"excused_since,omitempty"` // Raft index at which Excused was set
 
 	Drained bool `json:"drained,omitempty"` // it leads only if no other node can; from MajorityLevel on
 }
@@ -97,13 +97,13 @@ type Catalog struct {
 	counters     counters
 	Coordinators []CoordinatorSlot     // empty until first assigned
 	Consumers    *consumers.State      // never nil; modified in place
-	Rebuilds     map[uint64]int32      // the node that rebuilds its copy of a topic, by topic; replaced, never modified
+	Rebuilds     map[uint64]int32      // by topic id, the node that holds the rebuild lock; replaced, never modified
 	Access       *Access               // never nil; modified in place
 	Transactions *txnids.Transactions  // never nil; modified in place
 	Placements   map[uint32]*Placement // the nodes of each group; nil: every node has every group; replaced, never modified
 	reserved     reservations
 
-	FeatureLevel int       // known to every member
+	FeatureLevel int       // supported by every member
 	TopicSeed    TopicSeed // 0 at feature level 0
 	HashKey      string    // a secret; keys the hashes of records that nodes show
 	Adoption     Adoption
@@ -111,7 +111,7 @@ type Catalog struct {
 	Backup       BackupNotes
 	Lost         LostRanges // from LostRangesLevel on; replaced, never modified
 
-	entry entry // the one being applied
+	entry entry // the Raft entry being applied
 }
 
 type topicNames struct {
@@ -129,7 +129,7 @@ type counters struct {
 	nextTopic        uint64
 	nextProducer     int64
 	coordinatorEpoch int64
-	proposalNumbers  [CoordinatorSlots]int64 // the newest of each slot's coordinator
+	proposalNumbers  [CoordinatorSlots]int64 // the highest applied so far, by slot
 }
 
 func newCatalog() *Catalog {
@@ -180,8 +180,8 @@ type CreatePartitions struct {
 	Groups uint32 `json:"groups"`
 }
 
-// RegisterNode adds a node, or updates its addresses. If the node is registered with
-// another incarnation, the command is refused: the node has lost its disk.
+// RegisterNode adds a node, or updates its addresses. It is rejected if the node is registered with another incarnation (the id
+// of its data directory), because the node has then lost its disk.
 type RegisterNode struct {
 	Node CatalogNode `json:"node"`
 }
@@ -200,7 +200,7 @@ func (c *Catalog) TopicByName(name string) *CatalogTopic {
 	return c.Topics[id]
 }
 
-// DeletedName says whether a deleted topic is remembered to have had a name.
+// DeletedName reports whether name is among the remembered names of deleted topics.
 func (c *Catalog) DeletedName(name string) bool { return slices.Contains(c.names.deleted, name) }
 
 // WasDeleted says whether a topic existed, was deleted, and was closed by every group.
@@ -256,7 +256,7 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 	case *BackupNotes:
 		r, changed = c.noteBackup(*a), false
 	case *AdoptGroups:
-		r, changed = c.keepGroups(a), false
+		r, changed = c.bufferAdoptedGroups(a), false
 	case *AdoptTopic:
 		r = c.adoptTopic(a, clockMs)
 	default:

@@ -8,7 +8,7 @@ import (
 	"lockstep/fsm/txnids"
 )
 
-// Package txnids has the catalog's part of transactions.
+// The catalog's transaction state is in package txnids. This file connects it to the Raft group.
 
 func (g *Group) transactionsEnv() txnids.Env {
 	c := g.Catalog
@@ -27,7 +27,7 @@ func (g *Group) applyTransaction(a txnids.Command) Result {
 		}
 		c.noteTransactionalIDs(g.Index, ids)
 	}
-	if c.entry.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
+	if c.entry.term == 0 { // Group.Apply tracks only partitions; drop what a leader's snapshot may have brought
 		if ids, _ := c.Transactions.Count(); ids > 0 {
 			c.Transactions = txnids.New()
 			c.Consumers.ForgetStaged()
@@ -36,16 +36,15 @@ func (g *Group) applyTransaction(a txnids.Command) Result {
 	}
 	r := c.Transactions.Apply(g.transactionsEnv(), a)
 	if _, switches := a.(*txnids.SwitchTransactions); switches && r.Changed {
-		c.Version = g.Index // views show it
+		c.Version = g.Index // cached views of the catalog show the switch
 	}
 	return Result{Transaction: &TransactionResult{Result: r}}
 }
 
-// noteTransactionalIDs is the part of the command that every state machine applies, also one that
-// follows only the partitions.
+// noteTransactionalIDs is the part of the command that every state machine applies, even one that tracks only partitions.
 func (c *Catalog) noteTransactionalIDs(index uint64, a *txnids.AdoptTransactionalIDs) {
 	for _, id := range a.IDs {
-		c.avoidProducer(id.Producer)
+		c.skipProducerID(id.Producer)
 	}
 	c.Adoption.Transactional, c.Version = true, index
 }
@@ -58,9 +57,9 @@ func (c *Catalog) HasOpened(tp TP) bool {
 	return c.HasPartition(tp) && tp.Partition < c.Topics[tp.Topic].Opened
 }
 
-// ReplacesIn reports whether a partition may replace one of a deleted topic in an id's open transaction. Clients add
-// partitions by name, and do not notice that a topic was recreated. The deleted topic's name is forgotten, so any newer
-// recreated topic will do: the producer could have added it.
+// ReplacesIn reports whether tp may replace a deleted topic's partition in t's open transaction. Clients add partitions by name
+// and do not notice that a topic was recreated. The deleted topic's name is no longer known, so any newer recreated topic is
+// accepted: the producer could have added it anyway.
 func (c *Catalog) ReplacesIn(t *txnids.TransactionalID, tp TP) bool {
 	if t == nil || t.State != txnids.TransactionOpen || c.FeatureLevel < MajorityLevel || !c.HasPartition(tp) || !c.Topics[tp.Topic].Recreated {
 		return false

@@ -102,8 +102,7 @@ func Control(kind Kind, body any) Command {
 	return Command{Kind: kind, Body: mustJSON(body)}
 }
 
-// decodeControl reads a JSON body strictly. A build that ignored an unknown field could
-// reach another verdict than the other nodes.
+// decodeControl rejects unknown fields: a build that ignored one could compute a different result than the other nodes.
 func decodeControl(body []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -165,7 +164,7 @@ func DecodeEntry(data []byte) (elapsedMs uint32, cmds []Command, err error) {
 // Open creates partitions of a topic in a group. Partitions that are open already stay as
 // they are.
 type Open struct {
-	CatalogIndex uint64            `json:"level"` // the catalog that the proposer read
+	CatalogIndex uint64            `json:"level"` // the catalog version that the proposer read
 	Topic        uint64            `json:"topic"`
 	Name         string            `json:"name"`
 	Total        int32             `json:"total"` // of the topic's partitions, in all groups

@@ -13,7 +13,7 @@ const CodeStaleRevision = -1001
 
 // Config sets a topic's settings in a group. Settings that are not newer change nothing.
 type Config struct {
-	CatalogIndex uint64            `json:"level"` // the catalog that the proposer read
+	CatalogIndex uint64            `json:"level"` // the catalog version that the proposer read
 	Topic        uint64            `json:"topic"`
 	Name         string            `json:"name"`
 	Revision     uint64            `json:"revision"`

@@ -5,7 +5,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Package consumers has the consumer groups. The catalog says who may change them.
+// Consumer group state is in package consumers. This file fences outdated coordinators and gates features by level.
 
 // CoordinatorLevel is the feature level from which on the catalog's leader coordinates
 // consumer groups. From then on, commits and deletions have Raft's term as their epoch, and
@@ -43,9 +43,9 @@ func (c *Catalog) applyConsumers(args any, clockMs int64) (Result, bool) {
 	return Result{Codes: r.Codes}, ok
 }
 
-// IsCoordinator says whether the proposer still coordinates the slot, and whether the proposal is no older than the
-// last one. A replaced coordinator must change nothing. Nor may a proposal that the network delayed: the client may
-// have got the response to a later one. It notes the proposal number, so only a command that is being applied may ask.
+// IsCoordinator fences a coordinator's command. It reports false if the proposer no longer coordinates the slot, or if the
+// proposal is older than the last applied one: a delayed proposal must not overwrite a later, acknowledged one. It records the
+// proposal number, so call it only while applying a command.
 func (c *Catalog) IsCoordinator(slot int, epoch, proposalNumber int64) bool {
 	if c.FeatureLevel >= CoordinatorLevel {
 		return c.IsCurrentTerm(uint64(epoch))

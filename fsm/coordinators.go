@@ -27,7 +27,7 @@ func (c *Catalog) assignCoordinators(a *AssignCoordinators) bool {
 		}
 		c.counters.coordinatorEpoch++
 		slots[s.Slot] = CoordinatorSlot{Node: s.Node, Epoch: c.counters.coordinatorEpoch}
-		c.counters.proposalNumbers[s.Slot] = 0 // each coordinator starts at a number of its own
+		c.counters.proposalNumbers[s.Slot] = 0 // proposal numbers are not comparable between coordinators
 		changed = true
 	}
 	if changed {

@@ -5,20 +5,20 @@ import "github.com/twmb/franz-go/pkg/kerr"
 // maxDefaultsBytes bounds the names and values in Defaults.
 const maxDefaultsBytes = 64 << 10
 
-// Defaults are the settings of the whole cluster. A broker loses its own with its disk. They are
-// replaced, never modified, and need MajorityLevel.
+// Defaults are the cluster-wide broker defaults, kept here because a broker loses its copy with its disk. They are replaced,
+// never modified, and need feature level MajorityLevel.
 type Defaults struct {
 	Revision uint64 `json:"revision,omitempty"` // counts the changes
 	// Set are the dynamic defaults that every broker shall have, by the name of the broker's setting.
 	Set map[string]string `json:"set,omitempty"`
-	// InForce are the defaults that decide what is deleted, by the name of the topic's setting. No node uses a value
-	// that deletes more. The limits of timestamps are here too, if the cluster has had a broker before Kafka 4.
+	// InForce are the effective defaults that decide what is deleted, by topic setting name. No node uses a value that deletes
+	// more. The timestamp limits are here too, if the cluster has had a broker older than Kafka 4.
 	InForce map[string]string `json:"in_force,omitempty"`
 	// TakenOver says that the brokers' earlier dynamic defaults were copied into Set.
 	TakenOver bool `json:"taken_over,omitempty"`
 }
 
-// ReplaceDefaults replaces the catalog's defaults, if they still have the revision of these.
+// ReplaceDefaults replaces the catalog's defaults, if their revision still equals Defaults.Revision (compare-and-set).
 type ReplaceDefaults struct {
 	Defaults Defaults `json:"defaults"`
 }

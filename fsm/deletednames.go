@@ -26,8 +26,8 @@ func (c *Catalog) noteDeletedName(name string) {
 // DeletedNames returns how many names of deleted topics the catalog has.
 func (c *Catalog) DeletedNames() int { return len(c.names.deleted) }
 
-// MayBeDeleted says whether a broker's topic of that name may be one that was deleted. Once names
-// may have been forgotten, that holds for every name but those that already waited for adoption.
+// MayBeDeleted reports whether a broker's topic may be left over from a deleted topic. Once the list of deleted names is full,
+// older names may have been evicted, so this is true of every name that is not already waiting for adoption.
 func (c *Catalog) MayBeDeleted(name string) bool {
 	if t := c.TopicByName(name); t != nil && t.State == TopicDeleting || c.DeletedName(name) {
 		return true

@@ -2,8 +2,7 @@ package fsm
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// DrainNode keeps a member free of leadership, or ends that. The node keeps its vote and its
-// replicas. Only from MajorityLevel on.
+// DrainNode moves leadership off a member, or allows it again. The node keeps its vote and replicas. It needs MajorityLevel.
 type DrainNode struct {
 	ID      int32 `json:"id"`
 	Drained bool  `json:"drained"`

@@ -93,14 +93,14 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 	if seed == 0 || seed > maxTopicSeed {
 		return rejected(kerr.InvalidRequest.Code, "feature level %d needs a seed of 63 bits for topic ids", a.Level), false
 	}
-	c.Adoption.Done = c.Adoption.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // an upgrade must not stop clients
+	c.Adoption.Done = c.Adoption.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // upgrades must not stall clients
 	c.Adoption.Upgraded = a.Level >= WitnessLevel && c.Upgraded()
 	c.FeatureLevel, c.TopicSeed = a.Level, seed
 	if a.Level >= MajorityLevel && c.HashKey == "" {
 		c.HashKey = a.HashKey
 	}
 	if a.Level >= CoordinatorLevel && c.entry.term == 0 {
-		clear(c.Consumers.Groups) // state machines that follow only the partitions do not need them any longer
+		clear(c.Consumers.Groups) // a state machine that tracks only partitions no longer needs consumer groups
 	}
 	return Result{}, true
 }

@@ -107,7 +107,7 @@ type Group struct {
 	// committed batches to the local broker. So brokers fence an applier from before a recovery.
 	Recovery int16
 
-	KeepsSpans bool // see KeepSpans
+	KeepsSpans bool // partitions track their size and age for retention; see KeepSpans
 
 	Partitions      map[TP]*Partition
 	Topics          map[uint64]*Open           // the newest Open of each topic that has partitions here; never modified
@@ -139,8 +139,8 @@ func (g *Group) OnlyPartition(tp TP) *Group {
 	return c
 }
 
-// Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on it ignores consumer
-// groups, share-partitions, and the catalog's transactions.
+// Apply is ApplyInTerm for callers that track only the partitions' logs. From CoordinatorLevel on it ignores consumer groups,
+// share-partitions, and the catalog's transactions.
 func (g *Group) Apply(index uint64, data []byte) (a Applied, err error) {
 	a.Results, err = g.applyEntry(0, index, data, &a.Items)
 	return a, err
@@ -152,14 +152,14 @@ func (g *Group) ApplyInTerm(term, index uint64, data []byte) ([]Result, error) {
 	return g.applyEntry(term, index, data, nil)
 }
 
-// gains collects the items that one command appends, if the caller wants them.
+// gains appends one command's items (batches and markers) to partition logs, and collects them if items is not nil.
 type gains struct {
 	group *Group
 	at    LogPosition
 	items *[]Item
 }
 
-// append is the only way by which a log grows.
+// append is the only place where a partition's log grows.
 func (g gains) append(p *Partition, it partlog.Item) {
 	before := p.End()
 	p.append(it)

@@ -12,14 +12,12 @@ const (
 // maxDoublings keeps the distance of hash points within 63 bits.
 const maxDoublings = 40
 
-// hashPointSpacing says when the next hash point is due. It depends on the log's bytes
-// alone, so that all nodes have the same hash points.
+// hashPointSpacing says when the next hash point is due. It depends only on the log's bytes, so all nodes agree.
 type hashPointSpacing struct {
 	doublings  byte  // hash points are HashPointBytes << doublings apart
 	bytesSince int64 // bytes of batches since the last hash point
 }
 
-// countBytes notes an appended batch, and adds a hash point after it if one is due.
 func (p *Partition) countBytes(length int) {
 	p.spacing.bytesSince += int64(length)
 	if p.spacing.bytesSince >= HashPointBytes<<p.spacing.doublings {

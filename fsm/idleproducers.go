@@ -9,9 +9,9 @@ import (
 // enforces ACLs that name a host.
 const IdentityLevel = 4
 
-// ExpireProducers drops the producers of a group that have been idle for ProducerExpiryMs. It is a command because
-// older builds, and so older logs, kept them and checked sequences against them. The group's leader proposes it
-// regularly while there are producers, which also keeps the clock of a quiet group going.
+// ExpireProducers drops a Raft group's producers that have been idle for ProducerExpiryMs. It is an explicit command because
+// older builds kept idle producers, and their logs must replay with the same results. The leader proposes it periodically while
+// there are producers, which also advances an idle group's replicated clock.
 type ExpireProducers struct{}
 
 // HasProducers reports whether a partition remembers a producer.
@@ -35,7 +35,7 @@ func (p *Partition) expireProducers(nowMs int64) {
 	before := len(p.producers)
 	for e := p.recent.Back(); e != nil && nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs; e = p.recent.Back() {
 		id := e.Value.(*producer).id
-		if p.inTransaction(id) { // the others expire once it has ended
+		if p.inTransaction(id) { // newer idle producers expire once this transaction has ended
 			break
 		}
 		p.recent.Remove(e)
@@ -55,7 +55,7 @@ func (p *Partition) mayHaveForgotten(id int64) bool {
 	return p.forgotProducers || uint64(id) < p.expiredBelow
 }
 
-// hasExpiredProducers reports whether the state has what builds below IdentityLevel cannot read.
+// hasExpiredProducers reports whether any producer has expired. Builds below IdentityLevel cannot decode such a state.
 func (g *Group) hasExpiredProducers() bool {
 	for _, p := range g.Partitions {
 		if p.expiredBelow > 0 {

@@ -23,7 +23,7 @@ const (
 	KindRecover              Kind = 6  // continue after the group lost its quorum
 	KindConfig               Kind = 7  // change a topic's settings in this group
 	KindExpireProducers      Kind = 8  // drop idle producers
-	KindKeepSpans            Kind = 9  // begin to remember the age and the size of logs
+	KindKeepSpans            Kind = 9  // start tracking log age and size, for retention
 	KindRefusedBatch         Kind = 10 // a producer may continue after a rejected batch
 	KindAppendMerged         Kind = 11 // append several producers' batches as one
 	KindAppendInTransaction  Kind = 12 // append a transaction's batch
@@ -113,10 +113,9 @@ func (k Kind) OfConsumerGroup() bool {
 		k >= KindInitProducer && k <= KindDecideTransaction
 }
 
-// OfPartition says whether a command may add items to a partition's log, or decides about the next ones. Those of one
-// partition are committed in the order in which they were proposed, and wait while the Raft log is full. EndTransaction
-// is not among them: it has no records, concerns several partitions, and overtakes only batches that are aborted
-// anyway.
+// OfPartition reports whether a command may append to a partition's log, or affects which batch is accepted next. Such commands
+// commit in proposal order per partition, and block while the Raft log is full. EndTransaction is excluded: it has no records,
+// spans partitions, and can only overtake batches that are aborted anyway.
 func (k Kind) OfPartition() bool {
 	return k == KindAppend || k == KindAppendMerged || k == KindAppendInTransaction || k == KindRefusedBatch
 }

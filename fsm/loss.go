@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Loss is the offsets [From, To) of a partition that an operator has given up. Node's broker has the records before
-// them. Brokers fill the gap, so the log keeps its end and no offset is reused.
+// Loss is the offsets [From, To) of a partition whose loss an operator has accepted. Node's broker has the records below From.
+// Brokers fill the gap with empty batches, so the log keeps its end offset and no offset is reused.
 type Loss struct {
 	TP   TP    `json:"tp"`
 	Node int32 `json:"node"`
@@ -15,16 +15,14 @@ type Loss struct {
 	To   int64 `json:"to"`
 }
 
-// AcceptLoss notes a Loss, in place of an earlier one of its partition. It needs MajorityLevel.
+// AcceptLoss records a Loss, replacing any earlier one of the partition. It needs feature level MajorityLevel.
 type AcceptLoss Loss
 
-// EndLoss forgets a Loss, because a broker serves the partition again. It leaves any other one, and the
-// LostRanges.
+// EndLoss removes exactly this Loss, once a broker serves the partition again. LostRanges are unchanged.
 type EndLoss Loss
 
-// ForgetLostBatches lets producers resend their batches in a Loss that reaches to the log end. Otherwise a retry would
-// be acknowledged as the duplicate of a batch that no broker has. It is a command of the partition's group, and needs
-// MajorityLevel.
+// ForgetLostBatches clears the deduplication state of the batches in a Loss that reaches the log end. Otherwise a retry would be
+// acknowledged as a duplicate of a batch that no broker has. The partition's Raft group applies it; it needs MajorityLevel.
 type ForgetLostBatches Loss
 
 func (g *Group) forgetLostBatches(a *ForgetLostBatches) Result {
@@ -39,7 +37,7 @@ func (g *Group) forgetLostBatches(a *ForgetLostBatches) Result {
 	return Result{}
 }
 
-// Loss returns the accepted loss of a partition that no broker serves yet.
+// Loss returns a partition's accepted loss. It exists only until a broker serves the partition again.
 func (c *Catalog) Loss(tp TP) (Loss, bool) {
 	if t := c.Topics[tp.Topic]; t != nil {
 		if i := slices.IndexFunc(t.Losses, func(l Loss) bool { return l.TP == tp }); i >= 0 {

@@ -6,13 +6,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// LostRanges are the offsets that brokers have filled after an accepted loss. That may be less than was
-// accepted, because the Raft log or a returning node may still bring records. No replica that is served
-// has a record there, and a topic that was never compacted has no other gap.
+// LostRanges are the offsets that brokers filled with empty batches after an operator accepted their loss. They may be fewer than
+// was accepted, because the Raft log or a returning node may still supply records. No serving replica has a record there, and a
+// topic that was never compacted has no other gap.
 type LostRanges []Loss
 
-// LoseOffsets adds a part of an accepted Loss to the LostRanges, before a broker fills it. It needs
-// LostRangesLevel.
+// LoseOffsets records a subrange of an accepted Loss in LostRanges, before a broker fills it. It needs LostRangesLevel.
 type LoseOffsets Loss
 
 // Of returns the ranges of a partition.
@@ -34,7 +33,7 @@ func (all LostRanges) where(keep func(Loss) bool) (some LostRanges) {
 	return some
 }
 
-// Skip returns the first offset from an offset on that is not lost. The ranges are of one partition.
+// Skip returns the first offset >= offset that is not lost. All ranges must belong to one partition.
 func (all LostRanges) Skip(offset int64) int64 {
 	for {
 		i := slices.IndexFunc(all, func(l Loss) bool { return l.From <= offset && offset < l.To })

@@ -12,10 +12,9 @@ import (
 // NodeState is a step in a node's life in the cluster.
 type NodeState string
 
-// An operator adds a node: it is awaited until it registers. It is joining until it is a
-// voter in every group, then a member. An operator removes it: it is leaving until no group
-// has it, and gone afterwards. A removal may be cancelled: then the node is joining again.
-// Founders start as members.
+// An operator adds a node: it is awaited until it registers, joining until it is a voter in every Raft group, then a member. An
+// operator removes it: it is leaving until no group has it, then gone. If the removal is cancelled, the node is joining again.
+// Founders (the nodes of the initial cluster) start as members.
 const (
 	NodeMember  NodeState = ""
 	NodeAwaited NodeState = "awaited"
@@ -24,7 +23,7 @@ const (
 	NodeGone    NodeState = "gone"
 )
 
-// incarnationInServerID is how many characters of the incarnation a Raft server id has.
+// incarnationInServerID is how many characters of the incarnation (the data directory's id) go into a Raft server id.
 const incarnationInServerID = 16
 
 // RaftServer returns the node's id in the Raft groups' configurations: a founder's decimal
@@ -48,7 +47,7 @@ func (n *CatalogNode) BelongsInGroups() bool { return n.State == NodeMember || n
 type AddNode struct {
 	ID   int32  `json:"id"`
 	Raft string `json:"raft"` // host:port of its internode port
-	// Witness awaits a node without a broker. Only from WitnessLevel on.
+	// Witness says that the new node is a voter without a broker. It needs feature level WitnessLevel.
 	Witness bool `json:"witness,omitempty"`
 }
 
@@ -116,13 +115,11 @@ func (c *Catalog) changingNode(id int32) *CatalogNode {
 	return found
 }
 
-// setNode adds or replaces a node.
 func (c *Catalog) setNode(n CatalogNode) {
 	c.Nodes = maps.Clone(c.Nodes) // readers may have the old map
 	c.Nodes[n.ID] = &n
 }
 
-// setState replaces a node by a copy in another state.
 func (c *Catalog) setState(n CatalogNode, state NodeState, replace bool, index uint64) {
 	n.State, n.Replace, n.StateIndex = state, replace, index
 	c.setNode(n)

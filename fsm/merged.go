@@ -20,8 +20,8 @@ import (
 //	a batch without a producer, with the records of all parts in their order
 const MergeLevel = 6
 
-// MergeLevelOf returns the feature level from which a batch may be merged. Older builds would write
-// the merged batch of sized parts again in another framing, and their brokers would differ.
+// MergeLevelOf returns the feature level from which a batch may be merged. Older builds would re-encode a merged batch of sized
+// parts (see Batch.Sized) with different framing, so their brokers' bytes would diverge.
 func MergeLevelOf(b kafkawire.Batch) int {
 	if b.Sized() {
 		return MajorityLevel
@@ -36,9 +36,8 @@ type PartResult struct {
 	Verdict    Verdict
 }
 
-// MergedCommand appends the parts that one kafkawire.Plan took, as one batch. It builds the body
-// at the end of mem, and returns mem with it. The caller must not change that until EncodeEntry has
-// copied it.
+// MergedCommand encodes one append of the producer batches that a kafkawire.Plan selected. It builds the body at the end of mem
+// and returns the extended buffer, which the caller must not modify until EncodeEntry has copied it.
 func MergedCommand(mem []byte, tp TP, parts []*kafkawire.Part) (Command, []byte, error) {
 	body := binary.AppendUvarint(tp.AppendTo(mem), uint64(len(parts)))
 	for _, p := range parts {
@@ -51,7 +50,7 @@ func MergedCommand(mem []byte, tp TP, parts []*kafkawire.Part) (Command, []byte,
 	return Command{Kind: KindAppendMerged, Body: slices.Clip(body[len(mem):])}, body, nil
 }
 
-// mergedArgs alias the entry.
+// mergedArgs is a decoded KindAppendMerged. Its slices alias the Raft entry.
 type mergedArgs struct {
 	tp      TP
 	senders []byte
@@ -117,7 +116,7 @@ func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 		return r
 	}
 	batch, err := a.appended(r.Parts)
-	if err != nil { // only a faulty leader proposes it
+	if err != nil { // only a faulty leader proposes such a batch
 		p.truncateProducers(r.BaseOffset)
 		r = rejected(kerr.CorruptMessage.Code, "the leader damaged the batch when it merged it; send it again")
 		r.TP = a.tp
@@ -150,8 +149,8 @@ func (a *mergedArgs) appended(parts []PartResult) (kafkawire.Batch, error) {
 	return kafkawire.Keep(a.batch, stretches)
 }
 
-// Part returns the result for the nth batch of a KindAppendMerged, or for that of a KindAppend. before is the number of
-// records in the parts before it.
+// Part returns the result for the nth batch of a KindAppendMerged, or for the only batch of a KindAppend. before is the number of
+// records in the preceding parts.
 func (r *Result) Part(nth int, before int64) PartResult {
 	if r.Parts != nil {
 		return r.Parts[nth]

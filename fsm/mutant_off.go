@@ -2,5 +2,5 @@
 
 package fsm
 
-// KeepRepeats is a mistake that only a build with the tag mutants can make.
+// KeepRepeats is a deliberate bug for mutation tests. Only builds with the tag mutants can enable it.
 const KeepRepeats = false

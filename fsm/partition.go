@@ -32,19 +32,19 @@ type Partition struct {
 	Name       string // of the topic
 	NextOffset int64  // the log end offset
 	Sequence   int32  // producer sequence with which the next batch goes to the brokers, modulo 2^31
-	Hash       uint64 // hash of the whole log, see partlog.Position
+	Hash       uint64 // running hash of the whole log, see partlog.Position
 	LogStart   int64  // the log start offset
 
-	Epoch      int16 // producer epoch for that batch: Group.Recovery
+	Epoch      int16 // producer epoch with which the next batch goes to the brokers: Group.Recovery
 	EpochStart int64 // the first offset that may have Epoch
 
 	LastBatch  partlog.Header      // ends at NextOffset; Count is 0 if it is not known
 	HashPoints []partlog.HashPoint // ascending, at most MaxHashPoints
 	spacing    hashPointSpacing    // when the next hash point is due
 
-	Spans []Span // from LogStart to NextOffset, if the group keeps spans
+	Spans []Span // size and age of log ranges, from LogStart to NextOffset; only with Group.KeepsSpans
 
-	truncateIndex uint64 // Raft index of the last truncation: requests that name an earlier entry are void
+	truncateIndex uint64 // Raft index of the last truncation: a Truncate for an earlier entry is rejected
 
 	producers       map[int64]*list.Element // of *producer
 	recent          *list.List              // most recently used first
@@ -112,8 +112,8 @@ func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 	return r
 }
 
-// judge checks a batch's producer id, epoch and sequence, as a Kafka leader does. If the verdict is Appended, the
-// producer state has the batch at offset from now on.
+// judge checks a batch's producer id, epoch and sequence, as a Kafka leader does. If the verdict is Appended, it also records the
+// batch at offset in the producer state.
 func (p *Partition) judge(s kafkawire.Sender, offset, nowMs int64) PartResult {
 	if s.ID < 0 {
 		return PartResult{Verdict: Appended, BaseOffset: offset}
@@ -210,8 +210,8 @@ func (p *Partition) forgetProducer(e *list.Element) {
 	p.forgotProducers = true
 }
 
-// leastNeededProducer returns the least recently used one without an open transaction.
-func (p *Partition) leastNeededProducer() *list.Element {
+// producerToEvict returns the least recently used producer without an open transaction.
+func (p *Partition) producerToEvict() *list.Element {
 	needed := make(map[int64]bool, len(p.transactions.open))
 	for _, t := range p.transactions.open {
 		needed[t.client] = true
@@ -226,7 +226,7 @@ func (p *Partition) leastNeededProducer() *list.Element {
 // addProducer adds a producer whose first batch here is about to be appended at offset.
 func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element {
 	if p.recent.Len() >= MaxProducers {
-		p.forgetProducer(p.leastNeededProducer())
+		p.forgetProducer(p.producerToEvict())
 	}
 	mem := &struct { // one allocation, because every batch reads both
 		producer
@@ -235,7 +235,7 @@ func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element 
 	mem.producer = producer{id: s.ID, epoch: s.Epoch, maxDropped: -1, kept: mem.room[:0]}
 	pr := &mem.producer
 	if s.Sequence != 0 {
-		// It wrote before it was forgotten, at unknown offsets.
+		// The producer wrote here before it was evicted, at unknown offsets.
 		pr.maxDropped = offset - 1
 	}
 	e := p.recent.PushFront(pr)
@@ -244,7 +244,7 @@ func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element 
 	return e
 }
 
-// note remembers a batch that is about to be appended at offset.
+// note records a batch that is about to be appended at offset, for deduplication.
 func (pr *producer) note(s kafkawire.Sender, offset, nowMs int64) {
 	if s.Epoch != pr.epoch {
 		pr.epoch, pr.kept, pr.maxDropped = s.Epoch, nil, -1

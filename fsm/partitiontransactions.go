@@ -12,16 +12,16 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxOpenTransactions is the most that have records in one partition and no marker. Their producers
-// are never forgotten, so they must leave room for others.
+// MaxOpenTransactions limits the transactions with records and no marker in one partition. Their producers are never evicted, so
+// they must leave room for other producers.
 const MaxOpenTransactions = MaxProducers / 2
 
 // partitionTransactions is what a partition knows of transactions. The zero value has had none.
 type partitionTransactions struct {
 	completedBelow uint64 // lower transaction numbers are completed in the catalog
-	written        bool   // the log has had a transaction's item
-	// byProducer has the newest transaction of each broker producer (the producer id that brokers see for a
-	// transactional id). The next begins only when a broker has this one's marker, which no truncation then removes.
+	written        bool   // the log has ever had a transactional batch or marker
+	// byProducer has the newest transaction of each broker producer (the producer id that brokers see for a transactional id).
+	// Its next transaction begins only once a broker has the marker, which can then no longer be truncated.
 	byProducer map[int64]*partitionTransaction
 	open       []*partitionTransaction // with records and without a marker, by their first offset
 }
@@ -29,11 +29,11 @@ type partitionTransactions struct {
 // partitionTransaction is one transaction's part in a partition.
 type partitionTransaction struct {
 	partlog.Transaction
-	outcome    partlog.Outcome // it outlives a truncation of the marker
+	outcome    partlog.Outcome // kept even if the marker is truncated
 	client     int64           // the producer id of its batches
-	first, end int64           // its records lie between these offsets; equal: it has none
-	records    int32           // their number, modulo 2^31
-	marker     int64           // its offset, -1 if there is none
+	first, end int64           // its records lie in [first, end)
+	records    int32           // record count, modulo 2^31
+	marker     int64           // offset of its marker, -1 if there is none
 	spoiled    bool            // after a truncation its record count is unknown, so no batch may follow
 }
 
@@ -113,7 +113,7 @@ func (p *Partition) appendInTransaction(of partlog.Transaction, b kafkawire.Batc
 	log.append(p, it)
 }
 
-// end notes an outcome, unless the transaction has one. It returns nil if that is forgotten.
+// end records a transaction's outcome, unless it has one. It returns nil if the partition has already forgotten the transaction.
 func (p *Partition) end(of partlog.Transaction, outcome partlog.Outcome, log gains) *partitionTransaction {
 	ts := &p.transactions
 	last := ts.byProducer[of.Producer]
@@ -121,14 +121,14 @@ func (p *Partition) end(of partlog.Transaction, outcome partlog.Outcome, log gai
 		return nil
 	}
 	if last != nil && last.Number < of.Number {
-		p.writeMarker(last, partlog.Abort, log) // only after a recovery does it lack one
+		p.writeMarker(last, partlog.Abort, log) // the marker is missing only after a quorum recovery
 	}
 	t := ts.entry(of)
 	p.writeMarker(t, outcome, log)
 	return t
 }
 
-// writeMarker ends a transaction with the outcome that it has, or else with this one.
+// writeMarker appends the marker of an open transaction. An outcome that is already recorded wins over the argument.
 func (p *Partition) writeMarker(t *partitionTransaction, outcome partlog.Outcome, log gains) {
 	if t.outcome = cmp.Or(t.outcome, outcome); !t.isOpen() {
 		return
@@ -141,15 +141,14 @@ func (p *Partition) writeMarker(t *partitionTransaction, outcome partlog.Outcome
 	log.append(p, p.End().NewMarker(t.Writer, t.outcome))
 }
 
-// endBelow forgets the transactions below a number. Only after a recovery does one of them lack
-// its marker.
+// endBelow forgets the transactions numbered below completedBelow, and aborts any that a quorum recovery left open.
 func (p *Partition) endBelow(completedBelow uint64, log gains) {
 	ts := &p.transactions
 	if completedBelow <= ts.completedBelow || completedBelow > math.MaxInt64 {
 		return
 	}
 	ts.completedBelow = completedBelow
-	// One that gets its marker only now stays until the next time: a truncation may remove that.
+	// A transaction that is aborted only now is kept until the next call, because its marker may still be truncated.
 	maps.DeleteFunc(ts.byProducer, func(_ int64, t *partitionTransaction) bool { return t.Number < completedBelow && !t.isOpen() })
 	for _, t := range slices.Clone(ts.open) {
 		if t.Number < completedBelow {
@@ -158,8 +157,7 @@ func (p *Partition) endBelow(completedBelow uint64, log gains) {
 	}
 }
 
-// truncateTransactions forgets records and markers from offset on. It reads the producers' batches,
-// so it precedes truncateProducers.
+// truncateTransactions forgets records and markers from offset on. It reads producer state, so call it before truncateProducers.
 func (p *Partition) truncateTransactions(offset int64) {
 	ts := &p.transactions
 	for _, t := range ts.byProducer {
@@ -193,8 +191,8 @@ func (p *Partition) recordsFrom(client, offset int64) (records int32, known bool
 	return records, pr.maxDropped < offset
 }
 
-// inTransaction reports whether a client's producer has an open transaction here. It must not be forgotten then: a
-// retry of its batch would be appended.
+// inTransaction reports whether a client's producer has an open transaction here. Such a producer must not be evicted, or a retry
+// of its batch would be appended twice.
 func (p *Partition) inTransaction(client int64) bool {
 	return slices.ContainsFunc(p.transactions.open, func(t *partitionTransaction) bool { return t.client == client })
 }
@@ -208,14 +206,14 @@ func (p *Partition) StableOffset() int64 {
 	return p.NextOffset
 }
 
-// HadTransactions reports whether the log has had a transaction's batch. From then on the applier's
-// sequence does not follow from offsets.
+// HadTransactions reports whether the log ever had a transactional batch. If so, the sequence of the applier (which writes
+// committed batches to the broker) can no longer be computed from offsets.
 func (p *Partition) HadTransactions() bool { return p.transactions.written }
 
 // HasEnded reports whether the partition has applied a transaction's outcome.
 func (p *Partition) HasEnded(t partlog.Transaction) bool { return p.transactions.hasEnded(t) }
 
-// OpenTransaction is one with records in a partition, and no marker.
+// OpenTransaction is a transaction with records in a partition, and no marker yet.
 type OpenTransaction struct {
 	partlog.Transaction
 	Client int64 // the producer id that its client has

@@ -14,8 +14,8 @@ const MaxFactor = 15
 // group. The catalog's group never has one. A Placement is never modified.
 type Placement struct {
 	Group uint32 `json:"group"`
-	// Nodes are sorted. A removed node does not take part in the group. Nor does one that has yet to start, but it
-	// keeps its seat (its place in this list).
+	// Nodes are sorted. Removed nodes and nodes that have yet to start take no part in the group, but a node that has yet to
+	// start keeps its seat (its place in this list).
 	Nodes []int32 `json:"nodes"`
 	// Factor is how many nodes shall hold the group, if there are enough.
 	Factor int `json:"factor"`
@@ -129,8 +129,8 @@ func (c *Catalog) fillSeats(index uint64, id int32) {
 	}
 }
 
-// spread assigns partitions from len(have) to total to groups, in turn. Once groups have
-// placements, group 0 gets no more partitions, because every node holds it.
+// spread assigns partitions [len(have), total) to Raft groups, round-robin. Once groups have placements, group 0 gets no more
+// partitions, because every node holds it.
 func (c *Catalog) spread(have []uint32, topic uint64, total int32, groups uint32) []uint32 {
 	first := uint32(0)
 	if len(c.Placements) > 0 && groups > 1 {

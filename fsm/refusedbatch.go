@@ -6,9 +6,9 @@ import (
 	"lockstep/fsm/codec"
 )
 
-// RefusedBatch records that a producer's batch got a non-retriable error. Some clients go on with the next sequence
-// then. If the batch was the producer's first for the partition, it may begin with that sequence, or with 0 again. Any
-// other would overtake a batch that is still to come.
+// RefusedBatch records that a producer's batch got a non-retriable error. Some clients then continue with the next sequence. If
+// it was the producer's first batch for the partition, the producer may start with that next sequence or with 0. Any other
+// sequence would overtake a batch that is still in flight.
 //
 // For a producer that has written, nothing changes: Kafka rejects the gap, too. Only from RetentionLevel on.
 type RefusedBatch struct {
@@ -22,14 +22,14 @@ type RefusedBatch struct {
 // lateStart is the sequence with which a producer may begin, because its earlier batches were rejected.
 type lateStart struct {
 	producer int64
-	epoch    int16 // in a later one it begins with 0
+	epoch    int16 // in a later epoch the producer starts at 0
 	sequence int32
 }
 
 // maxLateStarts bounds a partition's late starts. Many producers never use theirs.
 const maxLateStarts = 256
 
-// lateStartsFlag is set among a partition's flags of producers if it has late starts.
+// lateStartsFlag is the bit in a partition's encoded flags that says that late starts follow.
 const lateStartsFlag = 8
 
 func (g *Group) refusedBatch(a *RefusedBatch) Result {
@@ -63,7 +63,7 @@ func (p *Partition) dropLateStart(id int64) {
 	}
 }
 
-// hasLateStarts reports whether the state has what builds below RetentionLevel cannot read.
+// hasLateStarts reports whether any partition has a lateStart. Builds below RetentionLevel cannot decode such a state.
 func (g *Group) hasLateStarts() bool {
 	for _, p := range g.Partitions {
 		if len(p.lateStarts) > 0 {

@@ -18,7 +18,7 @@ func (g *Group) StateEpoch() sharestate.StateEpoch {
 	return sharestate.StateEpoch{Recovery: g.Recovery, Index: g.Index}
 }
 
-// LogOf returns the ends of a partition's log, and whether it is open.
+// LogOf returns a partition's log start and end offsets, and whether the partition is open in this group.
 func (g *Group) LogOf(tp TP) (sharestate.Log, bool) {
 	if p := g.Partitions[tp]; p != nil {
 		return p.log(), true
@@ -28,7 +28,7 @@ func (g *Group) LogOf(tp TP) (sharestate.Log, bool) {
 
 func (p *Partition) log() sharestate.Log { return sharestate.Log{Start: p.LogStart, End: p.NextOffset} }
 
-// applySharePartition rejects every command in a state machine that follows only the partitions' logs: it has no terms.
+// applySharePartition applies a share-partition command. With term 0 (Group.Apply, which tracks only logs) it rejects them all.
 func (g *Group) applySharePartition(term uint64, c sharestate.Command) Result {
 	log, open := g.LogOf(c.Header().TP)
 	if !open || term == 0 {

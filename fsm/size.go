@@ -1,7 +1,6 @@
 package fsm
 
-// Size estimates the bytes of the encoded state, and how many of them are consumer groups'. It
-// errs on the high side, and visits every committed offset.
+// Size returns an upper estimate of the encoded state's bytes, and the consumer groups' share. It visits every committed offset.
 func (g *Group) Size() (all, consumerGroups int) {
 	all = 256 + g.SharePartitions.Size()
 	if c := g.Catalog; c != nil {

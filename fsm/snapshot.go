@@ -35,8 +35,7 @@ import (
 // A state has one encoding. It contains no records: its size depends on the number of
 // partitions, hash points and producers.
 
-// StateVersion is the newest format version of states that this build reads. It writes the
-// oldest one that has everything: see stateVersion.
+// StateVersion is the newest snapshot format that this build reads. It writes the oldest sufficient one: see stateVersion.
 const StateVersion = placesStateVersion + FeatureLevel
 
 // The format versions that added something.
@@ -331,11 +330,10 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
 	c.decodeReservations(r, s)
-	if c.FeatureLevel >= DeletionsLevel { // else the comparison below fails
+	if c.FeatureLevel >= DeletionsLevel { // below that level, any deletions fail the comparison that follows
 		c.Consumers.Remember(s.DeletedOffsets)
 	}
-	// An entry in the wrong place, or a second one with its key, would be encoded in
-	// another order or only once.
+	// Re-encoding detects entries that are out of order or have a duplicate key.
 	if !bytes.Equal(mustJSON(c.state()), mustJSON(s)) || len(c.names.ids) != len(c.Topics) {
 		r.Fail("the catalog is not sorted")
 	}
@@ -353,7 +351,7 @@ func (c *Catalog) decodeReservations(r *stateReader, s *catalogState) {
 		c.reserved.names[id] = name
 	}
 	for _, part := range s.ReservedGroups {
-		if part == nil || c.keepGroups(part).Verdict != Done {
+		if part == nil || c.bufferAdoptedGroups(part).Verdict != Done {
 			r.Fail("offsets of a topic id that is not reserved")
 		}
 	}

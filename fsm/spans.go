@@ -11,19 +11,18 @@ import (
 // RetentionLevel is the feature level with KeepSpans, and with LogStart.Revision.
 const RetentionLevel = 5
 
-// KeepSpans makes a group's partitions remember the age and the size of their logs from now on.
-// Later ones only keep the clock of a quiet group going.
+// KeepSpans makes a group's partitions track the age and size of their logs from now on. Repeats only advance an idle group's
+// replicated clock.
 type KeepSpans struct{}
 
 // A Span is a range of a partition's log, from the end of the previous span. Like a segment in Kafka, it has a size and
 // timestamps, so the leader applies retention without reading a broker.
 type Span struct {
 	End int64
-	// Unread says that the records are older than KeepSpans, or were adopted. Only End and UntimedMs
-	// are known. No span but the first is unread.
+	// Unread marks records that predate KeepSpans or were adopted from a broker, so only End and UntimedMs are known. Only the
+	// first span can be unread.
 	Unread bool
-	// Bytes is the size before compaction, with what is below the log start offset. It is too
-	// low after a truncation.
+	// Bytes is the size before compaction, including records below the log start offset. After a truncation it is too low.
 	Bytes    int64
 	FirstMs  int64 // max timestamp of the first batch; 0 if it has none
 	NewestMs int64 // the highest timestamp
@@ -33,8 +32,7 @@ type Span struct {
 	UntimedMs int64
 }
 
-// A span ends at a 32nd of the log's size or age. So there are few, and retention by whole spans
-// keeps a few percent more than it must.
+// A span rolls at 1/32 of the log's size or age. So there are few, and deleting whole spans retains only a few percent extra.
 const (
 	maxSpans     = 64
 	spanFraction = 32
@@ -52,7 +50,7 @@ func (g *Group) keepSpans() Result {
 	return Result{}
 }
 
-// beginSpans covers the records that the partition has.
+// beginSpans covers the partition's existing records with one unread span.
 func (p *Partition) beginSpans(nowMs int64) {
 	if p.NextOffset > p.LogStart {
 		p.Spans = []Span{UnreadSpan(p.NextOffset, nowMs)}
@@ -64,7 +62,7 @@ func UnreadSpan(end, nowMs int64) Span {
 	return Span{End: end, Unread: true, BeganMs: nowMs, UntimedMs: nowMs + 1}
 }
 
-// addToSpans notes the item at the log end.
+// addToSpans accounts for a batch or marker that was just appended.
 func (p *Partition) addToSpans(it partlog.Item, nowMs int64) {
 	timestamp := it.Batch.MaxTimestamp()
 	s := Span{End: it.End(), Bytes: int64(it.Length), FirstMs: max(timestamp, 0), NewestMs: max(timestamp, 0), BeganMs: nowMs}

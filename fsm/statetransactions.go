@@ -18,7 +18,7 @@ import (
 
 const (
 	transactionsStateVersion = placesStateVersion + TransactionLevel
-	// transactionsFlag is set among a partition's flags of producers if that encoding follows.
+	// transactionsFlag is the bit in a partition's encoded flags that says that its transactions follow.
 	transactionsFlag   = 16
 	minTransactionSize = 18
 )
@@ -27,7 +27,7 @@ func (ts *partitionTransactions) any() bool {
 	return ts.completedBelow > 0 || ts.written || len(ts.byProducer) > 0
 }
 
-// knowsTransactions reports whether the state has what builds below TransactionLevel cannot read.
+// knowsTransactions reports whether any partition has transaction state, which builds below TransactionLevel cannot decode.
 func (g *Group) knowsTransactions() bool {
 	for _, p := range g.Partitions {
 		if p.transactions.any() {

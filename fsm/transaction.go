@@ -16,8 +16,8 @@ import (
 // TransactionLevel is the feature level with transactions.
 const TransactionLevel = 7
 
-// EndTransaction brings the catalog's decision to a group. It appends a marker to each partition where the transaction
-// has records and none yet. A repeat changes nothing, and returns the same markers.
+// EndTransaction carries the coordinator's decision to a Raft group. It appends a marker to each partition where the transaction
+// has records and no marker. It is idempotent: a retry returns the same markers.
 type EndTransaction struct {
 	partlog.Transaction
 	Outcome    partlog.Outcome `json:"outcome"`
@@ -27,15 +27,15 @@ type EndTransaction struct {
 	CompletedBelow uint64 `json:"floor"`
 }
 
-// EndTransactionsBelow gives every partition of a group the catalog's CompletedBelow, after a recovery. The catalog has
-// lost what is still open below that number, so it is aborted.
+// EndTransactionsBelow passes the catalog's CompletedBelow to all of a group's partitions, after recovery from a lost quorum. It
+// aborts the open transactions below that number, because the catalog has lost them.
 type EndTransactionsBelow struct {
 	Number uint64 `json:"floor"`
 }
 
 // TransactionResult is what a command about transactions returns beside its verdict.
 type TransactionResult struct {
-	Markers       []MarkerAt // KindEndTransaction: also those that it had appended before
+	Markers       []MarkerAt // KindEndTransaction: includes markers that an earlier attempt appended
 	txnids.Result            // of the catalog's commands
 }
 
@@ -47,8 +47,8 @@ type MarkerAt struct {
 	Outcome partlog.Outcome
 }
 
-// AppendInTransactionCommand is AppendCommand for a transaction's batch. Its body has the partition,
-// the transaction's number, broker producer and turn as uvarints, and then the batch.
+// AppendInTransactionCommand is AppendCommand for a transactional batch. Its body has the partition, the partlog.Transaction
+// (number, producer id on the brokers, turn) as uvarints, and then the batch.
 func AppendInTransactionCommand(tp TP, t partlog.Transaction, batch []byte) Command {
 	body := t.AppendTo(tp.AppendTo(make([]byte, 0, 4*binary.MaxVarintLen64)))
 	return Command{Kind: KindAppendInTransaction, Body: body, batch: batch}
@@ -73,7 +73,7 @@ func decodeAppendInTransaction(body []byte) (any, error) {
 	return &appendInTransactionArgs{appendArgs{tp, batch}, t}, nil
 }
 
-// applyInPartitions applies the commands about transactions that every group has.
+// applyInPartitions applies the transaction commands that act on partitions. It returns false for any other command.
 func (g *Group) applyInPartitions(args any, log gains) (Result, bool) {
 	switch a := args.(type) {
 	case *appendInTransactionArgs:
@@ -104,7 +104,7 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 		return r
 	}
 	if t := p.transactions.byProducer[a.Producer]; t != nil && t.Number < a.Number {
-		p.writeMarker(t, partlog.Abort, log) // only after a recovery does it lack one
+		p.writeMarker(t, partlog.Abort, log) // the marker is missing only after a quorum recovery
 	}
 	part := p.judge(b.Sender(), p.NextOffset, g.ClockMs)
 	if r.Verdict, r.Code, r.BaseOffset = part.Verdict, part.Code, part.BaseOffset; r.Verdict != Rejected {

@@ -14,15 +14,14 @@ import (
 type LogStart struct {
 	TP     TP    `json:"tp"`
 	Offset int64 `json:"offset"`
-	// Revision is set if retention deletes the records: that of the topic's settings by which they
-	// have expired. If the group has other settings by now, the command is refused.
+	// Revision is set for deletions by retention: the revision of the topic config under which the records expired. If the config
+	// has changed since, the command is rejected.
 	Revision *uint64 `json:"revision,omitempty"`
 }
 
-// Truncate removes a partition's log from Offset on. It is proposed if the broker of every
-// member refuses the batch at Offset permanently, and no broker holds anything from there
-// on. Nothing of that was acknowledged. The verdict is Done only if the log was truncated.
-// Then the result has TP, Offset as BaseOffset, and Hash.
+// Truncate removes a partition's log from Offset on. It is proposed if every member's broker permanently rejects the batch at
+// Offset, and no broker holds anything from there on, so none of the removed records was acknowledged. The verdict is Done only
+// if the log was truncated. Then the result has TP, Offset as BaseOffset, and Hash.
 type Truncate struct {
 	TP TP `json:"tp"`
 	// Index is the Raft entry of the refused batch. Two nodes may propose the same
@@ -32,7 +31,7 @@ type Truncate struct {
 	Index    uint64 `json:"index"`
 	Offset   int64  `json:"offset"`   // of the refused batch
 	Hash     uint64 `json:"hash"`     // Partition.Hash just before it
-	Sequence int32  `json:"sequence"` // the applier's next, at Offset
+	Sequence int32  `json:"sequence"` // the next sequence of the applier (the node's producer to its broker), at Offset
 }
 
 // Recover continues a group that lost its quorum, with a higher recovery number. A number
@@ -133,13 +132,13 @@ func (p *Partition) checkTruncate(a *Truncate, index uint64) Result {
 	switch seq := there.Next.Sequence; {
 	case a.Index == 0 || a.Index >= index:
 		return rejected(kerr.InvalidRequest.Code, "a truncation names the Raft entry of the refused batch, not %d", a.Index)
-	case a.Index < p.truncateIndex: // a batch in the truncation's own entry follows it
+	case a.Index < p.truncateIndex: // if equal, the batch followed the truncation in the same entry
 		return rejected(kerr.InvalidRequest.Code, "entry %d precedes the truncation at %d", a.Index, p.truncateIndex)
 	case a.Offset >= p.NextOffset || a.Offset < p.LogStart:
 		return rejected(kerr.OffsetOutOfRange.Code, "offset %d is not within [%d,%d)", a.Offset, p.LogStart, p.NextOffset)
 	case !p.isBatchBoundary(a.Offset):
 		return rejected(kerr.InvalidRequest.Code, "offset %d lies within a batch", a.Offset)
-	case a.Offset > p.EpochStart && a.Sequence != seq && !p.mayHaveSkipped(a, seq):
+	case a.Offset > p.EpochStart && a.Sequence != seq && !p.transactionsExplainSequence(a, seq):
 		return rejected(kerr.InvalidRequest.Code, "sequence %d at offset %d, not %d", seq, a.Offset, a.Sequence)
 	}
 	if i, ok := slices.BinarySearchFunc(p.HashPoints, a.Offset, compareOffset); ok && p.HashPoints[i].Hash != a.Hash {
@@ -148,9 +147,9 @@ func (p *Partition) checkTruncate(a *Truncate, index uint64) Result {
 	return Result{}
 }
 
-// mayHaveSkipped reports whether transactions can explain that a truncation's sequence is higher than
-// offsets say: their items take offsets, and none of the applier's sequence numbers.
-func (p *Partition) mayHaveSkipped(a *Truncate, byOffsets int32) bool {
+// transactionsExplainSequence reports whether transactions can account for a truncation's sequence being higher than byOffsets:
+// transactional batches and markers take offsets, but none of the applier's sequence numbers.
+func (p *Partition) transactionsExplainSequence(a *Truncate, byOffsets int32) bool {
 	return p.HadTransactions() && a.Sequence >= 0 && int64(addSequence(a.Sequence, -byOffsets)) <= p.NextOffset-a.Offset
 }
 

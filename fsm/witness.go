@@ -6,26 +6,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A witness is a voter without a broker. In a cluster that has one, the Raft logs keep every entry until each broker
-// has it on disk. An excused node is one that they do not wait for.
+// A witness is a voter without a broker. In a cluster that has one, the Raft logs retain every entry until each broker has it on
+// disk. An excused node is exempt: the logs are trimmed without waiting for its broker.
 
 // WitnessLevel is the feature level from which the catalog has a witness and excused nodes.
 const WitnessLevel = 8
 
-// ExcuseNode lets the Raft logs go on without a node's broker.
+// ExcuseNode lets the Raft logs be trimmed without waiting for a node's broker.
 type ExcuseNode struct {
 	ID int32 `json:"id"`
 }
 
-// EndExcuse records that the broker of an excused node has everything again. ExcuseIndex is the
-// index of the excuse: a late report about an earlier one changes nothing.
+// EndExcuse clears Excused once the node's broker has caught up. ExcuseIndex must match the node's, so that a delayed command
+// from an earlier outage is ignored.
 type EndExcuse struct {
 	ID          int32  `json:"id"`
 	ExcuseIndex uint64 `json:"since"`
 }
 
-// WitnessOf returns the witness among a catalog's nodes, 0 if there is none. One that is only
-// awaited does not count.
+// WitnessOf returns the id of the witness among nodes, 0 if there is none or it has not registered yet.
 func WitnessOf(nodes map[int32]*CatalogNode) int32 {
 	for id, n := range nodes { // there is one at most
 		if n.Witness && n.State != NodeAwaited {

@@ -1,7 +1,6 @@
-// Package access holds the catalog's ACLs, client quotas and SCRAM users: those that were set through
-// Lockstep. Every node gives its broker the same ones, and leaves those alone that the catalog does
-// not know. The catalog therefore keeps deleted rules, marked as deleted: a broker that was down, or
-// was restored from a backup, still has them.
+// Package access holds the ACLs, client quotas and SCRAM users (together: rules) that were set through Lockstep. Every node
+// applies them to its broker, and leaves the broker's other rules alone. So deleted rules are kept as tombstones: a broker that
+// was down, or was restored from a backup, still has them.
 package access
 
 import (
@@ -55,14 +54,13 @@ func (a *Access) Clone() *Access {
 // Live counts the rules that are not deleted.
 func (a *Access) Live() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
 
-// EncryptedUser is a user with its encrypted credential, or without one if it is deleted. The state
-// machine does not look into it.
+// EncryptedUser is a user with its encrypted credential, which is opaque here. An empty credential deletes the user.
 type EncryptedUser struct {
 	User      kafkawire.User `json:"user"`
 	Encrypted []byte         `json:"sealed,omitempty"`
 }
 
-// Why a change is rejected. No part of it is applied then.
+// Errors of a rejected change. No part of such a change is applied.
 var (
 	ErrTooMany   = fmt.Errorf("the catalog holds at most %d ACLs, quotas and SCRAM users", MaxRules)
 	ErrNotFinite = errors.New("a quota is a finite number")

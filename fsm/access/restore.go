@@ -6,10 +6,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Restore has rules of a backup. They only fill gaps: what the catalog has stays, and so does what was deleted
-// after the operator saw the plan. So it may be applied any number of times.
+// Restore adds a backup's ACLs, quotas and users. It never overwrites an existing rule, nor revives one that was deleted after
+// the operator saw the restore plan. So it is idempotent.
 type Restore struct {
-	Since  uint64                  `json:"since"` // Access.Revision at the plan
+	Since  uint64                  `json:"since"` // Access.Revision when the plan was made
 	ACLs   []kafkawire.ACL         `json:"acls,omitempty"`
 	Quotas []kafkawire.QuotaChange `json:"quotas,omitempty"`
 	// Users has all credentials of each of its users.
@@ -24,7 +24,7 @@ func stays[K comparable](rules map[K]Rule, k K, since uint64) bool {
 	return known && (!r.Deleted || r.Revision > since)
 }
 
-// Missing returns the rules that a Restore would add. A user that has a credential gets no other: that of the second
+// Missing returns the rules that a Restore would add. It skips a user that has any credential, because restoring the other SCRAM
 // mechanism would bring an old password back.
 func (a *Access) Missing(r Restore) Restore {
 	r.ACLs = slices.DeleteFunc(slices.Clone(r.ACLs), func(acl kafkawire.ACL) bool { return stays(a.ACLs, acl, r.Since) })
@@ -42,7 +42,7 @@ func (a *Access) Restore(r Restore) error {
 	if err := a.checkSize(r.Len()); err != nil {
 		return err
 	}
-	if err := a.AlterQuotas(r.Quotas); err != nil { // first, because only these can still be refused
+	if err := a.AlterQuotas(r.Quotas); err != nil { // first, because only quotas can still be rejected
 		return err
 	}
 	if err := a.CreateACLs(r.ACLs); err != nil {

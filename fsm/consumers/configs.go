@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// GroupConfig is what is set for a name. It needs no group, and outlives it.
+// GroupConfig is the config for a group name. It may exist before the group is created and after it is deleted.
 type GroupConfig struct {
 	Group []byte            `json:"group"`
 	Set   map[string]string `json:"set,omitempty"`
@@ -38,7 +38,7 @@ func (s *State) alterConfig(env Env, a *AlterConfig) Result {
 	return Result{}
 }
 
-// AdoptConfig stores the configs that a group had at a broker, or in a backup, unless it has some.
+// AdoptConfig imports a group's configs from a broker or a backup, unless the group already has configs.
 func (s *State) AdoptConfig(env Env, c GroupConfig) {
 	if s.Configs[string(c.Group)] == nil {
 		s.alterConfig(env, &AlterConfig{GroupConfig: c})

@@ -11,10 +11,9 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// Consumer groups whose members use Kafka's consumer protocol (KIP-848). Members do not
-// wait for a common generation: each moves from one epoch to the next by itself, once it
-// has given up the partitions that others shall get. As in generation.go the leader
-// decides, and the state machine stores the decisions and refuses outdated ones.
+// Groups that use the consumer protocol (KIP-848). Members do not wait for a common generation: each moves to the next epoch once
+// it has revoked the partitions that go to others. The coordinator (the catalog's leader) decides; the state machine stores its
+// decisions and rejects outdated ones.
 
 // EpochMembers are the members of a consumer group that uses the consumer protocol. They
 // are replaced, never modified: readers may keep them.
@@ -36,10 +35,10 @@ func (m *EpochMember) encodedAs(raw []byte) encodedMember {
 // Epochs are the epochs of a consumer group as a whole.
 type Epochs struct {
 	Group  int32  // grows when members or their topics change
-	Target int32  // of the members' Target partitions
+	Target int32  // the epoch for which the target assignment was computed
 	Topics uint64 // hash of the topics that members subscribe to
 
-	Shutdown string // the member of a streams group that has asked all to stop; "" once they have
+	Shutdown string // the streams group member that requested a shutdown; "" once all have left
 }
 
 // EpochMember is a member that uses the consumer protocol.
@@ -59,8 +58,8 @@ type EpochMember struct {
 
 	Epoch      int32
 	Previous   int32        // the epoch before: the member may have missed the response with Epoch
-	Away       bool         // a static member that left and announced its return
-	Waits      bool         // for partitions that other members have yet to give up
+	Away       bool         // a static member that left temporarily (member epoch -2)
+	Waits      bool         // it waits for partitions that other members have yet to revoke
 	Assigned   []partlog.TP // sorted, as are Revoking and Target
 	Revoking   []partlog.TP // the member has yet to give them up
 	Target     []partlog.TP
@@ -98,14 +97,14 @@ type UpdateMembers struct {
 	encoded [][]byte // Changed as it was encoded; set by the decoder
 }
 
-// UpdateOf says what an UpdateMembers changes. All but the first need Env.Shares, the last Env.Streams.
+// UpdateOf is the group type that an UpdateMembers changes. All but OfConsumerGroup need Env.Shares, OfStreamsGroup Env.Streams.
 type UpdateOf byte
 
 // The values are part of the command's format.
 const (
 	OfConsumerGroup UpdateOf = iota
 	OfShareGroup
-	FromClassic // the members take the place of a generation
+	FromClassic // converts a classic group: the members replace its generation
 	OfStreamsGroup
 )
 

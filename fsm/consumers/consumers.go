@@ -1,6 +1,6 @@
-// Package consumers is the catalog's state of consumer groups: their committed and staged offsets, the
-// members of both protocols, the commands that change them, and the encoding of it all. It is as pure as
-// package fsm, which numbers the commands and hands them here.
+// Package consumers is the catalog's consumer group state: committed offsets, staged offsets (pending in a transaction), the
+// members of both protocols, the commands that change them, and their encoding. Like package fsm, which dispatches the commands
+// here, it is deterministic: no clock, randomness or I/O.
 package consumers
 
 import (
@@ -15,15 +15,15 @@ import (
 // State holds all consumer groups. It is modified in place.
 type State struct {
 	Groups map[string]*Group
-	// Configs are by group. Those of one group are replaced, never modified.
+	// Configs are by group. Each inner map is replaced, never modified.
 	Configs map[string]map[string]string
 
-	// Deleted has when committed offsets and groups were last deleted, by the replicated clock. They may exist again.
+	// Deleted has the time, on the replicated clock, at which each offset or group was last deleted. It may have been recreated.
 	Deleted      map[OffsetKey]int64
 	deletedBytes int
 	deleting     deleting
 
-	// LastStaged is the order of the newest staged offset.
+	// LastStaged is the sequence number of the newest staged offset.
 	LastStaged uint64
 	staged     map[string]map[partlog.TP][]*stagedOffset // by consumer group, in the order of staging
 }
@@ -140,7 +140,7 @@ func (g *Group) HasMembers() bool {
 	return g.Generation != nil && g.Generation.Size > 0 || g.Members.Size() > 0
 }
 
-// The coordinator's memory is far more than the encoding, and counts in its place.
+// Size counts the coordinator's memory use, which is far larger than the encoding.
 const (
 	groupBytes     = 512 // without offsets and members
 	partitionBytes = 128 // of a member's assignment or target

@@ -8,23 +8,23 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// Monitors learn of deletions by tombstones in __consumer_offsets. A new coordinator must have those that its
-// predecessor had, so the catalog remembers them.
+// Lag monitors learn of deletions from tombstones in __consumer_offsets. A new coordinator must serve the same tombstones as its
+// predecessor, so the catalog records deletions.
 
 const (
 	// DeletionsKeptMs is Kafka's delete.retention.ms.
 	DeletionsKeptMs = 24 * 3600 * 1000
-	// MaxDeletionsBytes bounds them. The oldest go first.
+	// MaxDeletionsBytes bounds the recorded deletions. The oldest are evicted first.
 	MaxDeletionsBytes = 4 << 20
 )
 
-// OffsetKey names a committed offset by its topic's name, which outlives the topic. Without that it names a group.
+// OffsetKey identifies a committed offset. It uses the topic's name, to outlive the topic. An empty Topic means the whole group.
 type OffsetKey struct {
 	Group, Topic string
 	Partition    int32
 }
 
-// Compare orders keys by group, and the group's own first.
+// Compare orders keys by group, topic and partition. A whole group's key comes first.
 func (k OffsetKey) Compare(o OffsetKey) int {
 	return cmp.Or(cmp.Compare(k.Group, o.Group), cmp.Compare(k.Topic, o.Topic), cmp.Compare(k.Partition, o.Partition))
 }
@@ -71,7 +71,7 @@ func (s *State) deleteOffsetsIf(env Env, group string, match func(partlog.TP, Co
 	}
 }
 
-// deleting has the offsets that the current command has deleted, as far as they could be remembered.
+// deleting buffers the offsets that the current command has deleted, until they exceed MaxDeletionsBytes.
 type deleting struct {
 	keys  []OffsetKey
 	bytes int
@@ -93,8 +93,8 @@ func (s *State) drop(env Env, group string) {
 	delete(s.Groups, group)
 }
 
-// endDeletions ends each command that deletes, so that what stays does not depend on the order of a map. If the
-// command's offsets do not fit, none is remembered: to choose among millions would stall the catalog.
+// endDeletions records a command's deletions at its end, so that the result does not depend on map iteration order. If they
+// exceed the limit, none is recorded: choosing among millions would stall the catalog.
 func (s *State) endDeletions(env Env) {
 	if s.deleting.bytes <= MaxDeletionsBytes {
 		for _, k := range s.deleting.keys {
@@ -106,7 +106,7 @@ func (s *State) endDeletions(env Env) {
 	}
 }
 
-// keepNewestDeletions makes room for many at once. Among equals those of whole groups stay: some monitors heed no others.
+// keepNewestDeletions evicts down to 3/4 of the limit. At equal age group tombstones stay: some monitors read only those.
 func (s *State) keepNewestDeletions() {
 	type entry struct {
 		OffsetKey

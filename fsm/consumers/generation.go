@@ -10,9 +10,9 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// The members of consumer groups. From CoordinatorLevel on the catalog's leader coordinates them. It decides about
-// every request. The state machine stores the decisions. It refuses those of another term, because the next leader may
-// have given the members other responses. Join phases, new member ids and timers exist only on the leader.
+// Groups that use the classic protocol. From CoordinatorLevel on, the catalog's leader coordinates them, and the state machine
+// stores its decisions. Decisions from another Raft term are rejected, because the next leader may have responded differently to
+// the members. Join phases, pending member ids and timers exist only on the leader.
 
 // Generation holds what a consumer group's members agreed on at the end of a join phase. It
 // is replaced, never modified: readers may keep it.
@@ -21,8 +21,7 @@ type Generation struct {
 	Size     int  // members; 0 if the consumer group is empty
 	Assigned bool // the members have their assignments
 
-	// As they were encoded: snapshots copy them, with up to 10,000 members, and only a new
-	// leader decodes them.
+	// Kept encoded: snapshots only copy them (up to 10,000 members), and only a new leader decodes them.
 	roster      []byte
 	assignments []byte
 }
@@ -63,7 +62,7 @@ type BeginGeneration struct {
 	encoded []byte // Roster as it was encoded; set by the decoder
 }
 
-// AssignGeneration stores the assignments that the assigning member sent.
+// AssignGeneration stores the assignments from the group leader's SyncGroup.
 type AssignGeneration struct {
 	Term        uint64
 	Group       string

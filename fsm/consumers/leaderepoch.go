@@ -16,7 +16,7 @@ func LeaderEpochOf(epoch int32) LeaderEpoch { return LeaderEpoch(max(int64(epoch
 // Kafka returns Kafka's field.
 func (e LeaderEpoch) Kafka() int32 { return int32(int64(e) - 1) }
 
-// keptEpoch returns what the state can hold of a leader epoch.
+// keptEpoch returns e, or 0 if the feature level does not store leader epochs yet.
 func (env Env) keptEpoch(e LeaderEpoch) LeaderEpoch {
 	if !env.LeaderEpochs {
 		return 0

@@ -6,16 +6,16 @@ import (
 	"lockstep/fsm/codec"
 )
 
-// While a consumer group changes its protocol, the members of the classic one are EpochMembers too.
-// UpdateMembers with FromClassic begins that, and ResumeGeneration is the way back.
+// While a consumer group migrates between protocols, its classic members are stored as EpochMembers too. UpdateMembers with
+// FromClassic upgrades the group, and ResumeGeneration downgrades it.
 
-// Classic is what such a member keeps of a GroupMember.
+// Classic holds the GroupMember fields that a classic member keeps as an EpochMember.
 type Classic struct {
 	SessionMs int32
 	Protocols []OfferedProtocol
 }
 
-// ResumeGeneration makes a generation of the epoch in which all members are.
+// ResumeGeneration downgrades a group to the classic protocol. The members' common epoch becomes the generation.
 type ResumeGeneration struct {
 	BeginGeneration
 	Assignments [][]byte

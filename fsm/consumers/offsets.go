@@ -39,9 +39,9 @@ type CommitOffsets struct {
 // OffsetCommit is one client's request.
 type OffsetCommit struct {
 	Group          string
-	Slot           int   // of the consumer group
+	Slot           int   // the group's coordinator slot
 	Epoch          int64 // of the slot, when the coordinator's broker accepted the commit; from CoordinatorLevel on, Raft's term
-	ProposalNumber int64 // of the proposal; it never decreases
+	ProposalNumber int64 // orders a coordinator's proposals; it never decreases
 	Member         bool  // from a member, not from a tool or a consumer without a group
 	RetentionMs    int64 // as the client asked; negative: the default
 	Offsets        []OffsetToCommit
@@ -80,9 +80,8 @@ type TouchGroups struct {
 	Groups [][]byte `json:"groups"`
 }
 
-// ExpireOffsets deletes offsets older than RetentionMs of the replicated clock, if their
-// consumer group has had no members for as long. A consumer group counts as one with
-// members until QuietMs after it last had any.
+// ExpireOffsets deletes offsets older than RetentionMs on the replicated clock, if their group has been empty for as long. A
+// group still counts as non-empty for QuietMs after it last had members.
 type ExpireOffsets struct {
 	RetentionMs int64 `json:"retention_ms"`
 	QuietMs     int64 `json:"quiet_ms,omitempty"`
@@ -202,7 +201,7 @@ func (s *State) deleteOffsets(env Env, a *DeleteOffsets) Result {
 	if !s.Has(string(a.Group)) || s.Shared(string(a.Group)) != nil {
 		return rejected(kerr.GroupIDNotFound.Code, "no such consumer group")
 	}
-	if a.Before == 0 { // expiry spares what is staged
+	if a.Before == 0 { // expiry keeps offsets that are pending in a transaction
 		for _, tp := range a.Partitions {
 			s.dropStaged(string(a.Group), tp)
 		}

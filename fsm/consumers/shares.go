@@ -10,8 +10,8 @@ import (
 // A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft groups (package
 // sharestate). The catalog says which share-partitions it has, and where they begin.
 
-// MaxSharePartitions is the most share-partitions that share groups may ask for together. Each has its own copy of its share
-// group's name, and counts once more for each 256 bytes of that.
+// MaxSharePartitions limits the share-partitions of all share groups together. Each stores a copy of its group's name, so it
+// counts once more for every 256 bytes of the name.
 const MaxSharePartitions = 100_000
 
 // Undecided is the start offset of a share-partition that follows share.auto.offset.reset.
@@ -23,11 +23,12 @@ type SharedTopics map[uint64]*SharedTopic
 // SharedTopic is a topic that a share group reads.
 type SharedTopic struct {
 	StateEpoch sharestate.StateEpoch
-	Partitions int32           // that the topic had then
-	Starts     map[int32]Start // that were set since
+	Partitions int32           // the topic's partition count at StateEpoch
+	Starts     map[int32]Start // start offsets that were set since, by partition
 }
 
-// Start is a share-partition's start offset. It is ignored once that is open in this state epoch or a later one.
+// Start is a share-partition's initial start offset. It is ignored once the share-partition is open in this or a later state
+// epoch.
 type Start struct {
 	StateEpoch sharestate.StateEpoch
 	Offset     int64 // or Undecided
@@ -60,7 +61,7 @@ func (s *State) StartOf(k sharestate.Key) (Start, bool) {
 	return Start{}, false
 }
 
-// SharePartitionsFit says whether a share group may have these topics too. Each is named once.
+// SharePartitionsFit reports whether adding distinct topics to a share group stays within MaxSharePartitions.
 func (s *State) SharePartitionsFit(c Catalog, group string, topics []uint64) bool {
 	weight := func(name string, topic uint64) int { return int(c.Partitions(topic)) * (1 + len(name)/256) }
 	n := 0
@@ -115,7 +116,7 @@ func (s *State) shareGroup(env Env, name string) (*Group, Result) {
 	return s.Groups[name], Result{}
 }
 
-// add gives the share group a partition's topic, and reports whether the partition exists.
+// add adds tp's topic to the share group, and reports whether the partition exists.
 func (ts SharedTopics) add(env Env, tp partlog.TP) bool {
 	if !env.HasPartition(tp) {
 		return false
@@ -126,7 +127,7 @@ func (ts SharedTopics) add(env Env, tp partlog.TP) bool {
 	return true
 }
 
-// addTargets gives a share group its topics in the command that first gives them to a member.
+// addTargets adds the topics of the members' target assignments to the share group.
 func (ts SharedTopics) addTargets(env Env, members []EpochMember) {
 	for i := range members {
 		for _, tp := range members[i].Target {

@@ -10,12 +10,11 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// A transaction's offsets are staged (in Kafka pending), and committed by the entry that commits the transaction. Until
-// it is completed they stay, and the partition's offset is unstable. Of two commits the one that was sent later wins,
-// so a commit drops what was staged before it.
+// A transaction's offsets are staged (in Kafka pending), and committed by the entry that commits the transaction. They stay
+// staged, and the partition's offset is unstable, until the transaction completes. Of two commits the one sent later wins, so a
+// commit drops the offsets staged before it.
 
-// Staging is what one transaction has staged. It has every consumer group that was added to the
-// transaction. Only this package modifies it.
+// Staging is one transaction's staged offsets, with an entry for every group added to it. Only this package modifies it.
 type Staging map[string]map[partlog.TP]*stagedOffset
 
 type stagedOffset struct {
@@ -88,7 +87,7 @@ func (s *State) Unstage(t Staging) {
 	}
 }
 
-// ForgetStaged drops the offsets of all transactions, when those are forgotten.
+// ForgetStaged drops all staged offsets. Call it when all transaction state is discarded.
 func (s *State) ForgetStaged() {
 	clear(s.staged)
 	s.LastStaged = 0
@@ -147,7 +146,7 @@ func (s *State) dropStagedOfTopic(topic uint64) {
 	}
 }
 
-// CommitStaged commits a transaction's offsets. Their order does not matter: each is another partition's.
+// CommitStaged commits a transaction's offsets. Map order does not matter, because each is for a different partition.
 func (s *State) CommitStaged(env Env, t Staging) {
 	for group, offsets := range t {
 		for tp, o := range offsets {

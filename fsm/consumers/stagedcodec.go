@@ -29,7 +29,7 @@ func (t Staging) AppendTo(b []byte, env Env) []byte {
 	return b
 }
 
-// ReadStaging reads what Staging.AppendTo wrote. The offsets count only after Restage.
+// ReadStaging reads what Staging.AppendTo wrote. The offsets take effect only after Restage.
 func (s *State) ReadStaging(r *codec.Reader, env Env) (t Staging) {
 	lastGroup := ""
 	for i := range r.Each("consumer groups of a transaction", 2) {

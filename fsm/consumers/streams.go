@@ -9,8 +9,8 @@ import (
 	"lockstep/fsm/codec"
 )
 
-// A streams group (KIP-1071) has EpochMembers with a topology. Only the coordinator reads that, and knows
-// which task a member's partition stands for.
+// A streams group (KIP-1071) has EpochMembers and a topology. Only the coordinator decodes the topology, and maps a member's
+// partitions to tasks. The encoding:
 //
 //	of a group   bytes topology, string the member that asked for a shutdown
 //	of a member  string process, host, number port, topology epoch, count tags: string key, value

@@ -6,10 +6,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// In a log with transactions the applier's sequence does not follow from offsets, so a replica that is copied from a
-// peer cannot know it where the source has a gap. It writes its own batches as the copy producer: epoch 0, and the
-// offset as sequence. These are the beginning of a broker's log, its flat part: committed records without their
-// transactions. So the broker knows no other producer yet, and accepts any sequence from each.
+// The applier writes committed batches to the broker under its own producer id. In a log with transactions its sequence cannot be
+// computed from offsets, so a replica copied from a peer cannot recover it across gaps. The copy uses a separate producer id
+// instead, the copy producer: epoch 0, sequence = offset. Its batches form the log's flat part: a prefix of committed records
+// without their transactions. The broker has seen no other producer by then, so it accepts any first sequence from each.
 
 // copyProducerDistance separates a topic's copy producer id from its applier's. Topic ids never reach it.
 const copyProducerDistance = int64(1) << 60
@@ -23,30 +23,28 @@ func isCopyProducer(producer int64) bool {
 // ByCopyProducer reports whether the item is in the flat part of a copy.
 func (h Header) ByCopyProducer() bool { return isCopyProducer(h.Producer) }
 
-// maker returns the identity of an item that is made here.
-func (p Position) maker(topic uint64) (producer int64, s EpochSequence) {
+// producerFields returns the producer id, epoch and sequence for a batch that is built at this position.
+func (p Position) producerFields(topic uint64) (producer int64, s EpochSequence) {
 	if p.Flat {
 		return copyProducerID(topic), Adopted(p.Offset)
 	}
 	return ProducerID(topic), p.Next
 }
 
-// Flattened returns a broker's batch of records as the copy producer's, outside any transaction. ok is false if a
-// broker would not take it as it is.
+// Flattened rewrites a batch as the copy producer's, outside any transaction. ok is false if a broker would not accept it.
 func (it Item) Flattened(topic uint64) (_ Item, ok bool) {
 	if b := it.Batch; !IsComplete(b) || b.TimesMoved() || b.TimestampTypeAppend() {
 		return Item{}, false
 	}
 	b := slices.Clone(it.Batch)
-	producer, s := Position{Offset: it.Base, Flat: true}.maker(topic)
+	producer, s := Position{Offset: it.Base, Flat: true}.producerFields(topic)
 	kafkawire.LeaveTransaction(b)
 	kafkawire.SetProducer(b, producer, s.Epoch, s.Sequence)
 	return Of(b), true
 }
 
-// standsFor reports whether an item of a flat part may be where another one ends. Nothing but the end
-// can be compared.
-func (it Item) standsFor(other Item, compacted bool) bool {
+// mayReplace reports whether an item of a flat part may replace other. Only their end offsets can be compared.
+func (it Item) mayReplace(other Item, compacted bool) bool {
 	return it.ByCopyProducer() && it.End() == other.End() && (compacted || it.Kind == Filler || other.ByCopyProducer())
 }
 
@@ -71,8 +69,8 @@ func (s Sender) Of(topic uint64) bool {
 	return s.Producer == ProducerID(topic) || s.Producer == copyProducerID(topic)
 }
 
-// InTheWay reports whether a log that ends at an offset must not be adopted under a topic id: an earlier
-// cluster wrote it under that id, and the broker would refuse the new applier's first batch.
+// InTheWay reports whether a log that ends at end must not be adopted under a topic id: an earlier cluster wrote it under the
+// same id, so the broker's producer state would reject the new applier's first batch.
 func (s Sender) InTheWay(topic uint64, end int64) bool {
 	return s.Of(topic) && (isCopyProducer(s.Producer) || EpochSequence{s.Epoch, s.Last, true}.after(1) != Adopted(end))
 }

@@ -8,7 +8,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// producerBase is the lowest producer id of appliers. The ids that a cluster gives out never reach it.
+// producerBase is the lowest producer id of appliers, which write committed batches to brokers. Clients' ids never reach it.
 const producerBase = int64(1) << 61
 
 // maxTopic bounds the topic ids that are recognised in a producer id. The catalog counts them from 1, and
@@ -20,8 +20,7 @@ const maxTopic = 1 << 40
 // created again gets another one. Outside this package only tests may ask for it.
 func ProducerID(topic uint64) int64 { return producerBase + int64(topic) }
 
-// TopicOf returns the topic for which an applier wrote a batch, false if it was no applier, or one
-// that wrote for a transaction.
+// TopicOf returns the topic id in an applier's or copy producer's batch. It reports false for any other, or a transactional one.
 func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
 	if id := b.ProducerID(); isCopyProducer(id) || id >= ProducerID(0) && id <= ProducerID(maxTopic) {
 		return uint64((id - producerBase) % copyProducerDistance), true
@@ -29,8 +28,7 @@ func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
 	return 0, false
 }
 
-// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, as its copy producer, or
-// for a transaction.
+// Foreign describes a batch's unexpected writer. It returns "" for this topic's applier, its copy producer, or a transaction.
 func Foreign(topic uint64, b kafkawire.Batch) string {
 	if pid := ProducerID(topic); b.ProducerID() != pid && b.ProducerID() != copyProducerID(topic) && (b.ProducerID() < brokerProducerBase || !OfTransaction(b)) {
 		return fmt.Sprintf("was written by producer %d, not by lockstep (%d): something else writes to this broker", b.ProducerID(), pid)

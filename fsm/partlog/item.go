@@ -39,8 +39,7 @@ var traits = [Kinds]struct {
 
 func (k Kind) String() string { return traits[k].name }
 
-// Committed reports whether items of the kind come from the Raft log. The others replace, in a copied replica, what its
-// source no longer had.
+// Committed reports whether items of this kind come from the Raft log. Fillers only pad offset gaps in a copied replica.
 func (k Kind) Committed() bool { return traits[k].committed }
 
 // Header identifies an item in a log. Every broker must have the same one. Its JSON is in the Raft log.
@@ -49,9 +48,9 @@ type Header struct {
 	Count    int32 // how many offsets it takes
 	CRC      uint32
 	Sequence int32   // the applier's, or the transaction's
-	Epoch    int16   // likewise
+	Epoch    int16   // producer epoch: the applier's, or the transaction's
 	Outcome  Outcome `json:",omitempty"` // of a marker
-	Producer int64   `json:",omitempty"` // the broker producer of a transaction, or the copy producer; 0: the applier's item
+	Producer int64   `json:",omitempty"` // a transaction's producer id on the brokers, or the copy producer's; 0: the applier's
 }
 
 // Item returns the committed item of which only the header is known.
@@ -86,7 +85,7 @@ type Item struct {
 	Batch kafkawire.Batch
 }
 
-// Of returns the item that a broker's batch says it is. It checks nothing: see Read.
+// Of parses a broker's batch as an item, without validation: see Read.
 func Of(b kafkawire.Batch) Item {
 	it := Item{Length: len(b), Batch: b,
 		Header: Header{Base: b.BaseOffset(), Count: b.LastOffsetDelta() + 1, CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}}
@@ -102,7 +101,7 @@ func Of(b kafkawire.Batch) Item {
 	return it
 }
 
-// Read is Of for a batch that is not trusted. It checks everything that one batch shows by itself.
+// Read is Of for an untrusted batch. It validates the checksum, the producer and the header.
 func Read(topic uint64, b kafkawire.Batch) (Item, error) {
 	why := Foreign(topic, b)
 	switch {
@@ -168,7 +167,7 @@ func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []b
 func (it Item) Differs(got Item, compacted bool) string {
 	mine, theirs := it.After(), got.After()
 	switch {
-	case got.standsFor(it, compacted):
+	case got.mayReplace(it, compacted):
 		return ""
 	case it.Producer != 0 || got.Producer != 0:
 		return it.differsInTransaction(got, compacted)

@@ -2,8 +2,8 @@ package partlog
 
 import "lockstep/kafkawire"
 
-// A broker may get an item in parts. Each part has the item's identity, and the sequences of its own
-// offsets. So the parts of a transaction's batch are committed or aborted with it.
+// An item (a batch in the log) may be written to a broker in parts. Each part keeps the item's producer id and epoch, with the
+// sequences of its own offsets. So the parts of a transactional batch commit or abort with it.
 
 // RecordsAt returns the part with these records that begins at an offset of the item.
 func (it Item) RecordsAt(topic uint64, offset int64, codec int8, records []kafkawire.Record) (Item, error) {
@@ -17,7 +17,7 @@ func (it Item) RecordsAt(topic uint64, offset int64, codec int8, records []kafka
 	return madeInTransaction(offset, raw)
 }
 
-// FillerAt is RecordsAt for a part without clients' records.
+// FillerAt is RecordsAt for a filler (an empty batch that pads an offset gap).
 func (it Item) FillerAt(topic uint64, offset int64, count int32) (Item, error) {
 	if it.Kind != Transactional {
 		return it.At(offset).NewFiller(topic, count)
@@ -40,15 +40,15 @@ func (it Item) From(topic uint64, offset int64) (Item, error) {
 	return it.RecordsAt(topic, offset, it.Batch.Codec(), records)
 }
 
-// IsRestOf reports whether the header is that of a result of From. A log that is not compacted has such a part only at
-// its start: a broker that lost all above its log start begins anew there, also inside a batch.
+// IsRestOf reports whether h is a suffix of whole, as From returns it. An uncompacted log has such a part only at its start: a
+// broker that lost everything above its log start offset restarts there, even in the middle of a batch.
 func (h Header) IsRestOf(whole Header) bool {
 	return h.Base > whole.Base && h.End() == whole.End() && h.Outcome == Undecided &&
 		h.Producer == whole.Producer && h.Epoch == whole.Epoch && h.Sequence == whole.sequenceAt(h.Base)
 }
 
-// Continues reports whether the rest of the item may follow a broker's item that ends inside it. Behind
-// a flat part the broker takes any sequence.
+// Continues reports whether the rest of the item may follow last, a broker's batch that ends inside it. After the copy producer's
+// batches (see copyproducer.go) the broker accepts any sequence.
 func (it Item) Continues(last Item) bool {
 	return last.ByCopyProducer() || (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker &&
 		last.Producer == it.Producer && last.Epoch == it.Epoch && last.sequenceAt(last.End()) == it.sequenceAt(last.End())

@@ -7,12 +7,12 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Position is an offset between two items, with what the next one must continue.
+// Position is an offset between two items (batches), with the producer sequence and running hash that the next one continues.
 type Position struct {
 	Offset int64
 	Next   EpochSequence
-	Hash   uint64 // of the log below Offset; a reader knows for itself whether it began with a true one
-	Flat   bool   // the log below is a copy's flat part, so what is made here is the copy producer's
+	Hash   uint64 // of the log below Offset; valid only if the reader started from a known hash
+	Flat   bool   // the log below is a flat copy (see copyproducer.go), so new batches use the copy producer's id
 }
 
 // HashPoint is a Position that the state machine remembers, so that a reader can check a broker's
@@ -83,8 +83,8 @@ type Run struct {
 	To   int64
 }
 
-// Gap returns the runs that lead to a later position. Fillers must carry the epochs and sequences that items there had,
-// because a broker accepts no others.
+// Gap splits the offsets up to a later position into runs, one per producer epoch. Fillers (empty batches that pad the gap) must
+// carry the epochs and sequences of the missing batches, because a broker accepts no others.
 func (p Position) Gap(to Position) ([]Run, error) {
 	here, next, n := p.Next, to.Next, to.Offset-p.Offset
 	switch {
@@ -116,7 +116,7 @@ func (p Position) Place(topic uint64, b kafkawire.Batch) Item {
 
 // NewRecords returns an item of these records that begins here.
 func (p Position) NewRecords(topic uint64, codec int8, records []kafkawire.Record) (Item, error) {
-	producer, s := p.maker(topic)
+	producer, s := p.producerFields(topic)
 	raw, err := kafkawire.AppendBatch(nil, codec, records, producer, s.Epoch, s.Sequence)
 	if err != nil {
 		return Item{}, err
@@ -126,7 +126,7 @@ func (p Position) NewRecords(topic uint64, codec int8, records []kafkawire.Recor
 
 // NewFiller returns a filler that begins here. It takes at most kafkawire.MaxFillerCount offsets.
 func (p Position) NewFiller(topic uint64, count int32) (Item, error) {
-	producer, s := p.maker(topic)
+	producer, s := p.producerFields(topic)
 	return p.made(kafkawire.AppendFiller(nil, count, producer, s.Epoch, s.Sequence))
 }
 

@@ -9,8 +9,8 @@ import (
 // runBytes limits a run of records. Otherwise a batch that compressed well could become too large.
 const runBytes = 1 << 20
 
-// Runs passes an item's records from one offset to below another, as runs of consecutive ones: a broker takes no batch
-// with a gap. logAppendTime says that the topic has LogAppendTime.
+// Runs passes the records in [from, to) to take, in runs of consecutive offsets, because a broker rejects a batch with a gap.
+// logAppendTime says that the topic uses LogAppendTime.
 func (it Item) Runs(from, to int64, logAppendTime bool, take func(base int64, records []kafkawire.Record) error) error {
 	var run []kafkawire.Record
 	var base int64

@@ -38,8 +38,8 @@ func NewWriter(number uint64) Writer {
 	return Writer{Producer: brokerProducerBase + int64(number%uint64(brokerProducerBase))}
 }
 
-// NoOlderThan reports whether its broker producer stands for the number of another's, or for a later one.
-// A seed is added to the numbers, so they may wrap around.
+// NoOlderThan reports whether w's broker producer was allocated no earlier than other's. The ids are offset by a seed, so the
+// comparison allows for wraparound.
 func (w Writer) NoOlderThan(other Writer) bool {
 	return (w.Producer-other.Producer)&(brokerProducerBase-1) < brokerProducerBase/2
 }
@@ -84,8 +84,8 @@ func (p Position) PlaceIn(w Writer, before int32, b kafkawire.Batch) Item {
 		Header: Header{Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: before, Epoch: w.epoch(), Producer: w.Producer}}
 }
 
-// NewMarker returns the marker that ends a transaction here, in its canonical form. A broker's own
-// bytes also have its clock and the attempt, and its cleaner adds one. None of that is in the item.
+// NewMarker returns the marker that ends a transaction here, in canonical form. A broker's own bytes also depend on its clock,
+// the attempt and its log cleaner. The item leaves all that out.
 func (p Position) NewMarker(w Writer, o Outcome) Item {
 	b := kafkawire.Batch(kafkawire.AppendMarker(nil, w.Producer, w.epoch(), o == Commit))
 	return Item{Kind: Marker, Length: len(b), Batch: b,

@@ -46,7 +46,7 @@ type Log struct{ Start, End int64 }
 type Head struct {
 	Key
 	StateEpoch StateEpoch
-	Term       uint64 // in which the leader decided. In another, other members may have had the records.
+	Term       uint64 // the leader's Raft term; in a later one, other members may have acquired the records
 }
 
 // Header implements Command.

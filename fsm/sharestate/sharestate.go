@@ -1,5 +1,5 @@
-// Package sharestate is the replicated state of share-partitions (KIP-932): one share group's progress in one
-// partition. It is kept in that partition's Raft group. The package is as pure as package fsm.
+// Package sharestate is the replicated state of share-partitions (KIP-932): one share group's progress in one partition. It is
+// kept in that partition's Raft group. Like package fsm it is deterministic: no clock, randomness or I/O.
 package sharestate
 
 import (
@@ -49,7 +49,7 @@ func (q *SharePartition) DoneBelow(end int64) (n int64) {
 	return n
 }
 
-// raise gives each offset the higher of its two counts. runs are in order, and do not overlap.
+// raise merges runs into q.Runs, keeping each offset's higher delivery count. runs are sorted and do not overlap.
 func (q *SharePartition) raise(runs []Run) {
 	merged := make([]Run, 0, len(q.Runs)+len(runs))
 	old, at := q.Runs, q.Start
@@ -72,7 +72,7 @@ func (q *SharePartition) raise(runs []Run) {
 	q.Runs = merged
 }
 
-// countAt returns an offset's count and where that ends. It drops the runs below the offset.
+// countAt returns the delivery count at an offset, and the offset at which it changes. It drops the runs below at.
 func countAt(runs *[]Run, at int64) (count int16, end int64) {
 	for ; len(*runs) > 0; *runs = (*runs)[1:] {
 		if r := (*runs)[0]; at < r.First {

@@ -13,13 +13,13 @@ type Topics interface {
 
 // Env is the context in which a command is applied or a state is encoded.
 type Env struct {
-	consumers.Env // it has the replicated clock, and is for the staged offsets
+	consumers.Env // for the replicated clock and staged offsets
 	Consumers     *consumers.State
 	Topics        Topics
 
 	Index    uint64 // of the entry
 	Recovery int16  // the recovery number of the catalog's group
-	Seed     uint64 // makes the broker producers differ from those of other clusters
+	Seed     uint64 // makes the producer ids used on brokers differ from other clusters'
 
 	KeepsTimeouts bool // the feature level lets an id remember that its transaction timed out
 	HandedOver    bool // transactional producers were taken over from a broker
@@ -31,7 +31,7 @@ type Result struct {
 	Codes         []int16 // StageOffsets: for each offset, if Code is 0
 	ProducerEpoch         // InitProducer, and a DecideTransaction that bumps the epoch
 	Forgotten     int     // transactional ids
-	Changed       bool    // a decision, or a step of the coordinator, was no repeat
+	Changed       bool    // false if a decision or a coordinator step was a repeat
 }
 
 // Command is a command of this package.

@@ -32,7 +32,7 @@ type Requester struct {
 type InitProducer struct {
 	Requester
 	TimeoutMs int32
-	Unused    int64 // a producer id, in case that one is needed
+	Unused    int64 // a fresh producer id, in case one is needed
 	MaxIDs    int32 // transactions.max_ids
 }
 
@@ -44,10 +44,10 @@ type AddToTransaction struct {
 	Groups     []string
 }
 
-// StageOffsets is TxnOffsetCommit, after the coordinator of consumer groups has validated the member.
+// StageOffsets is TxnOffsetCommit, after the group coordinator has validated the member.
 type StageOffsets struct {
 	Requester
-	Term    uint64 // Raft's term in which it did
+	Term    uint64 // the Raft term of that validation
 	Group   string
 	Offsets []consumers.OffsetToCommit
 }
@@ -65,7 +65,7 @@ type DecideTransaction struct {
 // AbortTransaction aborts a transaction if it is still open, and fences its producer.
 type AbortTransaction struct {
 	Number uint64 `json:"number"`
-	// TimedOut lets the producer abort, or ask for the next epoch: no other has taken its place.
+	// TimedOut lets the producer still abort or request the next epoch, because no new instance has replaced it.
 	TimedOut bool `json:"timed_out,omitempty"`
 }
 
@@ -75,8 +75,7 @@ type CompleteTransaction struct {
 	Differences []string `json:"differences,omitempty"`
 }
 
-// ForgetTransactionalIDs forgets ids that were not used for IdleMs of the replicated clock, and
-// differences that are as old.
+// ForgetTransactionalIDs expires the ids and Transactions.Differences that are older than IdleMs on the replicated clock.
 type ForgetTransactionalIDs struct {
 	IdleMs int64 `json:"idle_ms"`
 }
@@ -87,7 +86,7 @@ type SwitchTransactions struct {
 	WhyOff string `json:"why_off,omitempty"`
 }
 
-// FinishRecovery notes that every group has aborted what a recovery left open.
+// FinishRecovery records that every Raft group has aborted the transactions that a quorum recovery left open.
 type FinishRecovery struct {
 	Recovery    int16    `json:"recovery"`
 	Differences []string `json:"differences,omitempty"`
@@ -98,7 +97,7 @@ func refusal(e *kerr.Error) Result { return Result{Code: e.Code} }
 // mayBegin returns why no transaction may begin, nil if one may.
 func (ts *Transactions) mayBegin(env Env) *kerr.Error {
 	switch {
-	case ts.WhyOff != "": // clients would repeat the next two without end
+	case ts.WhyOff != "": // not retriable: clients would retry the two errors below forever
 		return kerr.InvalidTxnState
 	case !ts.On:
 		return kerr.CoordinatorNotAvailable
@@ -115,7 +114,7 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	if a.TimeoutMs < 1 {
 		return refusal(kerr.InvalidTransactionTimeout)
 	}
-	// While transactions are off, a successor may still abort an open one.
+	// While transactions are off, a new instance of a known id may still abort its open transaction.
 	if !ts.On && ts.byName[a.ID] == nil {
 		return refusal(kerr.CoordinatorNotAvailable)
 	}
@@ -127,7 +126,7 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 		named = NoProducer
 	}
 	t, r := ts.byName[a.ID], Result{}
-	t.recognize(named, true)
+	t.resolveEpochAhead(named, true)
 	repeat := t != nil && named != NoProducer && named == t.before
 	switch {
 	case t == nil:
@@ -141,12 +140,12 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	case named != NoProducer && named != t.ProducerEpoch && !repeat:
 		return refusal(kerr.ProducerFenced)
 	}
-	t.beginAgain(named)
+	t.resetHandover(named)
 	t.timedOut = false
 	switch {
 	case t.State == TransactionPrepared:
 		if named == NoProducer {
-			t.before = NoProducer // it has a successor now
+			t.before = NoProducer // a new instance has replaced the old producer
 		}
 		return refusal(kerr.ConcurrentTransactions)
 	case repeat && t.Epoch < lastEpoch && t.recovery == env.Recovery:
@@ -206,7 +205,7 @@ func (a *AddToTransaction) applyTo(env Env, ts *Transactions) Result {
 			return refusal(kerr.InvalidTxnState)
 		}
 	}
-	ts.byName[a.ID].recognize(a.ProducerEpoch, false)
+	ts.byName[a.ID].resolveEpochAhead(a.ProducerEpoch, false)
 	t, e := ts.admit(env, &a.Requester, false)
 	if e != nil {
 		return refusal(e)
@@ -275,12 +274,12 @@ func (a *DecideTransaction) applyTo(env Env, ts *Transactions) Result {
 		return refusal(kerr.InvalidRequest)
 	}
 	t := ts.byName[a.ID]
-	if t.recognize(a.ProducerEpoch, true); a.Raises && t.hasRaised(a, env.Recovery) {
+	if t.resolveEpochAhead(a.ProducerEpoch, true); a.Raises && t.isRetriedBump(a, env.Recovery) {
 		t.timedOut = false
 		return Result{ProducerEpoch: t.ProducerEpoch}
 	}
-	// A producer that aborts knows that its timed-out transaction is over. It may go on without asking for
-	// the next epoch, so it gets its own back. A late request says nothing of what the producer knows.
+	// A producer that aborts knows that its timed-out transaction is over. It may continue without InitProducerId, so its old
+	// epoch is restored. A delayed request from an abandoned connection proves nothing, and is rejected.
 	if t != nil && t.timedOut && !a.Commit && a.ProducerEpoch == t.before && t.recovery == env.Recovery {
 		if !t.Counts(a.Connection, a.Accepted) {
 			return refusal(kerr.NotCoordinator)

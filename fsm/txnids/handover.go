@@ -2,24 +2,24 @@ package txnids
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// A broker's transactional producers continue when a node takes its place.
+// Transactional producers keep working when Lockstep takes over their broker.
 
-// Handover is what is special about a transactional producer that began with a broker's own
-// coordinator. The bits are in the Raft log and in snapshots.
+// Handover flags the state of a transactional producer that started under a broker's own coordinator. The bits are stored in the
+// Raft log and in snapshots.
 type Handover uint8
 
 const (
 	// AddsNothing marks a producer of transaction protocol V2 (KIP-890), which a running client may never leave: it
 	// writes without AddPartitionsToTxn, and each EndTxn bumps its epoch.
 	AddsNothing Handover = 1 << iota
-	// Interrupted marks one that does not know that its transaction was aborted. Its commit gets the error: only there
-	// does every client survive one.
+	// Interrupted marks a producer that does not know that its transaction was aborted. The error is returned on commit, the only
+	// request on which every client recovers from it.
 	Interrupted
-	// Committed marks one whose last transaction was committed. It may retry that EndTxn.
+	// Committed marks a producer whose last transaction was committed. It may retry that EndTxn.
 	Committed
-	// EpochAhead marks one whose last EndTxn bumped the epoch, and that may have missed the response.
+	// EpochAhead marks a producer whose last EndTxn bumped the epoch. It may have missed the response.
 	EpochAhead
-	// Aborted marks one that has aborted in protocol V1. It may retry that EndTxn.
+	// Aborted marks a producer that has aborted in protocol V1. It may retry that EndTxn.
 	Aborted
 
 	allHandovers = Aborted<<1 - 1
@@ -59,9 +59,9 @@ func (a *AdoptTransactionalIDs) applyTo(env Env, ts *Transactions) (r Result) {
 	return r
 }
 
-// recognize decides by a producer's first request which of two epochs it has. After a commit, only a retried EndTxn may
-// have the older one.
-func (t *TransactionalID) recognize(p ProducerEpoch, ends bool) {
+// resolveEpochAhead learns from the producer's first request whether it saw the epoch bump. After a commit, only a retried EndTxn
+// may carry the older epoch.
+func (t *TransactionalID) resolveEpochAhead(p ProducerEpoch, ends bool) {
 	if t == nil || t.Handover&EpochAhead == 0 || p.Producer != t.Producer || p.Epoch < 0 {
 		return
 	}
@@ -78,8 +78,8 @@ func (t *TransactionalID) recognize(p ProducerEpoch, ends bool) {
 	t.Handover &^= EpochAhead
 }
 
-// beginAgain notes an InitProducerId. A new instance names no producer id, and has never seen the broker's coordinator.
-func (t *TransactionalID) beginAgain(named ProducerEpoch) {
+// resetHandover resets Handover on InitProducerId. A new instance sends no producer id, and never saw the broker's coordinator.
+func (t *TransactionalID) resetHandover(named ProducerEpoch) {
 	if t.Handover &= AddsNothing; named == NoProducer {
 		t.Handover = 0
 	}
@@ -97,7 +97,7 @@ func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r Result, hand
 	case t.Handover == 0 || t.Handover&Committed != 0:
 		return r, false
 	}
-	// It keeps its epoch, so a late batch must not begin a transaction. It uses protocol V1.
+	// A protocol V1 producer keeps its epoch, so clear AddsNothing: a delayed batch must not begin a transaction.
 	t.Handover = Aborted
 	return r, t.State == TransactionEmpty
 }
@@ -114,8 +114,8 @@ func (t *TransactionalID) raise(a *DecideTransaction) {
 	}
 }
 
-// hasRaised reports whether the transaction has ended as the request says, and the epoch is raised.
-func (t *TransactionalID) hasRaised(a *DecideTransaction, recovery int16) bool {
+// isRetriedBump reports whether the request is a retry: the transaction has ended that way, and the epoch is already bumped.
+func (t *TransactionalID) isRetriedBump(a *DecideTransaction, recovery int16) bool {
 	return t != nil && t.before != NoProducer && t.before == a.ProducerEpoch && t.Epoch < lastEpoch && t.recovery == recovery &&
 		t.State != TransactionOpen && a.Commit == (t.Handover&Committed != 0)
 }

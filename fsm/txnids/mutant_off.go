@@ -2,5 +2,5 @@
 
 package txnids
 
-// AcceptAbandonedConnection is a mistake that only a build with the tag mutants can make.
+// AcceptAbandonedConnection is a deliberate bug for mutation tests. Only builds with the tag mutants can enable it.
 const AcceptAbandonedConnection = false

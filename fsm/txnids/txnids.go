@@ -1,6 +1,6 @@
-// Package txnids is the catalog's state of transactional ids: their producers, the transaction that each
-// has open, the commands that change them, and the encoding of it all. It is as pure as package fsm, which
-// numbers the commands, hands them here, and keeps what partitions know of transactions.
+// Package txnids is the transaction coordinator's replicated state: transactional ids, their producers and open transactions, the
+// commands that change them, and their encoding. It is deterministic like package fsm, which dispatches the commands here and
+// holds the partitions' side of transactions.
 package txnids
 
 import (
@@ -30,14 +30,14 @@ const (
 const MaxTransactionalID = 1<<15 - 1
 
 const (
-	// counterBits is the lower part of a transaction's number. The recovery number is above it, so a
-	// catalog that lost entries gives out no number again.
+	// counterBits is the width of the counter in a transaction number. The recovery number (the count of quorum recoveries) is
+	// above it, so a catalog that lost entries never reuses a number.
 	counterBits = 48
-	// meanIDBytes is the length above which transactional ids take more than one place of their limit.
+	// meanIDBytes is the average id length that transactions.max_ids allows for. Longer ids use up the limit sooner.
 	meanIDBytes = 256
 	// forgetAtOnce bounds the work of one command.
 	forgetAtOnce = 4096
-	// maxDifferences is how many differing outcomes the catalog names after a recovery.
+	// maxDifferences bounds Transactions.Differences.
 	maxDifferences = 32
 )
 
@@ -68,7 +68,7 @@ type TransactionalID struct {
 	Partitions []partlog.TP        // sorted, until Current is completed; replaced, never modified
 
 	before   ProducerEpoch // the previous epoch, which may retry to get ProducerEpoch; or NoProducer
-	timedOut bool          // the transaction of before timed out, and its producer does not know; from MajorityLevel on
+	timedOut bool          // before's transaction timed out, and its producer does not know; from MajorityLevel on
 	recovery int16         // the recovery number when the producer was given out
 	usedMs   int64
 	requests lastRequest
@@ -106,7 +106,7 @@ type Transactions struct {
 	WhyOff string // "" until the first SwitchTransactions
 	// FinishedRecovery is the newest recovery number after which every group has aborted what was left open.
 	FinishedRecovery int16
-	// Differences name the outcomes that a recovery left different in a partition and in the catalog.
+	// Differences describe transactions whose outcome differs between a partition and the catalog after a recovery.
 	Differences   []string
 	differencesMs int64 // when the last one was added
 
@@ -159,7 +159,7 @@ func (ts *Transactions) CompletedBelow(recovery int16) uint64 {
 	return ts.nextTransaction(recovery)
 }
 
-// NextWriter returns the broker producer that the next transaction gets, if it needs a new one.
+// NextWriter returns the broker producer (the producer id that brokers see) for the next transaction, if it needs a new one.
 func (ts *Transactions) NextWriter(seed uint64, recovery int16) partlog.Writer {
 	return partlog.NewWriter(seed + ts.nextTransaction(recovery))
 }
@@ -168,8 +168,7 @@ func (ts *Transactions) nextTransaction(recovery int16) uint64 {
 	return max(ts.lastNumber, uint64(recovery)<<counterBits) + 1
 }
 
-// Verify returns the id whose open transaction takes a producer's batch for a partition, or else
-// the code for that batch.
+// Verify returns the transactional id if its open transaction includes tp, or else the error code for the producer's batch.
 func (ts *Transactions) Verify(id string, p ProducerEpoch, tp partlog.TP) (*TransactionalID, int16) {
 	t := ts.byName[id]
 	if t == nil || t.Producer != p.Producer {
@@ -184,7 +183,7 @@ func (ts *Transactions) Verify(id string, p ProducerEpoch, tp partlog.TP) (*Tran
 	return t, 0
 }
 
-// add enters an id behind the others of its list.
+// add indexes an id and appends it to the uncompleted or the idle list.
 func (ts *Transactions) add(t *TransactionalID) {
 	ts.byName[t.Name] = t
 	ts.nameBytes += len(t.Name)
@@ -195,7 +194,7 @@ func (ts *Transactions) add(t *TransactionalID) {
 	}
 }
 
-// use postpones the time at which an id is forgotten.
+// use postpones an id's expiry.
 func (ts *Transactions) use(t *TransactionalID, clockMs int64) {
 	if t.usedMs = clockMs; !t.Uncompleted() {
 		ts.idle.MoveToBack(t.place)
@@ -212,7 +211,7 @@ func (ts *Transactions) forgetWhile(due func(*TransactionalID) bool) (n int) {
 	return n
 }
 
-// makeRoom forgets ids so that a new one stays within the limit. It fails if all have a transaction.
+// makeRoom evicts idle ids so that a new one fits the limit. It fails if every id has an uncompleted transaction.
 func (ts *Transactions) makeRoom(id string, limit int32) (forgotten int, ok bool) {
 	full := func(*TransactionalID) bool {
 		return len(ts.byName) >= int(limit) || int64(ts.nameBytes+len(id)) > int64(limit)*meanIDBytes+MaxTransactionalID
@@ -221,7 +220,7 @@ func (ts *Transactions) makeRoom(id string, limit int32) (forgotten int, ok bool
 	return forgotten, forgotten == forgetAtOnce || !full(nil)
 }
 
-// beginTransaction gives an id its next number and turn.
+// beginTransaction opens a transaction with the next number and turn (see partlog.Writer).
 func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int64) {
 	next := partlog.Transaction{Number: ts.nextTransaction(env.Recovery), Writer: partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
 	// After a recovery brokers may have seen later turns than the catalog.
@@ -234,7 +233,7 @@ func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int6
 	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.uncompleted.PushBack(t)
 }
 
-// fence aborts the open transaction and bumps the epoch. heir may ask for the new epoch.
+// fence aborts the open transaction and bumps the epoch. heir is the producer that may still request the new epoch.
 func (t *TransactionalID) fence(heir ProducerEpoch) {
 	t.State, t.Outcome, t.before = TransactionPrepared, partlog.Abort, heir
 	t.Epoch++ // no transaction begins in the last epoch
@@ -249,7 +248,7 @@ func (ts *Transactions) end(env Env, t *TransactionalID) {
 	t.place = ts.idle.PushBack(t)
 }
 
-// Recover aborts what is open after a lost quorum.
+// Recover aborts all open transactions after a lost quorum.
 func (ts *Transactions) Recover() {
 	for t := range ts.Uncompleted() {
 		if t.State == TransactionOpen {
