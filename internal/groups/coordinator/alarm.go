@@ -9,8 +9,7 @@ type alarm struct {
 	timer *time.Timer
 }
 
-// newAlarm returns an alarm that is not set. It calls ring with the lock held, and with no
-// proposal of the consumer group in flight.
+// newAlarm returns an unset alarm. It calls ring with the lock held and no proposal of the group in flight.
 func (c *Coordinator) newAlarm(name string, ring func(g *group)) *alarm {
 	a := new(alarm)
 	a.timer = time.AfterFunc(time.Hour, func() {

@@ -8,8 +8,7 @@ import (
 	"lockstep/fsm"
 )
 
-// The assignors of the consumer protocol: they decide which member gets which partition.
-// Static members come first, sorted by name, then the others, sorted by id.
+// The consumer protocol's assignors. They see static members first, sorted by instance id, then the others, sorted by id.
 
 const (
 	uniformAssignor = "uniform" // the default: evenly, with few partitions moved
@@ -34,7 +33,6 @@ func sortSubscribers(members []*subscriber) {
 	})
 }
 
-// byTopic returns the subscribers of each existing topic.
 func byTopic(members []*subscriber, partitions map[uint64]int32) map[uint64][]*subscriber {
 	topics := make(map[uint64][]*subscriber)
 	for _, m := range members {

@@ -11,9 +11,8 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// Members of the classic protocol in a group of the consumer protocol. JoinGroup reports what a member owns, and gets
-// its response at once, with its epoch and without a leader. SyncGroup returns its assignment. Heartbeat says when to
-// do both again.
+// Classic members in a consumer-protocol group. JoinGroup reports the partitions that a member owns and returns at once, with its
+// epoch and no leader. SyncGroup returns its assignment. Heartbeat tells it when to rejoin.
 
 func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
 	e, offered := g.epochs, j.offered()
@@ -74,8 +73,7 @@ func (j *joinRequest) asHeartbeat(e *modernGroup, id string, s *kmsg.ConsumerMem
 	return h
 }
 
-// commonProtocol returns the first of some protocols that every classic member supports. They need one to have
-// a generation again.
+// commonProtocol returns the first offered protocol that every classic member supports. A downgrade to classic needs one.
 func (e *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
 	for _, p := range offered {
 		if e.supporters[p.Name] == e.classic {
@@ -85,7 +83,7 @@ func (e *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (strin
 	return "", false
 }
 
-// countClassic adds a member n times to the classic ones, if it is one.
+// countClassic adds n (1 or -1) to the classic member and protocol counts, if m is a classic member.
 func (e *modernGroup) countClassic(m *epochMember, n int) {
 	if m.Classic != nil {
 		e.classic += n
@@ -116,7 +114,7 @@ func (e *modernGroup) inEpoch(id string, instance *string, generation int32) (*e
 	return m, codeNone
 }
 
-// mustJoin gives a member its rebalance timeout to join again.
+// mustJoin starts the member's rebalance timeout, and returns the error that makes it rejoin.
 func (m *epochMember) mustJoin() int16 {
 	if !m.step.isSet() {
 		m.step.set(ms(m.RebalanceMs))
@@ -138,8 +136,7 @@ func (c *Coordinator) heartbeatInEpochs(g *group, req *kmsg.HeartbeatRequest) in
 	return codeNone
 }
 
-// syncInEpochs responds from memory. First it asks a majority, because a replaced coordinator would return an outdated
-// assignment.
+// syncInEpochs responds from memory, after a quorum check: a deposed coordinator would return a stale assignment.
 func (c *Coordinator) syncInEpochs(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
 	c.log.Confirm(func(err error) {
 		r := kmsg.NewPtrSyncGroupResponse()

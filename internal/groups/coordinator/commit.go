@@ -15,7 +15,7 @@ import (
 type Committer struct {
 	MemberID   string // "" for tools, and for consumers that choose their partitions themselves
 	Instance   *string
-	Generation int32 // negative for those clients
+	Generation int32 // negative if MemberID is ""
 	Version    int16 // of OffsetCommit
 }
 
@@ -30,7 +30,7 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 		return
 	}
 	c.withGroup(commit.Group, func(g *group) {
-		if c.hasNoRoom(g, commit.Group) || c.hasNoRoomFor(commit.Group, commit.Offsets) {
+		if c.exceedsGroupLimit(g, commit.Group) || c.growsFullCatalog(commit.Group, commit.Offsets) {
 			done(kerr.InvalidCommitOffsetSize.Code, nil)
 			return
 		}
@@ -64,7 +64,7 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }
 
-// limitToLevel removes the leader epochs while a member's build would stop at them.
+// limitToLevel clears the leader epochs until every node's build can decode them.
 func (c *Coordinator) limitToLevel(offsets []consumers.OffsetToCommit) {
 	if !c.settings().LeaderEpochs {
 		for i := range offsets {
@@ -115,7 +115,7 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 			return
 		}
 		cmd := fsm.Control(fsm.KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)})
-		if g.isShare() { // lookUp would find it again until the commit
+		if g.isShare() { // otherwise lookUp would reload the group until the deletion commits
 			c.proposeFor(g, cmd, func(fsm.Result) {
 				c.forget(g)
 				done(codeNone)
@@ -151,7 +151,7 @@ type TopicOffsets struct {
 	Partitions []fsm.TP
 }
 
-// byTopicName merges what names the same topic, with each partition once. It needs no lock.
+// byTopicName merges the entries of each topic, and deduplicates partitions. It needs no lock.
 func byTopicName(offsets []TopicOffsets) map[string][]fsm.TP {
 	merged := make(map[string][]fsm.TP)
 	for _, o := range offsets {
@@ -193,7 +193,7 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []TopicOffsets, done fu
 func (c *Coordinator) Expire(name string, offsets []TopicOffsets, before int64) {
 	topics := byTopicName(offsets)
 	c.withGroup(name, func(g *group) {
-		if g == nil || !g.isStable(c.latestTopics()) || !g.namesItsTopics() {
+		if g == nil || !g.isStable(c.latestTopics()) || !g.hasKnownSubscriptions() {
 			return
 		}
 		a, _ := c.deletionOf(g, name, topics)
@@ -206,8 +206,7 @@ func (c *Coordinator) Expire(name string, offsets []TopicOffsets, before int64) 
 	}, func() {})
 }
 
-// deletionOf returns the deletion without the topics that a member subscribes to, and these
-// topics.
+// deletionOf builds the command for the topics that no member subscribes to. It also returns the subscribed topics.
 func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.TP) (consumers.DeleteOffsets, map[string]bool) {
 	a := consumers.DeleteOffsets{Group: []byte(name), Epoch: int64(c.term)}
 	subscribed := g.subscribedAmong(topics)
@@ -222,16 +221,15 @@ func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.
 // consumerProtocol is the protocol type whose metadata contain the members' subscriptions.
 const consumerProtocol = "consumer"
 
-// namesItsTopics reports whether the subscriptions of a group's members are known.
-func (g *group) namesItsTopics() bool {
+// hasKnownSubscriptions reports whether the subscriptions of a group's members are known.
+func (g *group) hasKnownSubscriptions() bool {
 	return g.protocolType == consumerProtocol || g.typeName() == streamsProtocol
 }
 
-// subscribedAmong returns those of the topics that a member subscribes to. It returns all if a
-// member's metadata cannot be parsed. g may be nil.
+// subscribedAmong returns the topics with a subscriber, or all if a member's metadata cannot be parsed. g may be nil.
 func (g *group) subscribedAmong(topics map[string][]fsm.TP) map[string]bool {
 	subscribed := make(map[string]bool)
-	if g == nil || !g.namesItsTopics() {
+	if g == nil || !g.hasKnownSubscriptions() {
 		return subscribed
 	}
 	note := func(names []string) {

@@ -36,10 +36,10 @@ type Settings struct {
 
 	MaxBytes    int  // raft.max_entry_bytes; see limits.go
 	Full        bool // consumer groups have reached their limit in the catalog
-	CatalogFull bool // the catalog has reached its own: nothing may make it larger
+	CatalogFull bool // the whole catalog has reached its limit: nothing may make it larger
 
-	LeaderEpochs  bool // every member reads commits with leader epochs: fsm.LeaderEpochLevel
-	BothProtocols bool // a consumer group may have members of both: fsm.ShareLevel
+	LeaderEpochs  bool // every node can decode commits with leader epochs: fsm.LeaderEpochLevel
+	BothProtocols bool // a group may mix classic and consumer protocol members: fsm.ShareLevel
 
 	Brokers map[string]string // the settings of all brokers together, for groupconfig.Config
 }
@@ -53,7 +53,7 @@ type Log interface {
 	Propose(cmd fsm.Command, done func(fsm.Result, error))
 	// Confirm asks a majority whether this node still leads.
 	Confirm(done func(error))
-	// HasGroup says whether the catalog has a consumer group, with the same commands.
+	// HasGroup reports whether the catalog has a consumer group.
 	HasGroup(group string) bool
 	// Topics returns the catalog's topics, nil if they still have the known version.
 	Topics(known uint64) *Topics
@@ -69,7 +69,7 @@ type Coordinator struct {
 	logger   hclog.Logger
 	ended    chan struct{}
 
-	toolCommits atomic.Int64 // commits in flight that are no member's: each may create a consumer group
+	toolCommits atomic.Int64 // commits in flight from non-members: each may create a consumer group
 
 	mu      sync.Mutex // guards the following fields and every group
 	groups  map[string]*group
@@ -87,9 +87,8 @@ type Committed struct {
 	Of         consumers.UpdateOf // the type of the Members
 }
 
-// New returns a Coordinator with the committed members of each consumer group. All members'
-// timers start at full length. It asks for the settings at each use, because the broker may
-// tell them only after the leadership has begun.
+// New returns a Coordinator with each group's committed members, whose timers all start at full length. settings is called on
+// each use, because the broker may report them only after the leadership has begun.
 func New(term uint64, committed map[string]Committed, settings func() Settings, log Log, logger hclog.Logger) (*Coordinator, error) {
 	c := &Coordinator{term: term, settings: settings, log: log, logger: logger, ended: make(chan struct{}), groups: make(map[string]*group), topics: new(Topics)}
 	c.mu.Lock()
@@ -154,14 +153,13 @@ func (c *Coordinator) propose(g *group, cmd fsm.Command, then func()) {
 	c.proposeFor(g, cmd, func(fsm.Result) { then() }, func() {})
 }
 
-// proposeFor is propose for a request that one of the callbacks responds to: ended is called if the coordinator has
-// ended.
+// proposeFor is propose with the command's result. It calls ended in place of then if the coordinator or the group has ended.
 func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result), ended func()) {
 	g.proposing = true
 	c.log.Propose(cmd, func(r fsm.Result, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if err == nil && r.Code == kerr.GroupIDNotFound.Code { // the other type of group has just got the name
+		if err == nil && r.Code == kerr.GroupIDNotFound.Code { // a group of another type has just taken the name
 			c.forget(g)
 			ended()
 			return
@@ -184,7 +182,7 @@ func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result
 	})
 }
 
-// forget drops a group. The requests that wait for it find none, or the catalog's.
+// forget drops a group from memory. Waiting requests look it up again.
 func (c *Coordinator) forget(g *group) {
 	delete(c.groups, g.name)
 	g.end()

@@ -31,7 +31,7 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	next.Away = false
 	h.describe(&next)
 	h.askShutdown(&u.Epochs)
-	// The names of topics are compared once. A heartbeat without them must not pay for them.
+	// Compare the topic names only once: a heartbeat that omits them must stay cheap.
 	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern || !sameNames(next.Matches, before.Matches) ||
 		next.Streams != before.Streams
 	if (changed || epochMemberBytes(withoutNames(next)) > epochMemberBytes(withoutNames(before))) && !c.membersFit(g, &before, &next) {
@@ -73,7 +73,7 @@ func sameNames(a, b []string) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }
 
-// withoutNames returns a member without the names of its topics.
+// withoutNames returns a copy of m without its subscribed and matched topic names.
 func withoutNames(m consumers.EpochMember) *consumers.EpochMember {
 	m.Topics, m.Matches = nil, nil
 	return &m
@@ -101,7 +101,7 @@ func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember,
 		return
 	}
 	e.kind.assign(topics, all)
-	// The interval begins after the work, so that long work leaves time for other consumer groups.
+	// The interval starts after the assignment, so that a slow assignor leaves time for other groups.
 	u.Epochs.Target, e.assigned = u.Epochs.Group, time.Now()
 	for _, m := range all {
 		if m.ID != next.ID && !slices.Equal(m.Target, e.members[m.ID].Target) {
@@ -110,8 +110,7 @@ func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember,
 	}
 }
 
-// respondConfirmed responds to a heartbeat with the member's assignment from memory. First it asks a majority, because a
-// replaced coordinator would return an outdated assignment.
+// respondConfirmed sends the member's assignment from memory, after a quorum check: a deposed coordinator's would be stale.
 func (c *Coordinator) respondConfirmed(member string, h *EpochHeartbeat) {
 	c.log.Confirm(func(err error) {
 		if err != nil {

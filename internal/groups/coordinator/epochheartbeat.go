@@ -22,7 +22,6 @@ const (
 	epochReturns = -2 // a static member leaves and will return
 )
 
-// refusal is an error response.
 type refusal struct {
 	code    int16
 	message string
@@ -58,13 +57,13 @@ func (h *EpochHeartbeat) refuseNotCoordinator() {
 	h.refuse(&refusal{kerr.NotCoordinator.Code, "Another node coordinates."})
 }
 
-// shownID is how much of a member's id is kept when it asks for a shutdown.
-const shownID = 200
+// maxShutdownIDBytes is the most bytes stored of the id of a member that requests a shutdown.
+const maxShutdownIDBytes = 200
 
 // askShutdown notes the first member that asks all others to stop.
 func (h *EpochHeartbeat) askShutdown(e *consumers.Epochs) {
 	if h.shutdown {
-		e.Shutdown = cmp.Or(e.Shutdown, h.MemberID[:min(len(h.MemberID), shownID)])
+		e.Shutdown = cmp.Or(e.Shutdown, h.MemberID[:min(len(h.MemberID), maxShutdownIDBytes)])
 	}
 }
 
@@ -109,13 +108,13 @@ func (c *Coordinator) EpochHeartbeat(h *EpochHeartbeat) {
 		h.MemberID = newUUID()
 	}
 	c.withGroup(h.Group, func(g *group) {
-		if r := c.beat(g, h); r != nil {
+		if r := c.handleEpochHeartbeat(g, h); r != nil {
 			h.refuse(r)
 		}
 	}, h.refuseNotCoordinator)
 }
 
-func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
+func (c *Coordinator) handleEpochHeartbeat(g *group, h *EpochHeartbeat) *refusal {
 	if r := c.otherType(g, h); r != nil {
 		return r
 	}
@@ -124,7 +123,7 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 		return refused(kerr.UnknownMemberID, "Group %s has no member %s.", h.Group, h.MemberID)
 	case g != nil && g.state != empty:
 		return c.convert(g, h)
-	case c.hasNoRoom(g, h.Group):
+	case c.exceedsGroupLimit(g, h.Group):
 		return refused(kerr.GroupMaxSizeReached, "The cluster has no room for another consumer group: delete unused ones.")
 	case g == nil:
 		g = c.newGroup(h.Group)
@@ -207,8 +206,8 @@ func (c *Coordinator) update(g *group, u *consumers.UpdateMembers, then, ended f
 	}, ended)
 }
 
-// otherType refuses a heartbeat if the name belongs to another type of group. One of the classic protocol may
-// become a consumer group at any time, a streams group when it has no members, and a share group never.
+// otherType rejects a heartbeat if the name belongs to another type of group. A classic group may become a consumer group at any
+// time, a streams group only while empty, and never a share group.
 func (c *Coordinator) otherType(g *group, h *EpochHeartbeat) *refusal {
 	wanted, fits := h.kind.name(), false
 	switch {

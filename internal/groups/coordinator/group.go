@@ -11,7 +11,7 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// state is a step between two generations.
+// state is the rebalance state of a classic group.
 type state int
 
 const (
@@ -33,7 +33,7 @@ type group struct {
 	generation   int32
 	protocolType string
 	protocol     string // of the generation
-	leader       string // id of the member that assigns
+	leader       string // member id of the group leader, which computes the assignment
 
 	order      []*member // in the order in which they joined
 	members    map[string]*member
@@ -41,16 +41,16 @@ type group struct {
 	sums       *memberSums
 	pendingIDs map[string]*alarm // ids that were handed out and not used yet
 
-	epochs *modernGroup // members of the consumer protocol; nil if the classic one is used
+	epochs *modernGroup // members of a consumer-protocol, share or streams group; nil for a classic group
 
 	joinTimer    *alarm        // ends the join phase
 	wasEmpty     bool          // the group was empty before this join phase
 	grew         bool          // a member has joined since the timer was set
-	joinTimeLeft time.Duration // by which this first join phase may still be extended
+	joinTimeLeft time.Duration // how much longer the initial join phase may be extended
 	syncTimer    *alarm        // removes members that do not sync
 
 	proposing bool     // a proposal is in flight
-	waiting   []func() // functions to call after it
+	waiting   []func() // requests that wait for that proposal
 }
 
 // memberSums are kept up to date, so that a join need not visit all members.
@@ -60,13 +60,12 @@ type memberSums struct {
 	joined     int            // how many members have a waiting JoinGroup
 }
 
-// member is a member of a consumer group.
 type member struct {
 	consumers.GroupMember
 	assignment []byte
 	session    *alarm
 	sums       *memberSums // of its consumer group
-	removed    bool        // closeRanks has yet to take it out of group.order
+	removed    bool        // purgeRemoved has yet to take it out of group.order
 	isNew      bool        // it does not know its id yet, and sends no heartbeats
 	unsynced   bool        // it has not fetched its assignment of this generation
 
@@ -175,8 +174,7 @@ func (c *Coordinator) add(g *group, m *member) {
 	g.count(m, 1)
 }
 
-// count adds a member n times to the bytes, and to the supporters of each of its protocols,
-// however often it names one.
+// count adds (n = 1) or subtracts (n = -1) a member's size and protocols in g.sums. A repeated protocol counts once.
 func (g *group) count(m *member, n int) {
 	g.sums.bytes += n * memberBytes(&m.GroupMember)
 	countSupport(g.sums.supporters, m.Protocols, n)
@@ -195,8 +193,7 @@ func countSupport(supporters map[string]int, protocols []consumers.OfferedProtoc
 	}
 }
 
-// remove removes a member. If the member still exists, the response to its waiting request makes it join again.
-// closeRanks must follow.
+// remove removes a member. Its waiting requests fail with UNKNOWN_MEMBER_ID, so it rejoins if alive. purgeRemoved must follow.
 func (g *group) remove(m *member) {
 	m.session.stop()
 	m.respondToJoin(kerr.UnknownMemberID.Code)
@@ -209,8 +206,8 @@ func (g *group) remove(m *member) {
 	}
 }
 
-// closeRanks completes any number of removals in one pass over the members.
-func (g *group) closeRanks() {
+// purgeRemoved drops removed members from g.order in one pass, and picks a new leader if necessary.
+func (g *group) purgeRemoved() {
 	if len(g.order) == len(g.members) {
 		return
 	}
@@ -235,7 +232,7 @@ func (g *group) find(id string, instance *string) (*member, int16) {
 	return m, codeNone
 }
 
-// fenced returns the error of a static member that does not have its group.instance.id.
+// fenced returns the error code if a group.instance.id is unknown or belongs to another member id.
 func fenced(static map[string]string, id string, instance *string) int16 {
 	switch {
 	case instance == nil:

@@ -12,37 +12,37 @@ import (
 // groupType is what differs between the groups whose members have epochs: consumerType, shareType and
 // streamsType. The coordinator's lock is held in all methods.
 type groupType interface {
-	// name is Kafka's, also for the protocol type and the prefix of the configs.
+	// name is Kafka's name of the type. It is also the protocol type and the prefix of the configs.
 	name() string
-	// mark says in an update what type of group it changes.
+	// mark sets the group type in an update.
 	mark(e *modernGroup, u *consumers.UpdateMembers)
-	// state returns the state of a group with members in Kafka's tools, "" if their epochs decide it.
+	// state returns the state that Kafka's tools show for a non-empty group, "" if it follows from the epochs.
 	state(t *Topics) string
 
 	// owned returns the partitions that a heartbeat reports, sorted; nil if it reports none.
 	owned(t *Topics, h *EpochHeartbeat) []fsm.TP
-	// admit may reject a heartbeat that would turn a member into next. changed says that its subscriptions differ.
+	// admit may reject a heartbeat. next is the member's resulting state; changed says that its subscriptions differ.
 	admit(c *Coordinator, g *group, h *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal
 	// wantsAssignment says whether the response has the assignment although it has not changed.
 	wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool
 	respond(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool)
 
-	// hash covers what the targets depend on, beside the members.
+	// hash covers the assignor's inputs other than the members, to detect when targets are stale.
 	hash(t *Topics, members []*consumers.EpochMember) uint64
 	// assign computes all members' targets.
 	assign(t *Topics, members []*consumers.EpochMember)
 	// reads says whether a member may have a partition of its target.
 	reads(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool
-	// claims returns what no other member may have while this one has a partition.
+	// claims returns what a member holds exclusively while it owns tp.
 	claims(m *consumers.EpochMember, tp fsm.TP) []claim
 
-	// assignedAs returns what the member has that reads a partition, and false if none can.
+	// assignedAs maps a partition to the unit that is assigned for it (for streams, its task), and false if there is none.
 	assignedAs(t *Topics, tp fsm.TP) (fsm.TP, bool)
 	// subscriptions calls note with the topics whose offsets the members need.
 	subscriptions(e *modernGroup, note func(topics []string))
 }
 
-// claim is something that one member has at a time: a partition, or its place in one process.
+// claim is owned by one member at a time: a partition or task, or (if local) a task's state store in one process.
 type claim struct {
 	tp      fsm.TP
 	local   bool
@@ -69,7 +69,7 @@ func (g *group) typeName() string {
 	return g.epochs.kind.name()
 }
 
-// consumerType is that of the consumer protocol (KIP-848). The other types take from it what they have in common.
+// consumerType is the groupType of the consumer protocol (KIP-848). shareType embeds it.
 type consumerType struct{}
 
 func (consumerType) name() string                                { return consumerProtocol }

@@ -68,7 +68,7 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.Leav
 			left = left || one.ErrorCode == codeNone
 			r.Members = append(r.Members, one)
 		}
-		g.closeRanks()
+		g.purgeRemoved()
 		respond(r)
 		if left && g.state != empty {
 			c.rebalance(g)

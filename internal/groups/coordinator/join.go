@@ -71,7 +71,7 @@ func (c *Coordinator) Join(req *kmsg.JoinGroupRequest, client Client, respond fu
 }
 
 func (c *Coordinator) join(g *group, j *joinRequest) {
-	if c.hasNoRoom(g, j.Group) {
+	if c.exceedsGroupLimit(g, j.Group) {
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
 		return
 	}
@@ -98,7 +98,7 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
 	case !c.hasRoom(g, j.MemberID):
 		g.dropID(j.MemberID)
-		g.closeRanks()
+		g.purgeRemoved()
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
 	case !c.rosterFits(g, j):
 		j.refuse(kerr.GroupMaxSizeReached.Code, j.MemberID)
@@ -140,8 +140,7 @@ func (c *Coordinator) joinNew(g *group, j *joinRequest) {
 		c.addMember(g, id, j)
 		return
 	}
-	// Without this step, a member that gives up would leave a dead member behind with each
-	// attempt.
+	// Require a member id first (KIP-394), or each abandoned attempt would leave a dead member behind.
 	a := c.newAlarm(g.name, func(g *group) { c.dropPendingID(g, id) })
 	a.set(ms(j.SessionTimeoutMillis))
 	g.pendingIDs[id] = a
@@ -157,7 +156,7 @@ func (c *Coordinator) dropPendingID(g *group, id string) {
 	}
 }
 
-// dropID drops an id, with its member if there is one. Then closeRanks must follow.
+// dropID drops an id, with its member if there is one. Then purgeRemoved must follow.
 func (g *group) dropID(id string) {
 	if a := g.pendingIDs[id]; a != nil {
 		a.stop()
@@ -183,7 +182,7 @@ func (c *Coordinator) joinKnown(g *group, j *joinRequest) {
 	case g.state == empty:
 		j.refuse(kerr.UnknownMemberID.Code, j.MemberID)
 	case g.state == joining, changed, g.state == stable && g.leader == m.ID:
-		// The assigning member joins again when a topic's partitions have changed.
+		// The group leader rejoins when a topic's partitions have changed.
 		g.update(m, j)
 		c.rebalance(g)
 	default: // it missed the response, or nothing changed
@@ -224,7 +223,7 @@ func (g *group) update(m *member, j *joinRequest) {
 	g.sums.joined++
 }
 
-// replace replaces a static member by its next process.
+// replace replaces a static member with its restarted instance.
 func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) {
 	old.respondToJoin(kerr.FencedInstanceID.Code)
 	old.respondToSync(kerr.FencedInstanceID.Code)
@@ -234,7 +233,7 @@ func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) 
 	g.update(next, j)
 	next.session.set(ms(next.SessionMs))
 	if g.state != stable || g.choose() != g.protocol {
-		c.rebalance(g) // the assigning member may know only the old id
+		c.rebalance(g) // the group leader may know only the old id
 		return
 	}
 	cmd := consumers.ReplaceMember{Term: c.term, Group: g.name, Number: g.generation, Old: old.ID, Member: next.GroupMember}
@@ -242,14 +241,13 @@ func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) 
 		r := g.joinResponse(next)
 		r.SkipAssignment = j.Version >= 9 && g.leader == id
 		if j.Version < 9 && g.leader == id {
-			// As the leader it would assign again without need.
+			// Hide that it is the leader, or it would compute a needless assignment.
 			r.LeaderID, r.Members = old.ID, nil
 		}
 		next.joined(r)
 	})
 }
 
-// swap puts one member in the place of another.
 func (g *group) swap(c *Coordinator, old, next *member) {
 	old.session.stop()
 	next.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, next.ID) })

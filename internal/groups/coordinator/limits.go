@@ -24,16 +24,16 @@ func newMemberID(prefix string) string {
 // fits says whether a command may be proposed.
 func (c *Coordinator) fits(cmd fsm.Command) bool { return cmd.Size() <= c.settings().MaxBytes }
 
-// hasNoRoom says whether a consumer group is new, and the catalog takes no more. g may be nil.
-func (c *Coordinator) hasNoRoom(g *group, name string) bool {
+// exceedsGroupLimit reports whether the group is new and the catalog's limit for groups is reached. g may be nil.
+func (c *Coordinator) exceedsGroupLimit(g *group, name string) bool {
 	return g == nil && c.settings().Full && !c.log.HasGroup(name)
 }
 
-// CatalogFull says whether the catalog takes nothing that makes it larger.
+// CatalogFull reports whether the catalog has reached its size limit.
 func (c *Coordinator) CatalogFull() bool { return c.settings().CatalogFull }
 
-// hasNoRoomFor says whether the catalog is full, and a commit would add to it.
-func (c *Coordinator) hasNoRoomFor(group string, offsets []consumers.OffsetToCommit) (grows bool) {
+// growsFullCatalog says whether the catalog is full, and a commit would add to it.
+func (c *Coordinator) growsFullCatalog(group string, offsets []consumers.OffsetToCommit) (grows bool) {
 	if c.CatalogFull() {
 		c.log.Read(func(s *fsm.Group) {
 			g := s.Catalog.Consumers.Groups[group]
@@ -46,10 +46,9 @@ func (c *Coordinator) hasNoRoomFor(group string, offsets []consumers.OffsetToCom
 	return grows
 }
 
-// lastEpoch is the generation or epoch in which a consumer group begins to refuse its members.
-// The state machine rejects a counter that has wrapped, and that would end the coordinator of
-// all consumer groups. The numbers above are for removing the members, so that the consumer
-// group can be deleted.
+// lastEpoch is the generation or epoch from which a group rejects its members. The state machine would reject a wrapped counter,
+// which would stop the coordinator of all groups. The numbers above it are left for removing the members, so that the group can
+// be deleted.
 const lastEpoch = math.MaxInt32 - 1<<20
 
 // Upper bounds of what the encodings add to the strings.
@@ -77,7 +76,7 @@ func (c *Coordinator) rosterFits(g *group, j *joinRequest) bool {
 	return size <= c.settings().MaxBytes && (!c.CatalogFull() || known && memberBytes(&joins) <= bytesWhenFull)
 }
 
-// bytesWhenFull is what a member that joins again, or a group's assignments, may have in a full catalog.
+// bytesWhenFull limits a rejoining member's metadata, and a group's assignments, while the catalog is full.
 const bytesWhenFull = 64 << 10
 
 // memberBytes counts the id and the protocols' names twice: the roster repeats one of each.
@@ -89,8 +88,8 @@ func memberBytes(m *consumers.GroupMember) int {
 	return size
 }
 
-// membersFit is rosterFits for the consumer protocol: new targets may write every member. next
-// takes the place of before. Partitions are not counted, because no member decides on them.
+// membersFit is rosterFits for the consumer protocol, where a new assignment may write every member. next replaces before.
+// Partitions are not counted, because members do not control them.
 func (c *Coordinator) membersFit(g *group, before, next *consumers.EpochMember) bool {
 	size := epochMemberBytes(next)
 	if before.ID != "" && size <= epochMemberBytes(before) {
@@ -112,7 +111,7 @@ func epochMemberBytes(m *consumers.EpochMember) int {
 		size += memberBytes(&consumers.GroupMember{Protocols: m.Classic.Protocols})
 	}
 	if s := m.Streams; s != nil {
-		size += shownID + len(s.Process) + len(s.Endpoint.Host)
+		size += maxShutdownIDBytes + len(s.Process) + len(s.Endpoint.Host)
 		for _, tag := range s.Tags {
 			size += stringOverhead + len(tag.Key) + len(tag.Value)
 		}
@@ -128,7 +127,7 @@ func epochMemberBytes(m *consumers.EpochMember) int {
 const (
 	// maxPendingBytes bounds the ids that were handed out and not used yet, of all consumer groups.
 	maxPendingBytes = 32 << 20
-	// pendingOverhead stands for an id's timer, and a consumer group that exists only for it.
+	// pendingOverhead estimates the memory of an id's timer, and of a group that exists only for that id.
 	pendingOverhead = 1 << 10
 )
 
@@ -142,8 +141,8 @@ type recentID struct{ group, id string }
 
 func (r recentID) bytes() int { return pendingOverhead + len(r.group) + len(r.id) }
 
-// notePendingID makes room for a new id by dropping the oldest. A member uses its id at once, or
-// asks for another. To refuse new ids would let one client keep all others out.
+// notePendingID records a new id and evicts the oldest ones. That is safe: a member uses its id at once, or asks again. Rejecting
+// new ids instead would let one client lock out all others.
 func (c *Coordinator) notePendingID(next recentID) {
 	r := &c.recent
 	r.ids, r.bytes = append(r.ids, next), r.bytes+next.bytes()

@@ -12,11 +12,11 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A consumer group changes its protocol while it runs. The first member of the consumer protocol converts it:
-// the generation becomes the epoch, and each member keeps all that it may own. classicmembers.go serves them
-// from then on. When only they are left, and have their targets, the epoch becomes a generation again.
+// Online migration between protocols. The first consumer-protocol member upgrades a classic group: the generation becomes the
+// epoch, and each member keeps every partition that it may own. classicmembers.go then serves the classic members. When only they
+// are left and have reached their targets, the group is downgraded: the epoch becomes a generation again.
 
-// convert commits the members of the classic protocol as an modernGroup, and then serves the heartbeat.
+// convert upgrades a classic group to a modernGroup, commits that, and then serves the heartbeat.
 func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 	refuse := func(why string) *refusal {
 		return refused(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to a consumer group, because %s. Stop its members first.", g.name, why)
@@ -42,15 +42,15 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 		g.dropClassic()
 		g.useEpochs(consumerType{})
 		c.applyUpdate(g, u)
-		if r := c.beat(g, h); r != nil {
+		if r := c.handleEpochHeartbeat(g, h); r != nil {
 			h.refuse(r)
 		}
 	}, h.refuseNotCoordinator)
 	return nil
 }
 
-// asEpochMembers reports false if a subscription or an assignment cannot be kept. A member may own its last
-// committed assignment, and what it reported when it joined: a cooperative one gives that up only later.
+// asEpochMembers converts the classic members, or reports false if a subscription or assignment cannot be converted. A member may
+// own both its committed assignment and the partitions that it reported in JoinGroup: cooperative members revoke later.
 func (g *group) asEpochMembers(topics *Topics, epoch int32) (all []consumers.EpochMember, ok bool) {
 	taken, claimedIn := make(map[fsm.TP]bool), make(map[fsm.TP]int32)
 	var generations []int32
@@ -83,8 +83,8 @@ func (g *group) asEpochMembers(topics *Topics, epoch int32) (all []consumers.Epo
 	return all, true
 }
 
-// subscriptionOf reads a member's first protocol, and adds what the others say that it owns: an eager one
-// names nothing, although the member may be running a cooperative one.
+// subscriptionOf parses a member's first protocol, and adds the owned partitions of its other protocols: an eager protocol lists
+// none, although the member may be running a cooperative one.
 func subscriptionOf(offered []consumers.OfferedProtocol) (*kmsg.ConsumerMemberMetadata, error) {
 	s, err := kafkawire.ReadSubscription(offered[0].Metadata)
 	for _, p := range offered[1:] {
@@ -107,12 +107,12 @@ func (g *group) dropClassic() {
 		m.respondToSync(kerr.RebalanceInProgress.Code)
 		g.remove(m)
 	}
-	g.closeRanks()
+	g.purgeRemoved()
 	g.state = empty
 }
 
-// resumeClassic makes a generation of the epoch, if all members are classic ones and are in it. So none of them
-// is refused a commit. The generation has no leader, and a rebalance follows that chooses one.
+// resumeClassic downgrades the group if all members are classic and in the current epoch, so that no commit is rejected. The new
+// generation has no leader; a rebalance follows to choose one.
 func (c *Coordinator) resumeClassic(g *group) {
 	e := g.epochs
 	if g.proposing || e.classic < e.size() || e.state(c.topics) != "Stable" {
@@ -139,7 +139,7 @@ func (c *Coordinator) resumeClassic(g *group) {
 	}
 }
 
-// partitions returns those that exist, sorted.
+// partitions returns the named partitions that exist, sorted.
 func (t *Topics) partitions(named []kmsg.ConsumerMemberAssignmentTopic) (all []fsm.TP) {
 	for _, one := range named {
 		topic := t.ByName[one.Topic]
@@ -152,7 +152,7 @@ func (t *Topics) partitions(named []kmsg.ConsumerMemberAssignmentTopic) (all []f
 	return union(all, nil)
 }
 
-// ownedIn returns what a joining member owns, never nil. An eager one owns nothing.
+// ownedIn returns the partitions that a joining member owns, never nil. With an eager assignor it owns none.
 func (t *Topics) ownedIn(s *kmsg.ConsumerMemberMetadata) []fsm.TP {
 	var named []kmsg.ConsumerMemberAssignmentTopic
 	for _, one := range s.OwnedPartitions {

@@ -23,12 +23,12 @@ type modernGroup struct {
 	kind    groupType
 	members map[string]*epochMember
 	static  map[string]string // member ids by group.instance.id
-	owners  map[claim]string  // a member has one until it has given the partition up
+	owners  map[claim]string  // member ids; a claim lasts until the member has revoked the partition
 	topics  uint64            // version of the topics that Epochs.Topics was computed from
 
 	assigned  time.Time // when the targets were last computed
-	delayed   time.Time // no targets are computed before
-	committed bool      // the catalog has it
+	delayed   time.Time // no targets are computed before this time
+	committed bool      // the group is in the catalog
 
 	classic    int            // members of the classic protocol
 	supporters map[string]int // how many of them support a protocol
@@ -103,7 +103,6 @@ func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	}
 }
 
-// putEpochMember stores a committed member.
 func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember) {
 	e, id := g.epochs, committed.ID
 	m := e.members[id]
@@ -159,7 +158,7 @@ func (e *modernGroup) release(m *epochMember) {
 	}
 }
 
-// isFree says whether no other member keeps one from having a partition.
+// isFree reports whether m may take tp, because no other member holds a conflicting claim.
 func (e *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
 	return !slices.ContainsFunc(e.kind.claims(m, tp), func(one claim) bool { return e.owners[one] != "" && e.owners[one] != m.ID })
 }
@@ -204,7 +203,7 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 		return
 	}
 	u := &consumers.UpdateMembers{Epochs: g.epochs.Epochs, Removed: ids}
-	if u.Epochs.Group < math.MaxInt32 { // members can be removed even then
+	if u.Epochs.Group < math.MaxInt32 { // at the highest epoch, members are removed without a bump
 		u.Epochs.Group++
 	}
 	if len(ids) == g.epochs.size() {
@@ -275,8 +274,7 @@ func (e *modernGroup) mayCommit(by Committer) int16 {
 	return codeNone
 }
 
-// olderEpoch returns the member if it commits in one of its earlier epochs, else nil. It
-// may commit for the partitions that it has had since that epoch.
+// olderEpoch returns the member if it commits with an earlier epoch, else nil. It may commit partitions owned since that epoch.
 func (g *group) olderEpoch(by Committer) *epochMember {
 	if g == nil || g.epochs.size() == 0 || g.isShare() || by.Version < 9 || by.Generation < 0 {
 		return nil

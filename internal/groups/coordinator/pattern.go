@@ -14,7 +14,7 @@ const (
 	// matchAgainAfter is how long a member keeps its matches while no topic changes. They depend on its permissions,
 	// and nothing tells the coordinator when those change.
 	matchAgainAfter = 10 * time.Second
-	// rememberedPatterns is for how many patterns the matches are kept.
+	// rememberedPatterns is the capacity of the pattern cache.
 	rememberedPatterns = 128
 )
 
@@ -78,8 +78,7 @@ func (t *Topics) matches(pattern string) (*Matches, error) {
 	return &Matches{Topics: slices.Clone(names), version: t.Version}, nil
 }
 
-// patternCache remembers what patterns match, whatever a member may see. It has its own lock,
-// because patterns are matched without the coordinator's.
+// patternCache caches each pattern's matches, before authorization. It has its own lock: matching runs outside the coordinator's.
 type patternCache struct {
 	mu      sync.Mutex
 	matches map[string][]string
@@ -98,7 +97,7 @@ func (p *patternCache) put(pattern string, names []string) {
 	if p.matches == nil {
 		p.matches = make(map[string][]string)
 	}
-	for other := range p.matches { // any one makes room
+	for other := range p.matches { // evict an arbitrary entry
 		if len(p.matches) < rememberedPatterns {
 			break
 		}

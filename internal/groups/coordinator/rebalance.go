@@ -75,7 +75,7 @@ func (c *Coordinator) endJoinPhase(g *group) {
 			g.remove(m)
 		}
 	}
-	g.closeRanks()
+	g.purgeRemoved()
 	if !g.chooseLeader() {
 		g.joinTimer.set(g.rebalanceTimeout()) // until the static members' sessions expire
 		return
@@ -95,8 +95,8 @@ func (c *Coordinator) endJoinPhase(g *group) {
 	})
 }
 
-// chooseLeader makes a member that has joined the assigning one. It returns false if there
-// are members but none has joined.
+// chooseLeader makes sure that the group leader is a member that has rejoined. It returns false if there are members but none
+// has.
 func (g *group) chooseLeader() bool {
 	if len(g.order) == 0 || g.members[g.leader].join != nil {
 		return true
@@ -139,7 +139,7 @@ func (c *Coordinator) dropUnsynced(g *group) {
 		}
 	}
 	if dropped {
-		g.closeRanks()
+		g.purgeRemoved()
 		c.startJoining(g)
 	}
 }
@@ -154,7 +154,7 @@ func (c *Coordinator) sessionTimeout(g *group, id string) {
 	}
 	c.logRemoval(g, id, sessionExpired)
 	g.remove(m)
-	g.closeRanks()
+	g.purgeRemoved()
 	if g.state != joining {
 		c.startJoining(g)
 	} else if g.allJoined() {
@@ -164,6 +164,5 @@ func (c *Coordinator) sessionTimeout(g *group, id string) {
 
 const sessionExpired = "no heartbeat within the session timeout"
 
-// newMemberTimeout is how long a member without an id may wait for the other members. If it
-// still exists, it asks again.
+// newMemberTimeout is how long a new member's first JoinGroup may wait. If the member is still alive, it retries.
 const newMemberTimeout = 5 * time.Minute

@@ -11,8 +11,8 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// A share group (KIP-932) has member epochs, but its members share partitions. So nobody revokes one, or waits for one.
-// A name belongs to one type of group, until that group is deleted.
+// A share group (KIP-932) has member epochs, but its members share partitions, so there is no revocation. A name belongs to one
+// type of group until that group is deleted.
 
 // shareProtocol is the protocol type of share groups, and the name of their type.
 const shareProtocol = "share"
@@ -41,7 +41,7 @@ func (s shareType) wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember, 
 	return h.MemberEpoch != m.Epoch || s.consumerType.wantsAssignment(h, m, owned)
 }
 
-// lookUp returns a group, nil if there is none. A share group may have entered the catalog without a member.
+// lookUp returns a group, nil if there is none. It loads share groups that were created in the catalog without a member.
 func (c *Coordinator) lookUp(name string) *group {
 	if c.groups[name] == nil && !c.closed {
 		c.log.Read(func(s *fsm.Group) {
@@ -87,7 +87,7 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from 
 	c.EpochHeartbeat(h)
 }
 
-// tooManySharePartitions refuses topics, each named once, that the catalog has no room for.
+// tooManySharePartitions returns an error if adding these distinct topics would exceed consumers.MaxSharePartitions.
 func (c *Coordinator) tooManySharePartitions(name string, topics []uint64) (r *refusal) {
 	c.log.Read(func(s *fsm.Group) {
 		if !s.Catalog.Consumers.SharePartitionsFit(s.Catalog, name, topics) {
@@ -113,7 +113,7 @@ func (c *Coordinator) AlterShareOffsets(a consumers.AlterShareOffsets, done func
 			r = refused(kerr.GroupIDNotFound, "Group %s is not a share group.", name)
 		case !c.fits(cmd):
 			r = refused(kerr.InvalidRequest, "The request has more than raft.max_entry_bytes: name fewer partitions.")
-		case c.hasNoRoom(g, name):
+		case c.exceedsGroupLimit(g, name):
 			r = refused(kerr.GroupMaxSizeReached, "The cluster has no room for another group: delete unused ones.")
 		}
 		if r != nil {

@@ -10,9 +10,9 @@ import (
 // shareAssignor is Kafka's name for the assignor of share groups.
 const shareAssignor = "simple"
 
-// assignShared gives each member a partition, and each partition two members where there are two: a dead member
-// then stops nothing until its session ends. It does not give all to all, because a client locks records on every
-// node at once. Topics with the same subscribers are divided together.
+// assignShared gives each member at least one partition, and each partition two members if possible, so that a dead member stalls
+// nothing. It does not assign every partition to every member, because a client locks records on all nodes at once. Topics with
+// the same subscribers are balanced together.
 func assignShared(members []*subscriber, partitions map[uint64]int32) {
 	topics, subscribers, had := byTopic(members, partitions), make(map[uint64][]byte), make(map[fsm.TP][]*subscriber)
 	for i, m := range members {
@@ -70,7 +70,7 @@ func sharePool(pool []fsm.TP, members []*subscriber, had map[fsm.TP][]*subscribe
 	}
 }
 
-// leastLoaded returns nil if all members are excepted.
+// leastLoaded returns the member with the lowest load that is not in except, or nil.
 func leastLoaded(members, except []*subscriber) (least *subscriber) {
 	for _, m := range members {
 		if (least == nil || m.load < least.load) && !slices.Contains(except, m) {

@@ -8,7 +8,7 @@ import (
 	"lockstep/fsm/txnids"
 )
 
-// Stage stages a transaction's offsets if the committer is allowed to. The state machine judges the
+// Stage stores a transaction's pending offsets (TxnOffsetCommit) if the member may commit. The state machine validates the
 // producer. It calls done with one code for all partitions, or with one for each.
 func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(code int16, codes []int16)) {
 	stage.Term = c.term
@@ -19,11 +19,11 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 		return
 	}
 	c.withGroup(stage.Group, func(g *group) {
-		if c.CatalogFull() { // the ends of open transactions make room
+		if c.CatalogFull() { // retriable: completing transactions free space
 			done(kerr.CoordinatorLoadInProgress.Code, nil)
 			return
 		}
-		if c.hasNoRoom(g, stage.Group) {
+		if c.exceedsGroupLimit(g, stage.Group) {
 			done(kerr.InvalidCommitOffsetSize.Code, nil)
 			return
 		}
@@ -47,8 +47,8 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }
 
-// mayStage is mayCommit for a transaction. Older producers name no member, so such a request is taken
-// beside members. A rebalance does not hold it up. g may be nil.
+// mayStage is mayCommit for a transaction. Older producers send no member id, and are accepted even if the group has members. A
+// rebalance does not block the commit. g may be nil.
 func (c *Coordinator) mayStage(g *group, by Committer, offsets []consumers.OffsetToCommit) int16 {
 	switch {
 	case g.isShare():
@@ -69,8 +69,8 @@ func (c *Coordinator) mayStage(g *group, by Committer, offsets []consumers.Offse
 	return codeNone
 }
 
-// mayStage takes an older epoch if the member has had all the partitions since. Producers do not know
-// STALE_MEMBER_EPOCH.
+// mayStage accepts an older epoch if the member has owned all the partitions since. It returns ILLEGAL_GENERATION because
+// producers do not know STALE_MEMBER_EPOCH.
 func (e *modernGroup) mayStage(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
 	m := e.members[by.MemberID]
 	switch {

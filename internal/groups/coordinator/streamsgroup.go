@@ -81,7 +81,8 @@ func (s *streamsType) planFor(t *Topics) *streams.Plan {
 
 func (*streamsType) name() string { return streamsProtocol }
 
-// mark repeats the topology for each first member: the catalog drops a group without members and offsets.
+// mark includes the topology whenever the group is empty, because the catalog may have dropped a group without members and
+// offsets.
 func (s *streamsType) mark(e *modernGroup, u *consumers.UpdateMembers) {
 	if u.Of, s.endpoints = consumers.OfStreamsGroup, nil; e.size() == 0 {
 		u.Topology = s.topology.Encoded
@@ -144,7 +145,7 @@ func (s *streamsType) assign(t *Topics, members []*consumers.EpochMember) {
 
 func (*streamsType) reads(*Topics, *consumers.EpochMember, fsm.TP) bool { return true }
 
-// claims keeps a task from being active twice, and a process from having two copies of it: they share one store.
+// claims keeps a task from being active twice, and a process from hosting two copies of it, which would share one state store.
 func (*streamsType) claims(m *consumers.EpochMember, task fsm.TP) []claim {
 	all := []claim{{streams.ActiveOf(task), true, m.Streams.Process}}
 	if task == streams.ActiveOf(task) {

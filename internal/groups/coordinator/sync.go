@@ -55,7 +55,7 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGr
 // differs says whether a member names a protocol other than the group's.
 func differs(named *string, ours string) bool { return named != nil && *named != ours }
 
-// sync returns a member's assignment, or waits for the assigning member.
+// sync returns a member's assignment, or waits for the group leader's SyncGroup.
 func (c *Coordinator) sync(g *group, m *member, req *kmsg.SyncGroupRequest) {
 	switch {
 	case g.state == stable:
@@ -65,8 +65,7 @@ func (c *Coordinator) sync(g *group, m *member, req *kmsg.SyncGroupRequest) {
 	}
 }
 
-// confirm responds from memory. First it asks a majority, because a replaced coordinator would return outdated
-// assignments.
+// confirm responds from memory, after a quorum check: a deposed coordinator would return a stale assignment.
 func (c *Coordinator) confirm(g *group, m *member) {
 	generation := g.generation
 	c.log.Confirm(func(err error) {
@@ -82,7 +81,7 @@ func (c *Coordinator) confirm(g *group, m *member) {
 	})
 }
 
-// assign commits the assignments that the assigning member sends.
+// assign commits the assignments from the group leader's SyncGroup.
 func (c *Coordinator) assign(g *group, req *kmsg.SyncGroupRequest) {
 	given := make(map[string][]byte, len(req.GroupAssignment))
 	for _, a := range req.GroupAssignment {

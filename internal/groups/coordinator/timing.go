@@ -13,7 +13,7 @@ type timing struct {
 	interval           time.Duration // between two computations of the targets
 	maxSize            int
 
-	initialDelay time.Duration // of a streams group, like standbys
+	initialDelay time.Duration // streams groups only, as is standbys
 	standbys     int
 }
 
@@ -37,7 +37,7 @@ func (c *Coordinator) timingOf(g *group) timing {
 	return t
 }
 
-// sessionOf returns a member's session timeout. One of the classic protocol has chosen its own.
+// sessionOf returns a member's session timeout. A classic member chooses its own.
 func (t timing) sessionOf(m *epochMember) time.Duration {
 	if m.Classic != nil {
 		return ms(m.Classic.SessionMs)

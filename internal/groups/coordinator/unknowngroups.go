@@ -8,21 +8,19 @@ import (
 
 // One DeleteGroups may name any number of consumer groups that do not exist. Those cost no entries in the Raft log.
 
-// isUnknown says whether the catalog neither has nor is about to get a consumer group that the
-// coordinator does not have.
+// isUnknown reports whether a group that is not in memory is also absent from the catalog, with no commit in flight to create it.
 func (c *Coordinator) isUnknown(name string) bool {
 	return c.toolCommits.Load() == 0 && !c.log.HasGroup(name)
 }
 
-// respondUnknown responds that there is no such consumer group. First it asks a majority, because a replaced coordinator
-// does not know of new ones.
+// respondUnknown responds with GROUP_ID_NOT_FOUND after a quorum check, because a deposed coordinator may miss new groups.
 func (c *Coordinator) respondUnknown(done func(code int16)) {
 	if c.unknown = append(c.unknown, done); len(c.unknown) == 1 {
 		c.confirmUnknown()
 	}
 }
 
-// confirmUnknown makes one quorum check for all that wait now. Those that come later need the next.
+// confirmUnknown makes one quorum check for all waiting requests. Later requests wait for the next check.
 func (c *Coordinator) confirmUnknown() {
 	n := len(c.unknown)
 	c.log.Confirm(func(err error) {

@@ -24,14 +24,13 @@ import (
 )
 
 const (
-	// termBits leave a term room for 10,000 commits a second over two months.
+	// termBits gives each Raft term enough offsets for 10,000 commits a second over two months.
 	termBits = 36
 	// A scan of all offsets is followed by a pause of leastPause, or of pauseFactor times what it took.
 	leastPause    = 100 * time.Millisecond
 	pauseFactor   = 50
 	tombstonesFor = consumers.DeletionsKeptMs * time.Millisecond
-	// tombstonesBytes bounds the tombstones of earlier scans. It is above the catalog's bound, or they would come
-	// again.
+	// tombstonesBytes bounds the retained tombstones. It exceeds the catalog's bound, or dropped ones would be emitted again.
 	tombstonesBytes = 8 * consumers.MaxDeletionsBytes
 )
 
@@ -40,7 +39,7 @@ type Catalog interface {
 	Read(func(*fsm.Group))
 	// ChangedAt returns when the replicated clock was last advanced.
 	ChangedAt() time.Time
-	// Leads reports whether the term lasts. With confirm it asks a majority.
+	// Leads reports whether this node still leads in the term. With confirm it makes a quorum check.
 	Leads(ctx context.Context, confirm bool) bool
 }
 
@@ -99,7 +98,7 @@ func (l *Log) compare(news []*record, s *fsm.Group, name string) []*record {
 	if g == nil {
 		return news
 	}
-	if len(g.Offsets) > 0 { // it may have been deleted before, and its commits follow
+	if len(g.Offsets) > 0 { // drop any group tombstone: the group exists again
 		delete(l.byKey, key{Group: name})
 	}
 	for tp, o := range g.Offsets {
@@ -118,7 +117,7 @@ func (l *Log) wallMs(s *fsm.Group, replicatedMs int64) int64 {
 	return l.catalog.ChangedAt().UnixMilli() - (s.ClockMs - replicatedMs)
 }
 
-// recall adds the deletions that this log has not seen: those of whole groups, and those before its first scan.
+// recall adds tombstones from the catalog that scans cannot detect: of whole groups, and from before the first scan.
 func (l *Log) recall(news []*record, s *fsm.Group) []*record {
 	for k, at := range s.Catalog.Consumers.Deleted {
 		exists := false
@@ -139,8 +138,8 @@ func hasOffset(g *consumers.Group, tp fsm.TP) bool {
 	return has
 }
 
-// dropTombstones keeps the newest that fit, for a day. The last record always stays, because readers wait for it
-// to know that they have caught up.
+// dropTombstones drops tombstones older than a day or beyond tombstonesBytes. The last record always stays, because readers wait
+// for it to know that they have caught up.
 func (l *Log) dropTombstones(now time.Time) {
 	bytes := 0
 	for _, r := range slices.Backward(l.records) {

@@ -8,7 +8,7 @@ import (
 	"lockstep/proxy"
 )
 
-// dispatch divides what is available among the requests that wait for it.
+// dispatch divides the available records among the waiting ShareFetch requests.
 func (q *served) dispatch() {
 	for len(q.waiting) > 0 && q.current() {
 		f, waiting := q.waiting[0], int64(len(q.waiting))
@@ -24,7 +24,7 @@ type acquisition struct {
 	q        *served
 	f        *fetch
 	most     int64 // records that it may still take
-	room     int64 // for records that were never delivered
+	room     int64 // how many never-delivered records still fit under the lock limit
 	taken    int64
 	last     *stored // the batch of the last record
 	delivery proxy.Delivery
@@ -58,7 +58,7 @@ func (q *served) acquire(f *fetch, most int64) bool {
 	return true
 }
 
-// takeFrom reports whether the request may have more after this stretch.
+// takeFrom acquires records from a stretch (offsets with the same state), and reports whether the request may take more.
 //
 // From half the delivery limit on, a record is delivered only with records of its delivery count, in batches that halve
 // each time, and on its last attempt alone. So one that makes its consumer fail does not use up its neighbours'
@@ -93,8 +93,8 @@ func (a *acquisition) takeFrom(s *stretch) bool {
 	return a.most > 0
 }
 
-// take takes up to most records from the beginning of a stretch, and returns how many. It marks offsets without a
-// record as done. If it must stop for another reason, it ends the acquisition: records come in order.
+// take takes up to most records from the start of a stretch, and returns how many. It marks offsets without a record as done. If
+// a record is not read yet or does not fit, it ends the acquisition, because records are delivered in order.
 func (a *acquisition) take(s *stretch, most int64) (n int64) {
 	for at := s.First; at < s.End; {
 		b, end, known := a.q.of.at(at, a.q.rules.committed)
@@ -148,8 +148,8 @@ func (a *acquisition) add(b *stored, o offsets, count int16) {
 	} else {
 		d.Acquired = append(d.Acquired, proxy.Acquired{Offsets: o, Count: count})
 	}
-	// Two reads may have the same batch, and a response must have it once. The earlier read has all that compaction has
-	// left of it.
+	// Two reads may return the same batch, but a response must have it once. Keep the copy that compaction has left more records
+	// in.
 	if a.last == nil || a.last.BaseOffset() != b.BaseOffset() {
 		d.Batches = append(d.Batches, proxy.Selection{Batch: b.Batch})
 	}

@@ -12,11 +12,11 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// Some clients ask one node after the other. While one waits here, its records wait elsewhere. So each node announces
-// the share-partitions that have records to deliver, and the others do not keep their members waiting.
+// Some clients fetch from one node at a time, so while they wait here their records may be on another node. So each node
+// announces its backlogs (share-partitions with deliverable records), and the other nodes cut those members' waits short.
 
 const (
-	// lookEvery is how often a request that waits looks at the announcements.
+	// lookEvery is how often a waiting request checks the other nodes' announcements.
 	lookEvery = 125 * time.Millisecond
 	// freeRounds is how often a member gets an empty response at once although its share-partitions have not advanced.
 	// This node learns of an acknowledgement later than the member does.
@@ -29,8 +29,7 @@ func groupHash(name string) uint32 {
 	return h.Sum32()
 }
 
-// backlogs returns the share-partitions in which a request would get a record. If there are too many, each call has
-// others.
+// backlogs returns the share-partitions with deliverable records, capped at MaxBacklogs. Map order varies which are listed.
 func (m *Manager) backlogs() (all []monitor.Backlog) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,7 +58,7 @@ func (s *session) assignment() consumers.EpochMember {
 	return member
 }
 
-// elsewhere returns those of the member's partitions in which another node has a backlog.
+// elsewhere returns the member's partitions that have a backlog on another node.
 func (s *session) elsewhere() (all []fsm.TP) {
 	hash := groupHash(s.group)
 	for id, a := range s.m.view.Announcements() {
@@ -79,9 +78,9 @@ func (s *session) elsewhere() (all []fsm.TP) {
 	})
 }
 
-// patience returns how long a request should wait here, and false if its member has no backlog elsewhere. That doubles
-// while those share-partitions do not advance: the member may be unable to take from them, and must not spin.
-func (s *session) patience() (time.Duration, bool) {
+// backlogWait returns how long a request should wait here, and false if its member has no backlog elsewhere. The wait doubles
+// while those share-partitions do not advance: the member may be unable to fetch from them, and must not spin.
+func (s *session) backlogWait() (time.Duration, bool) {
 	partitions, progress := s.elsewhere(), int64(0)
 	for _, tp := range partitions {
 		if g := s.m.view.GroupOf(tp.Topic, tp.Partition); g != nil {

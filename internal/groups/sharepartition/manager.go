@@ -25,14 +25,14 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Config are the settings of a Manager. A witness serves no share-partition, and has neither Broker nor Applier.
+// Config are the settings of a Manager. A witness (a voter without a broker) has neither Broker nor Applier, and serves nothing.
 type Config struct {
 	Self    int32
 	Broker  Broker
 	Applier Applier
 	// ReadAheadBytes bounds the batches in memory, of all partitions together.
 	ReadAheadBytes int
-	// Linearizable has a majority confirm the leader before each delivery, in place of its lease.
+	// Linearizable makes a quorum check before each delivery, instead of relying on the leader's read lease.
 	Linearizable bool
 	Logger       hclog.Logger
 }
@@ -43,7 +43,7 @@ type Broker interface {
 	RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, broker.TxnStatuses, error)
 }
 
-// Applier says what the local broker has of the committed logs, as apply.Applier does.
+// Applier reports how much of the committed logs is written to the local broker, as apply.Applier does.
 type Applier interface {
 	WhenVisible(tp fsm.TP, end int64, fn func(error))
 	Served(tp fsm.TP) (end int64, serves bool)
@@ -83,7 +83,7 @@ type Manager struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	// mu guards what follows, and all sessions, share-partitions and partitions. Nothing waits under it. It is taken
+	// mu guards the fields below, and all sessions, share-partitions and partitions. Never block while holding it. It is taken
 	// before a state machine's lock.
 	mu         sync.Mutex
 	partitions map[fsm.TP]*partition
@@ -113,7 +113,7 @@ func (m *Manager) Open() {
 	m.wg.Go(m.upkeep)
 }
 
-// Close ends what waits, and returns when all goroutines have ended.
+// Close fails the waiting requests, and returns when all goroutines have ended.
 func (m *Manager) Close() {
 	m.mu.Lock()
 	m.cancel()

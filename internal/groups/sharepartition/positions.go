@@ -25,8 +25,7 @@ type catalogEntry struct {
 	start consumers.Start
 }
 
-// catalogEntries returns the share-partitions of a share group, or of all if the name is nil, and the catalog's position
-// as a state epoch.
+// catalogEntries returns a share group's share-partitions (all groups' if name is nil), and the catalog's state epoch.
 func (m *Manager) catalogEntries(name *string) (all map[sharestate.Key]catalogEntry, at sharestate.StateEpoch) {
 	all = make(map[sharestate.Key]catalogEntry)
 	m.node.Catalog().Read(func(s *fsm.Group) {
@@ -50,7 +49,7 @@ func (m *Manager) catalogEntries(name *string) (all map[sharestate.Key]catalogEn
 	return all, at
 }
 
-// positionsIn returns the positions of those share-partitions that are in a Raft group.
+// positionsIn returns the start offset and lag of each entry whose partition is in Raft group g.
 func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map[sharestate.Key]proxy.SharePosition {
 	all := make(map[sharestate.Key]proxy.SharePosition)
 	g.Read(func(s *fsm.Group) {
@@ -73,8 +72,8 @@ func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map
 	return all
 }
 
-// LedPositions returns the positions in a Raft group that this node leads: those of one share group, or of all
-// if the name is nil. They have all that was acknowledged before the call.
+// LedPositions returns a share group's positions (all groups' if name is nil) in a Raft group that this node leads. They reflect
+// every acknowledgement confirmed before the call.
 func (m *Manager) LedPositions(ctx context.Context, group uint32, name *string) (map[sharestate.Key]proxy.SharePosition, error) {
 	if err := m.requests.ConfirmLeader(ctx, group); err != nil {
 		return nil, err
@@ -86,13 +85,13 @@ func (m *Manager) LedPositions(ctx context.Context, group uint32, name *string) 
 	return positionsIn(m.node.Group(group), entries), nil
 }
 
-// positionsRequest is the request of transport.MethodQueuePositions.
+// positionsRequest is the request of transport.MethodSharePositions.
 type positionsRequest struct {
 	RaftGroup  uint32 `json:"raft_group"`
 	ShareGroup []byte `json:"share_group"`
 }
 
-// position is a part of its response.
+// position is one element of the response.
 type position struct {
 	Topic     string `json:"t"`
 	Partition int32  `json:"p"`

@@ -11,9 +11,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// No offset is skipped only because the broker lacks it. An offset gap counts only below a batch that the broker
-// returned, in a topic that may be compacted, and if the applier considered the replica valid throughout. After an
-// empty response, or a log that starts too late, the read is retried.
+// An offset is never skipped just because the broker lacks it. A gap is trusted only below a batch that the broker returned, in a
+// topic that may be compacted, and if the applier (which writes the local replica) considered the replica valid throughout. After
+// an empty response, or if the broker's log starts too late, the read is retried.
 
 var (
 	errNotServed = errors.New("the broker's copy is not ready")
@@ -36,7 +36,7 @@ func (p *partition) committedLog(committed bool) (log committedLog) {
 	return log
 }
 
-// arrival is a wait for the broker. The applier cannot cancel one, so all reads of an idle partition share one.
+// arrival is a wait until the broker has an offset. The applier cannot cancel waits, so an idle partition's reads share one.
 type arrival struct {
 	done chan struct{}
 	err  error
@@ -121,7 +121,7 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 // pieceBytes is about the memory of a piece beside its batch.
 const pieceBytes = 64
 
-// chunkOf reads batches up to the first that cannot be trusted.
+// chunkOf parses raw up to the first batch that is corrupt, out of range or after an untrusted gap.
 func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gaps bool) (*chunk, error) {
 	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: cap(raw)}
 	for {

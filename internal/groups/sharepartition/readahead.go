@@ -13,7 +13,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// partition has what was read ahead in one partition. Its share-partitions share it.
+// partition is the read-ahead cache of one partition, shared by its share-partitions.
 type partition struct {
 	m      *Manager
 	tp     fsm.TP
@@ -28,19 +28,19 @@ type partition struct {
 	stuck   stuck
 }
 
-// stuck says why the last reads have failed, and since when.
+// stuck records why reads are failing, and since when.
 type stuck struct {
 	err         error
 	since, last time.Time
 }
 
-// wanted is a read that is needed.
+// wanted identifies a read: its first offset, and whether it is read_committed.
 type wanted struct {
 	from      int64
 	committed bool
 }
 
-// chunk is the result of a read. Its offsets that no piece has are known to have no record.
+// chunk is the result of a read. Offsets in its range that no piece covers have no record.
 type chunk struct {
 	offsets
 	pieces  []piece
@@ -97,8 +97,8 @@ func (p *partition) find(w wanted) *chunk {
 	return nil
 }
 
-// at returns the batch with the record at an offset, nil if there is no record for this isolation level, and up to
-// where that holds. If that is not known, it starts a read.
+// at returns the batch with the record at offset (nil if there is none at this isolation level), and the end of the range for
+// which that is true. On a cache miss it starts a read and reports known == false.
 func (p *partition) at(offset int64, committed bool) (b *stored, end int64, known bool) {
 	c := p.find(wanted{offset, committed})
 	if c == nil {
@@ -151,8 +151,8 @@ func (p *partition) request(w wanted) {
 	})
 }
 
-// noteRead gives the waiting requests their records before any chunk is dropped, so every read is of use.
-// If they still lack some, that causes the next read.
+// noteRead caches a chunk and serves the waiting requests before it evicts any, so that no read is wasted. Requests that still
+// lack records trigger the next read.
 func (p *partition) noteRead(c *chunk, visible int64, err error) {
 	m := p.m
 	if p.stuck.last = time.Now(); p.stuck.err == nil {

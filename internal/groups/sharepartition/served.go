@@ -41,16 +41,16 @@ type served struct {
 	m      *Manager
 	of     *partition
 	rules  rules
-	loaded chan struct{} // closed when undone is set, or cannot be
-	undone undone        // nil before that, and after the end
+	loaded chan struct{} // closed when loading has finished or failed
+	undone undone        // nil until loaded, and after end
 	start  int64         // as last read from the state machine
 
 	waiting  []*fetch // the oldest first
 	missed   missed
 	users    int // sessions
-	commands int // that are under way
+	commands int // proposals in flight
 	expiry   *time.Timer
-	expires  time.Time // when it fires; zero: it does not
+	expires  time.Time // when the lock expiry timer fires; zero if it is not set
 	ended    bool
 }
 
@@ -62,7 +62,7 @@ func (m *Manager) serve(k sharestate.Key, start consumers.Start, r rules) *serve
 			q.rules = r
 			return q
 		}
-		if q.end(); q.commands > 0 { // a successor must see their outcomes
+		if q.end(); q.commands > 0 { // a reload must see the results of the proposals in flight
 			return nil
 		}
 	}
@@ -104,7 +104,7 @@ func (q *served) load(open *sharestate.Open, reset string) {
 	}
 }
 
-// firstOffset obeys share.auto.offset.reset.
+// firstOffset returns the initial start offset according to share.auto.offset.reset.
 func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.StateEpoch, reset string) (int64, error) {
 	back, byTime := groupconfig.Lookback(reset)
 	if reset == "earliest" {
@@ -126,7 +126,7 @@ func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.StateEpo
 	}
 	ms := max(q.m.view.NowMs()-back, 0)
 	found, err := log.First(ctx, q.m.cfg.Broker, ms)
-	if err == nil && found.Partial { // what was not read must not be skipped
+	if err == nil && found.Partial { // an incomplete search must not skip records
 		found.Offset, err = q.searchAll(ctx, log, ms)
 	}
 	if found.Offset < 0 {
@@ -138,8 +138,7 @@ func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.StateEpo
 // searchTimeout bounds searchAll. It leaves time for the command that opens the share-partition.
 const searchTimeout = askTimeout / 2
 
-// searchAll reads every part of a log that may have a record from a time on. If that takes too long, it returns
-// where those parts begin.
+// searchAll scans every log range that may have a timestamp >= ms. On timeout it returns the start of the first such range.
 func (q *served) searchAll(ctx context.Context, log timesearch.Log, ms int64) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -164,7 +163,8 @@ func (q *served) inTerm() bool {
 	return q.Term == termOf(q.of.group)
 }
 
-// current applies what other commands have done to the share-partition, and reports whether it is still served.
+// current syncs the start offset from the state machine. It unloads the share-partition and returns false after a change of term,
+// a reset, or a truncation that lowered the start offset.
 func (q *served) current() bool {
 	if q.undone == nil {
 		return false
@@ -172,7 +172,7 @@ func (q *served) current() bool {
 	same := q.inTerm()
 	q.of.group.Read(func(s *fsm.Group) {
 		stored := s.SharePartitions.Get(q.Key)
-		if same = same && stored != nil && stored.StateEpoch == q.StateEpoch && stored.Start >= q.start; same { // a truncation lowers it
+		if same = same && stored != nil && stored.StateEpoch == q.StateEpoch && stored.Start >= q.start; same {
 			q.start = stored.Start
 			q.undone.dropBelow(q.start)
 		}
@@ -183,7 +183,7 @@ func (q *served) current() bool {
 	return same
 }
 
-// end forgets the locks, and responds to the requests that wait. It may be called again.
+// end unloads the share-partition: it drops the locks and fails the waiting requests. It is idempotent.
 func (q *served) end() {
 	q.ended, q.undone = true, nil
 	if q.expiry != nil {
@@ -200,7 +200,6 @@ func (q *served) end() {
 	}
 }
 
-// endIfUnused frees a share-partition that nobody needs.
 func (q *served) endIfUnused() {
 	if q.commands == 0 && (q.ended || q.users == 0) {
 		q.end()

@@ -22,10 +22,10 @@ type session struct {
 	group   string
 	member  string
 	shares  map[fsm.TP]*served // in which it may hold locks; nil once it is closed
-	entered map[fsm.TP]bool    // the catalog was current when the partition came
+	entered map[fsm.TP]bool    // partitions that were added with an up-to-date catalog
 	waiting *fetch
 
-	// Of the member's backlogs on other nodes; see patience. Its one request owns them.
+	// Backoff state for backlogs on other nodes; see backlogWait. Only the session's single request uses it.
 	progress int64
 	rounds   int // since progress has changed
 }
@@ -89,7 +89,7 @@ func (s *session) Acknowledge(partition proxy.TopicPartition, acks []proxy.Ackno
 // fetch is one ShareFetch.
 type fetch struct {
 	session *session
-	records int64 // that it may still get, like bytes
+	records int64 // how many it may still get; likewise bytes
 	bytes   int
 	shares  []*served
 	oneNode bool // see proxy.ShareFetch
@@ -97,7 +97,7 @@ type fetch struct {
 	timer   *time.Timer
 	due     time.Time // when it fires; zero: it is not set
 
-	takesTurns bool // with last attempts; see turns.go
+	takesTurns bool // last delivery attempts must wait for this node's turn; see turns.go
 	deliveries []proxy.Delivery
 	from       []*served // of each delivery
 	failures   []proxy.Delivery
@@ -107,7 +107,7 @@ func (f *fetch) fail(tp fsm.TP, code int16) {
 	f.failures = append(f.failures, proxy.Delivery{Partition: proxy.TopicPartition(tp), Code: code})
 }
 
-// endIn makes sure that the wait ends by then. The Manager's lock is held.
+// endIn shortens the request's wait to at most d. The Manager's lock is held.
 func (f *fetch) endIn(d time.Duration) {
 	if at := time.Now().Add(d); f.due.IsZero() || at.Before(f.due) {
 		f.due = at
@@ -127,8 +127,7 @@ func (f *fetch) finish() {
 	close(f.done)
 }
 
-// readWait is how long a request without a wait of its own waits for records that the broker has. Kafka would read them
-// before it responds.
+// readWait is the minimum wait while the broker is being read for a request. Kafka would read before it responds.
 const readWait = 250 * time.Millisecond
 
 func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Delivery {
@@ -155,8 +154,8 @@ func (s *session) Fetch(ctx context.Context, req proxy.ShareFetch) []proxy.Deliv
 	return append(f.deliveries, f.failures...)
 }
 
-// enter finds the share-partitions of a request. Before a partition enters the session the catalog is made current, so
-// that a reset or a config is in force once it was acknowledged.
+// enter resolves a request's share-partitions. Before a partition is added to the session, the local catalog catches up with the
+// leader's, so that every acknowledged offset reset or config change applies.
 func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicPartition) {
 	m := s.m
 	m.mu.Lock()
@@ -186,8 +185,8 @@ func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicP
 	s.leaveUnused()
 }
 
-// leaveUnused drops the share-partitions that the session no longer reads and has no locks in. Its memory is counted by
-// the partitions that it reads.
+// leaveUnused drops the share-partitions that the session no longer reads and has no locks in. The session's memory is accounted
+// only by the partitions that it reads.
 func (s *session) leaveUnused() {
 	for tp, q := range s.shares {
 		if _, reads := s.entered[tp]; !reads && !slices.ContainsFunc(q.undone, func(part stretch) bool { return part.acquiredBy == s }) {
@@ -210,14 +209,14 @@ func (s *session) join(k sharestate.Key, r rules) (code int16) {
 	if q == nil {
 		return notLeader
 	}
-	if s.shares[k.TP] != q { // the one before has ended
+	if s.shares[k.TP] != q { // any previous instance has ended
 		s.shares[k.TP] = q
 		q.users++
 	}
 	return 0
 }
 
-// takeOrWait acquires what is available. If nothing is, it has the request wait, and reports true.
+// takeOrWait acquires the available records. If there are none, it queues the request and reports true.
 func (s *session) takeOrWait(f *fetch, wait time.Duration) bool {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
@@ -255,7 +254,7 @@ func (s *session) await(ctx context.Context, f *fetch, hurry <-chan struct{}) {
 		var look <-chan time.Time
 		if f.oneNode {
 			look = time.After(lookEvery)
-			s.sendOn(f)
+			s.shortenWait(f)
 		}
 		select {
 		case <-look:
@@ -269,9 +268,9 @@ func (s *session) await(ctx context.Context, f *fetch, hurry <-chan struct{}) {
 	}
 }
 
-// sendOn shortens the wait of a request whose member has records elsewhere, and none on their way here.
-func (s *session) sendOn(f *fetch) {
-	if wait, elsewhere := s.patience(); elsewhere {
+// shortenWait shortens a request's wait if its member has a backlog on another node and no read is in progress here.
+func (s *session) shortenWait(f *fetch) {
+	if wait, elsewhere := s.backlogWait(); elsewhere {
 		s.m.mu.Lock()
 		defer s.m.mu.Unlock()
 		if !slices.ContainsFunc(f.shares, (*served).awaitsRead) {
@@ -280,8 +279,7 @@ func (s *session) sendOn(f *fetch) {
 	}
 }
 
-// confirm takes deliveries back unless this node is known to lead. Another leader may have confirmed their
-// acknowledgements.
+// confirm replaces deliveries with an error unless this node still leads: a new leader may have had those records acknowledged.
 func (s *session) confirm(ctx context.Context, f *fetch) {
 	leads := make(map[uint32]bool)
 	for i, q := range f.from {

@@ -45,7 +45,7 @@ func (q *served) writeState(s stateUpdate, respond func(code int16)) {
 		q.m.mu.Lock()
 		defer q.m.mu.Unlock()
 		q.commands--
-		if err != nil || r.Verdict != fsm.Done { // the memory may differ from the log now
+		if err != nil || r.Verdict != fsm.Done { // the in-memory state may now differ from the Raft log
 			respond(notLeader)
 			q.end()
 			return

@@ -7,17 +7,16 @@ import (
 	"lockstep/fsm"
 )
 
-// Java's consumer asks all nodes at once, and asks no more when one has responded with records. If each node gave it a
-// record's last delivery attempt, the record that crashes it would take the others along. So the nodes take turns by
-// the clock, and give a last attempt only to a request that has just come: one that has waited may be from a consumer
-// that is already at work.
+// Java's share consumer fetches from all nodes at once, and stops once one responds with records. If every node sent it a last
+// delivery attempt, one poison record would use up the other records' last attempts too. So nodes take turns by the clock, and
+// give a last attempt only to a fresh request: one that has waited may be from a consumer that is already processing.
 const (
 	turnLength = 500 * time.Millisecond
-	// turnOpen leaves the rest of a turn for clocks that differ, and for requests on their way.
+	// turnOpen is the usable part of a turn. The rest allows for clock skew and requests in flight.
 	turnOpen = 250 * time.Millisecond
 )
 
-// asksOtherNodes says whether the member of a request may have one at another node at the same time.
+// asksOtherNodes reports whether the request's member may be fetching from another node at the same time.
 func (s *session) asksOtherNodes(f *fetch) bool {
 	if f.oneNode {
 		return false
@@ -44,21 +43,20 @@ func (m *Manager) untilTurn() (time.Duration, bool) {
 	return round - since, true
 }
 
-// A client that is far away, or that asks at a fixed pace, may miss every turn. So a last attempt waits no longer
-// when so many requests have missed it, for so long.
+// A distant client, or one that polls at a fixed rate, may miss every turn. Past both limits, turns are ignored.
 const (
 	mostMisses  = 20
 	longestMiss = 10 * time.Second
 )
 
-// missed counts the requests that have not got a share-partition's last attempts, since one has.
+// missed counts the requests that were denied a last delivery attempt since one was last granted.
 type missed struct {
 	count int
 	since time.Time
 }
 
-// hasTurn says whether the request may have a last attempt. If not, it ends by this node's turn, so that its client
-// asks again then.
+// hasTurn reports whether the request may get a last attempt. If not, its wait ends at this node's next turn, so the client
+// retries.
 func (a *acquisition) hasTurn() bool {
 	if a.outOfTurn {
 		return false

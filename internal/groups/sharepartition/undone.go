@@ -12,7 +12,7 @@ import (
 
 type offsets = kafkawire.Offsets
 
-// state is what a leader knows of records that are not done. They are available unless acquired or being written.
+// state is the leader's view of records that are not yet acknowledged or archived ("done").
 type state struct {
 	count      int16 // of deliveries
 	together   int64 // how many records the last delivery had; 0: unknown
@@ -115,7 +115,7 @@ func (u *undone) editRuns(runs []sharestate.Run, change func(i int, part *stretc
 	u.edit(len(runs), func(i int) offsets { return offsets{First: runs[i].First, End: runs[i].End} }, change)
 }
 
-// commit applies runs that the Raft group has.
+// commit applies delivery counts that the Raft group has committed.
 func (u *undone) commit(runs []sharestate.Run) {
 	u.editRuns(runs, func(i int, part *stretch) { part.count, part.writing = runs[i].Count, false })
 }

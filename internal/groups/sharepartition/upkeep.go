@@ -30,7 +30,7 @@ type report struct {
 // losses are a share-partition's records that no member has acknowledged, and that are never delivered again.
 type losses struct {
 	stateEpoch sharestate.StateEpoch
-	deleted    int64 // SharePartition.Deleted, as far as it is counted
+	deleted    int64 // the value of SharePartition.Deleted that is already reported
 	dropped    int64 // at the delivery limit, and not logged yet
 }
 
@@ -70,8 +70,8 @@ func (m *Manager) upkeep() {
 	}
 }
 
-// dropOutdated drops a share-partition only if this node's catalog had reached its state epoch at some time before the
-// call. A catalog that lags knows nothing of a new share group.
+// dropOutdated deletes share-partitions that the catalog has deleted or reset. It skips those with a state epoch beyond reached,
+// the local catalog's position before the call: a lagging catalog does not know a new share group yet.
 func (m *Manager) dropOutdated(g *raftnode.Group, reached sharestate.StateEpoch) {
 	var heads []sharestate.Head
 	term := termOf(g)
@@ -87,11 +87,11 @@ func (m *Manager) dropOutdated(g *raftnode.Group, reached sharestate.StateEpoch)
 		})
 	})
 	for _, h := range heads {
-		g.Propose(fsm.Binary(&sharestate.Drop{Head: h}), func(fsm.Result, error) {}) // the next round sees what is left
+		g.Propose(fsm.Binary(&sharestate.Drop{Head: h}), func(fsm.Result, error) {}) // the next round retries failures
 	}
 }
 
-// logLosses follows the deletions on every node, so that a new leader does not report old ones.
+// logLosses logs records dropped or deleted unacknowledged. Followers count too, so a new leader reports no old ones.
 func (m *Manager) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) {
 	news, leads := make(map[sharestate.Key]losses), termOf(g) != 0
 	m.mu.Lock()
@@ -140,12 +140,12 @@ func (m *Manager) newReport(lag map[string]int64) (r report) {
 	return r
 }
 
-// Announce adds the first share groups and the backlogs to this node's announcement.
+// Announce adds the share groups' lag (a capped list) and the backlogs to the status that this node sends its peers.
 func (m *Manager) Announce(a *monitor.Announcement) {
 	groups := m.report.Get().groups
 	a.ShareGroups = groups[:min(len(groups), monitor.MaxShareGroups)]
 	a.Backlogs = m.backlogs()
 }
 
-// Findings returns what status shall say.
+// Findings returns the problems for lockstep status.
 func (m *Manager) Findings() (problems, warnings []string) { return m.report.Get().problems, nil }

@@ -14,7 +14,7 @@ import (
 type assignor struct {
 	threads   []*thread
 	processes []*process
-	had       map[fsm.TP][]*thread // by task, active or standby
+	had       map[fsm.TP][]*thread // previous owners, by active or standby task
 	copies    map[placement]bool
 }
 
@@ -24,7 +24,7 @@ type thread struct {
 	of *process
 }
 
-// process is an instance of the application. It has one store for each task, so at most one copy of it.
+// process is an instance of the application. It has one state store per task, so it hosts at most one copy of a task.
 type process struct {
 	id      string
 	threads byLoad[*thread]
@@ -100,7 +100,7 @@ func (a *assignor) assignActive(tasks []fsm.TP) {
 			return true
 		})
 	}
-	// A member that must give some away keeps tasks of all subtopologies.
+	// Interleave the subtopologies, so that a member that loses tasks keeps some of each.
 	slices.SortStableFunc(tasks, func(a, b fsm.TP) int { return cmp.Compare(a.Partition, b.Partition) })
 	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[task] })
 	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[standbyOf(task)] })
@@ -124,7 +124,7 @@ func (a *assignor) assignStandby(tasks []fsm.TP, standbys, total int) {
 	a.spread(rest)
 }
 
-// spread gives each task to the member with the fewest, among the processes without a copy. There is such a process.
+// spread gives each task to the least loaded member among the processes without a copy of it. Such a process must exist.
 func (a *assignor) spread(tasks []fsm.TP) {
 	free := byLoad[*process](slices.Clone(a.processes))
 	for _, p := range free {
@@ -163,7 +163,7 @@ func (h *byLoad[T]) Less(i, j int) bool { return (*h)[i].compare((*h)[j]) < 0 }
 func (h *byLoad[T]) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
 
 func (h *byLoad[T]) Push(x any) {
-	one, _ := x.(T) // it is one that was popped
+	one, _ := x.(T) // only values from Pop are pushed
 	*h = append(*h, one)
 }
 

@@ -17,12 +17,12 @@ import (
 // Endpoints tell interactive queries which host has which partition. They are never modified.
 type Endpoints struct {
 	all []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint // never nil
-	// epoch is a hash of them. Members only compare it, so it means the same to the next coordinator.
+	// epoch is a hash of all. Members only test it for equality, so it stays valid across coordinators.
 	epoch int32
 }
 
-// Endpoints returns those of a group's members. A host is named once for all its threads, because Kafka Streams
-// keeps only the last entry of each.
+// Endpoints returns the members' endpoints. Each host is listed once for all its threads, because Kafka Streams keeps only a
+// host's last entry.
 func (p *Plan) Endpoints(members []*consumers.EpochMember) *Endpoints {
 	tasks := make(map[consumers.Endpoint][]fsm.TP)
 	for _, m := range members {

@@ -14,13 +14,13 @@ import (
 	"lockstep/proxy"
 )
 
-// Heartbeat is a request that is valid in itself.
+// Heartbeat is a StreamsGroupHeartbeat that has passed the checks that need no group state.
 type Heartbeat struct {
 	*kmsg.StreamsGroupHeartbeatRequest
-	Runs *Topology // nil unless the member joins
+	Runs *Topology // the member's topology; nil unless it joins
 }
 
-// Read checks what only a StreamsGroupHeartbeat has. It rejects what Kafka 4.3 rejects, with the same messages.
+// Read validates the streams-specific fields. It rejects what Kafka 4.3 rejects, with the same messages.
 func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *proxy.KafkaError) {
 	if problem := cmp.Or(unsupported(req), malformed(req)); problem != "" {
 		return nil, proxy.Errorf(kerr.InvalidRequest, "%s", problem)
@@ -115,12 +115,12 @@ func (h *Heartbeat) Update(before *consumers.StreamsMember) *consumers.StreamsMe
 	return &m
 }
 
-// News is what the coordinator has to tell a member.
+// News is the coordinator's input to a heartbeat response.
 type News struct {
 	Member    *consumers.EpochMember
-	Tasks     bool   // the response has its tasks
-	Delay     string // the config for which the targets wait, if they do
-	Shutdown  string // the member that has asked for it
+	Tasks     bool   // include the member's tasks
+	Delay     string // the config that delays the assignment, if any
+	Shutdown  string // the member that requested a shutdown, if any
 	Endpoints *Endpoints
 }
 

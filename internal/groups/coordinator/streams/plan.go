@@ -15,7 +15,7 @@ import (
 
 type status = kmsg.StreamsGroupHeartbeatResponseStatus
 
-// Plan is what a topology makes of the topics that exist. It is never modified.
+// Plan is a topology resolved against the existing topics: task counts and missing internal topics. It is never modified.
 type Plan struct {
 	*Topology
 	// Invalid is the error for all heartbeats but those that leave.
@@ -24,7 +24,7 @@ type Plan struct {
 	Missing []kmsg.CreateTopicsRequestTopic
 
 	waits   *status          // why there are no tasks yet
-	decided map[string]int32 // the partitions of internal topics
+	decided map[string]int32 // derived partition counts of internal topics
 	inputs  [][]input        // by subtopology; the one with the most partitions is the first
 }
 
@@ -39,15 +39,15 @@ func (p *Plan) Ready() bool { return p.Invalid == nil && p.waits == nil }
 // tasks returns the number of a subtopology's tasks.
 func (p *Plan) tasks(subtopology int) int32 { return p.inputs[subtopology][0].partitions }
 
-// planner derives the numbers of partitions. They must be Kafka's in every case: an application that comes from a
-// broker has its internal topics already, and stops if one has another number.
+// planner derives partition counts. They must match Kafka's exactly: an application migrated from a broker already has its
+// internal topics, and stops if a count differs.
 type planner struct {
 	*Plan
 	existing func(topic string) int32 // 0: there is no such topic
 	order    []*subtopology
 }
 
-// Plan returns the plan for some topics. partitions returns 0 for one that does not exist.
+// Plan resolves the topology. partitions returns a topic's partition count, 0 if it does not exist.
 func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
 	p := planner{&Plan{Topology: t, decided: make(map[string]int32)}, partitions, t.inKafkasOrder()}
 	for _, step := range []func(){p.findSources, p.deriveRepartitions, p.copartition, p.countTasks, p.findInternal} {
@@ -58,7 +58,7 @@ func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
 	return p.Plan
 }
 
-// inKafkasOrder returns the subtopologies as a Java hash map has their ids. What Kafka derives depends on it.
+// inKafkasOrder returns the subtopologies in Java HashMap order of their ids, on which Kafka's derived counts depend.
 func (t *Topology) inKafkasOrder() (all []*subtopology) {
 	buckets := uint32(16)
 	for len(t.subtopologies) > int(buckets/4*3) {
@@ -82,7 +82,7 @@ func (p planner) wait(code int8, format string, args ...any) {
 
 func (p planner) partitions(topic string) int32 { return cmp.Or(p.existing(topic), p.decided[topic]) }
 
-// summary names the first of some topics.
+// summary lists the first three topics and counts the rest.
 func summary(topics []string) string {
 	const shown = 3
 	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
@@ -154,7 +154,7 @@ func (p planner) checkDerived(repartitions []kmsg.TopicInfo) {
 	}
 }
 
-// copartition gives the repartition topics of a join the partitions of the topics that they are joined with.
+// copartition gives a join's repartition topics the partition count of the topics that they are joined with.
 func (p planner) copartition() {
 	fixed, fixedCounts := make(map[string]bool), make(map[int32]bool) // fixed has all repartition topics
 	for _, s := range p.order {

@@ -11,10 +11,9 @@ import (
 	"lockstep/proxy"
 )
 
-// Members have tasks where those of a consumer group have partitions, so a task is stored as a partition. In
-// place of a topic it has twice the place of its subtopology, plus 1 for a standby task.
+// Tasks are stored as fsm.TP, like a consumer group's partitions. Topic is twice the subtopology's index, plus 1 for a standby.
 
-// unknownSubtopology is the place of an id that the topology lacks.
+// unknownSubtopology is the index used for a subtopology id that is not in the topology.
 const unknownSubtopology = math.MaxInt32
 
 func activeTask(subtopology int, partition int32) fsm.TP {

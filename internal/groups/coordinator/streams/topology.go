@@ -33,16 +33,16 @@ type Topology struct {
 	// Encoded is how the catalog has it. Equal topologies have equal bytes.
 	Encoded []byte
 
-	subtopologies []subtopology  // sorted by id; tasks name them by their place
-	byID          map[string]int // their places
-	readers       map[string]int // by topic
+	subtopologies []subtopology  // sorted by id; tasks refer to them by index
+	byID          map[string]int // index by subtopology id
+	readers       map[string]int // by topic, the index of the subtopology that reads it
 }
 
 func invalidTopology(format string, args ...any) *proxy.KafkaError {
 	return proxy.Errorf(kerr.StreamsInvalidTopology, format, args...)
 }
 
-// newTopology checks what a member has sent. The result does not alias it.
+// newTopology validates and normalizes a member's topology. The result does not alias sent.
 func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *proxy.KafkaError) {
 	switch {
 	case sent.Epoch < 0:
@@ -143,7 +143,7 @@ func namesOf(topics []kmsg.TopicInfo) []string {
 // Inputs returns the topics whose offsets members commit.
 func (t *Topology) Inputs() []string { return slices.Collect(maps.Keys(t.readers)) }
 
-// Topics returns the topics that members read, and those of their state.
+// Topics returns the input and changelog topics.
 func (t *Topology) Topics() (names []string) {
 	for i := range t.subtopologies {
 		s := &t.subtopologies[i]
