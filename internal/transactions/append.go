@@ -17,9 +17,9 @@ import (
 	"lockstep/transport"
 )
 
-// A partition's leader must verify a batch's transaction before it proposes the batch. A positive result may be stale:
-// the partition rejects the number of a transaction that has ended, and the producer's next one begins only after that.
-// A negative one must be current, because clients abort or stop after it.
+// A partition's leader verifies a batch's transaction before it proposes the batch. A stale positive result is safe: the
+// partition rejects an ended transaction's number, and the producer's next transaction begins only after that. A negative result
+// must be current, because it makes clients abort or stop.
 
 // verifyRequest asks the coordinator for the transaction of a batch. It is a peer message.
 type verifyRequest struct {
@@ -35,12 +35,12 @@ type verifyResponse struct {
 	Code        int16               `json:"code,omitempty"`
 	Transaction partlog.Transaction `json:"transaction,omitzero"`
 	Partitions  []fsm.TP            `json:"partitions,omitempty"` // sorted
-	// Once says that the result holds for this batch only: see verifyUnasked.
+	// Once forbids caching the result: see verifyUnasked.
 	Once bool `json:"once,omitempty"`
 }
 
-// verified holds the coordinator's last positive result for each transactional id. This node's catalog may learn of it
-// only with the next entry, or after raft.commit_timeout. The zero value is ready.
+// verified caches the coordinator's last positive result for each transactional id, because this node's catalog may lag until the
+// next entry or raft.commit_timeout. The zero value is ready.
 type verified struct {
 	mu   sync.Mutex
 	byID map[string]verifiedID
@@ -132,7 +132,7 @@ func hasEnded(g *raftnode.Group, tp fsm.TP, t partlog.Transaction) (ended bool) 
 	return ended
 }
 
-// find returns a producer's open transaction with a partition, or the code for its batch.
+// find returns the producer's open transaction that includes tp, or the error code for its batch.
 func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p txnids.ProducerEpoch, tp fsm.TP, deadline time.Time) (partlog.Transaction, int16) {
 	if t, ok := c.verified.get(id, p, tp); ok && !hasEnded(g, tp, t) {
 		return t, 0
@@ -142,7 +142,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), submitTimeout))
 	defer cancel()
-	// Until this node has the level, the leader may run a build that does not know the request.
+	// Below fsm.TransactionLevel, the leader may run a build that does not know the request.
 	if !c.hasLevel() && c.requests.CatalogCurrent(ctx) != nil {
 		return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
 	}
@@ -162,7 +162,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 				c.verified.put(id, p, a)
 			}
 			return a.Transaction, 0
-		case current: // it has ended since
+		case current: // the transaction ended after the coordinator responded
 			return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
 		}
 	}
@@ -199,9 +199,9 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyRequest) (verifyR
 	return a, nil
 }
 
-// verifyUnasked adds the partition for a producer that sends no AddPartitionsToTxn (KIP-890). Such a producer does not
-// wait until its last transaction is completed, so a stale result could put a batch into that one. It also adds the
-// partition of a recreated topic.
+// verifyUnasked adds the partition implicitly, for a recreated topic or a producer that sends no AddPartitionsToTxn (KIP-890).
+// Such a producer does not wait for its previous transaction to complete, so a cached result could put a batch into the previous
+// transaction.
 func (c *Transactions) verifyUnasked(ctx context.Context, id string, p txnids.ProducerEpoch, tp fsm.TP) (verifyResponse, error) {
 	added := make(chan int16, 1)
 	c.addUnasked(txnids.AddToTransaction{Requester: txnids.Requester{ID: id, ProducerEpoch: p}, Partitions: []fsm.TP{tp}}, func(again int16) { added <- again })
@@ -221,8 +221,8 @@ func addsNothing(ts *txnids.Transactions, id string) bool {
 	return t != nil && t.Handover&txnids.AddsNothing != 0
 }
 
-// addUnasked adds what such a producer writes to. done gets a code only if the producer must try again. Any other error
-// shows when its batch or its offsets are validated.
+// addUnasked adds partitions or groups on a producer's behalf. done gets a code only if the producer must retry. Other errors
+// surface when its batch or offsets are validated.
 func (c *Transactions) addUnasked(add txnids.AddToTransaction, done func(again int16)) {
 	add.Connection, add.NowMs = txnids.Unasked, time.Now().UnixMilli()
 	c.enqueue(add.ID, fsm.Binary(&add), func(r fsm.TransactionResult) {

@@ -16,8 +16,8 @@ const (
 	// firstPause is the pause after the first failure. It doubles up to retryEvery.
 	firstPause = 5 * time.Millisecond
 
-	// A peer refuses calls beyond 256 at a time, announcements too. Repeats have slots of their own, so
-	// that a partition in trouble does not hold up the transactions of others.
+	// A peer rejects more than 256 concurrent calls, including status announcements. Retries have their own slots, so that an
+	// offline partition does not block other transactions.
 	firstCalls    = 96
 	repeatedCalls = 32
 )
@@ -55,7 +55,7 @@ type leaderCall[Q, A any] struct {
 	failed     func(error) // may be nil
 }
 
-// ask repeats the request until it succeeds, or the context ends.
+// ask retries the request with backoff until it succeeds or the context ends.
 func (l leaderCall[Q, A]) ask(ctx context.Context, c *Transactions) (A, error) {
 	for pause := firstPause; ; pause = min(2*pause, retryEvery) {
 		leader, leaderChanged := l.group.Leader.Changed()

@@ -52,7 +52,7 @@ func requester(p proxy.TransactionalProducer) txnids.Requester {
 		Connection: p.From.Connection, Accepted: p.From.Accepted}
 }
 
-// unavailable returns why this node proposes no request, 0 if it does.
+// unavailable returns the error code if this node cannot act as the coordinator, else 0.
 func (c *Transactions) unavailable() int16 {
 	switch {
 	case c.node.Catalog().Leading.Get() == nil:
@@ -125,10 +125,10 @@ func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool
 	c.enqueue(p.ID, fsm.Binary(&decide), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
-// EndAndRaise implements proxy.Transactions. Without a takeover no producer uses protocol V2 (KIP-890).
+// EndAndRaise implements proxy.Transactions. Only producers taken over from a broker use protocol V2 (KIP-890).
 func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalProducer, commit bool, done func(int64, int16, int16)) {
 	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
-	code := c.unavailable() // first: only the leader's catalog is sure to have the takeover
+	code := c.unavailable() // check first: only the leader's catalog is sure to know of the takeover
 	c.read(func(g *fsm.Group, _ *txnids.Transactions) { decide.Raises = g.Catalog.Adoption.Transactional })
 	if code == 0 && decide.Raises && decide.Exhausted() {
 		var err error

@@ -15,9 +15,9 @@ import (
 // ids when it begins to lead and every second. So the next leader continues where this one stopped.
 
 const (
-	// compareEvery matters only for what others propose: no request waits for it.
+	// compareEvery is the reconcile interval. It only picks up other nodes' proposals: no request waits for it.
 	compareEvery = time.Second
-	// forgetEvery is the longest step of the replicated clock, which so keeps up with real time.
+	// forgetEvery is the most that one entry advances the replicated clock, so these proposals keep it up with real time.
 	forgetEvery = fsm.MaxElapsedMs * time.Millisecond
 )
 
@@ -102,7 +102,7 @@ func (c *Transactions) follow(t *tracked) {
 	}
 }
 
-// followID is follow for what was proposed outside the id's queue.
+// followID reconciles an id after a command that did not go through its queue.
 func (c *Transactions) followID(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +111,7 @@ func (c *Transactions) followID(id string) {
 	c.advance(t)
 }
 
-// setSwitch lets transactions begin if every member's broker supports them, and stops that if one cannot.
+// setSwitch enables transactions if every member's broker supports them, and disables them otherwise.
 func (c *Transactions) setSwitch(ctx context.Context) {
 	able, known, why := c.view.TransactionSupport()
 	want, same := txnids.SwitchTransactions{On: able}, false
@@ -134,7 +134,7 @@ func (c *Transactions) setSwitch(ctx context.Context) {
 
 func (c *Transactions) forgetAfter() time.Duration { return cmp.Or(c.cfg.ForgetAfter, forgetAfter) }
 
-// forgetIdle lets the catalog forget transactional ids that nobody uses.
+// forgetIdle proposes the expiry of idle transactional ids.
 func (c *Transactions) forgetIdle(ctx context.Context) {
 	some := false
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {

@@ -15,10 +15,10 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// The coordinator retries a request to end a transaction for as long as a broker is down. So a group's leader proposes
-// each end once, and waits once for each marker. Retries join these waits.
+// The coordinator retries an endRequest for as long as a broker is down. So a Raft group's leader deduplicates them: it proposes
+// each fsm.EndTransaction (an "end") once, and waits once for each marker. Retries share these waits.
 
-// keepEndFor is how long an end is kept after the last request: another leader may have served it.
+// keepEndFor is how long an end is cached after its last request. The retries may have gone to another leader.
 const keepEndFor = time.Minute
 
 // proposedEnds holds the ends that this node has proposed and not yet responded to. The zero value is ready.
@@ -59,7 +59,7 @@ func (p *pending) failed() bool {
 	}
 }
 
-// wait returns late if the context ends first.
+// wait returns the result, or the error late if the context ends first.
 func (p *pending) wait(ctx context.Context, late error) error {
 	select {
 	case <-p.done:
@@ -100,8 +100,8 @@ func (s *proposedEnds) expire() {
 	maps.DeleteFunc(s.byKey, func(_ endKey, e *proposedEnd) bool { return time.Since(e.asked) > keepEndFor })
 }
 
-// waits returns the wait for each marker of a committed end, and which of them the caller must start. A
-// wait that has failed starts again: a quarantined copy may be back, and a truncation shows again.
+// waits returns a wait for each marker of a committed end, and the indexes that the caller must start. Failed waits are
+// restarted, because a quarantined replica may serve again, unless the marker may have been truncated.
 func (s *proposedEnds) waits(e *proposedEnd, markers int) (all []*pending, start []int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +116,7 @@ func (s *proposedEnds) waits(e *proposedEnd, markers int) (all []*pending, start
 	return slices.Clone(e.visible), start
 }
 
-// mayBeRemoved reports whether the log may lack a marker after this error, so that the end must come again.
+// mayBeRemoved reports whether err means that the marker may be gone from the log, so the end must be proposed again.
 func mayBeRemoved(err error) bool {
 	return errors.Is(err, apply.ErrTruncated) || errors.Is(err, apply.ErrSkipped)
 }
@@ -177,7 +177,7 @@ func (c *Transactions) ledHere(group uint32) (*raftnode.Group, *raftnode.Leaders
 	return nil, nil, fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, group)
 }
 
-// failure returns why a proposal has changed nothing, or may not have.
+// failure returns a proposal's error, or its rejection as an error.
 func failure(r fsm.Result, err error) error {
 	if err == nil && r.Verdict == fsm.Rejected {
 		return errors.New(r.Message)

@@ -29,10 +29,10 @@ func (n *counts) ended(o partlog.Outcome) *atomic.Int64 {
 	return &n.aborts
 }
 
-// forgottenFor is how long the status says that an id was forgotten early.
+// forgottenFor is how long lockstep status warns after a transactional id was evicted early.
 const forgottenFor = time.Hour
 
-// noteForgotten counts the ids that made room for a new one.
+// noteForgotten counts the ids that were evicted for a new one.
 func (c *Transactions) noteForgotten(r fsm.TransactionResult) {
 	if r.Forgotten > 0 {
 		c.counts.forgotten.Add(int64(r.Forgotten))
@@ -40,8 +40,7 @@ func (c *Transactions) noteForgotten(r fsm.TransactionResult) {
 	}
 }
 
-// ages says since when this node has seen each transaction open in a partition. The state machine has no
-// clock for that.
+// ages tracks when this node first saw each group's oldest open transaction. The state machine does not record that.
 type ages struct {
 	mu     sync.Mutex
 	oldest map[uint32]time.Time // by group; missing if it has no open transaction
@@ -55,7 +54,7 @@ func (c *Transactions) watchPartitions() {
 	}
 	var seen map[openIn]time.Time
 	for watch.Pause(c.ctx, time.Second) {
-		c.verified.clear() // this node's catalog has them by now
+		c.verified.clear() // this node's catalog has caught up with the cached results by now
 		c.putOff.expire()
 		c.ends.expire()
 		if !c.hasLevel() {
@@ -106,7 +105,7 @@ func (c *Transactions) slowestEnd() (slowest prepared, took time.Duration) {
 // Findings are for monitor.Config.Findings.
 func (c *Transactions) Findings() (problems, warnings []string) {
 	if e, took := c.slowestEnd(); took > cmp.Or(c.cfg.StuckAfter, stuckAfter) {
-		problems = append(problems, fmt.Sprintf("a transaction of %.200q is decided and does not end, so consumers with read_committed wait: %s", e.id, e.obstacle))
+		problems = append(problems, fmt.Sprintf("a transaction of %.200q is decided and does not end, so consumers with read_committed wait: %s", e.id, e.lastError))
 	}
 	if last := c.counts.lastForgotten.Load(); last != nil && time.Since(*last) < forgottenFor {
 		warnings = append(warnings, fmt.Sprintf("transactional ids are forgotten early, because there are transactions.max_ids (%d): raise it, or let Flink reuse its ids (POOLING)", c.cfg.MaxIDs))

@@ -13,17 +13,17 @@ import (
 // error and the second is appended, the first is out of order for ever. So later batches are put off with such an error
 // too, until the first is retried.
 
-// putOffFor is how long that lasts if it never does. It is above clients' delivery timeouts.
+// putOffFor is how long later batches are rejected if the first is never retried. It exceeds clients' delivery timeouts.
 const putOffFor = 5 * time.Minute
 
-// maxPutOff bounds the senders. A client may invent producers.
+// maxPutOff bounds the tracked senders, because a client can make up producer ids.
 const maxPutOff = 100_000
 
 // putOff holds the lowest sequence that got a retriable error. The zero value is ready.
 type putOff struct {
 	mu         sync.Mutex
 	lowest     map[sender]putOffBatch
-	overflowed time.Time // when a sender last did not fit: any first batch may be put off then
+	overflowed time.Time // when the map was last full; for putOffFor after that, untracked senders are put off too
 }
 
 type sender struct {
@@ -50,8 +50,7 @@ func (o *putOff) note(s sender, sequence int32) {
 	}
 }
 
-// overtakes reports whether a batch that is about to be proposed must wait for an earlier one. known says whether the
-// partition can check that itself.
+// overtakes reports whether a batch must wait for an earlier one. known says whether the partition can check that itself.
 func (o *putOff) overtakes(s sender, sequence int32, known func() bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -22,8 +22,8 @@ type prepared struct {
 	since   time.Time
 
 	// guarded by Transactions.mu
-	marked   bool   // every marker is on a broker, and the catalog is being told
-	obstacle string // the last failure
+	marked    bool   // all markers are written, and CompleteTransaction is proposed
+	lastError string // the last failure
 }
 
 // endRequest asks a group's leader to end a transaction. It is a peer message.
@@ -34,11 +34,10 @@ type endRequest struct {
 
 // endResponse is sent when the leader's broker has every marker. No truncation removes them then.
 type endResponse struct {
-	Differing []fsm.TP `json:"differing,omitempty"` // have the other outcome; only after a recovery
+	Differing []fsm.TP `json:"differing,omitempty"` // partitions with the opposite outcome; only after a quorum recovery
 }
 
-// end brings an outcome to all groups at once, and then tells the catalog. It returns when that is done or
-// the leadership has ended.
+// end has all Raft groups write the markers in parallel, then completes the transaction. It stops if the leadership ends.
 func (c *Transactions) end(ctx context.Context, e *prepared) {
 	failpoint.Hit(failpoint.TransactionDecided)
 	var groups []uint32
@@ -73,12 +72,12 @@ func groupOf(c *fsm.Catalog, tp fsm.TP) (group uint32, exists bool) {
 	return t.Groups[tp.Partition], true
 }
 
-// endIn asks a group's leaders until one succeeds, or the context ends.
+// endIn sends the endRequest to a Raft group's leader, and retries until it succeeds or the context ends.
 func (c *Transactions) endIn(ctx context.Context, group uint32, e *prepared) endResponse {
 	newRequest := func() endRequest {
 		q := endRequest{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
 		c.read(func(g *fsm.Group, ts *txnids.Transactions) {
-			if ts.FinishedRecovery == g.Recovery { // until then only finishRecovery aborts what is older: it names what it aborts
+			if ts.FinishedRecovery == g.Recovery { // until then finishRecovery aborts and reports older transactions
 				q.End.CompletedBelow = min(g.CompletedBelow(), q.End.Number)
 			}
 			for _, tp := range e.decided.Partitions {
@@ -92,7 +91,7 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *prepared) end
 	failed := func(err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		e.obstacle = err.Error()
+		e.lastError = err.Error()
 	}
 	response, err := leaderCall[endRequest, endResponse]{c.node.Group(group), transport.MethodEndTransaction, c.endHere, newRequest, failed}.ask(ctx, c)
 	if err == nil {
@@ -101,8 +100,7 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *prepared) end
 	return response
 }
 
-// complete tells the catalog that a transaction is completed. A request that has waited for that is queued right
-// behind, so that both can share an entry.
+// complete proposes CompleteTransaction. The id's next waiting request is proposed right after, to share the Raft entry.
 func (c *Transactions) complete(ctx context.Context, e *prepared, complete txnids.CompleteTransaction) bool {
 	completed := proposer.NewFuture()
 	cmd := fsm.Control(fsm.KindCompleteTransaction, complete)

@@ -10,15 +10,15 @@ import (
 	"lockstep/fsm/txnids"
 )
 
-// The requests of a transactional id are proposed one at a time. While its transaction is prepared, those that would
-// get CONCURRENT_TRANSACTIONS wait: a client would pause much longer than the markers take.
+// A transactional id's requests are proposed one at a time. While its transaction is prepared, requests that would get
+// CONCURRENT_TRANSACTIONS wait here, because a client's backoff is much longer than writing the markers.
 
 // tracked is a transactional id with a request, or with a transaction that is not completed. Transactions.mu guards it.
 type tracked struct {
-	id       string
-	queue    []*request
-	proposed bool        // the head of the queue is proposed
-	patience *time.Timer // ends the wait of the head of the queue
+	id        string
+	queue     []*request
+	proposed  bool        // the head of the queue is proposed
+	waitTimer *time.Timer // ends the wait of the head of the queue
 
 	number   uint64      // of the transaction that timeout or prepared is for; 0: none
 	timeout  *time.Timer // while it is open
@@ -31,7 +31,7 @@ type request struct {
 	done     func(fsm.TransactionResult)
 }
 
-// enqueue calls done once, without a lock and in another goroutine.
+// enqueue queues a command for an id. It calls done once, without a lock and in another goroutine.
 func (c *Transactions) enqueue(id string, cmd fsm.Command, done func(fsm.TransactionResult)) {
 	code := c.unavailable()
 	if code == 0 && (cmd.Size() > c.cfg.MaxCommandBytes || len(id) > txnids.MaxTransactionalID) {
@@ -59,9 +59,9 @@ func (c *Transactions) track(id string) *tracked {
 
 // advance proposes an id's next request if its turn has come. c.mu is held.
 func (c *Transactions) advance(t *tracked) {
-	if t.patience != nil {
-		t.patience.Stop()
-		t.patience = nil
+	if t.waitTimer != nil {
+		t.waitTimer.Stop()
+		t.waitTimer = nil
 	}
 	if len(t.queue) == 0 && t.number == 0 && c.tracked[t.id] == t {
 		delete(c.tracked, t.id)
@@ -71,7 +71,7 @@ func (c *Transactions) advance(t *tracked) {
 	}
 	next := t.queue[0]
 	if left := time.Until(next.deadline); left > 0 && t.awaitsMarkers() && next.cmd.Kind != fsm.KindDecideTransaction {
-		t.patience = time.AfterFunc(left, func() {
+		t.waitTimer = time.AfterFunc(left, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.advance(t)

@@ -13,9 +13,9 @@ import (
 	"lockstep/transport"
 )
 
-// A recovery keeps a part of each group's log. So a partition may have an open transaction that the catalog has lost,
-// or considers completed. Brokers would never time it out. When all transactions of the catalog are completed, every
-// group aborts what is open below the catalog's oldest transaction. Until then none begins.
+// Recovery from a lost quorum may lose the tail of each Raft log. So a partition may have an open transaction that the catalog
+// has lost or considers completed, and that would never time out. Once the catalog's transactions are all completed, every Raft
+// group aborts its open transactions below the catalog's next number. No transaction begins until then.
 
 // endBelowRequest asks a group's leader to end the transactions below a number. It is a peer message.
 type endBelowRequest struct {
@@ -78,7 +78,7 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 		case len(found) == maxDifferences:
 		case ok && t.Outcome == partlog.Commit:
 			found = append(found, c.difference(t.Name, a.TP, t.Outcome))
-		case !ok && a.Number < newest: // its id has had later ones
+		case !ok && a.Number < newest: // its transactional id has begun later transactions
 			found = append(found, fmt.Sprintf("a transaction is aborted in %s, and had ended in the catalog with an outcome that is no longer known", c.partitionName(a.TP)))
 		}
 	}
@@ -87,7 +87,7 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 
 // endBelowHere serves transport.MethodEndTransactionsBelow.
 func (c *Transactions) endBelowHere(ctx context.Context, q endBelowRequest) (aborted []leftOpen, err error) {
-	// A leader has applied all earlier entries. If this node is none, it must not become one in between.
+	// A leader has applied all earlier entries, so check leadership before reading the open transactions.
 	g, _, err := c.ledHere(q.Group)
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// startTimeout starts the timer of an id's open transaction. Each coordinator counts the whole
-// timeout anew, and only while it leads. follow stops the timer. c.mu is held.
+// startTimeout starts the timer of an id's open transaction. A new coordinator restarts the full timeout. follow stops the timer.
+// c.mu is held.
 func (c *Transactions) startTimeout(t *tracked, timeout time.Duration) {
 	ctx, number := c.leading, t.number
 	t.timeout = time.AfterFunc(timeout, func() {

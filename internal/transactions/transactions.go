@@ -27,7 +27,7 @@ type Config struct {
 	MaxCommandBytes int // raft.max_entry_bytes
 	Logger          hclog.Logger
 
-	// Shorter in tests; 0: the constants of these names.
+	// Overrides for tests; 0 selects endWait, stuckAfter and forgetAfter.
 	EndWait, StuckAfter, ForgetAfter time.Duration
 }
 
@@ -73,7 +73,7 @@ type Transactions struct {
 	ages     ages
 	counts   counts
 
-	mu      sync.Mutex          // guards what follows, and comes before the catalog's lock
+	mu      sync.Mutex          // guards the fields below; taken before the catalog's lock
 	leading context.Context     // ends with the leadership of the catalog; nil without one
 	tracked map[string]*tracked // by transactional id
 }
@@ -106,8 +106,8 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 	return c
 }
 
-// Open starts to coordinate whenever this node leads the catalog. A witness does not: no producer
-// reaches it, so their transactions would time out.
+// Open starts to coordinate whenever this node leads the catalog. A witness (a voter without a broker) never coordinates:
+// producers cannot reach it, so their transactions would time out.
 func (c *Transactions) Open() {
 	if c.node.IsWitness(c.cfg.Self) {
 		return
@@ -135,7 +135,7 @@ func (c *Transactions) read(f func(*fsm.Group, *txnids.Transactions)) {
 	c.node.Catalog().Read(func(g *fsm.Group) { f(g, g.Catalog.Transactions) })
 }
 
-// submit proposes one of the coordinator's own steps, and reports whether it was no repeat.
+// submit proposes one of the coordinator's own commands, and reports whether it changed the state.
 func (c *Transactions) submit(ctx context.Context, kind fsm.Kind, body any) (changed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
