@@ -30,14 +30,14 @@ const (
 	Standbys     = "streams.num.standby.replicas"
 )
 
-// The configs of members. Each follows the type of its group, such as "share".
+// Suffixes of the member timing configs. The prefix is the group type, such as "share".
 const (
 	Session   = ".session.timeout.ms"
 	Heartbeat = ".heartbeat.interval.ms"
 	Interval  = ".assignment.interval.ms"
 )
 
-// maxSessions is a limit that only brokers' settings have.
+// maxSessions is a broker setting that has no group config.
 const maxSessions = "group.share.max.share.sessions"
 
 // maxMembers has Kafka's default of group.TYPE.max.size, by type.
@@ -89,7 +89,7 @@ func Type(name string) kmsg.ConfigType {
 	return 0
 }
 
-// DefaultSetting returns the brokers' setting that is the default of a number.
+// DefaultSetting returns the broker setting that supplies a numeric config's default.
 func DefaultSetting(name string) string { return "group." + name }
 
 func boundSetting(name, bound string) string {
@@ -118,7 +118,7 @@ func BrokerSettings() []string {
 // Config is what is in effect for a group. The zero value has Kafka's defaults.
 type Config struct {
 	Own     map[string]string
-	Brokers map[string]string // their settings
+	Brokers map[string]string // the brokers' settings, for defaults and bounds
 }
 
 func number(text string, otherwise int) int {

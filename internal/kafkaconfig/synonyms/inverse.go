@@ -2,8 +2,8 @@ package synonyms
 
 import "strconv"
 
-// SettingsBehind returns the settings with which a broker would give topics a default. It is the
-// inverse of DefaultsOf. One in a unit that cannot hold the value is nil.
+// SettingsBehind is the inverse of DefaultsOf: it returns the broker settings that give topics this default. A setting whose unit
+// cannot express the value maps to nil.
 func SettingsBehind(topicSetting, value string) map[string]*string {
 	out := make(map[string]*string)
 	for i, s := range topicDefaults[topicSetting] {
@@ -11,7 +11,7 @@ func SettingsBehind(topicSetting, value string) map[string]*string {
 		switch {
 		case i == 0, s.factor != 0 && n < 0:
 			out[s.name] = &value
-		case s.factor == 0: // it has a meaning of its own, too
+		case s.factor == 0: // leave it alone: this fallback also configures something else
 		case err == nil && n%s.factor == 0:
 			out[s.name] = new(strconv.FormatInt(n/s.factor, 10))
 		default:

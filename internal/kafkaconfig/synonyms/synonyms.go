@@ -1,4 +1,4 @@
-// Package synonyms knows which of a broker's settings is the default of which setting of a topic or group.
+// Package synonyms maps topic and group configs to the broker settings that supply their defaults.
 package synonyms
 
 import (
@@ -25,7 +25,7 @@ var topicDefaults = map[string][]brokerSetting{
 	"compression.type":                {{name: "compression.type"}},
 	ReplicationFactor:                 {{name: ReplicationFactor}}, // not a topic's setting, but a default of new topics
 	"num.partitions":                  {{name: "num.partitions"}},
-	GroupInitialDelay:                 {{name: GroupInitialDelay}}, // the settings of consumer groups travel with the others
+	GroupInitialDelay:                 {{name: GroupInitialDelay}}, // group settings are shared along with the topic defaults
 	GroupConsumerHeartbeat:            {{name: GroupConsumerHeartbeat}},
 	GroupConsumerInterval:             {{name: GroupConsumerInterval}},
 	GroupConsumerMaxSize:              {{name: GroupConsumerMaxSize}},
@@ -67,11 +67,11 @@ func init() {
 	}
 }
 
-// ReplicationFactor is the broker's default for new topics. Kafka's own default, 1, says
-// nothing about what the operator wants. So the setting counts only if it was set.
+// ReplicationFactor is the broker's default for new topics. It counts only if set explicitly, because Kafka's built-in 1 says
+// nothing about what the operator wants.
 const ReplicationFactor = "default.replication.factor"
 
-// RetentionCheckInterval is how often a broker looks for expired records. The leaders do so in its place.
+// RetentionCheckInterval is how often a broker applies retention. In Lockstep the partitions' leaders do that instead.
 const RetentionCheckInterval = "log.retention.check.interval.ms"
 
 // TransactionMaxTimeout is the largest transaction.timeout.ms of a producer.

@@ -10,14 +10,14 @@ import (
 // The limits of timestamps are the only defaults of topics in which Kafka's releases since 2.5 differ.
 // Before 4 there were none; Kafka 4 refuses a record that is more than an hour ahead (KIP-1030).
 
-// TimestampLimits succeed kafkaconfig.TimestampDifferenceMaxMs, from Kafka 3.6 on.
+// TimestampLimits replace kafkaconfig.TimestampDifferenceMaxMs from Kafka 3.6 on.
 var TimestampLimits = []string{kafkaconfig.TimestampAfterMaxMs, kafkaconfig.TimestampBeforeMaxMs}
 
 // NoLimit is the value that lets every timestamp in.
 var NoLimit = strconv.FormatInt(math.MaxInt64, 10)
 
-// SplitTimestampDifference replaces kafkaconfig.TimestampDifferenceMaxMs by its successors, in place, and reports whether
-// it was set. As in Kafka, it counts for each that is no limit. prefix is "log." for a broker's settings.
+// SplitTimestampDifference replaces kafkaconfig.TimestampDifferenceMaxMs with TimestampLimits, in place, and reports whether it
+// was set. As in Kafka, it overrides only limits that are unset or NoLimit. prefix is "log." for broker settings.
 func SplitTimestampDifference(settings map[string]string, prefix string) bool {
 	both := settings[prefix+kafkaconfig.TimestampDifferenceMaxMs]
 	if both == "" {
@@ -32,12 +32,12 @@ func SplitTimestampDifference(settings map[string]string, prefix string) bool {
 	return true
 }
 
-// Some entries among a broker's defaults of topics are no settings. They say where its values come from.
+// Pseudo-settings in a broker's topic defaults. They describe where its values come from.
 const (
 	// BeforeKafka4 is there if the broker knows kafkaconfig.TimestampDifferenceMaxMs, or is not Kafka and so lacks the
 	// one-hour limit.
 	BeforeKafka4 = "lockstep.before.kafka4"
-	// Unset lists the limits of another broker that nobody has set.
+	// Unset lists the timestamp limits that are not set explicitly. Only a broker without BeforeKafka4 has it.
 	Unset = "lockstep.unset"
 	// RetentionUnknown is there if the broker does not say how long it keeps records, or is not trusted.
 	RetentionUnknown = "lockstep.retention.unknown"

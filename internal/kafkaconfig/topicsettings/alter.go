@@ -14,8 +14,7 @@ import (
 	"lockstep/proxy"
 )
 
-// ReadAll reads all settings that a topic is to have, or says what is wrong with the first, by
-// name, that cannot be read.
+// ReadAll validates and normalizes a topic's whole config. The error names the first invalid setting, in sorted order.
 func ReadAll(config map[string]string) (map[string]string, *proxy.KafkaError) {
 	out := make(map[string]string, len(config))
 	for _, name := range slices.Sorted(maps.Keys(config)) {
@@ -36,7 +35,7 @@ func ReadAll(config map[string]string) (map[string]string, *proxy.KafkaError) {
 // (LogConfig.validateValues).
 func conflict(config map[string]string) *proxy.KafkaError {
 	lag := func(name string) int64 {
-		n, _ := strconv.ParseInt(trim(orKafkas(config, name)), 10, 64) // it was read: there is no error
+		n, _ := strconv.ParseInt(trim(valueOrDefault(config, name)), 10, 64) // already validated
 		return n
 	}
 	if least, most := lag(kafkaconfig.MinCompactionLagMs), lag(kafkaconfig.MaxCompactionLagMs); least > most {
@@ -45,8 +44,7 @@ func conflict(config map[string]string) *proxy.KafkaError {
 	return nil
 }
 
-// Adoptable splits the settings that a topic has on a broker: those that clients may
-// set, and the names of the others, in order, which the cluster cannot keep.
+// Adoptable splits an existing broker topic's config into the settings that Lockstep keeps and the names of the rest.
 func Adoptable(own map[string]string) (kept map[string]string, dropped []string) {
 	kept = make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(own)) {
@@ -70,7 +68,7 @@ var listSettings = map[string]bool{
 	"leader.replication.throttled.replicas":   true,
 }
 
-// Edit makes one operation of IncrementalAlterConfigs (KIP-339).
+// Edit applies one operation of IncrementalAlterConfigs (KIP-339).
 func (e *Effective) Edit(config map[string]string, edit proxy.SettingEdit) *proxy.KafkaError {
 	name := edit.Name
 	if edit.Op == kmsg.IncrementalAlterConfigOpDelete {

@@ -18,9 +18,8 @@ type definition struct {
 	read     func(string) (value, problem string)
 }
 
-// definitions are Kafka 4's topic settings. remote.storage.enable cannot be true,
-// because remote storage is each broker's own. segment.bytes may be as small as in
-// Kafka 3.
+// definitions are Kafka 4's topic settings. remote.storage.enable cannot be true, because each broker would tier its own copy.
+// segment.bytes may be as small as in Kafka 3.
 var definitions = map[string]definition{
 	"cleanup.policy":                          {"delete", policies},
 	"compression.gzip.level":                  {"-1", number(-1, 9, 0)},
@@ -89,7 +88,7 @@ func readBy(reader func(string) (string, string), name, value string) (read, pro
 // trim is Java's String.trim.
 func trim(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) }
 
-// number reads a whole number from least to most, without the exceptions.
+// number returns a parser for an integer in [least, most] that is not in except.
 func number(least, most int64, except ...int64) func(string) (string, string) {
 	return func(v string) (string, string) {
 		n, err := strconv.ParseInt(v, 10, 64)

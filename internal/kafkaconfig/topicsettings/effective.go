@@ -9,13 +9,13 @@ import (
 	"lockstep/proxy"
 )
 
-// Effective finds the value of a setting that is in effect: the topic's own, or else
-// the node's configuration, the brokers' settings, Kafka's default.
+// Effective resolves a topic setting. In order of precedence: the topic's config, the node's configuration, the brokers'
+// settings, Kafka's default.
 type Effective struct {
 	Brokers         proxy.BrokerSettings
 	NumPartitions   int32 // of the node's configuration; 0 if it sets none
 	MaxMessageBytes int   // of the node's configuration; MaxMessageBytes if it sets none
-	LargestBatch    int   // that the node takes, whatever a topic allows; 0 if there is no such limit
+	LargestBatch    int   // the node's batch size limit, whatever a topic allows; 0 if there is none
 }
 
 // Get returns the value for a topic, "" for a setting that Kafka does not know.
@@ -32,7 +32,7 @@ func (e *Effective) Default(name string) string {
 		return strconv.Itoa(e.MaxMessageBytes)
 	}
 	all, _ := e.Brokers.TopicDefaults()
-	return orKafkas(all, name)
+	return valueOrDefault(all, name)
 }
 
 // Defaults returns Default of every setting.
@@ -47,10 +47,10 @@ func (e *Effective) Defaults() map[string]string {
 // LocalDefault returns the value that this node's broker alone gives a topic.
 func (e *Effective) LocalDefault(name string) string {
 	_, own := e.Brokers.TopicDefaults()
-	return orKafkas(own, name)
+	return valueOrDefault(own, name)
 }
 
-func orKafkas(set map[string]string, name string) string {
+func valueOrDefault(set map[string]string, name string) string {
 	if value, ok := set[name]; ok {
 		return value
 	}

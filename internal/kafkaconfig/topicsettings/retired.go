@@ -10,9 +10,9 @@ import (
 	"lockstep/proxy"
 )
 
-// retired are the topic settings that Kafka 4 has dropped, and how Kafka 3 read them. Applications that
-// send them worked before the move, so they are taken. The limit of timestamps becomes its successors.
-// The others have no effect, because all batches are stored in the newest format.
+// retired are the topic settings that Kafka 4 removed, with Kafka 3's parsers. They are accepted so that existing applications
+// keep working. The timestamp limit is converted to the two settings that replace it. The others have no effect, because all
+// batches are stored in the newest format.
 var retired = map[string]func(string) (value, problem string){
 	kafkaconfig.TimestampDifferenceMaxMs: number(0, math.MaxInt64),
 	"message.downconversion.enable":      boolean,
@@ -31,8 +31,8 @@ func release(v string) (string, string) {
 	return v, ""
 }
 
-// ForgetDifference prepares a topic's settings for edits. If one of them sets or deletes the retired limit
-// of timestamps, it removes the successors that an earlier value has become. Those are equal.
+// ForgetDifference runs before edits. If one sets or deletes message.timestamp.difference.max.ms, it removes the before and after
+// limits that an earlier value was converted to, which it recognizes by their being equal.
 func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
 	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == kafkaconfig.TimestampDifferenceMaxMs }) {
 		return
@@ -43,8 +43,7 @@ func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
 	}
 }
 
-// replaceRetired removes the retired settings. As in Kafka 3.6, the limit of timestamps counts for each
-// successor that is no limit.
+// replaceRetired removes the retired settings. As in Kafka 3.6, the old timestamp limit replaces each unlimited new one.
 func replaceRetired(config map[string]string) {
 	for _, name := range []string{kafkaconfig.TimestampAfterMaxMs, kafkaconfig.TimestampBeforeMaxMs} {
 		if both, set := config[kafkaconfig.TimestampDifferenceMaxMs]; set && (config[name] == "" || config[name] == forever) {

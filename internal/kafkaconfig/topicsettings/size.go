@@ -2,7 +2,7 @@ package topicsettings
 
 import "strconv"
 
-// Met returns the size limit in effect for a producer, given a topic's or a broker's limit.
+// Met caps a topic's or broker's size limit at LargestBatch, which gives the limit that applies to a producer.
 func (e *Effective) Met(limit string) string {
 	if e.exceeds(limit) {
 		return strconv.Itoa(e.LargestBatch)
