@@ -23,8 +23,8 @@ func TestUsualHeartbeatDoesNotCostTheSubscription(t *testing.T) {
 		for i := range 10_000 {
 			a.topics = append(a.topics, fmt.Sprint(i))
 		}
-		a.handleEpochHeartbeat(true)
-		if n := allocated(func() { a.handleEpochHeartbeat(false) }); n > 20_000 {
+		a.beat(true)
+		if n := allocated(func() { a.beat(false) }); n > 20_000 {
 			t.Errorf("%d bytes", n)
 		}
 		expectEpochs(t, "afterwards", "a@2:3", a)
@@ -39,9 +39,9 @@ func TestHeartbeatBeforeNewTargetsDoesNotCostTheMembers(t *testing.T) {
 		var last *epochClient
 		for i := range roomy.ConsumerMaxSize {
 			last = &epochClient{w: w, id: fmt.Sprint(i), topics: []string{"orders"}}
-			last.handleEpochHeartbeat(true)
+			last.beat(true)
 		}
-		if n := allocated(func() { last.handleEpochHeartbeat(false) }); n > 20_000 {
+		if n := allocated(func() { last.beat(false) }); n > 20_000 {
 			t.Errorf("%d bytes", n)
 		}
 	})

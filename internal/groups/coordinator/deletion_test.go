@@ -16,7 +16,7 @@ import (
 func TestStaticMemberNamedManyTimes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := &epochClient{w: w, id: longestText, instance: "one", topics: []string{"orders"}}
-		a.handleEpochHeartbeat(true)
+		a.beat(true)
 		req := &kmsg.LeaveGroupRequest{Version: 5, Group: "g", Members: slices.Repeat([]kmsg.LeaveGroupRequestMember{{InstanceID: &a.instance}}, 100)}
 		answers := make(chan *kmsg.LeaveGroupResponse, 1)
 		w.coordinator().Leave(req, func(r *kmsg.LeaveGroupResponse) { answers <- r })

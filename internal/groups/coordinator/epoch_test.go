@@ -27,8 +27,8 @@ type epochClient struct {
 	has      []fsm.TP
 }
 
-// handleEpochHeartbeat sends a heartbeat and handles its response. full sends all fields.
-func (m *epochClient) handleEpochHeartbeat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
+// beat sends a heartbeat and handles its response. full sends all fields.
+func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.w.t.Helper()
 	seed := m.w.catalog.Catalog.TopicSeed
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -76,7 +76,7 @@ func (m *epochClient) handleEpochHeartbeat(full bool) *kmsg.ConsumerGroupHeartbe
 
 func (m *epochClient) leave(epoch int32) int16 {
 	m.epoch = epoch
-	code := m.handleEpochHeartbeat(false).ErrorCode
+	code := m.beat(false).ErrorCode
 	m.epoch, m.has = epochJoins, nil
 	return code
 }
@@ -117,17 +117,17 @@ func expectEpochs(t *testing.T, what, want string, members ...*epochClient) {
 func TestEpochs(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := &epochClient{w: w, id: "a", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
-		a.handleEpochHeartbeat(true)
+		a.beat(true)
 		expectEpochs(t, "the first member", "a@2:3", a)
-		b.handleEpochHeartbeat(true)
+		b.beat(true)
 		expectEpochs(t, "the second joins", "a@2:3 b@3:0", a, b)
-		a.handleEpochHeartbeat(false)
+		a.beat(false)
 		expectEpochs(t, "the first is asked to give one up", "a@2:2 b@3:0", a, b)
 		w.takeOver()
-		b.handleEpochHeartbeat(false)
+		b.beat(false)
 		expectEpochs(t, "it has not said that it did", "a@2:2 b@3:0", a, b)
-		a.handleEpochHeartbeat(false)
-		b.handleEpochHeartbeat(false)
+		a.beat(false)
+		b.beat(false)
 		expectEpochs(t, "it has", "a@3:2 b@3:1", a, b)
 		for _, c := range []struct {
 			epoch, partition int32
@@ -140,8 +140,8 @@ func TestEpochs(t *testing.T) {
 		before := w.entries
 		for range 5 {
 			pass(5 * time.Second)
-			a.handleEpochHeartbeat(false)
-			b.handleEpochHeartbeat(true)
+			a.beat(false)
+			b.beat(true)
 			w.takeOver()
 		}
 		if w.entries != before {
@@ -156,10 +156,10 @@ func TestEpochs(t *testing.T) {
 			t.Errorf("a member of the classic protocol joins: code %d", code)
 		}
 		a.leave(epochLeaves)
-		b.handleEpochHeartbeat(false)
+		b.beat(false)
 		expectEpochs(t, "the first has left", "b@4:3", b)
 		pass(46 * time.Second) // it sends nothing
-		if code := b.handleEpochHeartbeat(false).ErrorCode; code != kerr.UnknownMemberID.Code {
+		if code := b.beat(false).ErrorCode; code != kerr.UnknownMemberID.Code {
 			t.Errorf("after its session: code %d", code)
 		}
 	})
@@ -169,34 +169,34 @@ func TestEpochs(t *testing.T) {
 func TestStaticEpochMember(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := &epochClient{w: w, id: "a", instance: "one", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
-		a.handleEpochHeartbeat(true)
+		a.beat(true)
 		for range 3 {
-			b.handleEpochHeartbeat(false)
-			a.handleEpochHeartbeat(false)
+			b.beat(false)
+			a.beat(false)
 		}
 		expectEpochs(t, "at first", "a@3:2 b@3:1", a, b)
 		again := &epochClient{w: w, id: "a2", instance: "one", topics: []string{"orders"}}
-		if code := again.handleEpochHeartbeat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
+		if code := again.beat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
 			t.Errorf("while the first is there: code %d", code)
 		}
 		if code := a.leave(epochReturns); code != 0 {
 			t.Errorf("leaves for a while: code %d", code)
 		}
-		again.handleEpochHeartbeat(true)
-		b.handleEpochHeartbeat(false)
+		again.beat(true)
+		b.beat(false)
 		expectEpochs(t, "it is back", "a2@3:2 b@3:1", again, b)
 		a.epoch = 3
-		if code := a.handleEpochHeartbeat(false).ErrorCode; code != kerr.FencedInstanceID.Code {
+		if code := a.beat(false).ErrorCode; code != kerr.FencedInstanceID.Code {
 			t.Errorf("the old one: code %d", code)
 		}
 		again.leave(epochReturns)
 		again.epoch = 3
-		if code := again.handleEpochHeartbeat(false).ErrorCode; code != kerr.FencedMemberEpoch.Code {
+		if code := again.beat(false).ErrorCode; code != kerr.FencedMemberEpoch.Code {
 			t.Errorf("it has left, and goes on: code %d", code)
 		}
-		again.handleEpochHeartbeat(true)
+		again.beat(true)
 		a.epoch = epochJoins
-		if code := a.handleEpochHeartbeat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
+		if code := a.beat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
 			t.Errorf("its name, when it is back under the same id: code %d", code)
 		}
 		again.leave(epochLeaves)
@@ -216,22 +216,22 @@ func TestStaticEpochMember(t *testing.T) {
 func TestPattern(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := &epochClient{w: w, id: "a", pattern: "ord.*|bills"}
-		a.handleEpochHeartbeat(true)
+		a.beat(true)
 		expectEpochs(t, "one topic", "a@2:3", a)
 		w.mu.Lock()
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "bills", Partitions: 2, Groups: 1}))
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "my-orders", Partitions: 2, Groups: 1}))
 		w.mu.Unlock()
-		a.handleEpochHeartbeat(false)
+		a.beat(false)
 		expectEpochs(t, "another", "a@3:5", a)
 		described, _ := w.coordinator().DescribeConsumer("g")
 		a.pattern = "ord.*"
-		a.handleEpochHeartbeat(true)
+		a.beat(true)
 		if was := *described.Members[0].SubscribedTopicRegex; was != "ord.*|bills" {
 			t.Errorf("an answer changed with the group, while it may be on its way: %q", was)
 		}
 		a.pattern = "("
-		if code := a.handleEpochHeartbeat(true).ErrorCode; code != kerr.InvalidRegularExpression.Code {
+		if code := a.beat(true).ErrorCode; code != kerr.InvalidRegularExpression.Code {
 			t.Errorf("no pattern: code %d", code)
 		}
 	})
@@ -262,18 +262,18 @@ func (w *world) disturbEpochs(r *rand.Rand) {
 			w.takeOver()
 		case 1:
 			m.topics = subscriptions[r.IntN(len(subscriptions))]
-			m.handleEpochHeartbeat(true)
+			m.beat(true)
 		case 2:
 			m.leave(epochLeaves)
 		case 3:
 			pass(time.Duration(r.IntN(12)) * time.Second)
 			for _, m := range members { // a removed member learns of it before others get its partitions
 				if m.epoch != epochJoins {
-					m.handleEpochHeartbeat(false)
+					m.beat(false)
 				}
 			}
 		default:
-			m.handleEpochHeartbeat(r.IntN(3) == 0)
+			m.beat(r.IntN(3) == 0)
 		}
 		expectDisjoint(t, members...)
 	}
@@ -282,7 +282,7 @@ func (w *world) disturbEpochs(r *rand.Rand) {
 	}
 	for range 8 {
 		for _, m := range members {
-			m.handleEpochHeartbeat(true)
+			m.beat(true)
 			expectDisjoint(t, members...)
 		}
 	}

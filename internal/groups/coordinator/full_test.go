@@ -17,7 +17,7 @@ func TestFullCatalogTakesNoNewGroup(t *testing.T) {
 		if code := a.joined(); code != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("JoinGroup: code %d", code)
 		}
-		if r := (&epochClient{w: w, id: "b", topics: []string{"orders"}}).handleEpochHeartbeat(true); r.ErrorCode != kerr.GroupMaxSizeReached.Code {
+		if r := (&epochClient{w: w, id: "b", topics: []string{"orders"}}).beat(true); r.ErrorCode != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("ConsumerGroupHeartbeat: code %d", r.ErrorCode)
 		}
 		if code := tool.commit(1); code != kerr.InvalidCommitOffsetSize.Code {

@@ -31,7 +31,7 @@ func FuzzRequests(f *testing.F) {
 			w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "log", Partitions: 3, Groups: 1}))
 			s := &oddClient{w: w, choices: choices}
 			for len(s.choices) > 0 && !t.Failed() {
-				oneOf(s, s.join, s.join, s.join, s.sync, s.handleEpochHeartbeat, s.handleEpochHeartbeat, s.streamsBeat, s.streamsBeat, s.commit, s.leave, s.delete, s.wait, s.wait, w.takeOver)()
+				oneOf(s, s.join, s.join, s.join, s.sync, s.beat, s.beat, s.streamsBeat, s.streamsBeat, s.commit, s.leave, s.delete, s.wait, s.wait, w.takeOver)()
 				synctest.Wait()
 				w.expectUsable()
 				w.expectSums()
@@ -164,7 +164,7 @@ func (s *oddClient) sync() {
 	s.w.coordinator().Sync(r, func(*kmsg.SyncGroupResponse) { answered(m) })
 }
 
-func (s *oddClient) handleEpochHeartbeat() {
+func (s *oddClient) beat() {
 	m, answered := s.member()
 	r := &kmsg.ConsumerGroupHeartbeatRequest{Version: oneOf[int16](s, 0, 1), Group: s.group("e"), MemberID: m.id, MemberEpoch: m.epoch,
 		InstanceID: s.instance(), RebalanceTimeoutMillis: s.number(3_000), SubscribedTopicNames: []string{s.text("orders"), string(s.bytes())},

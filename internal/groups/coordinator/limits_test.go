@@ -100,11 +100,11 @@ func TestLastEpoch(t *testing.T) {
 	for _, number := range nearEnd {
 		inWorld(t, func(w *world) {
 			a, b, c := &epochClient{w: w, id: "a"}, &epochClient{w: w, id: "b"}, &epochClient{w: w, id: "c"}
-			a.handleEpochHeartbeat(true)
-			b.handleEpochHeartbeat(true)
+			a.beat(true)
+			b.beat(true)
 			w.catalog.Catalog.Consumers.Groups["g"].Members.Group = number
 			w.takeOver()
-			if code := c.handleEpochHeartbeat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
+			if code := c.beat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
 				t.Errorf("a join in epoch %d: code %d", number, code)
 			}
 			if code := a.leave(epochLeaves); code != codeNone {

@@ -105,7 +105,7 @@ func TestRollingChangeOfProtocol(t *testing.T) {
 				for range steps {
 					if i := rnd.IntN(3); classic[i] != nil {
 						classic[i].next()
-					} else if r := modern[i].handleEpochHeartbeat(false); r.ErrorCode != 0 {
+					} else if r := modern[i].beat(false); r.ErrorCode != 0 {
 						t.Fatalf("seed %d: %s", seed, *r.ErrorMessage)
 					}
 					pass(200 * time.Millisecond)
@@ -156,7 +156,7 @@ func TestCustomAssignorIsNotConverted(t *testing.T) {
 		w.upgrade()
 		m := w.consumer("")
 		w.settle(m)
-		if r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).handleEpochHeartbeat(true); r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "custom assignor") || m.heartbeat() != 0 {
+		if r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true); r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "custom assignor") || m.heartbeat() != 0 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -172,12 +172,12 @@ func TestClassicMemberThatNeverJoinsAgain(t *testing.T) {
 			pass(time.Second)
 		}
 		for range 7 {
-			if next.handleEpochHeartbeat(false); len(next.has) > 0 || old.heartbeat() != kerr.RebalanceInProgress.Code {
+			if next.beat(false); len(next.has) > 0 || old.heartbeat() != kerr.RebalanceInProgress.Code {
 				t.Fatalf("the new member has %v", next.has)
 			}
 			pass(3 * time.Second)
 		}
-		if next.handleEpochHeartbeat(false); !slices.Equal(next.has, []fsm.TP{{Topic: 1}, {Topic: 1, Partition: 1}, {Topic: 1, Partition: 2}}) {
+		if next.beat(false); !slices.Equal(next.has, []fsm.TP{{Topic: 1}, {Topic: 1, Partition: 1}, {Topic: 1, Partition: 2}}) {
 			t.Errorf("the new member has %v", next.has)
 		}
 	})
@@ -209,7 +209,7 @@ func TestFullGroupIsNotConverted(t *testing.T) {
 			old.next()
 			pass(time.Second)
 		}
-		r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).handleEpochHeartbeat(true)
+		r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true)
 		if r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "group.consumer.max.size") || old.heartbeat() != 0 {
 			t.Errorf("%+v", r)
 		}

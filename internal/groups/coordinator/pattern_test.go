@@ -17,10 +17,10 @@ func TestPatternFollowsRights(t *testing.T) {
 		beatFor := func(d time.Duration) {
 			for range d / testSettings.ConsumerHeartbeat {
 				pass(testSettings.ConsumerHeartbeat)
-				a.handleEpochHeartbeat(false)
+				a.beat(false)
 			}
 		}
-		a.handleEpochHeartbeat(true)
+		a.beat(true)
 		expectEpochs(t, "without the right", "a@2:0", a)
 		a.denied = nil
 		beatFor(15 * time.Second)
@@ -46,7 +46,7 @@ func TestPatternSize(t *testing.T) {
 			`a)|(b`: kerr.InvalidRegularExpression.Code,
 		} {
 			a := &epochClient{w: w, id: "a", pattern: pattern}
-			if code := a.handleEpochHeartbeat(true).ErrorCode; code != want {
+			if code := a.beat(true).ErrorCode; code != want {
 				t.Errorf("%.30s: code %d, want %d", pattern, code, want)
 			}
 		}

@@ -12,14 +12,14 @@ func TestEachRevocationHasItsOwnTime(t *testing.T) {
 	inWorld(t, func(w *world) {
 		member := func(id string) *epochClient { return &epochClient{w: w, id: id, topics: []string{"orders"}} }
 		slow := member("slow")
-		slow.handleEpochHeartbeat(true)
-		member("second").handleEpochHeartbeat(true)
-		slow.handleEpochHeartbeat(false)
+		slow.beat(true)
+		member("second").beat(true)
+		slow.beat(false)
 		expectEpochs(t, "the first revocation", "slow@2:2", slow)
 		pass(7 * time.Second)
-		member("third").handleEpochHeartbeat(true)
+		member("third").beat(true)
 		owned := slow.has
-		slow.handleEpochHeartbeat(false)
+		slow.beat(false)
 		expectEpochs(t, "the second revocation", "slow@2:1", slow)
 		for _, step := range []struct {
 			after time.Duration
@@ -27,7 +27,7 @@ func TestEachRevocationHasItsOwnTime(t *testing.T) {
 		}{{7 * time.Second, 0}, {2 * time.Second, 0}, {2 * time.Second, kerr.UnknownMemberID.Code}} {
 			pass(step.after)
 			slow.has = owned // it gives up nothing
-			if code := slow.handleEpochHeartbeat(true).ErrorCode; code != step.code {
+			if code := slow.beat(true).ErrorCode; code != step.code {
 				t.Fatalf("code %d, want %d", code, step.code)
 			}
 		}

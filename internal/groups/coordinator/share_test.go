@@ -85,7 +85,7 @@ func TestNameBelongsToOneType(t *testing.T) {
 			t.Fatalf("code %d, %v", code, w.coordinator().List())
 		}
 		classic.join()
-		got := []int16{classic.joined(), (&epochClient{w: w, id: "a", topics: []string{"orders"}}).handleEpochHeartbeat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetSharePartition()}
+		got := []int16{classic.joined(), (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetSharePartition()}
 		if want := []int16{kerr.InconsistentGroupProtocol.Code, notFound, notFound, 0, 0, notFound}; !slices.Equal(got, want) {
 			t.Errorf("codes %v, want %v", got, want)
 		}

@@ -60,11 +60,11 @@ func TestStageInTheConsumerProtocol(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stage := w.stager()
 		a, b := &epochClient{w: w, id: "a", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
-		a.handleEpochHeartbeat(true)
-		b.handleEpochHeartbeat(true)
-		a.handleEpochHeartbeat(false)
-		a.handleEpochHeartbeat(false)
-		b.handleEpochHeartbeat(false)
+		a.beat(true)
+		b.beat(true)
+		a.beat(false)
+		a.beat(false)
+		b.beat(false)
 		expectEpochs(t, "the first has given up partition 0", "a@3:2 b@3:1", a, b)
 		stage("its epoch", Committer{MemberID: "a", Generation: 3}, 0, nil, 1, 2)
 		stage("an older epoch", Committer{MemberID: "a", Generation: 2}, 0, nil, 1, 2)

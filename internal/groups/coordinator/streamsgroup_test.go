@@ -67,8 +67,8 @@ func (m *streamThread) send() *kmsg.StreamsGroupHeartbeatResponse {
 	return <-answers
 }
 
-// handleEpochHeartbeat returns the error of a heartbeat, or its statuses.
-func (m *streamThread) handleEpochHeartbeat() string {
+// beat returns the error of a heartbeat, or its statuses.
+func (m *streamThread) beat() string {
 	r := m.send()
 	if r.ErrorCode != 0 {
 		m.epoch, m.runs, m.told = epochJoins, kmsg.StreamsAssignment{}, kmsg.StreamsAssignment{}
@@ -86,7 +86,7 @@ func (m *streamThread) handleEpochHeartbeat() string {
 
 func (m *streamThread) hears(want string) {
 	m.w.t.Helper()
-	if got := m.handleEpochHeartbeat(); got != want {
+	if got := m.beat(); got != want {
 		m.w.t.Fatalf("%s hears %s, want %s", m.id, got, want)
 	}
 }
@@ -99,14 +99,14 @@ func (m *streamThread) obey() {
 
 func (m *streamThread) leave() {
 	m.epoch = epochLeaves
-	m.handleEpochHeartbeat()
+	m.beat()
 }
 
 func (w *world) settleStreams(threads ...*streamThread) {
 	w.t.Helper()
 	for range 8 {
 		for _, m := range threads {
-			m.handleEpochHeartbeat()
+			m.beat()
 			m.obey()
 		}
 		pass(time.Second)
@@ -168,7 +168,7 @@ func TestNoTaskHasTwoOwnersAtAnyMoment(t *testing.T) {
 				case n < 10:
 					threads[i].obey()
 				default:
-					threads[i].handleEpochHeartbeat()
+					threads[i].beat()
 					pass(200 * time.Millisecond)
 				}
 				expectNoTaskTwice(t, threads)
@@ -273,7 +273,7 @@ func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
 			t.Errorf("a classic member beside a streams member: %+v", classic.told)
 		}
 		a.leave()
-		if code := (&epochClient{w: w, id: "e", topics: []string{"orders"}}).handleEpochHeartbeat(true).ErrorCode; code != kerr.GroupIDNotFound.Code {
+		if code := (&epochClient{w: w, id: "e", topics: []string{"orders"}}).beat(true).ErrorCode; code != kerr.GroupIDNotFound.Code {
 			t.Errorf("a member of the consumer protocol: code %d", code)
 		}
 		w.settle(classic)
