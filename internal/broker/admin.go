@@ -22,12 +22,11 @@ type TopicInfo struct {
 	// UUID is the broker's own topic id. It is zero if the broker has no topic ids.
 	UUID       [16]byte
 	Partitions int32
-	// Internal marks Kafka's own topics, such as __consumer_offsets, and the scratch
-	// topics.
+	// Internal marks Kafka's own topics, such as __consumer_offsets, and Lockstep's scratch topics for testing the broker.
 	Internal bool
 	// Ready is true when every partition has a leader.
 	Ready bool
-	// Epochs are the partitions' leader epochs, -1 if the broker names none.
+	// Epochs are the partitions' leader epochs, -1 if the broker reports none.
 	Epochs []int32
 
 	hasOffsets bool // a log end offset is above 0; only awaitLed sets it
@@ -41,7 +40,7 @@ type Admin struct {
 
 	keptOffsets    keptOffsets
 	coordinatorLog coordinatorLog
-	// permissive are the permissive settings by the names that this broker knows; nil until its settings were read.
+	// permissive caches the permissive settings (topicconfig.go) under this broker's config names; nil until they are known.
 	permissive atomic.Pointer[[]setting]
 }
 

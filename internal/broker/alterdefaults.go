@@ -37,7 +37,6 @@ func (a *Admin) DynamicDefaults(ctx context.Context) (map[string]string, error) 
 	})
 }
 
-// alter changes the settings of a resource.
 func (a *Admin) alter(ctx context.Context, kind kmsg.ConfigResourceType, name string, c SettingsChange) error {
 	if c.Replace {
 		return a.replaceSettings(ctx, kind, name, c)

@@ -19,7 +19,7 @@ type Appender struct {
 	ctx    context.Context // ended by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // dials and the goroutines of sessions
-	doubts chan struct{}  // capacity 1
+	doubts chan struct{}  // see Doubts; capacity 1
 
 	mu      sync.Mutex
 	session *Session     // nil before the first dial
@@ -110,10 +110,9 @@ func (a *Appender) open() (*Session, error) {
 	return s, nil
 }
 
-// Drop ends the session. Outstanding appends get ErrConnLost or ErrNotSent, and the next
-// call of Session dials. Call Drop when the broker does not respond on another
-// connection: this one would notice only after Config.RequestTimeout. Any goroutine may
-// call it, also from a callback.
+// Drop ends the session. Outstanding appends get ErrConnLost or ErrNotSent, and the next call of Session dials. Call Drop when
+// the broker does not respond on another connection: the session would notice only after Config.RequestTimeout. Any goroutine
+// may call it, also from a callback.
 func (a *Appender) Drop(cause error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,8 +9,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// awaitLed returns when the broker lists at least total partitions and can append to
-// each.
+// awaitLed returns when the broker lists at least total partitions and can append to each.
 //
 // Metadata alone does not prove that: Kafka publishes it before its replica manager has
 // opened the logs, and fails Produce with NOT_LEADER_OR_FOLLOWER in between.

@@ -55,7 +55,7 @@ type LastBatcher interface {
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 }
 
-// LastBatchIfAny returns the batch that ends a log, nil if it is gone or unreadable.
+// LastBatchIfAny returns a log's last batch, nil if it was deleted or cannot be parsed.
 func LastBatchIfAny(ctx context.Context, b LastBatcher, topic string, partition int32, end int64) (kafkawire.Batch, error) {
 	raw, err := b.LastBatch(ctx, topic, partition, end)
 	if errors.Is(err, ErrNoBatch) || errors.Is(err, ErrNoTopic) {

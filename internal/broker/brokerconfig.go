@@ -12,9 +12,8 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// producerExpiry is the longest time that the setting allows, in milliseconds. If the
-// broker forgot the applier's producer state, it would accept any sequence and no longer
-// refuse gaps.
+// producerExpiry is the maximum of producer.id.expiration.ms. If the broker expired Lockstep's producer state, it would accept
+// any sequence number and no longer reject gaps.
 const producerExpiry = "2147483647"
 
 // SetBrokerDefaults changes the settings that a running broker can change, and checks
@@ -119,7 +118,7 @@ func (a *Admin) configureOneByOne(ctx context.Context, name string, config map[s
 	for _, s := range settings {
 		values[s.name] = s.values
 	}
-	// With a part of these the broker would delete what neither the old nor the new settings delete.
+	// Set these three atomically: a mix of old and new values could delete records that both configs keep.
 	together := map[string]*string{kafkaconfig.CleanupPolicy: config[kafkaconfig.CleanupPolicy], kafkaconfig.RetentionMs: config[kafkaconfig.RetentionMs], kafkaconfig.RetentionBytes: config[kafkaconfig.RetentionBytes]}
 	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, together); err != nil && !refusedConfig(err) {
 		return err
@@ -162,15 +161,15 @@ func (a *Admin) EnsureTopicConfig(ctx context.Context, name string, clientConfig
 	return true, a.ConfigureTopic(ctx, name, clientConfig)
 }
 
-// keepsNoSettings reports whether the broker shows none of the settings that ScratchTopic was created with. Such a
-// broker would get them again whenever a lane connects, and a failure of that useless request would stop the partition.
-// It only reads, unlike Limitations: Chronik may take records while every change of a topic hangs.
+// keepsNoSettings reports whether the broker shows none of the settings that ScratchTopic was created with. Such a broker would
+// be sent the settings again on every reconnect, and a failure of that useless request would stop the partition. It only reads,
+// unlike Limitations: Chronik (a Kafka-compatible broker) may accept records while every change of a topic hangs.
 func (a *Admin) keepsNoSettings(ctx context.Context) bool {
 	own, err := a.OwnTopicConfig(ctx, ScratchTopic)
 	return err == nil && len(own) == 0
 }
 
-// sameSettings reports whether own has these settings, and no other that is passed on.
+// sameSettings reports whether own has these settings, and no other setting of passedOn.
 func sameSettings(own map[string]string, settings []setting) bool {
 	wanted := make(map[string]bool)
 	for _, s := range settings {

@@ -71,8 +71,8 @@ func (c *caller) call(ctx context.Context, repeatable bool, req kmsg.Request) (k
 	return resp, err
 }
 
-// try sends a request in the highest version that the broker has. If the connection fails,
-// c.conn is nil afterwards. The caller holds the token.
+// try sends a request in the highest version that the broker has. If the connection fails, c.conn is nil afterwards. The token
+// of c.sem is held.
 func (c *caller) try(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if c.conn == nil {
 		conn, err := dial(ctx, c.cfg)
@@ -87,7 +87,7 @@ func (c *caller) try(ctx context.Context, req kmsg.Request) (kmsg.Response, erro
 	}
 	req.SetVersion(version)
 	resp, err := c.conn.call(ctx, req)
-	if errors.Is(err, ErrUnsupported) { // no fault of the connection
+	if errors.Is(err, ErrUnsupported) { // the connection is still usable
 		return nil, err
 	}
 	if err != nil {

@@ -48,7 +48,7 @@ func (a *Admin) commitOffsets(ctx context.Context, group string, offsets []Topic
 			t.Topic, i = o.Topic, len(req.Topics)
 			req.Topics, indexes[o.Topic] = append(req.Topics, t), i
 		}
-		// No leader epoch: the broker's own began elsewhere, so a consumer would see a truncation.
+		// No leader epoch: the broker's epochs differ from the cluster's, so a consumer would detect a truncation.
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Partition, p.Offset, p.Metadata = o.Partition, o.Offset, &o.Metadata
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)

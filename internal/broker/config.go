@@ -52,12 +52,12 @@ type Config struct {
 	// MaxRequestBytes is the target size of a Produce request with batches of several
 	// partitions. A single batch may be larger. Default 1 MiB.
 	MaxRequestBytes int
-	// Linger is how long a batch that nobody waits for may wait for a request. Default 50 ms.
+	// Linger is how long a batch that nobody waits for may be delayed to share a request. Default 50 ms.
 	Linger time.Duration
 	// ProbeInterval and ProbeTimeout are for Health. Defaults 1 s and 2 s.
 	ProbeInterval time.Duration
 	ProbeTimeout  time.Duration
-	// Logger receives what no caller is told. Default: none.
+	// Logger gets the events that are not returned as errors. Default: none.
 	Logger hclog.Logger
 }
 

@@ -9,9 +9,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// ConnAuth is who a connection is to the broker's authorizer.
+// ConnAuth is a connection's identity, as the broker's authorizer sees it.
 type ConnAuth struct {
-	Principal     string // such as User:alice; "" if the broker does not tell
+	Principal     string // such as User:alice; "" if the broker does not report it
 	AltersCluster bool   // it may set ACLs, and so give itself every permission
 }
 

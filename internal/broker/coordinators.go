@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A broker that has just started lists no consumer group and no transaction of a partition that its
-// coordinators have not begun to load. It says so only if it is asked for a name in that partition.
+// After a restart, ListGroups and ListTransactions silently omit the partitions that the coordinators have not begun to load.
+// Only a request for a group or transactional id that maps to such a partition returns an error.
 
 // Kafka's topics of the two coordinators.
 const (
@@ -20,8 +20,8 @@ const (
 	transactionsLog = "__transaction_state"
 )
 
-// awaitCoordinator returns when a coordinator responds for every partition of its topic. ask returns the
-// code for each name. A broker without that topic has nothing to load.
+// awaitCoordinator returns when a coordinator responds for every partition of its topic. ask returns the error code for each
+// group or transactional id. A broker without that topic has nothing to load.
 func (a *Admin) awaitCoordinator(ctx context.Context, topic string, ask func(names []string) ([]int16, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
 	defer cancel()
@@ -43,8 +43,7 @@ func stillLoads(code int16) bool {
 	return code == kerr.CoordinatorLoadInProgress.Code || code == kerr.CoordinatorNotAvailable.Code || code == kerr.NotCoordinator.Code
 }
 
-// namesInEach returns a name for each partition of a coordinator's topic. Kafka places a name by Java's
-// hash of strings.
+// namesInEach returns one key that maps to each partition of a coordinator's topic, by Java's String.hashCode as in Kafka.
 func namesInEach(partitions int32) []string {
 	names := make([]string, partitions)
 	for i, left := 0, partitions; left > 0; i++ {
@@ -73,7 +72,7 @@ func (a *Admin) awaitGroups(ctx context.Context) error {
 	})
 }
 
-// TransactionalID is what the broker's coordinator knows of one.
+// TransactionalID is the state of a transactional id in the broker's coordinator.
 type TransactionalID struct {
 	Name      string
 	Producer  int64
@@ -95,8 +94,8 @@ const (
 // describedAtOnce bounds the transactional ids in one request.
 const describedAtOnce = 1000
 
-// TransactionalIDs returns the ids of the broker's coordinator, once it has loaded them and has written
-// the markers of all that is decided. A broker without transactions has none.
+// TransactionalIDs returns the ids of the broker's coordinator, once it has loaded them and has written the markers of all
+// prepared transactions. A broker without transactions has none.
 func (a *Admin) TransactionalIDs(ctx context.Context) (all []TransactionalID, err error) {
 	if _, err := a.Topic(ctx, transactionsLog); errors.Is(err, ErrNoTopic) {
 		return nil, nil
@@ -126,7 +125,7 @@ func (a *Admin) TransactionalIDs(ctx context.Context) (all []TransactionalID, er
 	return all, nil
 }
 
-// transactionalIDs returns the ids that are in one of the states, or all if none is named.
+// transactionalIDs returns the ids that are in one of the states, or all ids if no state is given.
 func (a *Admin) transactionalIDs(ctx context.Context, states ...string) (all []TransactionalID, err error) {
 	wanted := func(state string) bool { return len(states) == 0 || slices.Contains(states, state) }
 	listed, err := (&kmsg.ListTransactionsRequest{StateFilters: states}).RequestWith(ctx, a.caller)

@@ -10,9 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DeleteRecords raises a partition's log start offset and returns the new one. offset lies
-// between the log start and the log end. If the topic's cleanup.policy does not name delete,
-// the error is ErrPolicy.
+// DeleteRecords raises a partition's log start offset and returns the new one. offset lies between the log start and the log
+// end. If the topic's cleanup.policy does not include delete, the error is ErrPolicy.
 //
 // The broker writes its log start offsets to disk every 60 s. After a crash the offset may be
 // lower again.
@@ -50,8 +49,8 @@ func newLogStart(resp *kmsg.DeleteRecordsResponse, topic string, partition int32
 	return 0, fmt.Errorf("%w: DeleteRecords without the partition", ErrMalformed)
 }
 
-// RefusesDeletion reports whether an error of DeleteRecords means that the broker keeps the records
-// until it, or the topic's settings, are changed.
+// RefusesDeletion reports whether an error of DeleteRecords means that the broker keeps the records until an operator changes
+// the broker or the topic's settings.
 func RefusesDeletion(err error) bool {
 	return errors.Is(err, ErrPolicy) || errors.Is(err, ErrUnsupported) ||
 		HasCode(err, kerr.UnsupportedVersion, kerr.InvalidRequest, kerr.TopicAuthorizationFailed)

@@ -11,12 +11,12 @@ import (
 // Disk is the file system of a log directory.
 type Disk struct{ Free, Total int64 }
 
-// TellsDisks reports whether a broker with these APIs knows KIP-827. Each is a key, and its lowest and highest version.
+// TellsDisks reports whether a broker reports disk sizes (KIP-827). Each of apis is {key, min version, max version}.
 func TellsDisks(apis [][3]int16) bool {
 	return slices.ContainsFunc(apis, func(a [3]int16) bool { return a[0] == int16(kmsg.DescribeLogDirs) && a[2] >= 4 })
 }
 
-// Disks returns those of the log directories whose size the broker tells.
+// Disks returns the free and total bytes of each log directory for which the broker reports them.
 func (a *Admin) Disks(ctx context.Context) (all []Disk, err error) {
 	dirs, err := a.describeLogDirs(ctx, []kmsg.DescribeLogDirsRequestTopic{})
 	for _, d := range dirs {
@@ -27,7 +27,7 @@ func (a *Admin) Disks(ctx context.Context) (all []Disk, err error) {
 	return all, err
 }
 
-// TopicSizes returns what each topic takes on the broker's disks.
+// TopicSizes returns each topic's size in bytes on the broker's disks.
 func (a *Admin) TopicSizes(ctx context.Context) (map[string]int64, error) {
 	dirs, err := a.describeLogDirs(ctx, nil) // nil: all topics
 	sizes := make(map[string]int64)

@@ -37,7 +37,7 @@ var (
 // if the code means that.
 type CodeError struct {
 	Code    int16
-	Message string // the broker's own words, may be empty
+	Message string // the broker's error message, may be empty
 }
 
 // Error names the code as Kafka does.

@@ -15,14 +15,14 @@ type GroupOffset struct {
 	Partition int32
 	Offset    int64
 	Metadata  string
-	Share     bool // it is a share group's start offset
+	Share     bool // Offset is a share group's start offset
 
-	Again   int64 // of a share group: so many records from Offset on may be done already
-	Guessed bool  // the broker does not tell where it began, so records below Offset may wait for it
+	Again   int64 // share groups: up to this many records from Offset on may be acknowledged already
+	Guessed bool  // share groups: the start offset is unknown, so undelivered records may lie below Offset
 }
 
-// TopicOffsets returns what all consumer groups have committed to the broker for the first
-// partitions of a topic. It leaves out groups that the broker forgets in the meantime.
+// TopicOffsets returns what all consumer groups have committed to the broker for partitions [0, partitions) of a topic. It
+// leaves out groups that the broker forgets in the meantime.
 func (a *Admin) TopicOffsets(ctx context.Context, topic string, partitions int32) ([]GroupOffset, error) {
 	all, err := a.committed(ctx, []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: allPartitions(partitions)}})
 	return all[topic], err

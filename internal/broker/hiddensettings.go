@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HiddenSettings names the settings that are set, and whose values the broker does not tell: its
-// secrets, and those that only a plug-in or the authorizer reads, such as super.users.
+// HiddenSettings lists the settings that are set, but whose values DescribeConfigs hides: its secrets, and those that only a
+// plug-in or the authorizer reads, such as super.users.
 func (a *Admin) HiddenSettings(ctx context.Context, node int32) (names []string, err error) {
 	resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(node))}, nil)
 	for _, r := range resources {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ClusterID returns the cluster id that the broker tells its clients, "" if it has none.
+// ClusterID returns the cluster id that the broker reports in Metadata, "" if it has none.
 func (a *Admin) ClusterID(ctx context.Context) (string, error) {
 	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
 	if err != nil {

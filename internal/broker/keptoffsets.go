@@ -19,15 +19,15 @@ import (
 var keptOffsetsLimitation = Limitation{What: "a deleted topic's offsets stay until the broker restarts",
 	Effect: "to create a topic of that name again, or to finish a rebuild of it, restart the broker"}
 
-// errKeptOffsets is permanent, because only an operator can end it.
+// errKeptOffsets is permanent, because only a broker restart clears it.
 var errKeptOffsets = &CodeError{Code: kerr.PolicyViolation.Code,
 	Message: "it keeps the offsets of a deleted topic of that name until it restarts: restart the broker"}
 
-// keptOffsetsPause is how long such a name is refused without asking the broker again. Status asks
-// for the restart after 10 s, and that should not be the moment at which the topic exists.
+// keptOffsetsPause is how long such a name is rejected without creating the topic again. lockstep status advises the restart
+// after 10 s, and the topic should not exist at that moment.
 const keptOffsetsPause = 13 * time.Second
 
-// keptOffsets are the names whose offsets the broker was seen to keep.
+// keptOffsets caches the names of deleted topics whose offsets the broker kept.
 type keptOffsets struct {
 	mu    sync.Mutex
 	until map[string]time.Time
@@ -52,8 +52,8 @@ func (k *keptOffsets) add(name string) {
 	k.until[name] = time.Now().Add(keptOffsetsPause)
 }
 
-// withGrace returns a context that ends a second after ctx. A creation that its caller gives up is
-// still checked: a topic with kept offsets that stayed would block its name.
+// withGrace returns a context that ends a second after ctx. A cancelled creation must still be checked: a leftover topic with
+// kept offsets would block its name.
 func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
@@ -75,8 +75,7 @@ func (a *Admin) checkBeginsAtZero(ctx context.Context, info TopicInfo) error {
 	return errKeptOffsets
 }
 
-// keepsOffsets reports whether a scratch topic has its offsets when it is created again. The topic
-// does not exist before and after.
+// keepsOffsets reports whether a test topic keeps its offsets when it is deleted and created again. It leaves no topic behind.
 func (a *Admin) keepsOffsets(ctx context.Context, name string) (bool, error) {
 	for _, write := range []bool{true, false} {
 		info, err := a.CreateTopic(ctx, name, 1, nil)

@@ -2,10 +2,10 @@ package broker
 
 import "time"
 
-// Only the batches and markers of one transaction share a request. Partitions that work off a backlog at their own pace
-// drift to different transactions, and then every item needs a request of its own. That is more than the other brokers
-// needed, so such a broker might never catch up. Therefore an item waits for its producer's earlier ones in other
-// partitions, and the partitions fall in step again.
+// A request can carry the batches or markers (items) of only one transaction. Partitions that work off a backlog at their own
+// pace drift to different transactions, and then every item needs its own request. The other brokers needed fewer requests, so
+// this broker might never catch up. Therefore an item waits for its producer's earlier items in other partitions, which realigns
+// the partitions.
 
 const (
 	// nextItemWithin is how soon after a response the applier queues the next item of a partition with a backlog.
@@ -17,8 +17,8 @@ const (
 
 // lagging is what a session knows of partitions that are behind. The session's mu guards it.
 type lagging struct {
-	earliest map[int64]int // step of each producer that is queued or under way; see findLagging
-	awaited  bool          // an item waits for one
+	earliest map[int64]int // by producer, the lowest Append.Step queued or in flight; see findLagging
+	awaited  bool          // an item waits for a lagging partition
 
 	// The last response about a transaction. The next items of its partitions are about to be queued.
 	producer  int64
@@ -45,7 +45,7 @@ func (l *lagging) noteResponse(r *request, now time.Time) bool {
 	return l.awaited
 }
 
-// findLagging prepares waitsForLagging. If time alone can end a wait, it returns how much.
+// findLagging prepares waitsForLagging. If a wait can end by timeout, it returns the time left.
 func (s *Session) findLagging(now time.Time) (again time.Duration) {
 	l := &s.lagging
 	clear(l.earliest)

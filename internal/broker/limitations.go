@@ -65,7 +65,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	if config[kafkaconfig.RetentionMs] != testRetention {
 		found = append(found, noTopicConfig)
 	}
-	// The policy is no defect: it is the broker's default, and lockstep's topics set their own.
+	// ErrPolicy is no limitation: it comes from the broker's default, and lockstep's topics set their own.
 	if _, err := a.DeleteRecords(ctx, name, 0, 0); RefusesDeletion(err) && !errors.Is(err, ErrPolicy) {
 		found = append(found, noDeleteRecords)
 	}
@@ -88,7 +88,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	return found, err
 }
 
-// DeletesByItself reports whether retention cannot be taken from a broker with these limitations.
+// DeletesByItself reports whether a broker with these limitations must keep applying retention itself.
 func DeletesByItself(found []Limitation) bool {
 	return slices.Contains(found, noTopicConfig) || KeepsDeletedRecords(found)
 }

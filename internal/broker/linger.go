@@ -6,20 +6,19 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A broker charges by the request: one costs it as much as ten to twenty further partitions in it.
-// So a batch that nobody waits for (Append.MayWait) lingers: it goes with the next request that
-// is sent for another reason, or when there has been none for Config.Linger. A transaction's
-// batches and markers never do: each transaction needs its own requests, and an awaited batch
+// The overhead of one Produce request equals that of ten to twenty more partitions in it. So a batch that nobody waits for
+// (Append.MayWait) lingers: it goes with the next request that is sent for another reason, or when there has been none for
+// Config.Linger. A transaction's batches and markers never linger: each transaction needs its own requests, and an awaited batch
 // would wait behind all of them.
 //
-// Lingering batches make that request slower. They go by themselves when there are enough for a request of
-// their own, so they never add more than this to one that is awaited.
+// Lingering batches slow down the request that carries them. So they are sent on their own once they reach these limits, which
+// bound what they add to an awaited request.
 const (
 	maxLingering   = 32
 	maxLingerBytes = 512 << 10
 )
 
-// Hurry ends the wait of all queued batches. It does not block, and calls no callback.
+// Hurry flushes all lingering batches. It does not block, and calls no callback.
 func (s *Session) Hurry() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

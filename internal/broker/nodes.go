@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Nodes returns the brokers that this broker names to clients: host:port by node id.
+// Nodes returns the brokers that this broker advertises: host:port by node id.
 func (a *Admin) Nodes(ctx context.Context) (map[int32]string, error) {
 	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
 	if err != nil {

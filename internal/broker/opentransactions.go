@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A broker that served clients itself, or was restored from a backup, may have open transactions.
-// This file finds and aborts those of one topic, before its adoption.
+// A broker that served clients itself, or was restored from a backup, may have open transactions. This file finds and aborts
+// those of one topic, before the topic is adopted (imported into the cluster).
 
 // Producer is what a broker remembers of a producer in a partition.
 type Producer struct {
@@ -50,8 +50,8 @@ func sortProducers(all []Producer) []Producer {
 	return all
 }
 
-// UnknownProducer is the id of a producer whose open transaction has only deleted records, on a broker
-// that does not name its producers.
+// UnknownProducer is the id of a producer whose open transaction has only deleted records, on a broker without
+// DescribeProducers.
 const UnknownProducer = -1
 
 // OpenProducers returns the producers that have an open transaction in a topic.
@@ -70,7 +70,7 @@ type Coordinated struct {
 	timeoutMs int32
 }
 
-// CoordinatedTransactions returns those that have added a partition of a topic.
+// CoordinatedTransactions returns the unfinished transactions that have added a partition of a topic.
 func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all []Coordinated, err error) {
 	unfinished, err := a.transactionalIDs(ctx, Ongoing, prepareCommit, prepareAbort)
 	if err != nil {
@@ -84,9 +84,9 @@ func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all 
 	return all, nil
 }
 
-// AbortOpen returns when a topic has no open transaction. The broker's coordinator aborts those that it
-// knows, in all their topics: it would write another marker at their timeout otherwise. What it has
-// decided to commit is committed. The others get their marker from here.
+// AbortOpen returns when a topic has no open transaction. The broker's coordinator is made to abort the transactions that it
+// knows, in all their topics; otherwise it would write a second marker at their timeout. Prepared commits complete. Hanging
+// transactions get an abort marker directly.
 func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
 	defer cancel()
@@ -114,7 +114,7 @@ func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) e
 	return nil
 }
 
-// fence begins a new producer of a transactional id, for which the coordinator aborts its transaction.
+// fence sends InitProducerId for a transactional id, which makes the coordinator abort its open transaction.
 func (a *Admin) fence(ctx context.Context, t Coordinated) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &t.ID, t.timeoutMs
@@ -129,8 +129,8 @@ func (a *Admin) fence(ctx context.Context, t Coordinated) error {
 	})
 }
 
-// writeAbort writes a marker with the epochs that the broker has. If it does not tell the coordinator's,
-// that is found by trying: a higher one would fence the broker's own coordinator.
+// writeAbort writes an abort marker with the producer's current epochs. An unknown coordinator epoch is found by counting up:
+// too high a value would fence the broker's own coordinator.
 func (a *Admin) writeAbort(ctx context.Context, topic string, p Producer) error {
 	if p.ID == UnknownProducer {
 		return fmt.Errorf("%w: DescribeProducers, for a transaction in partition %d whose records are deleted", ErrUnsupported, p.Partition)

@@ -11,7 +11,7 @@ import (
 // Anonymous is the principal of a connection that does not authenticate.
 const Anonymous = "ANONYMOUS"
 
-// NoLimit is a quota above what any broker reaches.
+// NoLimit is a quota value so high that it never throttles.
 const NoLimit = 1e15
 
 // OwnQuotas returns the quotas that limit this client's own connections, by key. If several

@@ -9,16 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HasPermissive reports whether the settings of a topic itself are those that a node gives it, and that
-// SetOwnTopicConfig takes away. The limits of timestamps do not count: older brokers lack them.
+// HasPermissive reports whether a topic's own config has the overrides that Lockstep sets (permissive) and SetOwnTopicConfig
+// removes. Timestamp limits are ignored: older brokers lack them.
 func HasPermissive(own map[string]string) bool {
 	return !slices.ContainsFunc(permissive, func(s setting) bool {
 		return s.values[0] != forever && !slices.Contains(s.values, own[s.name])
 	})
 }
 
-// SetOwnTopicConfig gives a topic these settings, and none of Lockstep's. The broker may then refuse or
-// rewrite a committed batch. It returns the settings that the broker does not take.
+// SetOwnTopicConfig gives a topic these settings, and none of Lockstep's. The broker may then refuse or rewrite a committed
+// batch. It returns the settings that the broker rejects.
 func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[string]string) (refused []string, err error) {
 	has, err := a.OwnTopicConfig(ctx, name)
 	if err != nil {
@@ -45,7 +45,7 @@ func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[stri
 	return refused, nil
 }
 
-// alterOneByOne goes by name, so the cleanup policy comes before the retention.
+// alterOneByOne sends the settings in alphabetical order, so cleanup.policy is set before retention.*.
 func (a *Admin) alterOneByOne(ctx context.Context, name string, config map[string]*string) (refused []string, err error) {
 	for _, n := range slices.Sorted(maps.Keys(config)) {
 		switch err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, map[string]*string{n: config[n]}); {

@@ -10,8 +10,7 @@ type Profile struct {
 	Reason string `json:"reason,omitempty"`
 	// Effect says what the append mode means for an operator.
 	Effect string `json:"effect,omitempty"`
-	// RefusedCodecs are the compression codecs that the broker does not take. No node
-	// proposes such a batch.
+	// RefusedCodecs are the compression codecs that the broker rejects. No node proposes such a batch.
 	RefusedCodecs []string `json:"refused_codecs,omitempty"`
 	ReadDefects
 	Transactions TransactionSupport `json:"transactions,omitzero"`
@@ -22,9 +21,9 @@ type Profile struct {
 // ReadDefects are mistakes in a broker's responses to consumers. Only brokers in serial mode are
 // examined for them.
 type ReadDefects struct {
-	// WaitsPerPartition says that a Fetch waits its whole time for one partition after the other.
+	// WaitsPerPartition says that a Fetch waits the full fetch.max.wait.ms for each partition in turn.
 	WaitsPerPartition bool `json:"waits_per_partition,omitempty"`
-	// NoTimeSearch says that a search by timestamp gives an offset which has nothing to do with it.
+	// NoTimeSearch says that a search by timestamp returns an unrelated offset.
 	NoTimeSearch bool `json:"no_time_search,omitempty"`
 }
 
@@ -47,7 +46,7 @@ type Limitation struct {
 	Effect string `json:"effect"`
 }
 
-// AllLimitations are the limitations that an operator is told of.
+// AllLimitations returns every limitation, for display to an operator.
 func (p *Profile) AllLimitations() []Limitation {
 	var all []Limitation
 	if len(p.RefusedCodecs) > 0 {

@@ -49,7 +49,7 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (fetched, error)
 				records = nil
 			}
 		}
-		out := records[:0] // the batches are in their place already, unless the first are skipped
+		out := records[:0] // filter in place
 		_, need, err := walk(records, want, func(batch []byte) error {
 			if len(out)+len(batch) > int(want.maxBytes) && len(out) > 0 {
 				return errStop

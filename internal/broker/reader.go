@@ -58,7 +58,7 @@ func (r *Reader) LogEnd(ctx context.Context, topic string, partition int32) (sta
 	return start, end, nil
 }
 
-// LogEnds is LogEnd for the first partitions of a topic.
+// LogEnds is LogEnd for partitions [0, partitions) of a topic.
 func (r *Reader) LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error) {
 	all := allPartitions(partitions)
 	if starts, err = listOffsets(ctx, r.caller, topic, all, earliestTimestamp); err == nil {
@@ -131,7 +131,7 @@ func (r *Reader) LastBatch(ctx context.Context, topic string, partition int32, e
 	return r.last(ctx, scanRange{topic: topic, partition: partition, from: end - 1, to: end, maxBytes: smallFetch})
 }
 
-// LastAsStored is LastBatch, but does not restore a masked producer id.
+// LastAsStored is LastBatch, but does not restore a producer id that Serial mode masked.
 func (r *Reader) LastAsStored(ctx context.Context, topic string, partition int32, end int64) ([]byte, error) {
 	return r.last(ctx, scanRange{topic: topic, partition: partition, from: end - 1, to: end, maxBytes: smallFetch, masked: true})
 }
@@ -248,7 +248,7 @@ func walk(records []byte, want scanRange, fn func([]byte) error) (next int64, ne
 	return next, 0, nil
 }
 
-// fetched is a broker's response about one partition. Offsets that it does not name are -1.
+// fetched is a broker's response about one partition. Offsets that the response lacks are -1.
 type fetched = kmsg.FetchResponseTopicPartition
 
 // fetch reads records from an offset on, without a fetch session and without waiting.

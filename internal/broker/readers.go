@@ -12,7 +12,7 @@ type Readers struct {
 	free chan *Reader
 }
 
-// NewReaders returns n of them. Each connects at its first call.
+// NewReaders returns a pool of n readers. Each connects at its first call.
 func NewReaders(cfg Config, n int) *Readers {
 	r := &Readers{free: make(chan *Reader, n)}
 	for i := range n {

@@ -17,7 +17,7 @@ func (e *OldKafkaError) Error() string {
 	return fmt.Sprintf("the broker is Kafka %s, and Lockstep needs 2.5 or later", e.Release)
 }
 
-// Next says what to do about it.
+// Next returns the advice for the operator.
 func (e *OldKafkaError) Next() string {
 	return "upgrade it in place first: every release up to 3.9 reads its files and its ZooKeeper"
 }
@@ -31,8 +31,8 @@ var oldReleases = []struct {
 	{"0.10.2", kversion.V0_10_2}, {"0.10.1", kversion.V0_10_1}, {"0.10.0", kversion.V0_10_0},
 }
 
-// telling are the APIs whose newest versions together identify a release. Other brokers may offer as little as an old
-// Kafka, but not exactly the same, down to the requests of its controller.
+// telling are the APIs whose newest versions together identify a release. Other implementations may offer versions as low as an
+// old Kafka's, but never the identical set, including the controller's APIs.
 var telling = []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.Metadata, kmsg.LeaderAndISR, kmsg.UpdateMetadata,
 	kmsg.OffsetFetch, kmsg.JoinGroup, kmsg.InitProducerID}
 

@@ -12,7 +12,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// ScratchTopic is the topic with which a broker is examined.
+// ScratchTopic is the topic on which Lockstep tests a broker's behaviour (package examine).
 const ScratchTopic = kafkawire.ScratchTopic
 
 // ScratchRecord returns a record without a key and headers, and with the value "lockstep".
@@ -29,7 +29,7 @@ func (a *Admin) OpenScratch(ctx context.Context, name string, partitions, needed
 	return err
 }
 
-// DropScratch asks the broker to delete such a topic, and does not wait until it is gone.
+// DropScratch asks the broker to delete a scratch topic, and does not wait until it is gone.
 func (a *Admin) DropScratch(ctx context.Context, name string) error {
 	return a.changes.do(ctx, changeDelete, kmsg.CreateTopicsRequestTopic{Topic: name})
 }

@@ -87,7 +87,7 @@ type Session struct {
 	wake           chan struct{} // capacity 1: a batch was queued
 	lost           chan struct{} // closed by fail
 	drained        chan struct{} // closed when every callback was called after fail
-	doubts         chan struct{} // the Appender's
+	doubts         chan struct{} // see Appender.Doubts
 	frame          produceFrame  // owned by the writer goroutine
 
 	mu            sync.Mutex
@@ -95,11 +95,11 @@ type Session struct {
 	order         []*partitionQueue                  // the same, in the order in which they are served
 	inflight      []*request                         // outstanding, oldest first; the last may be unwritten
 	inflightBytes int
-	lastRequest   time.Time // with batches
+	lastRequest   time.Time // when the last request with batches was made
 	cause         error     // set once, by fail
 	late          lateBatches
 	lagging       lagging
-	apart         bool // plain batches share no request with a transaction's
+	apart         bool // keep non-transactional and transactional batches in separate requests
 }
 
 // lateBatches were queued after fail.
@@ -112,7 +112,7 @@ type lateBatches struct {
 type partitionQueue struct {
 	tp     topicPartition
 	items  []pending
-	passed int // requests that went without its first item
+	passed int // requests sent while its first item waited
 }
 
 func newSession(cfg *Config, c *conn) (*Session, error) {

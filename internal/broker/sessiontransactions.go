@@ -8,7 +8,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// role is what an Append has to do with transactions.
+// role classifies an Append: plain batch, transactional batch or marker.
 type role byte
 
 const (
@@ -17,7 +17,7 @@ const (
 	marker
 )
 
-// identity is the producer of a transactional batch or marker, as the broker sees it. That of a plain batch is zero.
+// identity is the producer of a transactional batch or marker, as the broker sees it. It is zero for a plain batch.
 type identity struct {
 	role role
 	Marker
@@ -33,9 +33,9 @@ func identityOf(a *Append) identity {
 	return identity{}
 }
 
-// share reports whether two identities may be in one request. Kafka fails a whole Produce that has two
-// transactions. It takes markers of several, but Kafka 3.9 never responds if it knows no partition of
-// the last one. The caller holds mu.
+// share reports whether two identities may be in one request. Kafka fails a whole Produce that has two transactions.
+// WriteTxnMarkers may carry several, but Kafka 3.9 never responds if it knows no partition of the last marker. The caller holds
+// mu.
 func (s *Session) share(a, b identity) bool {
 	if a == b {
 		return true
@@ -44,7 +44,7 @@ func (s *Session) share(a, b identity) bool {
 	return mixed && !s.apart && s.TakesTransactions()
 }
 
-// TakesTransactions reports whether a transaction that begins on this connection could be ended.
+// TakesTransactions reports whether the broker offers WriteTxnMarkers and checks sequence numbers.
 func (s *Session) TakesTransactions() bool {
 	_, err := s.conn.versions.pick(kmsg.WriteTxnMarkers)
 	return err == nil && s.Fences()
@@ -113,11 +113,11 @@ func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 	}
 }
 
-// Doubts has a value after the broker has rejected a transactional batch or marker because of a setting or a
-// permission. examine.Transactions then mends it, or says what to do. Only one goroutine may receive.
+// Doubts has a value after the broker has rejected a transactional batch or marker because of a setting or a permission.
+// examine.Transactions then fixes the setting, or advises the operator. Only one goroutine may receive.
 func (a *Appender) Doubts() <-chan struct{} { return a.doubts }
 
-// MissingPermission names the permission whose lack causes a code for a transactional batch or marker, if any.
+// MissingPermission maps the error code of a transactional batch or marker to the missing ACL, or "".
 func MissingPermission(code int16) string {
 	switch code {
 	case kerr.TransactionalIDAuthorizationFailed.Code:

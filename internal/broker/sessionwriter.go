@@ -30,9 +30,9 @@ func (s *Session) busy() bool {
 	return n >= busyRequests && !slices.ContainsFunc(s.inflight[n-busyRequests:], func(r *request) bool { return r.id.role == ordinary })
 }
 
-// writeLoop combines queued batches into requests. It first waits for a free slot and
-// then reads the queue, so that all batches that arrived in the meantime share a request.
-// It delays only lingering batches, and what waits for a lagging lane.
+// writeLoop combines queued batches into requests. It first waits for a free slot and then reads the queue, so that all batches
+// that arrived in the meantime share a request. It delays only lingering batches, and items that wait for a lagging partition
+// (lagging.go).
 func (s *Session) writeLoop() {
 	idle := time.NewTimer(s.cfg.KeepAlive)
 	defer idle.Stop()
@@ -47,7 +47,7 @@ func (s *Session) writeLoop() {
 			idle.Reset(cmp.Or(again, s.cfg.KeepAlive))
 			select {
 			case <-s.wake:
-				runtime.Gosched() // the lanes that one entry woke queue their batches first
+				runtime.Gosched() // let the other partitions of the same Raft entry queue their batches first
 				r, again = s.take(false)
 			case <-idle.C:
 				r, again = s.take(again == 0)
@@ -65,8 +65,8 @@ func (s *Session) writeLoop() {
 // per partition. The first batch may have any size. Together the batches have up to
 // MaxRequestBytes, or half of that beside a large first batch.
 //
-// If nothing is queued, or enough is in flight, take returns nil, or a keep-alive if keepAlive is
-// set. If all that is queued waits, it may return when to look again.
+// If nothing is queued, or enough is in flight, take returns nil, or a keep-alive if keepAlive is set. If all queued batches are
+// delayed, again is the time until the next try, or 0.
 func (s *Session) take(keepAlive bool) (r *request, again time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -25,7 +25,7 @@ func (a *Admin) AlterShareOffsets(ctx context.Context, group string, offsets []T
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: o.Partition, StartOffset: o.Offset})
 	}
-	err = await(ctx, func() (done bool, err error) { // the broker may still be creating its topic for them
+	err = await(ctx, func() (done bool, err error) { // the broker may still be creating __share_group_state
 		missing, err = a.alterShareOffsets(ctx, &req)
 		return err == nil, err
 	})
@@ -59,7 +59,7 @@ func (a *Admin) alterShareOffsets(ctx context.Context, req *kmsg.AlterShareGroup
 	return missing, err
 }
 
-// GroupConfigs returns what is set for each group. A broker that cannot list them has none.
+// GroupConfigs returns the dynamic configs of each group. A broker that cannot list them has none.
 func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string, error) {
 	req := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
 	resp, err := req.RequestWith(ctx, a.caller)
@@ -103,7 +103,7 @@ func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map
 	} else if err == nil {
 		err = codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 	}
-	// Only its words tell an unknown name from a value out of range.
+	// Only the error message distinguishes an unknown name from a value out of range.
 	if HasCode(err, kerr.InvalidRequest) || HasCode(err, kerr.InvalidConfig) && strings.Contains(err.Error(), "Unknown group config name") {
 		return ErrUnsupported
 	} else if err != nil {
@@ -112,7 +112,7 @@ func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map
 	return nil
 }
 
-// MetadataVersion returns the broker's level of the feature metadata.version, 0 if it names none.
+// MetadataVersion returns the broker's level of the feature metadata.version, 0 if it reports none.
 func (a *Admin) MetadataVersion(ctx context.Context) (int16, error) {
 	resp, err := a.askVersions(ctx)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 )
 
 // The start offset that Kafka has stored for a share group is not its oldest unacknowledged record. It trails the
-// acknowledgements, and is -1 until the first. The lag counts unfinished records, but does not locate them.
+// acknowledgements, and is -1 until the first acknowledgement. The lag counts unfinished records, but does not locate them.
 
-// shareOffsets returns where a share group continues in some topics, or with nil in all. With -1 that is where
-// share.auto.offset.reset says.
+// shareOffsets returns where a share group resumes in the given topics (nil: all). If the start offset is -1,
+// share.auto.offset.reset decides.
 func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {
 	read, err := a.describeShareOffsets(ctx, group, topics)
 	if err != nil || len(read) == 0 {
@@ -39,7 +39,7 @@ func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.Of
 			return nil, err
 		}
 	}
-	// A lag of 0 covers only the records that were there before it was told.
+	// Read again after the log ends: a lag of 0 covers only the records written before it was reported.
 	if read, err = a.describeShareOffsets(ctx, group, topics); err != nil {
 		return nil, err
 	}
@@ -57,8 +57,8 @@ func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.Of
 	return out, nil
 }
 
-// confirmUndecided asks the broker's share coordinator itself about each start offset of -1. Kafka also says -1
-// when that has failed, such as while it loads after a restart.
+// confirmUndecided asks the broker's share coordinator itself about each start offset of -1. Kafka also reports -1 when that
+// coordinator fails, such as while it loads after a restart.
 func (a *Admin) confirmUndecided(ctx context.Context, group string, t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) error {
 	asked := kmsg.ReadShareGroupStateSummaryRequestTopic{TopicID: t.TopicID}
 	for _, p := range t.Partitions {
@@ -96,7 +96,7 @@ func continueAt(start, lag, logStart, logEnd int64, reset string) GroupOffset {
 		o.Offset = max(start, logEnd)
 	case start >= 0:
 		o.Again = max(min(logEnd-start-max(lag, 0), logEnd-logStart), 0)
-	case reset == "latest": // what is written from now on must come
+	case reset == "latest": // records written from now on must be delivered
 		o.Offset, o.Guessed = logEnd, logStart < logEnd
 	case reset != "earliest":
 		o.Guessed = logStart < logEnd
@@ -136,16 +136,16 @@ func (a *Admin) describeShareOffsets(ctx context.Context, group string, topics [
 	return read, codeError(g.ErrorCode, g.ErrorMessage)
 }
 
-// ShareDoubt is what a broker does not tell of a share group in one topic.
+// ShareDoubt describes how inexact a share group's imported position in one topic may be.
 type ShareDoubt struct {
 	Group string `json:"group"`
-	// Again is the most records that were acknowledged, and come again.
+	// Again is the maximum number of acknowledged records that are redelivered.
 	Again int64 `json:"again,omitempty"`
-	// Guessed are the partitions whose present records may wait for it, and would not come.
+	// Guessed are the partitions with an unknown start offset, where undelivered records may be skipped.
 	Guessed []int32 `json:"guessed_partitions,omitempty"`
 }
 
-// ShareDoubts returns those of one topic's offsets, which have each group's together.
+// ShareDoubts summarises one topic's offsets by share group. Each group's offsets must be adjacent.
 func ShareDoubts(offsets []GroupOffset) (all []ShareDoubt) {
 	for _, o := range offsets {
 		if o.Again == 0 && !o.Guessed {
@@ -165,7 +165,7 @@ func ShareDoubts(offsets []GroupOffset) (all []ShareDoubt) {
 	return all
 }
 
-// Lines says what an operator must know of a topic that is adopted.
+// Lines returns the warnings for the operator who imports the topic.
 func (d ShareDoubt) Lines() (all []string) {
 	if d.Again > 0 {
 		all = append(all, fmt.Sprintf("share group %.200q: up to %d acknowledged records come again, because the broker does not tell which they are", d.Group, d.Again))

@@ -11,9 +11,8 @@ const (
 	listCommitted   = 1
 )
 
-// StableOffset returns the offset up to which a consumer with read_committed may read: the first one
-// of the oldest open transaction, or else the log end offset. Kafka names none below its log start.
-// The errors are those of LogEnd.
+// StableOffset returns the offset up to which a consumer with read_committed may read: the first one of the oldest open
+// transaction, or else the log end offset. Kafka never reports one below its log start. The errors are those of LogEnd.
 func (r *Reader) StableOffset(ctx context.Context, topic string, partition int32) (int64, error) {
 	offsets, err := listOffsetsIn(ctx, r.caller, topic, []int32{partition}, latestTimestamp, listCommitted)
 	if err != nil {

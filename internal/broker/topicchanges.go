@@ -31,11 +31,10 @@ type topicChange struct {
 	done    chan error // capacity 1
 }
 
-// topicChanges sends changes that wait at the same time in one request. Kafka forwards one
-// request at a time to its controller, and each waits for an fsync. Changes of one name keep
-// their order. Safe for use by many goroutines.
+// topicChanges batches concurrent topic changes into one request. Kafka forwards one request at a time to its controller, and
+// each waits for an fsync. Changes of one name keep their order. Safe for use by many goroutines.
 type topicChanges struct {
-	caller *caller // its own, so that reads do not wait for the controller
+	caller *caller // a separate connection, so that reads do not wait for the controller
 	sender sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
@@ -92,7 +91,7 @@ func (c *topicChanges) sendAll() {
 	}
 }
 
-// next takes the oldest change from the queue, with those that can share its request.
+// next takes the oldest change from the queue, with the changes that can share its request.
 func (c *topicChanges) next() (taken []*topicChange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

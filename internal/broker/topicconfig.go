@@ -39,10 +39,10 @@ var permissive = []setting{
 	{"segment.jitter.ms", []string{"0"}},
 }
 
-// timestampDifference is both limits of timestamps before Kafka 3.6. Up to 3.9 it replaces each that is forever.
+// timestampDifference is the single timestamp limit before Kafka 3.6. Up to 3.9 it overrides a newer limit set to forever.
 var timestampDifference = setting{kafkaconfig.TimestampDifferenceMaxMs, []string{forever}}
 
-// permissiveFor returns the permissive settings by the names that a broker with these settings knows.
+// permissiveFor returns the permissive settings under the config names that this broker knows.
 func permissiveFor(broker map[string]string) []setting {
 	knows := func(s setting) bool { return broker["log."+s.name] != "" }
 	if !knows(timestampDifference) {
@@ -51,8 +51,8 @@ func permissiveFor(broker map[string]string) []setting {
 	return slices.DeleteFunc(append(slices.Clone(permissive), timestampDifference), func(s setting) bool { return s.values[0] == forever && !knows(s) })
 }
 
-// withSettings calls do with the settings of a topic, and returns them. If the broker refuses one, it may
-// be another release than when it was last asked, and need other names: then do is called again with those.
+// withSettings calls do with the settings of a topic, and returns them. If the broker refuses one, it may have been upgraded and
+// need other config names: then they are refreshed, and do is called again.
 func (a *Admin) withSettings(ctx context.Context, client map[string]string, do func([]setting) error) ([]setting, error) {
 	settings := a.topicSettings(client)
 	err := do(settings)
@@ -78,10 +78,9 @@ func (a *Admin) withSettings(ctx context.Context, client map[string]string, do f
 // data is deleted, how it is stored and when it is flushed, never whether a batch is
 // accepted or what its bytes are.
 //
-// cleanup.policy is one of them, although a compacted topic refuses records without a
-// key: the proxy refuses such batches before they are proposed. A topic that became
-// compacted later may hold older ones. So a copy of its log must be complete before
-// ConfigureTopic sets the policy.
+// cleanup.policy is one of them, although a compacted topic refuses records without a key: the proxy refuses such batches before
+// they are proposed. A topic that became compacted later may hold older records without a key; internal/replica/apply/keyless.go
+// handles those.
 var passedOn = map[string]bool{
 	kafkaconfig.CleanupPolicy:      true,
 	kafkaconfig.DeleteRetentionMs:  true,
@@ -143,7 +142,7 @@ func passedValue(name, value string) string {
 	return value
 }
 
-// NamesCompact reports whether a topic's settings make brokers remove records.
+// NamesCompact reports whether cleanup.policy includes compact.
 func NamesCompact(config map[string]string) bool {
 	return strings.Contains(config[kafkaconfig.CleanupPolicy], "compact")
 }

@@ -14,8 +14,8 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// TopicDefaults returns what the broker's settings give to topics without own settings,
-// by the name of the topic's setting, and where its limits of timestamps and its retention come from.
+// TopicDefaults returns the broker's default topic configs, by topic config name. Extra keys (package synonyms) say where the
+// timestamp limits and the retention come from.
 func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	node, err := a.nodeID(ctx)
 	if err != nil {
@@ -32,7 +32,7 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 		if name := strings.TrimPrefix(c.Name, "log."); c.Source == kmsg.ConfigSourceDefaultConfig && slices.Contains(synonyms.TimestampLimits, name) {
 			unset = append(unset, name)
 		}
-		// Releases from before share groups were finished have a tenth of the locks, less than one poll takes.
+		// Releases with preview share groups default to 200 record locks, fewer than one poll takes. Ignore that default.
 		unusable := c.Name == synonyms.ReplicationFactor || c.Name == groupconfig.DefaultSetting(groupconfig.MaxLocks) && *c.Value == "200"
 		return !unusable || c.Source != kmsg.ConfigSourceDefaultConfig
 	})
@@ -60,9 +60,9 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	return defaults, nil
 }
 
-// judgeDefaults tells whether a broker is Kafka, and whether it does what its settings say. No request
-// can examine that: Chronik reports Kafka's 168 hours, and keeps records for ever. Every Kafka describes
-// log.dir and broker.id, and one that was formatted with another broker's cluster id has process.roles.
+// judgeDefaults reports whether a broker is Apache Kafka, and whether it obeys the settings that it reports. No request can test
+// that: Chronik (a Kafka-compatible broker) reports Kafka's 168 hours, and keeps records for ever. Every Kafka describes log.dir
+// and broker.id, and one that was formatted with another broker's cluster id has process.roles.
 func judgeDefaults(clusterID *string, described map[string]bool) (isKafka, truthful bool) {
 	begins := func(prefix string) bool { return clusterID != nil && strings.HasPrefix(*clusterID, prefix) }
 	switch {

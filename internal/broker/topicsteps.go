@@ -12,13 +12,13 @@ import (
 
 const (
 	leastStep = 32 // partitions
-	// mostSteps bounds the work of a very large topic: each step asks about all of its partitions.
+	// mostSteps bounds the work of a very large topic: each step polls all of its partitions.
 	mostSteps = 64
 )
 
 func stepOf(total int32) int32 { return max(leastStep, total/mostSteps) }
 
-// firstStep returns with how many of its partitions a topic is created: all, if the broker cannot add any.
+// firstStep returns the partition count to create a topic with: total, if the broker lacks CreatePartitions.
 func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
 	if total <= stepOf(total) {
 		return total, nil
@@ -30,7 +30,7 @@ func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
 	return total, err
 }
 
-// extendInSteps returns when the broker can append to total partitions of a topic that has another number.
+// extendInSteps grows a topic from have to total partitions, and returns when the broker can append to all.
 func (a *Admin) extendInSteps(ctx context.Context, name string, have, total int32) (info TopicInfo, err error) {
 	for err == nil && have != total {
 		have = min(have+stepOf(total), total)

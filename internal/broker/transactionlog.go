@@ -12,11 +12,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Kafka lists its transactions from 3.0 on, and a partition's producers from 2.8 on. For earlier releases
-// this file reads both from the logs, which the broker writes before it believes anything.
+// Kafka lists its transactions from 3.0 on, and a partition's producers from 2.8 on. For earlier releases this file reads both
+// from the logs, which the broker writes before it updates its in-memory state.
 
-// coordinatorLog is what was read of __transaction_state. An adoption asks for each topic, so only what
-// is new is read.
+// coordinatorLog caches __transaction_state. An import queries it once per topic, so only new records are read.
 type coordinatorLog struct {
 	mu     sync.Mutex
 	readAt time.Time
@@ -90,7 +89,7 @@ func (l *coordinatorLog) takeBatch(raw []byte) error {
 	return nil
 }
 
-// take notes one record. One without a value says that the id has expired.
+// take notes one record. A tombstone says that the id has expired.
 func (l *coordinatorLog) take(key, value []byte) error {
 	var k kmsg.TxnMetadataKey
 	if err := k.ReadFrom(key); err != nil {
@@ -112,10 +111,10 @@ func (l *coordinatorLog) take(key, value []byte) error {
 	return nil
 }
 
-// loggedOpen returns the producers whose last batch in a partition is one of a transaction. No open
-// transaction begins below the stable offset, so it reads from there.
+// loggedOpen returns the producers whose last batch in a partition is transactional and has no marker. No open transaction
+// begins below the stable offset, so it reads from there.
 func (a *Admin) loggedOpen(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
-	// In this order, what holds a stable offset was open at the log end, too.
+	// Read the log ends first: a transaction that holds back the stable offset below them was then open there too.
 	ends, err := listOffsets(ctx, a.caller, topic, allPartitions(partitions), latestTimestamp)
 	if err != nil {
 		return nil, err

@@ -8,8 +8,8 @@ type Marker struct {
 	Commit           bool
 }
 
-// TransactionSupport says whether a broker can hold transactions. The zero value is unknown. So is one
-// with a Reason alone: the examination does not come to an end.
+// TransactionSupport says whether a broker can hold transactions. The zero value means not tested yet. A Reason without Examined
+// means that the test keeps failing without a result.
 type TransactionSupport struct {
 	Examined bool   `json:"examined,omitempty"`
 	Able     bool   `json:"able,omitempty"`

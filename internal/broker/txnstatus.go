@@ -21,7 +21,7 @@ const (
 	Open      TxnStatus = "undecided" // at or above the last stable offset
 )
 
-// TxnStatuses has the transaction status of the batches of one read. The zero value knows of none.
+// TxnStatuses has the transaction status of the batches of one read. With the zero value, every transactional batch is Open.
 type TxnStatuses struct {
 	Stable  int64   // the broker's stable offset
 	Decided bool    // the batches lie below it; otherwise nothing is known of them
@@ -69,7 +69,7 @@ func abortedBatches(batches []byte, named []kmsg.FetchResponseTopicPartitionAbor
 	aborting := make(map[int64]bool)
 	for {
 		b, rest, err := kafkawire.ParseBatch(batches)
-		if err != nil { // they are whole, so this is their end
+		if err != nil { // the batches are complete, so this is the end of the input
 			return bases
 		}
 		for ; len(named) > 0 && named[0].FirstOffset <= b.BaseOffset()+int64(b.LastOffsetDelta()); named = named[1:] {

@@ -12,7 +12,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Users returns the broker's SCRAM users. No broker tells their passwords.
+// Users returns the broker's SCRAM users. Brokers never return passwords.
 func (a *Admin) Users(ctx context.Context) ([]kafkawire.User, error) {
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, a.caller) // no name: all
 	if err == nil {
@@ -40,8 +40,8 @@ func OffersSCRAM(settings map[string]string) bool {
 	return false
 }
 
-// AlterUsers makes changes, each of another user. A user to delete that does not exist is success.
-// If the broker refuses a change, AlterUsers passes it to refused and goes on with the others.
+// AlterUsers applies changes, at most one per user and mechanism. Deleting a missing user succeeds. If the broker refuses a
+// change, AlterUsers passes it to refused and goes on with the others.
 func (a *Admin) AlterUsers(ctx context.Context, changes []kafkawire.UserChange, refused func(kafkawire.User, error)) error {
 	byMechanism := make(map[int8][]kafkawire.UserChange) // a request may name a user once
 	for _, c := range changes {

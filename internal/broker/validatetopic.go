@@ -20,8 +20,7 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 	if !refusedConfig(err) {
 		return err
 	}
-	// CreateTopic leaves out settings that the broker refuses. If the client asked
-	// for one of them, that would break the promise to the client.
+	// CreateTopic leaves out settings that the broker refuses. That is an error if the client asked for the setting.
 	accepted := make(map[string]string, len(settings))
 	for _, s := range settings {
 		switch value, err := a.acceptedValue(ctx, name, partitions, s); {

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Verification makes a broker ask its own coordinator about each transaction, which does not know
-// Lockstep's. It protects only producers that talk to the broker directly.
+// Verification (KIP-890) makes a broker check each transaction with its own coordinator, which does not know Lockstep's
+// transactions. It protects only producers that talk to the broker directly.
 const Verification = "transaction.partition.verification.enable"
 
-// Verifies reports whether a code for a transaction's batch may come from Verification.
+// Verifies reports whether the error code for a transactional batch may come from Verification.
 func Verifies(code int16) bool {
 	switch code {
 	case kerr.NotEnoughReplicas.Code, kerr.InvalidTxnState.Code, kerr.InvalidProducerIDMapping.Code, kerr.TransactionAbortable.Code:
@@ -36,8 +36,8 @@ func (a *Admin) SetVerification(ctx context.Context, value *string, validateOnly
 	return a.alter(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), SettingsChange{ValidateOnly: validateOnly, Settings: []SettingEdit{edit}})
 }
 
-// RestoreVerification takes back what a node has set, so that the broker verifies transactions unless
-// its own configuration says otherwise. A node that still runs sets it again when it needs it.
+// RestoreVerification deletes the override that SetVerification made, so that the broker verifies transactions unless its own
+// configuration says otherwise. A node that still runs sets it again when it needs it.
 func (a *Admin) RestoreVerification(ctx context.Context) error {
 	node, err := a.nodeID(ctx)
 	if err != nil {

@@ -58,7 +58,7 @@ func correlation(body []byte) int32 { return int32(binary.BigEndian.Uint32(body)
 // decodeResponse decodes a response frame into resp, whose version is set. Byte fields of
 // resp share memory with body.
 func decodeResponse(body []byte, resp kmsg.Response) error {
-	// Chronik offers APIs that it lacks, and responds to them with nothing but this code.
+	// Chronik (a Kafka-compatible broker) advertises APIs that it lacks, and responds to them with nothing but this code.
 	if len(body) == 6 && int16(binary.BigEndian.Uint16(body[4:])) == kerr.UnsupportedVersion.Code {
 		return fmt.Errorf("%w: %s", ErrUnsupported, kmsg.NameForKey(resp.Key()))
 	}

@@ -29,8 +29,8 @@ const (
 	// examineTimeout bounds one examination. A broker that has just started may need
 	// seconds to create a topic.
 	examineTimeout = 20 * time.Second
-	// maxLost examinations in a row may end with a lost connection or UNKNOWN_SERVER_ERROR.
-	// Then the producer's batches are taken for the cause.
+	// maxLost examinations in a row may end with a lost connection or UNKNOWN_SERVER_ERROR. After that, the broker is assumed
+	// not to support idempotent producers.
 	maxLost = 3
 )
 
@@ -80,8 +80,8 @@ func (x *examination) close() {
 	_ = errors.Join(x.appender.Close(), x.reader.Close(), x.admin.Close())
 }
 
-// sameBroker reports whether the last result still holds. A broker in serial mode knows no producer,
-// but has the batches of its examination. One without them has taken its place.
+// sameBroker reports whether the last result still holds. A broker in serial mode keeps no producer state, so the test batches
+// identify it: if they are missing, it was replaced.
 func (x *examination) sameBroker(mode broker.AppendMode) bool {
 	if mode != broker.Serial {
 		return x.continues()
@@ -130,7 +130,7 @@ func (x *examination) run() (*broker.Profile, error) {
 		}
 		p = serial(reason)
 		if p.ReadDefects, err = x.testReads(); err != nil {
-			if x.e.lost++; x.e.lost < maxLost { // else these requests are the cause, and appends need neither
+			if x.e.lost++; x.e.lost < maxLost { // after that, skip the read tests: appends do not depend on them
 				return nil, err
 			}
 		}
@@ -153,7 +153,7 @@ func (x *examination) openTopic() (refused string, err error) {
 // reports whether that batch was appended serially.
 func (x *examination) readLast(end int64) (wasSerial bool, err error) {
 	if end == 0 {
-		x.e.next = 0 // a broker may refuse any other in an empty log (KAFKA-15591)
+		x.e.next = 0 // a broker may reject any other sequence in an empty log (KAFKA-15591)
 		return false, nil
 	}
 	raw, err := x.reader.LastAsStored(x.ctx, broker.ScratchTopic, x.e.partition, end)
@@ -183,7 +183,7 @@ type producerTest struct {
 
 const (
 	mustRefuse    = -1
-	testedBatches = 5 // how many producerTests leave in the log
+	testedBatches = 5 // batches that producerTests leave in the log
 )
 
 var producerTests = []producerTest{
@@ -260,8 +260,8 @@ func (x *examination) testSerial() error {
 	return nil
 }
 
-// testCodecs appends a batch in each compression codec, and returns the names of those that
-// the broker does not take. Some read other formats than Kafka's clients write.
+// testCodecs appends a batch in each compression codec, and returns the names of those that the broker rejects. Some brokers
+// expect another framing than Kafka's clients write.
 func (x *examination) testCodecs() (refused []string, err error) {
 	var set kafkawire.Codecs
 	for _, codec := range kafkawire.Compressing() {
@@ -278,7 +278,7 @@ func (x *examination) testCodecs() (refused []string, err error) {
 	return set.Names(), nil
 }
 
-// takes reports whether the broker appends a compressed batch. Some close the connection instead.
+// takes reports whether the broker appends a compressed batch. Some brokers close the connection instead.
 func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
 	_, end, err := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition)
 	if err != nil {
@@ -302,7 +302,6 @@ func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
 	return false, nil
 }
 
-// describe says what the broker returned.
 func describe(r broker.Result) string {
 	switch {
 	case r.Code != 0:

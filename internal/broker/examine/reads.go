@@ -19,7 +19,7 @@ func (x *examination) testReads() (d broker.ReadDefects, err error) {
 	if d.WaitsPerPartition, err = x.testWaiting(ctx); err != nil && !broker.IsPermanent(err) {
 		return d, err
 	}
-	// No record is of tomorrow, so the right result is offset -1. The reader calls that malformed.
+	// No record has tomorrow's timestamp, so the right result is offset -1, for which OffsetAt returns ErrMalformed.
 	_, err = x.reader.OffsetAt(ctx, broker.ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
 	if d.NoTimeSearch = err == nil; broker.IsPermanent(err) {
 		return d, nil

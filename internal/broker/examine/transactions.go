@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// transactionsTopic is the node's topic for this examination. In ScratchTopic a marker would break the sequence
-	// that nodes of every release continue.
+	// transactionsTopic is the node's topic for this examination. In ScratchTopic a marker would break the producer sequence
+	// that the test of every Lockstep release continues.
 	transactionsTopic = broker.ScratchTopic + "-transactions"
 	// settingWait is how long a broker may take to act on a changed setting.
 	settingWait = 5 * time.Second
@@ -26,14 +26,13 @@ const (
 type Transactions struct {
 	cfg         broker.Config
 	topic       string
-	doctor      bool // it changes no setting, and deletes its topic
+	doctor      bool // run by lockstep doctor: change no setting, and delete the topic
 	settingWait time.Duration
 	failed      int // examinations in a row that ended with an error
-	defects     int // the same with a defect
+	defects     int // examinations in a row that found a defect
 }
 
-// NewTransactions returns the examiner of ByNode or ByDoctor. The node's turns
-// Verification off if that is in the way.
+// NewTransactions returns the examiner of ByNode or ByDoctor. With ByNode it turns broker.Verification off if necessary.
 func NewTransactions(cfg broker.Config, who int32) *Transactions {
 	e := &Transactions{cfg: cfg.WithDefaults(), topic: transactionsTopic, doctor: who == ByDoctor, settingWait: settingWait}
 	if e.doctor {
@@ -49,8 +48,8 @@ func unable(reason string) broker.TransactionSupport {
 // obstacle is a refusal that an operator can remove while the broker runs.
 type obstacle struct{ error }
 
-// defect is a wrong response. It counts if it is given in each of maxLost examinations, because a late
-// request of an interrupted one can cause it too.
+// defect is a wrong response. It counts only after maxLost examinations in a row, because a late request of an interrupted run
+// can cause it too.
 type defect struct{ error }
 
 func defectf(format string, args ...any) error { return defect{fmt.Errorf(format, args...)} }
@@ -58,8 +57,8 @@ func defectf(format string, args ...any) error { return defect{fmt.Errorf(format
 // errUntested ends a doctor's examination at a setting that the node will change.
 var errUntested = errors.New("the broker verifies transactions")
 
-// Examine tests the broker, whose profile is p. The result is zero if there is none yet. again says
-// that a later examination may have another one, although the broker was not restarted.
+// Examine tests the broker, whose profile is p. The result is zero if there is none yet. again says that a retry may give a
+// different result without a broker restart.
 func (e *Transactions) Examine(ctx context.Context, p *broker.Profile) (found broker.TransactionSupport, again bool) {
 	if p.AppendMode == broker.Serial {
 		return unable("it does not check producers, so it would write a repeated transaction marker twice"), false
@@ -117,8 +116,8 @@ func (e *Transactions) test(ctx context.Context) (err error) {
 	return x.run()
 }
 
-// run aborts a transaction and commits one. The first is left out if the log ends with the commit of an
-// earlier run, because Kafka logs an error for each marker that it turns down.
+// run aborts a transaction and commits one. The abort is skipped if the log ends with the commit of an earlier run, because
+// Kafka logs an error for each marker that it rejects.
 func (x *transactionTest) run() error {
 	end, err := x.abortLeftovers()
 	if err != nil {
@@ -185,7 +184,7 @@ func (x *transactionTest) transaction(end int64, commit bool) error {
 		return err
 	}
 	if !commit {
-		for _, other := range []int16{0, 2} { // each has one lower epoch
+		for _, other := range []int16{0, 2} { // one has a lower coordinator epoch, the other a lower producer epoch
 			if r, err := x.send(broker.Append{Marker: attempt(producer, other, false)}); err != nil {
 				return err
 			} else if r.Code == 0 {
@@ -255,7 +254,7 @@ func (x *transactionTest) sendUnverified(batch broker.Append) (broker.Result, er
 	}
 }
 
-// mark writes a marker that the broker must take.
+// mark writes a marker that the broker must accept.
 func (x *transactionTest) mark(m *broker.Marker) error {
 	r, err := x.send(broker.Append{Marker: m})
 	if err == nil && r.Code != 0 {
