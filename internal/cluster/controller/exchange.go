@@ -85,7 +85,7 @@ func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 		}
 	}
 	return c.proveTopics(ctx, fit, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition) error {
-		starts, err := c.othersProve(ctx, t.ID, local)
+		starts, err := c.verifyOnPeers(ctx, t.ID, local)
 		if err != nil {
 			return err
 		}
@@ -99,8 +99,8 @@ type peerStart struct {
 	offset int64
 }
 
-// othersProve has the peers verify their replicas of a topic, and returns each partition's highest log start offset.
-func (c *Controller) othersProve(ctx context.Context, topic uint64, local []localPartition) (map[int32]peerStart, error) {
+// verifyOnPeers has the peers verify their replicas of a topic, and returns each partition's highest log start offset.
+func (c *Controller) verifyOnPeers(ctx context.Context, topic uint64, local []localPartition) (map[int32]peerStart, error) {
 	shared := make(map[int32][]localPartition)
 	for _, p := range local {
 		if len(p.others) == 0 {

@@ -64,7 +64,7 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement
 		n := nodes[other]
 		return other == id || n.State != fsm.NodeMember || n.Witness || n.Excused
 	})
-	n, bad := nodes[id], unhealthy(c.needing(others, known), known)
+	n, bad := nodes[id], unhealthy(c.withoutWrittenOff(others, known), known)
 	if n == nil || n.Witness || n.Excused || fsm.WitnessOf(nodes) == 0 || len(others) == 0 || len(bad) < len(others) {
 		return nil // safe, or the catalog will reject the request with a better reason
 	}
@@ -133,7 +133,7 @@ func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64
 }
 
 func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
-	id := holdsProducers(len(c.node.Groups()), c.view.Known())
+	id := nodeBlockingProducers(len(c.node.Groups()), c.view.Known())
 	if id != e.waitedFor {
 		e.waitedFor, e.waitingSince, e.logged = id, time.Now(), ""
 	}
@@ -150,9 +150,9 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	}
 }
 
-// holdsProducers returns the node whose lagging broker keeps a leader's Raft log full, 0 if there is none. That broker must be
+// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log full, 0 if there is none. That broker must be
 // behind another one: if all are equally slow, excusing one gains nothing.
-func holdsProducers(groups int, known map[int32]*monitor.Announcement) int32 {
+func nodeBlockingProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 	for g := range groups {
 		_, leader := monitor.AnnouncedLeader(uint32(g), known)
 		if leader == nil || leader.Log.Floor == nil || !leader.Log.Floor.Full {

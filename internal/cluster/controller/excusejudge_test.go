@@ -45,7 +45,7 @@ func TestWhoHoldsProducers(t *testing.T) {
 			1: {Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{{Leading: true, Log: monitor.GroupLogReport{Floor: floor}}}},
 			2: {Broker: monitor.BrokerReport{Up: c.up}, Groups: []monitor.GroupReport{{BrokerIndex: c.broker}}},
 		}
-		if got := holdsProducers(1, known); got != c.want {
+		if got := nodeBlockingProducers(1, known); got != c.want {
 			t.Errorf("%s: node %d would be excused", name, got)
 		}
 	}

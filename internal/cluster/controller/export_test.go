@@ -76,7 +76,7 @@ type Reaper struct{ r *reaper }
 func NewReaper(after time.Duration) Reaper { return Reaper{newReaper(after)} }
 
 func (r Reaper) SetSilence(id int32, silence time.Duration) {
-	r.r.silent[id], r.r.lastCount, r.r.lastOrder = silence, time.Now(), time.Time{}
+	r.r.silent[id], r.r.lastCount, r.r.lastRemovalAttempt = silence, time.Now(), time.Time{}
 }
 
 func (r Reaper) Silence(id int32) time.Duration { return r.r.silent[id] }

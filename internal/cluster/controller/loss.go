@@ -77,12 +77,12 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 	return c.requests.CatalogCurrent(ctx)
 }
 
-// errGivenUp blocks an automatic rebuild (deleting the local topic and copying it from peers).
-var errGivenUp = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
+// errHasLostRecords blocks an automatic rebuild (deleting the local topic and copying it from peers).
+var errHasLostRecords = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
 
-// spareGivenUp blocks an automatic rebuild if the local broker still has records in a lost range: the operator believed them
+// checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator believed them
 // gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it lacks.
-func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
+func (c *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) error {
 	if _, requested := c.rebuilds.request(d.Topic); requested || d.Begun {
 		return nil
 	}
@@ -94,10 +94,10 @@ func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
 	if !has && err == nil {
 		return nil
 	}
-	if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errGivenUp.Error()) {
-		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errGivenUp)
+	if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errHasLostRecords.Error()) {
+		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errHasLostRecords)
 	}
-	return errors.Join(errGivenUp, err)
+	return errors.Join(errHasLostRecords, err)
 }
 
 // checkLost fails if another running voter may have the whole partition, even if it is unreachable or its broker is down.
@@ -129,9 +129,9 @@ func (c *rebuilder) endLosses(ctx context.Context) {
 	}
 }
 
-// needsNobody reports whether all of a node's incomplete partitions are written off: their loss was accepted, or they lack
+// onlyWrittenOff reports whether all of a node's incomplete partitions are written off: their loss was accepted, or they lack
 // only unacknowledged records. Removing another node cannot make such partitions worse.
-func (c *Controller) needsNobody(id int32, a *monitor.Announcement) bool {
+func (c *Controller) onlyWrittenOff(id int32, a *monitor.Announcement) bool {
 	if !a.OnlyWrittenOff() {
 		return false
 	}
@@ -142,9 +142,9 @@ func (c *Controller) needsNobody(id int32, a *monitor.Announcement) bool {
 	})
 }
 
-// needing returns ids without the nodes whose only incomplete partitions are written off.
-func (c *Controller) needing(ids []int32, announced map[int32]*monitor.Announcement) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return c.needsNobody(id, announced[id]) })
+// withoutWrittenOff returns ids without the nodes whose only incomplete partitions are written off.
+func (c *Controller) withoutWrittenOff(ids []int32, announced map[int32]*monitor.Announcement) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return c.onlyWrittenOff(id, announced[id]) })
 }
 
 // writtenOffWarnings warns of each node with written-off partitions, which stay offline after the admin request.

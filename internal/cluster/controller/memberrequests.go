@@ -138,7 +138,7 @@ func (c *Controller) checkLeave(id int32) error {
 	stay := raftnode.Without(c.node.Remaining(c.node.Catalog().Voters()), id)
 	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
 	if c.view.Known()[id] == nil { // only if the node is down: a running one could still restore the lost records
-		unfit = func(ids []int32) []error { return c.unfit(c.needing(ids, announced), announced) }
+		unfit = func(ids []int32) []error { return c.unfit(c.withoutWrittenOff(ids, announced), announced) }
 	}
 	bad := unfit(stay)
 	if group, ok := c.completeWithout(id, announced); !ok {

@@ -98,7 +98,7 @@ func planPlaces(now map[uint32][]int32, members []int32, racks map[int32]string,
 	groups := slices.Sorted(maps.Keys(now))
 	for _, g := range groups {
 		for range min(factor, len(members)) {
-			p.seat(g, now[g])
+			p.addReplica(g, now[g])
 		}
 	}
 	for p.evenOut(groups) {
@@ -127,9 +127,9 @@ func (p *plan) inRackOf(id int32, ids []int32, except int32) (n int) {
 	return n
 }
 
-// seat adds one node to a group. It prefers the rack with the fewest replicas of the group, then a node that already hosts the
+// addReplica adds one node to a group. It prefers the rack with the fewest replicas of the group, then a node that already hosts the
 // group, then the node with the fewest groups.
-func (p *plan) seat(g uint32, now []int32) {
+func (p *plan) addReplica(g uint32, now []int32) {
 	rest := slices.DeleteFunc(slices.Clone(p.members), func(id int32) bool { return slices.Contains(p.out[g], id) })
 	moves := func(id int32) int {
 		if slices.Contains(now, id) {

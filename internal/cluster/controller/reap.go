@@ -17,19 +17,19 @@ import (
 // member, with the same checks as for an admin request.
 
 const (
-	// reapStep is the most downtime that one check adds, so that a pause of this process is not blamed on peers.
-	reapStep = 4 * retryEvery
+	// maxDowntimeStep is the most downtime that one check adds, so that a pause of this process is not blamed on peers.
+	maxDowntimeStep = 4 * retryEvery
 	// reapPause is the pause before a refused removal is tried again.
 	reapPause = 5 * time.Second
 )
 
 // reaper measures each member's downtime since this node became the catalog's leader. It belongs to reconcileLoop.
 type reaper struct {
-	after     time.Duration
-	lastCount time.Time
-	silent    map[int32]time.Duration
-	lastOrder time.Time
-	logged    string // the last logged reason for not removing a member
+	after              time.Duration
+	lastCount          time.Time
+	silent             map[int32]time.Duration
+	lastRemovalAttempt time.Time
+	logged             string // the last logged reason for not removing a member
 
 	markedNode      int32             // the node that requiredIndexes are for, 0: none
 	requiredIndexes map[uint32]uint64 // by group: the applied index when that node timed out
@@ -55,7 +55,7 @@ func (r *reaper) noteHeard(id int32) {
 // count adds the time since the last call to the downtime of every member that no node hears from. It returns the member that
 // has been down longest, 0 if none has reached raft.reap_after.
 func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard map[int32]bool) (dead int32) {
-	step := min(now.Sub(r.lastCount), reapStep)
+	step := min(now.Sub(r.lastCount), maxDowntimeStep)
 	if r.lastCount.IsZero() {
 		step = 0
 	}
@@ -103,10 +103,10 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 	now := time.Now()
 	announced := c.view.Announcements()
 	dead := r.count(now, nodes, heardBySome(announced))
-	if dead == 0 || now.Sub(r.lastOrder) < reapPause && !r.lastOrder.IsZero() {
+	if dead == 0 || now.Sub(r.lastRemovalAttempt) < reapPause && !r.lastRemovalAttempt.IsZero() {
 		return
 	}
-	r.lastOrder = now
+	r.lastRemovalAttempt = now
 	if changes := pendingChanges(nodes); len(changes) > 0 {
 		r.logWaiting(c, dead, "another membership change is in progress: "+changes[0])
 		return

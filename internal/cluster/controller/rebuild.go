@@ -294,7 +294,7 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
 func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) error {
-	if err := c.spareGivenUp(ctx, d); err != nil {
+	if err := c.checkRebuildAllowed(ctx, d); err != nil {
 		return err
 	}
 	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.cfg.Self}); err != nil {

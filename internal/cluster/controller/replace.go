@@ -19,8 +19,8 @@ import (
 
 const (
 	askReplaceEvery = time.Second
-	// forgetAsker is the gap after which the checks start over, since the old member may have returned meanwhile.
-	forgetAsker = 10 * time.Second
+	// replaceRequestTTL is the gap after which the checks start over, since the old member may have returned meanwhile.
+	replaceRequestTTL = 10 * time.Second
 )
 
 // replacer is the catalog leader's state for the node that requests a replacement.
@@ -98,7 +98,7 @@ func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, as
 	if old == nil || !old.BelongsInGroups() || old.Incarnation == from.Incarnation {
 		return nil, nil // there is nobody to replace
 	}
-	if r.asker != from.Incarnation || time.Since(r.asked) > forgetAsker {
+	if r.asker != from.Incarnation || time.Since(r.asked) > replaceRequestTTL {
 		r.asker, r.marks.markedNode, r.logged = from.Incarnation, 0, ""
 	}
 	r.asked = time.Now()

@@ -152,7 +152,7 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 		return measureEvery
 	}
 	r.Low = r.Room < r.Reserve || was.Low && r.Room < r.Reserve+r.Reserve/4
-	if rate := g.trend.shrinks(time.Now(), free-r.Reserve); rate > 0 && !r.Low {
+	if rate := g.trend.shrinkRate(time.Now(), free-r.Reserve); rate > 0 && !r.Low {
 		r.FullIn = max(1, float64(r.Room-r.Reserve)/rate)
 	}
 	if r.namesLargest() {

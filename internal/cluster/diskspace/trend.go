@@ -17,8 +17,8 @@ type sample struct {
 	free int64
 }
 
-// shrinks records a sample, and returns the rate at which free space shrinks, in bytes per second.
-func (t *trend) shrinks(now time.Time, free int64) float64 {
+// shrinkRate records a sample, and returns the rate at which free space shrinks, in bytes per second.
+func (t *trend) shrinkRate(now time.Time, free int64) float64 {
 	if n := len(t.samples); n == 0 || now.Sub(t.samples[n-1].at) >= sampleEvery {
 		t.samples = append(t.samples, sample{now, free})
 	}

@@ -73,14 +73,14 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 		next.Spread = milliseconds(times[len(times)-1] - times[0])
 	}
 	if !next.Agreed {
-		next.doubt(times, majority)
+		next.chooseSafeTimes(times, majority)
 	}
 	return next
 }
 
-// doubt chooses the times when no majority agrees. A record is deleted too soon if its timestamp is early, or
+// chooseSafeTimes chooses the times when no majority agrees. A record is deleted too soon if its timestamp is early, or
 // retention's clock is late. So retention uses the earliest time, and timestamps the latest.
-func (c *Clock) doubt(times []int64, majority int) {
+func (c *Clock) chooseSafeTimes(times []int64, majority int) {
 	if !c.Wrong() {
 		c.Offset = 0 // a small drift since the last assessment is accepted
 	}

@@ -37,9 +37,9 @@ func (c *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) pr
 	return proxy.InTouch
 }
 
-// pointToOthers rewrites the broker list of a node that is cut off: unreachable peers are listed as alive. The node hides
+// listUnreachablePeers rewrites the broker list of a node that is cut off: unreachable peers are listed as alive. The node hides
 // itself, unless it still leads a group, or all those peers are known to have stopped.
-func (c *Monitor) pointToOthers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
+func (c *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
 	hope := false
 	for i := range nodes {
 		if n := &nodes[i]; n.ID != c.cfg.Self && known[n.ID] == nil {
@@ -150,7 +150,7 @@ func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		from.notReady, from.full = append(from.notReady, c.notReadyIn(g, leader, report)...), append(from.full, disksFull(g.ID, known))
 	}
 	if cutOff {
-		c.pointToOthers(v.Nodes, last, known, s.Leaders)
+		c.listUnreachablePeers(v.Nodes, last, known, s.Leaders)
 	}
 }
 

@@ -11,22 +11,22 @@ import (
 // brokers or a witness (a voter without a broker), the same holds for a replica that is being copied. Such a replica is left
 // out of the ISR, and the witness does not count in its place.
 
-// lack identifies one such replica.
-type lack struct {
+// incompleteReplica identifies one such replica.
+type incompleteReplica struct {
 	node  int32
 	group uint32
 	tp    fsm.TP // zero: the offline list was capped, so any partition may be affected
 }
 
-// noteLacks collects these replicas from each node's last heartbeat, even an expired one: going down repairs nothing.
-func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
+// noteIncompleteReplicas collects these replicas from each node's last heartbeat, even an expired one: going down repairs nothing.
+func (f *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 	copiesCount := f.witness || len(f.replicas) <= 2
 	for _, id := range f.replicas {
 		if last[id] == nil {
 			continue
 		}
 		for g := range last[id].Groups {
-			var found []lack
+			var found []incompleteReplica
 			listed := 0
 			rep := &last[id].Groups[g]
 			for _, p := range rep.Offline {
@@ -35,19 +35,19 @@ func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 					listed++
 				}
 				if incomplete(state) && (copiesCount || state != apply.StateCopying) {
-					found = append(found, lack{id, uint32(g), fsm.TP{Topic: p.TopicID, Partition: p.Partition}})
+					found = append(found, incompleteReplica{id, uint32(g), fsm.TP{Topic: p.TopicID, Partition: p.Partition}})
 				}
 			}
 			if listed == maxOffline && rep.Incomplete > listed && len(found) > 0 {
-				found = []lack{{node: id, group: uint32(g)}}
+				found = []incompleteReplica{{node: id, group: uint32(g)}}
 			}
 			f.lacks = append(f.lacks, found...)
 		}
 	}
 }
 
-// keeping filters ids to the nodes whose broker will receive the partition's next record. The leader always does.
-func (f *topicInputs) keeping(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
+// receivingNodes filters ids to the nodes whose broker will receive the partition's next record. The leader always does.
+func (f *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
 	for _, l := range f.lacks {
 		if l.group == group && l.node != leader && (l.tp == tp || l.tp == fsm.TP{}) {
 			ids = slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == l.node })

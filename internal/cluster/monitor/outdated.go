@@ -22,8 +22,8 @@ type outdatedNodes struct {
 	notified map[int32]string // the process, by node
 }
 
-// isNews says whether the process of an announcement is seen for the first time.
-func (o *outdatedNodes) isNews(a *Announcement) bool {
+// firstSeen says whether the process of an announcement is seen for the first time.
+func (o *outdatedNodes) firstSeen(a *Announcement) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if process, ok := o.notified[a.Node]; ok && process == a.Process {
@@ -50,7 +50,7 @@ func (c *Monitor) outdatedReason(a *Announcement) string {
 
 // tellIfOutdated logs the upgrade advice on this node and on the outdated node, once per process.
 func (c *Monitor) tellIfOutdated(a *Announcement) {
-	if why := c.outdatedReason(a); why != "" && c.outdated.isNews(a) {
+	if why := c.outdatedReason(a); why != "" && c.outdated.firstSeen(a) {
 		c.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
 		c.node.Tell(a.Node, why)
 	}

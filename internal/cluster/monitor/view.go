@@ -63,7 +63,7 @@ type topicInputs struct {
 	witnessed     []bool    // by group: the witness counts as an in-sync replica
 	members       []int32   // the full members that have a broker
 	replacing     bool      // a replacement node has not finished joining
-	lacks         []lack
+	lacks         []incompleteReplica
 	full          []bool // by group: see disksFull
 }
 
@@ -127,7 +127,7 @@ func (c *Monitor) buildView() *Published {
 	c.addGroups(s, &from, places, last, announced)
 	c.addWitness(s, &from, nodes)
 	from.noteMembers(nodes)
-	from.noteLacks(last)
+	from.noteIncompleteReplicas(last)
 	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
 	if coordinates {
 		v.Coordinator = s.Leaders[fsm.CatalogGroup]
@@ -275,12 +275,12 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		if _, bad := slices.BinarySearchFunc(f.notReady, tp, fsm.TP.Compare); bad {
 			p.Leader = -1
 		}
-		p.ISR = f.keeping(p.ISR, g, tp, p.Leader)
+		p.ISR = f.receivingNodes(p.ISR, g, tp, p.Leader)
 		if few := limitReplicas(p.Replicas, int(t.Replicas), p.Leader); len(few) < len(p.Replicas) {
 			p.Replicas, p.ISR = few, intersect(p.ISR, few)
 		}
 		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
-		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.keeping(f.members, g, tp, p.Leader)) >= 2
+		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.receivingNodes(f.members, g, tp, p.Leader)) >= 2
 		p.Replacing, p.Full = f.replacing && t.Replicas != 1, int(g) < len(f.full) && f.full[g]
 		out.Partitions[n] = p
 	}

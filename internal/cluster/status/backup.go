@@ -107,7 +107,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 	if b.Age = age(newest.CompleteMs); newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}
-	for _, warning := range slices.Concat(b.warnings(newest), ofNodes(reports, b.Problem == "")) {
+	for _, warning := range slices.Concat(b.warnings(newest), nodeBackupWarnings(reports, b.Problem == "")) {
 		s.Warnings = append(s.Warnings, OfBackup+warning)
 	}
 }
@@ -141,8 +141,8 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	return append(all, r.OfStore...)
 }
 
-// ofNodes returns per-node warnings. A node that cannot reach the store is named only if the uploader can (reached).
-func ofNodes(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
+// nodeBackupWarnings returns per-node warnings. A node that cannot reach the store is named only if the uploader can (reached).
+func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
 	var keys []string
 	distinct := make(map[string]bool)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {

@@ -116,8 +116,8 @@ func editedValue(set map[string]string, e broker.SettingEdit) string {
 	return strings.Join(list, ",")
 }
 
-// lacking returns the edits that make has include everything in want.
-func lacking(want, has map[string]string) (edits []broker.SettingEdit) {
+// missingEdits returns the edits that make has include everything in want.
+func missingEdits(want, has map[string]string) (edits []broker.SettingEdit) {
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if value, ok := has[name]; !ok || value != want[name] {
 			edits = append(edits, broker.SettingEdit{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: new(want[name])})

@@ -127,7 +127,7 @@ func (d *Defaults) record(ctx context.Context) {
 // restore sets the cluster-wide configs that are missing from has, the local broker's dynamic defaults, and reports whether it
 // tried. It never deletes a config, because that could shorten the retention.
 func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bool) {
-	if kept, _, _ := d.readCatalog(); len(lacking(kept.Set, has)) == 0 {
+	if kept, _, _ := d.readCatalog(); len(missingEdits(kept.Set, has)) == 0 {
 		d.refused.Set("")
 		return false
 	}
@@ -138,7 +138,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 		return true
 	}
 	var refused []string
-	for _, edit := range lacking(kept.Set, has) { // one by one, so that a rejected config does not block the rest
+	for _, edit := range missingEdits(kept.Set, has) { // one by one, so that a rejected config does not block the rest
 		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
 		case err == nil:
 			d.cfg.Logger.Info("gave the broker a default of the cluster", "setting", edit.Name)

@@ -95,16 +95,16 @@ func (k knowledge) defaults() (all map[string]string, deferred []string) {
 		}
 		reported := all[name]
 		keepAtLeast(all, name, value)
-		if all[name] != reported && !k.majority(func(id int32) bool { return k.tells(id, name) }) {
+		if all[name] != reported && !k.majority(func(id int32) bool { return k.hasSetting(id, name) }) {
 			deferred = append(deferred, synonyms.BrokerSettingOf(name))
 		}
 	}
 	return all, deferred
 }
 
-func (k knowledge) tells(node int32, name string) bool {
-	_, tells := k.settingsOf(node)[name]
-	return tells
+func (k knowledge) hasSetting(node int32, name string) bool {
+	_, hasSetting := k.settingsOf(node)[name]
+	return hasSetting
 }
 
 // fresh reports whether a broker was queried after the last change of the catalog's defaults.
@@ -132,19 +132,19 @@ func (k knowledge) next() fsm.Defaults {
 		if value, ok := reported[name]; ok {
 			next.InForce[name] = value
 		}
-		if was, ok := k.kept.InForce[name]; ok && !k.majority(func(id int32) bool { return k.fresh(id) && k.tells(id, name) }) {
+		if was, ok := k.kept.InForce[name]; ok && !k.majority(func(id int32) bool { return k.fresh(id) && k.hasSetting(id, name) }) {
 			keepAtLeast(next.InForce, name, was)
 		}
 	}
 	if !next.TakenOver && k.count(k.fresh) == len(k.brokers) {
-		next.Set, next.TakenOver = k.takeOver(reported), true
+		next.Set, next.TakenOver = k.defaultsToImport(reported), true
 	}
 	return next
 }
 
-// takeOver picks the brokers' dynamic defaults to import into the catalog: those that every broker can be given without
+// defaultsToImport picks the brokers' dynamic defaults to import into the catalog: those that every broker can be given without
 // changing any topic. So a value that only one broker has is imported if it is the effective one.
-func (k knowledge) takeOver(reported map[string]string) map[string]string {
+func (k knowledge) defaultsToImport(reported map[string]string) map[string]string {
 	set := make(map[string]string)
 	for _, id := range slices.Sorted(slices.Values(k.brokers)) {
 		for name, value := range k.reports[id].Dynamic {

@@ -63,7 +63,7 @@ func TestAnUnknownRetentionDeletesNothing(t *testing.T) {
 		"alone":                      {map[int32]map[string]string{1: unknown}, fsm.Defaults{}, "-1"},
 		"beside two Kafkas":          {map[int32]map[string]string{1: unknown, 2: kafka, 3: kafka}, fsm.Defaults{InForce: map[string]string{name: "-1"}}, "-1"},
 		"in a cluster that has one":  {map[int32]map[string]string{1: unknown}, fsm.Defaults{InForce: map[string]string{name: "5"}}, "5"},
-		"when the operator sets one": {map[int32]map[string]string{1: unknown}, edited(fsm.Defaults{}, broker.SettingsChange{Settings: lacking(map[string]string{"log." + name: "7"}, nil)}), "7"},
+		"when the operator sets one": {map[int32]map[string]string{1: unknown}, edited(fsm.Defaults{}, broker.SettingsChange{Settings: missingEdits(map[string]string{"log." + name: "7"}, nil)}), "7"},
 	} {
 		d := New(Config{})
 		d.nodes, d.kept = c.nodes, &c.kept

@@ -18,9 +18,9 @@ const (
 	// merged batches linger too.
 	maxPartitionInFlight = 5
 
-	// aloneFor is how long merging is disabled for a partition after a truncation. If brokers rejected a merged batch, all its
+	// noMergeFor is how long merging is disabled for a partition after a truncation. If brokers rejected a merged batch, all its
 	// producers retry, and the invalid batch must not be merged with the valid ones again.
-	aloneFor = time.Minute
+	noMergeFor = time.Minute
 )
 
 // batchLinger is the state of the batches that linger. The proposer's mu guards it.
@@ -120,12 +120,12 @@ func (pr *Proposer) Withdraw(batch *Batch) bool {
 }
 
 // StartOver is called when batches of a partition were not written, and their producers will retry. Queued batches must not
-// overtake those retries, so they are failed too. Merging is disabled for aloneFor.
+// overtake those retries, so they are failed too. Merging is disabled for noMergeFor.
 func (pr *Proposer) StartOver(tp fsm.TP) {
 	now := time.Now()
 	pr.mu.Lock()
 	maps.DeleteFunc(pr.linger.alone, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
-	pr.linger.alone[tp] = now.Add(aloneFor)
+	pr.linger.alone[tp] = now.Add(noMergeFor)
 	if pt := pr.linger.partitions[tp]; pt != nil {
 		pr.flush(pt)
 	}

@@ -229,7 +229,7 @@ func TestUnreadablePartStopsMerging(t *testing.T) {
 	r.small("c", "d")
 	r.commit(0, 0)
 	late := r.batch("late", 0, 10)
-	late.Proposed = late.Proposed.Add(aloneFor)
+	late.Proposed = late.Proposed.Add(noMergeFor)
 	r.send(0, late)
 	r.none("it may merge again, so it waits")
 }

@@ -261,7 +261,7 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 		n.setJoinProblem(problem)
 		return false, nil
 	}
-	known, problem := n.fixFounders(responses)
+	known, problem := n.freezeFounders(responses)
 	if problem != "" {
 		n.setJoinProblem(problem)
 		return false, nil
@@ -277,12 +277,12 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 	return n.enter(ctx, joinResponse{Known: known}, conf)
 }
 
-// fixFounders freezes the incarnations that the cluster is founded with. It includes every founder that was seen, because each
+// freezeFounders freezes the incarnations that the cluster is founded with. It includes every founder that was seen, because each
 // may rely on being included.
 //
 // A node that was seen with two incarnations may have founded the cluster with the
 // first. That is ruled out only if all peers respond and none has state.
-func (n *Node) fixFounders(responses map[int32]joinResponse) (known map[int32]string, problem string) {
+func (n *Node) freezeFounders(responses map[int32]joinResponse) (known map[int32]string, problem string) {
 	f := &n.founding
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 // registerTimeout bounds one attempt of a node to register itself.
 const registerTimeout = 5 * time.Second
 
-// errNotItsTurn tells a node to wait for another membership change. The node is not listed as a rejected peer.
-var errNotItsTurn = errors.New("this one is let in after that")
+// errChangeInProgress tells a node to wait for another membership change. The node is not listed as a rejected peer.
+var errChangeInProgress = errors.New("this one is let in after that")
 
 // handleJoin serves transport.MethodJoin, which rejected peers may call too.
 func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
@@ -45,7 +45,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	} else if err == nil && req.Enter {
 		n.updateAddress(ctx, from, req.Node)
 	}
-	if errors.Is(err, errNotItsTurn) {
+	if errors.Is(err, errChangeInProgress) {
 		n.rejectedPeers.note(from.NodeID, nil)
 	} else {
 		n.rejectedPeers.note(from.NodeID, err)
@@ -146,7 +146,7 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	for _, other := range nodes {
 		if other.ID != id && (other.State == fsm.NodeJoining || other.State == fsm.NodeLeaving) {
 			// The catalog would reject it too, but each rejection would add an entry to the log.
-			return fmt.Errorf("node %d is %s: %w", other.ID, other.State, errNotItsTurn)
+			return fmt.Errorf("node %d is %s: %w", other.ID, other.State, errChangeInProgress)
 		}
 	}
 	return nil
