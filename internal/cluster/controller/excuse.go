@@ -150,8 +150,8 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	}
 }
 
-// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log full, 0 if there is none. That broker must be
-// behind another one: if all are equally slow, excusing one gains nothing.
+// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log full, 0 if there is none. That
+// broker must be behind another one: if all are equally slow, excusing one gains nothing.
 func nodeBlockingProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 	for g := range groups {
 		_, leader := monitor.AnnouncedLeader(uint32(g), known)

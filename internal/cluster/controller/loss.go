@@ -16,6 +16,7 @@ import (
 
 // If no running node has a complete replica of a partition, the partition stays offline. With `lockstep accept-loss` an
 // operator declares the missing offsets lost (an accepted loss), and brokers fill that gap so that no offset is reused.
+
 // lossHint ends the error for an admin request that would drop the last complete replica.
 const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
 
@@ -80,8 +81,9 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 // errHasLostRecords blocks an automatic rebuild (deleting the local topic and copying it from peers).
 var errHasLostRecords = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
 
-// checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator believed them
-// gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it lacks.
+// checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator
+// believed them gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it
+// lacks.
 func (c *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) error {
 	if _, requested := c.rebuilds.request(d.Topic); requested || d.Begun {
 		return nil

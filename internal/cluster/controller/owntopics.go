@@ -16,7 +16,7 @@ func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 		return nil
 	}
 	var waiting, aside []string
-	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting }) // the catalog does not say which broker has them
+	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting }) // their broker is not recorded
 	if a := c.view.LastKnown(id); a != nil {
 		for i := range a.Groups {
 			for _, p := range a.Groups[i].Offline {

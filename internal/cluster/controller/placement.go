@@ -127,8 +127,8 @@ func (p *plan) inRackOf(id int32, ids []int32, except int32) (n int) {
 	return n
 }
 
-// addReplica adds one node to a group. It prefers the rack with the fewest replicas of the group, then a node that already hosts the
-// group, then the node with the fewest groups.
+// addReplica adds one node to a group. It prefers the rack with the fewest replicas of the group, then a node that already
+// hosts the group, then the node with the fewest groups.
 func (p *plan) addReplica(g uint32, now []int32) {
 	rest := slices.DeleteFunc(slices.Clone(p.members), func(id int32) bool { return slices.Contains(p.out[g], id) })
 	moves := func(id int32) int {

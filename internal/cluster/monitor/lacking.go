@@ -18,7 +18,8 @@ type incompleteReplica struct {
 	tp    fsm.TP // zero: the offline list was capped, so any partition may be affected
 }
 
-// noteIncompleteReplicas collects these replicas from each node's last heartbeat, even an expired one: going down repairs nothing.
+// noteIncompleteReplicas collects these replicas from each node's last heartbeat, even an expired one: going down repairs
+// nothing.
 func (f *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 	copiesCount := f.witness || len(f.replicas) <= 2
 	for _, id := range f.replicas {

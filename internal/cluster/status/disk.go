@@ -20,7 +20,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	disks, soon := 0, 0
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		d := announced[id].Disk
-		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // a blocked restore is reported by addRestore
+		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // restores: see addRestore
 			s.Problems = append(s.Problems, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
 		}
 		switch {

@@ -151,7 +151,7 @@ func (c *Reporter) Status() Cluster {
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
-		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // with a witness, addLogWait reports this
+		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // else see addLogWait
 			out.Problems = append(out.Problems, p)
 		}
 		out.addRecovery(id, n.Recovery)

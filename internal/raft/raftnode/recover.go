@@ -73,7 +73,7 @@ func (n *Node) Recover() (*Recovered, error) {
 		return nil, whole
 	}
 	peers := n.transportConfig(id)
-	peers.Peers[cfg.NodeID] = cmp.Or(id.Peers[cfg.NodeID], n.ownAddress()) // if this data_dir is a clone, the original node runs there
+	peers.Peers[cfg.NodeID] = cmp.Or(id.Peers[cfg.NodeID], n.ownAddress()) // if this is a clone, the original runs there
 	peers.Logger = nil                                                     // silent peers are expected
 	if err := recovery.CheckPeers(peers, cmp.Or(voters, len(peers.Peers))); err != nil {
 		return nil, err
