@@ -29,7 +29,7 @@ type TopicInfo struct {
 	// Epochs are the partitions' leader epochs, -1 if the broker reports none.
 	Epochs []int32
 
-	hasOffsets bool // a log end offset is above 0; only awaitLed sets it
+	hasOffsets bool // a log end offset is above 0; only awaitWritable sets it
 }
 
 // Admin administers the local broker. Safe for use by many goroutines.
@@ -181,7 +181,7 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 	}
 	ctx, cancel := withGrace(ctx)
 	defer cancel()
-	info, err := a.awaitLed(ctx, name, first)
+	info, err := a.awaitWritable(ctx, name, first)
 	if err == nil && first < partitions {
 		info, err = a.extendInSteps(ctx, name, first, partitions)
 	}
@@ -253,7 +253,7 @@ func (a *Admin) ExtendTopic(ctx context.Context, name string, total int32) error
 	switch {
 	case err != nil:
 	case info.Partitions == total:
-		_, err = a.awaitLed(ctx, name, total)
+		_, err = a.awaitWritable(ctx, name, total)
 	default:
 		_, err = a.extendInSteps(ctx, name, info.Partitions, total)
 	}

@@ -9,12 +9,12 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// awaitLed returns when the broker lists at least total partitions and can append to each.
+// awaitWritable returns when the broker lists at least total partitions and can append to each.
 //
 // Metadata alone does not prove that: Kafka publishes it before its replica manager has
 // opened the logs, and fails Produce with NOT_LEADER_OR_FOLLOWER in between.
 // ListOffsets fails in the same way.
-func (a *Admin) awaitLed(ctx context.Context, name string, total int32) (TopicInfo, error) {
+func (a *Admin) awaitWritable(ctx context.Context, name string, total int32) (TopicInfo, error) {
 	var info TopicInfo
 	err := await(ctx, func() (bool, error) {
 		var err error

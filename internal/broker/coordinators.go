@@ -30,7 +30,7 @@ func (a *Admin) awaitCoordinator(ctx context.Context, topic string, ask func(nam
 		if err != nil {
 			return errors.Is(err, ErrNoTopic), err
 		}
-		codes, err := ask(namesInEach(info.Partitions))
+		codes, err := ask(keyPerPartition(info.Partitions))
 		return errors.Is(err, ErrUnsupported) || err == nil && !slices.ContainsFunc(codes, stillLoads), err
 	})
 	if err != nil {
@@ -43,8 +43,8 @@ func stillLoads(code int16) bool {
 	return code == kerr.CoordinatorLoadInProgress.Code || code == kerr.CoordinatorNotAvailable.Code || code == kerr.NotCoordinator.Code
 }
 
-// namesInEach returns one key that maps to each partition of a coordinator's topic, by Java's String.hashCode as in Kafka.
-func namesInEach(partitions int32) []string {
+// keyPerPartition returns one key that maps to each partition of a coordinator's topic, by Java's String.hashCode as in Kafka.
+func keyPerPartition(partitions int32) []string {
 	names := make([]string, partitions)
 	for i, left := 0, partitions; left > 0; i++ {
 		name, hash := probeGroup+"-"+strconv.Itoa(i), int32(0)

@@ -58,7 +58,7 @@ const UnknownProducer = -1
 func (a *Admin) OpenProducers(ctx context.Context, topic string, partitions int32) ([]Producer, error) {
 	all, err := a.Producers(ctx, topic, partitions)
 	if errors.Is(err, ErrUnsupported) {
-		return a.loggedOpen(ctx, topic, partitions)
+		return a.openProducersFromLog(ctx, topic, partitions)
 	}
 	return slices.DeleteFunc(all, func(p Producer) bool { return p.OpenFrom < 0 }), err
 }

@@ -31,9 +31,9 @@ var oldReleases = []struct {
 	{"0.10.2", kversion.V0_10_2}, {"0.10.1", kversion.V0_10_1}, {"0.10.0", kversion.V0_10_0},
 }
 
-// telling are the APIs whose newest versions together identify a release. Other implementations may offer versions as low as an
-// old Kafka's, but never the identical set, including the controller's APIs.
-var telling = []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.Metadata, kmsg.LeaderAndISR, kmsg.UpdateMetadata,
+// fingerprintAPIs are the APIs whose newest versions together identify a release. Other implementations may offer versions as
+// low as an old Kafka's, but never the identical set, including the controller's APIs.
+var fingerprintAPIs = []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.Metadata, kmsg.LeaderAndISR, kmsg.UpdateMetadata,
 	kmsg.OffsetFetch, kmsg.JoinGroup, kmsg.InitProducerID}
 
 // CheckRelease returns an *OldKafkaError for a Kafka that is too old, and nil for every other broker that responds.
@@ -45,7 +45,7 @@ func (a *Admin) CheckRelease(ctx context.Context) error {
 	has := kversion.FromApiVersionsResponse(offered)
 	for _, r := range oldReleases {
 		its := r.versions()
-		if !slices.ContainsFunc(telling, func(key kmsg.Key) bool {
+		if !slices.ContainsFunc(fingerprintAPIs, func(key kmsg.Key) bool {
 			got, _ := has.LookupMaxKeyVersion(int16(key))
 			want, _ := its.LookupMaxKeyVersion(int16(key))
 			return got != want

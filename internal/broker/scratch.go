@@ -24,7 +24,7 @@ func (a *Admin) OpenScratch(ctx context.Context, name string, partitions, needed
 	if errors.Is(err, ErrNoTopic) {
 		_, err = a.CreateTopic(ctx, name, partitions, map[string]string{kafkaconfig.RetentionMs: "-1", kafkaconfig.CleanupPolicy: "delete"})
 	} else if err == nil {
-		_, err = a.awaitLed(ctx, name, needed)
+		_, err = a.awaitWritable(ctx, name, needed)
 	}
 	return err
 }

@@ -35,7 +35,7 @@ func (a *Admin) extendInSteps(ctx context.Context, name string, have, total int3
 	for err == nil && have != total {
 		have = min(have+stepOf(total), total)
 		if err = a.createPartitions(ctx, name, have); err == nil {
-			info, err = a.awaitLed(ctx, name, have)
+			info, err = a.awaitWritable(ctx, name, have)
 		}
 	}
 	return info, err

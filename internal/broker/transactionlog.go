@@ -111,9 +111,9 @@ func (l *coordinatorLog) take(key, value []byte) error {
 	return nil
 }
 
-// loggedOpen returns the producers whose last batch in a partition is transactional and has no marker. No open transaction
-// begins below the stable offset, so it reads from there.
-func (a *Admin) loggedOpen(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
+// openProducersFromLog returns the producers whose last batch in a partition is transactional and has no marker. No open
+// transaction begins below the stable offset, so it reads from there.
+func (a *Admin) openProducersFromLog(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
 	// Read the log ends first: a transaction that holds back the stable offset below them was then open there too.
 	ends, err := listOffsets(ctx, a.caller, topic, allPartitions(partitions), latestTimestamp)
 	if err != nil {

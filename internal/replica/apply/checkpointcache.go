@@ -65,9 +65,9 @@ func (f *feeder) saveCheckpoint(c *pendingCheckpoint) {
 	f.cache.checkpointIndex.Store(c.index)
 }
 
-// takeInstalled loads the checkpoint at startup, and after each snapshot from a leader. Only the feeder's goroutine
+// loadCheckpointIfNew loads the checkpoint at startup, and after each snapshot from a leader. Only the feeder's goroutine
 // calls it.
-func (f *feeder) takeInstalled() error {
+func (f *feeder) loadCheckpointIfNew() error {
 	if f.machine != nil && f.log.SnapshotsInstalled().Get() == f.cache.loadedVersion {
 		return nil
 	}

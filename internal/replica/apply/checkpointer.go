@@ -23,7 +23,7 @@ const limitShare = 16
 // idleAfter is the time after which a pending checkpoint is made even if few entries came.
 const idleAfter = 5 * time.Second
 
-// warnAgainAfter is the least time between two warnings that entries were given up.
+// warnAgainAfter is the least time between two warnings that Raft entries were given up (trimmed before the broker had them).
 const warnAgainAfter = time.Minute
 
 // pendingCheckpoint is a snapshot of the feeder (the Raft group's log reader). It becomes the checkpoint once the broker has its
@@ -78,8 +78,8 @@ func (h *checkpointer) needsPending(limit int64) bool {
 	return h.newBytes > 0 && (none || h.newBytes >= max(limit/limitShare, min(stateFactor*h.newestSize, limit/2)))
 }
 
-// hasNews reports whether an entry was applied after the newest pending checkpoint.
-func (h *checkpointer) hasNews() bool {
+// hasNewEntries reports whether an entry was applied after the newest pending checkpoint.
+func (h *checkpointer) hasNewEntries() bool {
 	h.pendingMu.Lock()
 	defer h.pendingMu.Unlock()
 	return h.newBytes > 0
@@ -106,7 +106,7 @@ func (f *feeder) markIncomplete() {
 
 // addPending snapshots the state as a pending checkpoint. Only the feeder's goroutine, which owns the state, calls it.
 func (f *feeder) addPending() {
-	if !f.checkpoints.hasNews() {
+	if !f.checkpoints.hasNewEntries() {
 		return
 	}
 	c := &pendingCheckpoint{index: f.machine.Index, state: f.machine.Encode()}

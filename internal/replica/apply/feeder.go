@@ -89,7 +89,7 @@ func (f *feeder) run(ctx context.Context) {
 		if over, limit := f.overLimit(); over && f.checkpoints.needsPending(limit) {
 			f.a.flusher.nudge() // it requests a checkpoint and flushes at once
 		}
-		if f.checkpoints.hasNews() && !armed {
+		if f.checkpoints.hasNewEntries() && !armed {
 			idle.Reset(f.a.idleAfter)
 			armed = true
 		}
@@ -109,7 +109,7 @@ func (f *feeder) run(ctx context.Context) {
 // follow dispatches the entries up to applied. After a leader's snapshot it continues from the new checkpoint.
 func (f *feeder) follow(ctx context.Context, applied uint64) error {
 	for ctx.Err() == nil {
-		if err := f.takeInstalled(); err != nil {
+		if err := f.loadCheckpointIfNew(); err != nil {
 			return err
 		}
 		if f.cursor >= applied {

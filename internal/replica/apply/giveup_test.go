@@ -151,7 +151,7 @@ func TestAwaitedBrokerKeepsItsEntries(t *testing.T) {
 	w.dealt(1)
 	w.await("the flusher has a pending checkpoint, and has looked at it", func() bool {
 		w.applier.flusher.nudge()
-		if w.applier.feeders[1].checkpoints.hasNews() {
+		if w.applier.feeders[1].checkpoints.hasNewEntries() {
 			rounds.Store(0)
 		}
 		return rounds.Load() > 2

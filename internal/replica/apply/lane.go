@@ -149,7 +149,7 @@ func (l *lane) unblock() {
 // whenVisible calls w when the lane serves the awaited batch, or with the error that prevents it.
 func (l *lane) whenVisible(w waiter) {
 	l.mu.Lock()
-	err := l.whyNoWait()
+	err := l.inactiveError()
 	if err == nil {
 		err = l.history.lost(&w)
 	}
@@ -163,8 +163,8 @@ func (l *lane) whenVisible(w waiter) {
 	w.fn(err)
 }
 
-// whyNoWait returns the error for new waiters of an inactive lane, nil if it is active. l.mu is held.
-func (l *lane) whyNoWait() error {
+// inactiveError returns the error for new waiters of an inactive lane, nil if it is active. l.mu is held.
+func (l *lane) inactiveError() error {
 	switch {
 	case l.shown.state == StateClosed:
 		return ErrClosed

@@ -13,10 +13,10 @@ const (
 	findAgain = 30 * time.Second
 	// findLimit bounds a search.
 	findLimit = 10 * time.Second
-	// findAmong is how many topics a search tries.
-	findAmong = 8
-	// lookAt is how many partitions of a topic are checked on disk after each flush of configured directories.
-	lookAt = 2
+	// maxSearchedTopics is how many topics a search tries.
+	maxSearchedTopics = 8
+	// checkedPartitions is how many partitions of a topic are checked on disk after each flush of configured directories.
+	checkedPartitions = 2
 )
 
 // findLogDirs returns the log directories of a broker on this machine, nil if it does not find them. The broker reports its
@@ -25,7 +25,7 @@ const (
 func (a *Applier) findLogDirs(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, findLimit)
 	defer cancel()
-	for _, t := range a.topics.Newest(findAmong) {
+	for _, t := range a.topics.Newest(maxSearchedTopics) {
 		b, _ := a.topics.Binding(t.ID)
 		info, err := a.cfg.Broker.Topic(ctx, b.Name)
 		if err != nil || info.UUID != b.UUID {
@@ -53,13 +53,13 @@ func (a *Applier) foreignLogDirs(ctx context.Context, configured []string, were 
 	ctx, cancel := context.WithTimeout(ctx, findLimit)
 	defer cancel()
 	look := func() bool {
-		for _, t := range a.topics.Newest(findAmong) {
+		for _, t := range a.topics.Newest(maxSearchedTopics) {
 			b, _ := a.topics.Binding(t.ID)
 			info, err := a.cfg.Broker.Topic(ctx, b.Name)
 			if err != nil {
 				continue
 			}
-			dirs, err := a.cfg.Broker.LogDirs(ctx, b.Name, min(info.Partitions, lookAt))
+			dirs, err := a.cfg.Broker.LogDirs(ctx, b.Name, min(info.Partitions, checkedPartitions))
 			if err != nil {
 				break
 			}

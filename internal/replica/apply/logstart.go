@@ -181,7 +181,7 @@ func (a *Applier) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
 		return
 	}
 	l.mu.Lock()
-	err := l.whyNoWait()
+	err := l.inactiveError()
 	if err == nil && l.start.have < offset {
 		l.start.waiters = append(l.start.waiters, waiter{end: offset, fn: fn})
 		l.mu.Unlock()

@@ -256,7 +256,7 @@ func (r *partitionScan) take(raw []byte) string {
 	}
 	r.logAppendTime = r.logAppendTime || b.TimestampTypeAppend()
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
-	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // transactional records are re-batched when they are copied
+	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a copy re-batches transactional records
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
 	}
 	it := partlog.Of(b)

@@ -67,8 +67,8 @@ func (s *senders) trim() {
 
 func byOffset(a, b fsm.AdoptedBatch) int { return cmp.Compare(a.Offset, b.Offset) }
 
-// inTheLog derives the producer state from the log, for a broker without DescribeProducers.
-func (s *senders) inTheLog(partition int32) (all []broker.Producer) {
+// producersFromLog derives the producer state from the log, for a broker without DescribeProducers.
+func (s *senders) producersFromLog(partition int32) (all []broker.Producer) {
 	for id, kept := range s.last {
 		last := kept[len(kept)-1]
 		all = append(all, broker.Producer{Partition: partition, ID: id, Epoch: last.Epoch, LastSequence: last.LastSequence()})

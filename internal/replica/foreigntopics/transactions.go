@@ -24,7 +24,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 	for n, r := range read {
 		remembered := producers
 		if unsupported { // without producer state, a retried batch would be appended twice
-			remembered = r.senders.inTheLog(int32(n))
+			remembered = r.senders.producersFromLog(int32(n))
 		}
 		out.Senders = append(out.Senders, r.senders.batches(int32(n), remembered))
 	}

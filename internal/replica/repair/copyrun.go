@@ -34,9 +34,9 @@ type copyRun struct {
 	read, committed sample
 }
 
-// whenRoom wraps push to wait for the throttle, and while the disk is low on space. While it waits, it does not block the
+// throttledPush wraps push to wait for the throttle, and while the disk is low on space. While it waits, it does not block the
 // deletions that free space.
-func (r *copyRun) whenRoom(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
+func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
 	show := func(why string) {
 		r.showPeer(r.shown.Peer, why)
 		r.p.ShowCopyError(why)

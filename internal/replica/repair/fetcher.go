@@ -128,7 +128,7 @@ func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last k
 		last = nil // generated locally, so no peer has it to compare
 	}
 	r := &copyRun{c: c, p: p, want: want, last: last, failed: make(map[int32]bool)}
-	r.push = r.whenRoom(ctx, push)
+	r.push = r.throttledPush(ctx, push)
 	if from == 0 {
 		c.forgetLogStart(p.TP())
 	}
@@ -143,7 +143,7 @@ func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last k
 		before := r.at.Offset
 		problem, err := r.tryPeers(ctx)
 		if err == nil && r.at.Offset < want.NextOffset {
-			err = r.passLoss(ctx)
+			err = r.fillAcceptedLoss(ctx)
 		}
 		switch {
 		case ctx.Err() != nil:

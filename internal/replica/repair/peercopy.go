@@ -53,7 +53,7 @@ func (s *peerCopy) run(ctx context.Context) error {
 			continue
 		}
 		if len(response.batches) == 0 {
-			if err := s.passRest(ctx, &response); err != nil {
+			if err := s.handleEndOfPeerLog(ctx, &response); err != nil {
 				return err
 			}
 			continue
@@ -69,8 +69,8 @@ func (s *peerCopy) run(ctx context.Context) error {
 	return s.finish(ctx)
 }
 
-// passRest handles a response that says that the peer has no more batches.
-func (s *peerCopy) passRest(ctx context.Context, response *copyResponse) error {
+// handleEndOfPeerLog handles a response that says that the peer has no more batches.
+func (s *peerCopy) handleEndOfPeerLog(ctx context.Context, response *copyResponse) error {
 	if response.end < s.r.want.NextOffset {
 		return fmt.Errorf("its log ends at offset %d", response.end)
 	}
@@ -78,7 +78,7 @@ func (s *peerCopy) passRest(ctx context.Context, response *copyResponse) error {
 		return badPeerLogf("there is nothing at offset %d", s.nextAsk)
 	}
 	if l, accepted := s.r.c.loss(s.r.p.TP()); accepted && l.Node == s.node {
-		if err := s.r.lose(ctx, l, s.nextAsk); err != nil {
+		if err := s.r.recordLostRange(ctx, l, s.nextAsk); err != nil {
 			return err
 		}
 	}

@@ -98,7 +98,7 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 func (a *readAhead) begin(ctx context.Context, from int64) {
 	a.stop()
 	c := a.r.c
-	a.size = max(min(a.size, c.mostToAsk()), leastCopyBytes)
+	a.size = max(min(a.size, c.maxFetchBytes()), leastCopyBytes)
 	req := copyRequest{tp: a.r.p.TP(), from: from, max: int32(a.size)}
 	ctx, cancel := context.WithCancel(ctx)
 	q := &request{from: from, cancel: cancel, done: make(chan struct{})}
@@ -132,9 +132,9 @@ func (a *readAhead) stop() {
 	}
 }
 
-// mostToAsk returns the largest response that fits one copy's share of the memory. Under a rate limit it is smaller, to smooth
-// the peer's load.
-func (c *Fetcher) mostToAsk() int64 {
+// maxFetchBytes returns the largest response that fits one copy's share of the memory. Under a rate limit it is smaller, to
+// smooth the peer's load.
+func (c *Fetcher) maxFetchBytes() int64 {
 	most := min(max((c.cfg.Memory/int64(max(len(c.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
 	for _, rate := range []int64{c.cfg.BytesPerSecond, c.cfg.Reads.Rate()} {
 		if rate > 0 {

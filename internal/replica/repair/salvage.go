@@ -178,8 +178,8 @@ func (c *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64
 	return min(end, stable), err
 }
 
-// passLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with placeholder batches.
-func (r *copyRun) passLoss(ctx context.Context) error {
+// fillAcceptedLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with placeholder batches.
+func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 	c, tp := r.c, r.p.TP()
 	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
 		c.forgetSalvage(tp)
@@ -201,7 +201,7 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 	if left.Resumes < 0 {
 		return r.outdated()
 	}
-	if err := r.lose(ctx, l, left.Kept); err != nil {
+	if err := r.recordLostRange(ctx, l, left.Kept); err != nil {
 		return err
 	}
 	c.log.Warn("filling the offsets whose loss was accepted", "topic", r.p.Topic(), "partition", tp.Partition, "from", left.Kept, "below", left.Resumes)
@@ -214,9 +214,9 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 	return err
 }
 
-// lose records the lost range in the catalog, before the rest of the copy is padded from offset from. If the catalog cannot
-// record ranges yet, the topic is marked as having gaps anywhere.
-func (r *copyRun) lose(ctx context.Context, accepted fsm.Loss, from int64) error {
+// recordLostRange records the lost range in the catalog, before the rest of the copy is padded from offset from. If the catalog
+// cannot record ranges yet, the topic is marked as having gaps anywhere.
+func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from int64) error {
 	l := accepted
 	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
 		return nil

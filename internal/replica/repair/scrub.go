@@ -110,12 +110,12 @@ const (
 	scrubBytes    = 1 << 20 // size of one read
 	checkEndsRest = 50      // pause between two rounds of checkEnds, as a multiple of a round's duration
 
-	// A verification is valid for momentHolds if reading the log again takes no longer than cheapRead. Otherwise it is
-	// valid for proofHolds or two intervals: a topic may take hours, and all its partitions must count as verified at
+	// A verification is valid for shortProofTTL if reading the log again takes no longer than cheapRead. Otherwise it is
+	// valid for longProofTTL or two intervals: a topic may take hours, and all its partitions must count as verified at
 	// once.
-	momentHolds = time.Minute
-	cheapRead   = 30 * time.Second
-	proofHolds  = 6 * time.Hour
+	shortProofTTL = time.Minute
+	cheapRead     = 30 * time.Second
+	longProofTTL  = 6 * time.Hour
 	// unreadable is how many read errors in a row make a finding.
 	unreadable = 5
 )
@@ -167,9 +167,9 @@ type proof struct {
 // holds reports whether the verification is recent enough for another node to delete its replica.
 func (p *proof) holds(cfg *ScrubConfig) bool {
 	if cfg.BytesPerSecond <= 0 || p.size < cfg.BytesPerSecond*int64(cheapRead/time.Second) {
-		return time.Since(p.at) < momentHolds
+		return time.Since(p.at) < shortProofTTL
 	}
-	return time.Since(p.at) < max(proofHolds, 2*cfg.Interval)
+	return time.Since(p.at) < max(longProofTTL, 2*cfg.Interval)
 }
 
 // NewScrubber returns a Scrubber of the host's partitions.

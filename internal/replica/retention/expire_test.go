@@ -289,9 +289,9 @@ func TestWhichDeletionsOfBrokersAreCommitted(t *testing.T) {
 	const down, always = -1, 1 << 60
 	size := int64(len(w.log.batches[0]))
 	for name, c := range map[string]struct {
-		starts           [3]int64 // this node's first
-		limits           limits
-		brokersJob, want int64
+		starts                   [3]int64 // this node's first
+		limits                   limits
+		brokerRetentionEnd, want int64
 	}{
 		"expired, here":                    {[3]int64{40, 0, 20}, limits{50_000, -1}, always, 40},
 		"expired, on another node":         {[3]int64{0, 40, down}, limits{50_000, -1}, 0, 40},
@@ -311,11 +311,11 @@ func TestWhichDeletionsOfBrokersAreCommitted(t *testing.T) {
 			}
 		}
 		s := &reconciliation{self: 1, broker: logs[1], peers: logs,
-			unreconciled: &unreconciled{partitionLog: partitionLog{limits: c.limits, end: 100}, voters: []int32{1, 2, 3}, brokersJob: c.brokersJob}}
+			unreconciled: &unreconciled{partitionLog: partitionLog{limits: c.limits, end: 100}, voters: []int32{1, 2, 3}, brokerRetentionEnd: c.brokerRetentionEnd}}
 		if err := s.askStarts(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := s.rightStart(t.Context(), moment{wallMs: w.nowMs()}); got != c.want || err != nil {
+		if got, err := s.committableStart(t.Context(), moment{wallMs: w.nowMs()}); got != c.want || err != nil {
 			t.Errorf("%s: %d, %v, want %d", name, got, err, c.want)
 		}
 	}

@@ -38,7 +38,7 @@ func (e *Enforcer) HandBack(ctx context.Context) error {
 	e.handBack.mu.Lock()
 	e.handBack.since, e.handBack.offsets = now, e.sumOfEnds()
 	e.handBack.mu.Unlock()
-	e.tellBroker(now)
+	e.syncBrokerRetention(now)
 	if err := e.cfg.Applier.AwaitConfigured(ctx); err != nil {
 		return fmt.Errorf("give the broker the topics' retention: %w", err)
 	}
@@ -46,8 +46,8 @@ func (e *Enforcer) HandBack(ctx context.Context) error {
 	return nil
 }
 
-// tellBroker turns the broker's own retention on or off.
-func (e *Enforcer) tellBroker(now time.Time) {
+// syncBrokerRetention turns the broker's own retention on or off.
+func (e *Enforcer) syncBrokerRetention(now time.Time) {
 	h := &e.handBack
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -36,8 +36,8 @@ type unreconciled struct {
 	voters []int32 // the Raft voters that have a broker
 	// ahead is the local broker's log start if that is surely above the committed one, else 0.
 	ahead int64
-	// brokersJob is the offset below which the brokers, not the leader, were responsible for retention.
-	brokersJob int64
+	// brokerRetentionEnd is the offset below which the brokers, not the leader, were responsible for retention.
+	brokerRetentionEnd int64
 }
 
 func (e *Enforcer) reconcileLoop(ctx context.Context) {
@@ -90,9 +90,9 @@ func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (al
 				u.ahead = ahead[tp]
 			}
 			if !s.KeepsSpans {
-				u.brokersJob = math.MaxInt64
+				u.brokerRetentionEnd = math.MaxInt64
 			} else if len(p.Spans) > 0 && p.Spans[0].Unread {
-				u.brokersJob = p.Spans[0].End
+				u.brokerRetentionEnd = p.Spans[0].End
 			}
 			all = append(all, u)
 		}
@@ -108,7 +108,7 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	}
 	limitations := e.cfg.Limitations()
 	if broker.DeletesByItself(limitations) {
-		u.brokersJob = math.MaxInt64
+		u.brokerRetentionEnd = math.MaxInt64
 	}
 	s := &reconciliation{unreconciled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Applier}
 	if err := s.askStarts(ctx); err != nil {
@@ -130,7 +130,7 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	if now.wallMs == 0 { // without an agreed time, expired records would look lost
 		return false, nil
 	}
-	start, err := s.rightStart(ctx, now)
+	start, err := s.committableStart(ctx, now)
 	if err == nil && start > u.start {
 		if err = e.submit(ctx, u.group, fsm.KindLogStart, fsm.LogStart{TP: u.tp, Offset: start}); err == nil {
 			e.log.Info("committed a deletion that brokers made by themselves", "topic", u.topic, "partition", u.tp.Partition, "from", u.start, "to", start)
@@ -209,8 +209,8 @@ func (s *reconciliation) longest() int32 {
 	return node
 }
 
-// rightStart returns the highest log start of a broker that may be committed.
-func (s *reconciliation) rightStart(ctx context.Context, now moment) (int64, error) {
+// committableStart returns the highest log start of a broker that may be committed.
+func (s *reconciliation) committableStart(ctx context.Context, now moment) (int64, error) {
 	var ofVoters []int64 // descending
 	for _, id := range s.voters {
 		ofVoters = append(ofVoters, s.starts[id]) // 0 if unknown: that broker may have everything
@@ -219,7 +219,7 @@ func (s *reconciliation) rightStart(ctx context.Context, now moment) (int64, err
 	slices.Reverse(ofVoters)
 	right := s.start
 	if n := len(ofVoters); n > 0 {
-		right = max(right, ofVoters[n-1], min(ofVoters[n/2], s.brokersJob))
+		right = max(right, ofVoters[n-1], min(ofVoters[n/2], s.brokerRetentionEnd))
 	}
 	expired, err := s.expiredUpTo(ctx, right, now)
 	if err != nil {
@@ -229,7 +229,7 @@ func (s *reconciliation) rightStart(ctx context.Context, now moment) (int64, err
 		if start <= max(right, expired) {
 			return max(right, start), nil
 		}
-		if tooLarge, err := s.fullFrom(ctx, start); tooLarge || err != nil {
+		if tooLarge, err := s.reachesRetentionBytes(ctx, start); tooLarge || err != nil {
 			return start, err
 		}
 	}
@@ -252,8 +252,8 @@ func (s *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment
 	return end, err
 }
 
-// fullFrom reports whether the log has at least retention.bytes from an offset on.
-func (s *reconciliation) fullFrom(ctx context.Context, start int64) (full bool, err error) {
+// reachesRetentionBytes reports whether the log has at least retention.bytes from an offset on.
+func (s *reconciliation) reachesRetentionBytes(ctx context.Context, start int64) (full bool, err error) {
 	if s.limits.bytes < 0 || s.starts[s.self] > start {
 		return false, nil
 	}

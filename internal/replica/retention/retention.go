@@ -109,7 +109,7 @@ func (e *Enforcer) Open() {
 	e.wg.Go(func() { e.emptiedLoop(ctx) })
 	e.wg.Go(func() {
 		for watch.Pause(ctx, lookEvery) {
-			e.tellBroker(time.Now())
+			e.syncBrokerRetention(time.Now())
 		}
 	})
 }

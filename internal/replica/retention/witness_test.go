@@ -20,13 +20,13 @@ func TestWitnessHasNoLogStart(t *testing.T) {
 		if len(found) != 1 {
 			t.Fatalf("unsettled: %+v", found)
 		}
-		found[0].limits, found[0].brokersJob = limits{-1, -1}, 0
+		found[0].limits, found[0].brokerRetentionEnd = limits{-1, -1}, 0
 		logs := peerMemLogs{1: {start: 5}, 2: {start: 5}}
 		s := &reconciliation{unreconciled: found[0], self: m.ID, broker: logs[m.ID], peers: logs}
 		if err := s.askStarts(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if start, err := s.rightStart(t.Context(), moment{}); start != 5 || err != nil {
+		if start, err := s.committableStart(t.Context(), moment{}); start != 5 || err != nil {
 			t.Errorf("the log is to start at %d: %v", start, err)
 		}
 	})

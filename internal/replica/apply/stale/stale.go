@@ -79,8 +79,8 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 			return nil, err
 		}
 		later := last != nil && writtenLater(p, last)
-		if last != nil && namesNoTopic(p.TP.Topic, last) {
-			if later, err = goesOn(ctx, b, o, p); err != nil {
+		if last != nil && lacksTopicID(p.TP.Topic, last) {
+			if later, err = continuesLog(ctx, b, o, p); err != nil {
 				return nil, err
 			}
 		}
@@ -97,20 +97,20 @@ func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
 	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).EpochSequence())
 }
 
-// namesNoTopic reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
-func namesNoTopic(topic uint64, b kafkawire.Batch) bool {
+// lacksTopicID reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
+func lacksTopicID(topic uint64, b kafkawire.Batch) bool {
 	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).EpochSequence().Known
 }
 
-// goesOn reports whether the broker's longer log is a continuation of the committed log of p. Its last batch shows neither the
-// topic nor the applier's sequence number, so the two batches around the partition's end decide: a foreign write or a duplicate
-// marker shifts them, and an earlier topic of that name has different batches.
-func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (bool, error) {
+// continuesLog reports whether the broker's longer log is a continuation of the committed log of p. Its last batch shows neither
+// the topic nor the applier's sequence number, so the two batches around the partition's end decide: a foreign write or a
+// duplicate marker shifts them, and an earlier topic of that name has different batches.
+func continuesLog(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (bool, error) {
 	next, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset+1)
 	switch {
 	case err != nil:
 		return false, err
-	case next != nil && !namesNoTopic(p.TP.Topic, next):
+	case next != nil && !lacksTopicID(p.TP.Topic, next):
 		return writtenLater(p, next), nil
 	case next != nil && next.IsControl() && !isOpen(p, partlog.Of(next).Writer()), p.Epoch > 0 && p.EpochStart == p.NextOffset:
 		return false, nil
@@ -175,7 +175,7 @@ func (k *knownTopics) lack(name string, partition int, b kafkawire.Batch) bool {
 		total, ok := k.partitions[id]
 		return id > k.newest || ok && partition >= total
 	}
-	return namesNoTopic(0, b) && partition >= k.named[name] && (k.catalog == nil || !k.catalog.DeletedName(name))
+	return lacksTopicID(0, b) && partition >= k.named[name] && (k.catalog == nil || !k.catalog.DeletedName(name))
 }
 
 func topicsKnownTo(groups []*fsm.Group) knownTopics {

@@ -13,9 +13,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// configAgain is how long a verified topic config is cached. After that a partition that reconnects checks it again, because the
-// broker may have been restored from an old backup.
-const configAgain = 10 * time.Second
+// configCacheTTL is how long a verified topic config is cached. After that a partition that reconnects checks it again, because
+// the broker may have been restored from an old backup.
+const configCacheTTL = 10 * time.Second
 
 // seenConfig says when the broker was seen to have a topic's settings, and of which revision.
 type seenConfig struct {
@@ -62,7 +62,7 @@ func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	k.mu.Lock()
 	s, number, handedBack := k.configs.seen[want.Topic], k.defaults.number, k.configs.handedBack[want.Topic]
 	k.mu.Unlock()
-	if s.has(want.Revision, number) && (handedBack != nil || time.Since(s.at) < configAgain) {
+	if s.has(want.Revision, number) && (handedBack != nil || time.Since(s.at) < configCacheTTL) {
 		return nil
 	}
 	if handedBack != nil { // the cluster is still in use, so restore Lockstep's config

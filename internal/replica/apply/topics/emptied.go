@@ -110,7 +110,7 @@ func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) err
 
 // endFreeing resets retention.bytes to -1, and unblocks appends.
 func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
-	if !k.retry(func() error { return k.keepAgain(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
+	if !k.retry(func() error { return k.resetRetentionBytes(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
 		!watch.Pause(k.ctx, settingDelay) {
 		return
 	}
@@ -125,7 +125,7 @@ func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	k.configs.noteChange()
 }
 
-func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {
+func (k *Keeper) resetRetentionBytes(id uint64, name string, freed int64) error {
 	if err := k.broker.WaitUp(k.ctx); err != nil {
 		return err
 	}

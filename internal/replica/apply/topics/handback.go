@@ -78,14 +78,14 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 		k.configs.handedBack[id] = f
 	}
 	k.mu.Unlock()
-	if f == nil || again && !binding.HandedBack { // busy, or takeBack is running
+	if f == nil || again && !binding.HandedBack { // busy, or restoreLockstepConfig is running
 		return false, nil
 	}
 	if !again {
 		k.wg.Go(func() {
 			select {
 			case <-f.needed:
-				k.takeBack(id)
+				k.restoreLockstepConfig(id)
 			case <-k.ctx.Done(): // the next Open resumes this
 			}
 		})
@@ -116,8 +116,8 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 	return own
 }
 
-// takeBack restores Lockstep's config on the broker's topic, and unblocks appends.
-func (k *Keeper) takeBack(id uint64) {
+// restoreLockstepConfig restores Lockstep's config on the broker's topic, and unblocks appends.
+func (k *Keeper) restoreLockstepConfig(id uint64) {
 	if !k.retry(func() error { return k.configureAgain(id) }, "cannot give a topic lockstep's settings again yet", "topic-id", id) ||
 		!watch.Pause(k.ctx, settingDelay) {
 		return
@@ -142,7 +142,7 @@ func (k *Keeper) configureAgain(id uint64) error {
 	defer h.Release()
 	info, err := k.broker.Topic(k.ctx, h.binding.Name)
 	if err == nil && info.UUID == h.binding.UUID {
-		err = k.showsPermissive(h)
+		err = k.applyConfigUntilVisible(h)
 	}
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
 		return err
@@ -152,9 +152,9 @@ func (k *Keeper) configureAgain(id uint64) error {
 	return k.bind(id, b)
 }
 
-// showsPermissive sends Lockstep's settings until DescribeConfigs shows them: the broker confirms a change before it
+// applyConfigUntilVisible sends Lockstep's settings until DescribeConfigs shows them: the broker confirms a change before it
 // takes effect.
-func (k *Keeper) showsPermissive(h *Locked) error {
+func (k *Keeper) applyConfigUntilVisible(h *Locked) error {
 	if h.Open.Revision < h.binding.Revision {
 		return errors.New("the log is being read again, and newer settings follow")
 	}

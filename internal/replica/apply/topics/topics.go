@@ -113,7 +113,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		}
 		if b.HandedBack {
 			k.configs.handedBack[id] = newFreeing()
-			k.wg.Go(func() { k.takeBack(id) })
+			k.wg.Go(func() { k.restoreLockstepConfig(id) })
 		}
 	}
 	return k, nil
