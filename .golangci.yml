@@ -218,7 +218,7 @@ linters:
             - {pkg: github.com/IBM/sarama, desc: "controller reaches the broker through the applier"}
         adopt:
           list-mode: lax
-          files: ["${base-path}/internal/adopt/**", "!$test"]
+          files: ["${base-path}/internal/adopt/*.go", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "adopt proposes through an interface of its own"}
             - {pkg: lockstep/internal/cluster/controller, desc: "the controller opens adopted topics by itself"}
@@ -283,7 +283,7 @@ linters:
         brokersettings:
           list-mode: lax
           files: ["${base-path}/internal/ops/brokersettings/**", "!$test"]
-          allow: [lockstep/configs, lockstep/internal/kafkaconfig/synonyms]
+          allow: [lockstep/configs, lockstep/internal/kafkaconfig]
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
             - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}

@@ -150,7 +150,7 @@ func (t *thread) compare(o *thread) int {
 }
 
 // compare prefers the process with the idlest thread, and then the one with fewer tasks for each thread.
-func (p *process) compare(o *process) int {
+func (p *process) compare(o *process) int { //nolint:unused // byLoad calls it through its type parameter
 	return cmp.Or(cmp.Compare(len(p.threads[0].Target), len(o.threads[0].Target)),
 		cmp.Compare(p.tasks*len(o.threads), o.tasks*len(p.threads)), cmp.Compare(p.id, o.id))
 }

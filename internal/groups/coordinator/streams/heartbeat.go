@@ -11,7 +11,6 @@ import (
 
 	"lockstep/fsm/consumers"
 	"lockstep/kafkawire"
-	"lockstep/proxy"
 )
 
 // Heartbeat is a StreamsGroupHeartbeat that has passed the checks that need no group state.
@@ -21,9 +20,9 @@ type Heartbeat struct {
 }
 
 // Read validates the streams-specific fields. It rejects what Kafka 4.3 rejects, with the same messages.
-func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *proxy.KafkaError) {
+func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Rejection) {
 	if problem := cmp.Or(unsupported(req), malformed(req)); problem != "" {
-		return nil, proxy.Errorf(kerr.InvalidRequest, "%s", problem)
+		return nil, reject(kerr.InvalidRequest, "%s", problem)
 	}
 	if req.Topology == nil {
 		return &Heartbeat{req, nil}, nil
@@ -77,10 +76,10 @@ func malformed(req *kmsg.StreamsGroupHeartbeatRequest) string {
 }
 
 // Admit checks a heartbeat against its group.
-func (p *Plan) Admit(h *Heartbeat) *proxy.KafkaError {
+func (p *Plan) Admit(h *Heartbeat) *Rejection {
 	switch {
 	case h.Runs != nil && h.Runs.Epoch >= p.Epoch && !bytes.Equal(h.Runs.Encoded, p.Encoded):
-		return proxy.Errorf(kerr.InvalidRequest, "Topology updates are not supported yet.")
+		return reject(kerr.InvalidRequest, "Topology updates are not supported yet.")
 	case p.Ready():
 		return p.checkOwned(h.StreamsGroupHeartbeatRequest)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
-	"lockstep/proxy"
 )
 
 type status = kmsg.StreamsGroupHeartbeatResponseStatus
@@ -19,7 +18,7 @@ type status = kmsg.StreamsGroupHeartbeatResponseStatus
 type Plan struct {
 	*Topology
 	// Invalid is the error for all heartbeats but those that leave.
-	Invalid *proxy.KafkaError
+	Invalid *Rejection
 	// Missing are the internal topics to create.
 	Missing []kmsg.CreateTopicsRequestTopic
 

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
-	"lockstep/proxy"
 )
 
 // Tasks are stored as fsm.TP, like a consumer group's partitions. Topic is twice the subtopology's index, plus 1 for a standby.
@@ -55,15 +54,15 @@ func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
 }
 
 // checkOwned refuses tasks that do not exist.
-func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *proxy.KafkaError {
+func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *Rejection {
 	for _, of := range slices.Concat(req.ActiveTasks, req.StandbyTasks) {
 		i, known := p.byID[of.SubtopologyID]
 		if !known {
-			return proxy.Errorf(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", of.SubtopologyID)
+			return reject(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", of.SubtopologyID)
 		}
 		for _, n := range of.Partitions {
 			if n < 0 || n >= p.tasks(i) {
-				return proxy.Errorf(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d", n, of.SubtopologyID, p.tasks(i))
+				return reject(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d", n, of.SubtopologyID, p.tasks(i))
 			}
 		}
 	}

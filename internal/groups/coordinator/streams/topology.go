@@ -11,8 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/proxy"
 )
 
 // The limits of one topology. The coordinator works on it while all other groups wait.
@@ -38,12 +36,22 @@ type Topology struct {
 	readers       map[string]int // by topic, the index of the subtopology that reads it
 }
 
-func invalidTopology(format string, args ...any) *proxy.KafkaError {
-	return proxy.Errorf(kerr.StreamsInvalidTopology, format, args...)
+// Rejection is the error code and message of a heartbeat's response.
+type Rejection struct {
+	Code    int16
+	Message string
+}
+
+func reject(err *kerr.Error, format string, args ...any) *Rejection {
+	return &Rejection{err.Code, fmt.Sprintf(format, args...)}
+}
+
+func invalidTopology(format string, args ...any) *Rejection {
+	return reject(kerr.StreamsInvalidTopology, format, args...)
 }
 
 // newTopology validates and normalizes a member's topology. The result does not alias sent.
-func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *proxy.KafkaError) {
+func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *Rejection) {
 	switch {
 	case sent.Epoch < 0:
 		return nil, invalidTopology("Topology epoch must be non-negative.")
