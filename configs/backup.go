@@ -44,7 +44,7 @@ const (
 	backupBytes = 64 * MiB
 )
 
-// ReserveOf returns how much of a disk of that size must stay free: half of it at most.
+// ReserveOf returns how much of a disk of that size must stay free: at most a tenth with the default, else half.
 func (d Disk) ReserveOf(total int64) int64 {
 	if d.Reserve == usualReserve {
 		return min(int64(usualReserve), total/10)

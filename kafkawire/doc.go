@@ -1,6 +1,6 @@
-// Package kafkawire reads and writes the Kafka protocol as far as kmsg does not: frames
+// Package kafkawire reads and writes the parts of the Kafka protocol that franz-go's kmsg lacks: frames
 // with limits, request and response headers, the served APIs and versions, a view of one
-// record batch, the checks before a batch is replicated, and changes of Fetch in place.
+// record batch, the checks before a batch is replicated, and edits of Fetch messages without a copy.
 //
 // Every length from a client or a broker is checked before memory is allocated for it, and
 // no input causes a panic. The functions may be called from any

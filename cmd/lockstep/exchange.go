@@ -49,8 +49,8 @@ All other members must be healthy, and none drained. Their brokers verify their 
 takes as long as reading them if they have not done so lately. This broker must have no topic
 that is unadopted or quarantined, and no SCRAM user, ACL or quota that was not set through a
 node. Kafka cannot list its users before 2.7, or its quotas before 2.6: --leave-behind says that
-they are not needed. The other brokers' defaults for topics, such as log.retention.ms, must keep
-as much as those in force.`,
+they are not needed. The other brokers' defaults for topics, such as log.retention.ms, must retain
+records at least as long as now.`,
 		Example: `  lockstep exchange begin
   lockstep exchange begin --leave-behind users,quotas`,
 	}, 30*time.Second, "how long to wait for the other brokers")
@@ -134,7 +134,7 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	return err
 }
 
-// await polls until the step is taken or refused, or --wait is over. It never interrupts a request.
+// await polls until the step succeeds or is refused, or --wait is over. It never interrupts a request.
 func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *admin.Client) (*exchange.Result, error) {
 	bar := progress.Start(cmd.ErrOrStderr(), "exchange")
 	defer bar.Done()

@@ -25,8 +25,8 @@ func (b brokerSettings) Overrides(v *proxy.View) map[string]proxy.Override {
 // othersSettings returns the effective cluster-wide settings that differ from the local broker's.
 func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.Override {
 	all := make(map[string]proxy.Override)
-	for name, value := range s.Merged {
-		if strings.HasPrefix(name, "group.") && !strings.HasPrefix(name, "group.share.") { // see groupSettings
+	for name, value := range s.Merged { // the cluster-wide values; Own has those of the local broker
+		if strings.HasPrefix(name, "group.") && !strings.HasPrefix(name, "group.share.") { // these come from the coordinator's broker
 			value = s.Nodes[coordinator][name]
 			if value == "" {
 				continue

@@ -9,7 +9,7 @@ import (
 )
 
 // Builds below feature level fsm.CoordinatorLevel let their brokers coordinate consumer groups, which this build cannot
-// interoperate with. The handshake does not reveal such a build; only its announcements (heartbeats) do. It stays in the Raft
+// interoperate with. The nodes' handshake does not reveal such a build; only its periodic announcements do. It stays in the Raft
 // groups, because it still replicates records safely, and excluding it could cost the majority.
 
 // upgradeWays describes the supported upgrade paths from such a build.
@@ -52,7 +52,7 @@ func (c *Monitor) outdatedReason(a *Announcement) string {
 func (c *Monitor) tellIfOutdated(a *Announcement) {
 	if why := c.outdatedReason(a); why != "" && c.outdated.firstSeen(a) {
 		c.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
-		c.node.Tell(a.Node, why)
+		c.node.Tell(a.Node, why) // that peer logs it
 	}
 }
 

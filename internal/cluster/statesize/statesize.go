@@ -54,7 +54,7 @@ func (m *Meter) Open() {
 	var running sync.WaitGroup
 	m.stop = func() { cancel(); running.Wait() }
 	running.Go(func() {
-		for took := time.Duration(0); watch.Pause(ctx, min(max(time.Second, 200*took), time.Minute)); {
+		for took := time.Duration(0); watch.Pause(ctx, min(max(time.Second, 200*took), time.Minute)); { // 0.5 % of the time
 			began := time.Now()
 			m.measure()
 			took = time.Since(began)

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// Other systems write through the page cache, and get no advice.
+// Other systems write through the page cache, without hints for read-ahead or huge pages.
 
 func openDirect(string) (directWriter, error) { return nil, errors.ErrUnsupported }
 func syncData(f *os.File) error               { return f.Sync() }

@@ -1,5 +1,5 @@
 // Package clustertest runs three nodes of a cluster in one process, for the tests of their parts: real
-// Raft in simulated time on a network in memory, and brokers that the test plays. A test runs in a bubble
+// Raft in simulated time on a network in memory, and fake brokers. A test runs in a bubble
 // of testing/synctest, so a stall of the machine causes no election and lets no announcement expire.
 package clustertest
 
@@ -34,7 +34,7 @@ type Config struct {
 	BrokerChanged func() <-chan struct{}
 	Lease         time.Duration
 	Clock         func() time.Time
-	UnknownLevels int
+	UnknownLevels int // how many of the newest feature levels the node pretends not to know
 
 	Auto             Automation
 	UnreachableAfter time.Duration
@@ -50,7 +50,7 @@ type Config struct {
 	Transactions transactions.Config // without Self and Logger
 }
 
-// Offsets is about the progress of groups.
+// Offsets has the settings for committed offsets and share-partitions.
 type Offsets struct {
 	Retention, IdleAfter time.Duration
 	SharePartitions      sharepartition.Config // without Self and Logger
@@ -60,15 +60,15 @@ type Offsets struct {
 type Automation struct {
 	AutoRebuild       bool
 	ReplicationFactor int
-	ReapAfter         time.Duration
-	ExcuseAtLimit     bool
+	ReapAfter         time.Duration // removes a member that is down for so long
+	ExcuseAtLimit     bool          // a full Raft log stops waiting for a broker that is down
 	AutoReplace       bool
 	BrokerTopics      func(context.Context) (int, error)
 
 	Foreign    adopt.ForeignTopics
 	Shares     adopt.ShareBroker
-	AutoAdopt  bool
-	TakeOver   *adopt.TakeOver
+	AutoAdopt  bool            // replicates topics that the brokers had before
+	TakeOver   *adopt.TakeOver // also adopts the first broker's clients, ACLs and offsets
 	AdoptEvery time.Duration
 
 	AwaitMarkers, RestoreVerification func(context.Context) error
@@ -77,7 +77,7 @@ type Automation struct {
 // Parts are the parts of a node, connected.
 type Parts = parts.Parts
 
-// New connects the parts of a node that is not open yet. A witness uses neither fake nor foreign topics.
+// New connects the parts of a node that is not open yet. A witness uses neither the fake applier nor Auto.Foreign.
 func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 	var a parts.Applier = fake
 	if n.IsWitness(cfg.Self) {
