@@ -44,6 +44,7 @@ func inWorld(t *testing.T, bounded bool, test func(*testing.T, *world)) {
 		w.wg.Go(func() {
 			w.leader.Run(ctx, func() []*Report { return []*Report{new(w.healer.Report())} }, w.stalled.Load)
 		})
+		w.pass(step / 7) // goroutines that wake at the same instant run in any order, and a step would count 4 to 6 samples
 		w.wg.Go(func() {
 			for before := int64(0); watch.Pause(ctx, 100*time.Millisecond); before = w.healed.Load() {
 				if l := w.latency.Load(); l != nil {
@@ -51,6 +52,7 @@ func inWorld(t *testing.T, bounded bool, test func(*testing.T, *world)) {
 				}
 			}
 		})
+		w.pass(time.Microsecond)
 		test(t, w)
 	})
 }
