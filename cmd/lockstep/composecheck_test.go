@@ -21,6 +21,7 @@ const fakeDocker = `#!/usr/bin/env bash
 printf '%s\n' "$*" >>"$FAKE/calls"
 case " $* " in
 " version "*) echo 20.10.24 ;;
+" run --rm lockstep-check version "*) echo "lockstep $FAKE_VERSION (go)" ;;
 " compose version "*) echo 2.24.4 ;;
 *" up "* | *" down "*)
   cp "$7" "$FAKE/own.yml"
@@ -106,7 +107,7 @@ func TestComposeCheck(t *testing.T) {
 		defer control.Close()
 		go fakeEngine(t, control, port+3)
 		cmd := exec.CommandContext(t.Context(), filepath.Join("..", "..", "deploy", "compose-check"), append(c.flags, strconv.Itoa(port))...)
-		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "FAKE="+dir, "FAKE_EDIT="+edit,
+		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "FAKE="+dir, "FAKE_EDIT="+edit, "FAKE_VERSION="+version,
 			"FAKE_ENGINE="+strconv.Itoa(control.Addr().(*net.TCPAddr).Port))
 		out, err := cmd.CombinedOutput()
 		if (err == nil) != (edit == "") || !strings.Contains(string(out), want) {
