@@ -38,18 +38,7 @@ func table(root fs.FS) ([]step, error) {
 		return nil, err
 	}
 	return slices.Concat(
-		[]step{
-			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
-			{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
-			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
-			{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
-			{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange ONLY=ZooKeeper"},
-			{"compose/zookeeper", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check zookeeper"},
-			{"compose/no-volume", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
-			{"compose/three", 8 * minute, engine, "deploy/compose-check"},
-			{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
-		},
-		each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc python3 " + kafka, "deploy/kubernetes-check %"}),
+		t.shippedSteps(),
 		[]step{
 			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
 			{"chaos/long-witness", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
@@ -92,6 +81,21 @@ func table(root fs.FS) ([]step, error) {
 		},
 		suiteSteps(),
 	), nil
+}
+
+// shippedSteps install what is shipped, in each way.
+func (t *tree) shippedSteps() []step {
+	return append([]step{
+		{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
+		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
+		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+		{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
+		{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange ONLY=ZooKeeper"},
+		{"compose/zookeeper", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check zookeeper"},
+		{"compose/no-volume", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
+		{"compose/three", 8 * minute, engine, "deploy/compose-check"},
+		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
+	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
 }
 
 func suiteSteps() []step {
