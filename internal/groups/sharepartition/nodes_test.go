@@ -28,10 +28,13 @@ func TestNodesTakeTurnsWithLastAttempts(t *testing.T) {
 		w.pass(time.Second / 10)
 		m.acks(0, ack(release, 0, 99))
 		if records := <-got; records != "" {
-			t.Errorf("a request that was waiting gets %s", records)
+			t.Fatalf("a request that was waiting gets %s", records)
 		}
 		var first, last time.Duration = time.Hour, 0
-		for n := 0; n < 100; w.pass(20 * time.Millisecond) {
+		for n, began := 0, time.Now(); n < 100; w.pass(20 * time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Fatalf("only %d last attempts came", n)
+			}
 			if waits.fetch(100) != "" {
 				at := time.Duration(time.Now().UnixNano()) % (1500 * time.Millisecond)
 				n, first, last = n+1, min(first, at), max(last, at)
