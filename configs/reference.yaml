@@ -377,8 +377,8 @@ limits:
   # together: max_inflight_bytes plus raft.groups x followers x 2 x max_append_entries
   # x max_entry_bytes. Settings that do not fit are refused at start. Replication
   # needs that much only if nodes catch up on entries of the largest size.
-  # Consumers' fetch sessions may take a sixteenth of this size, and copies from
-  # other brokers an eighth.
+  # Consumers' fetch sessions may take a sixteenth of this size, copies from other
+  # brokers an eighth, and the assignments of all groups a quarter.
   memory_budget: 1GiB
 
 topics:

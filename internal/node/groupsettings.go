@@ -13,7 +13,7 @@ import (
 func (n *Node) coordinatorSettings() coordinator.Settings {
 	s := groupSettings(n.topics.State().Own, int(n.cfg.Raft.MaxEntryBytes))
 	s.InitialDelay = n.parts.Adopter.InitialRebalanceDelay(s.InitialDelay, time.Now())
-	s.Brokers = n.topics.State().Merged
+	s.Brokers, s.MaxAssigned = n.topics.State().Merged, n.cfg.AssignedPartitions()
 	return s
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
@@ -62,6 +63,24 @@ func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 		if code := <-done; code != kerr.InvalidCommitOffsetSize.Code {
 			t.Errorf("a new consumer group: code %d", code)
 		}
+	})
+}
+
+func TestStatusWarnsOfManyAssignedPartitions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			s := c.GroupSettings()
+			s.ConsumerSession, s.ConsumerMaxSize, s.MaxAssigned = time.Hour, 1, 8
+			c.GroupSettings = func() coordinator.Settings { return s }
+		})
+		r.Create(r.Members[1], "orders", 2)
+		m, c := r.Coordinator()
+		c.EpochHeartbeat(&coordinator.EpochHeartbeat{Respond: func(*kmsg.ConsumerGroupHeartbeatResponse) {},
+			ConsumerGroupHeartbeatRequest: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", SubscribedTopicNames: []string{"orders"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}})
+		r.Reports(m, "the warning", func(s status.Cluster) bool {
+			return strings.Contains(fmt.Sprint(s.Warnings), fmt.Sprintf("node %d: the members of all groups have 2 partitions", m.ID))
+		})
 	})
 }
 

@@ -35,6 +35,7 @@ type Settings struct {
 	ConsumerMaxSize   int           // group.consumer.max.size
 
 	MaxBytes    int  // raft.max_entry_bytes; see limits.go
+	MaxAssigned int  // partitions and tasks of all groups together; see assigned.go
 	Full        bool // consumer groups have reached their limit in the catalog
 	CatalogFull bool // the whole catalog has reached its limit: nothing may make it larger
 
@@ -70,6 +71,7 @@ type Coordinator struct {
 	ended    chan struct{}
 
 	toolCommits atomic.Int64 // commits in flight from non-members: each may create a consumer group
+	assigned    atomic.Int64 // the sum of modernGroup.counted, and of upgrades in flight; changed only under mu
 
 	mu      sync.Mutex // guards the following fields and every group
 	groups  map[string]*group
@@ -185,6 +187,7 @@ func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result
 // forget drops a group from memory. Waiting requests look it up again.
 func (c *Coordinator) forget(g *group) {
 	delete(c.groups, g.name)
+	c.stopCounting(g.epochs)
 	g.end()
 }
 

@@ -46,7 +46,10 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 		t.interval = 0
 	}
 	full := e.kind.wantsAssignment(h, &before, owned)
-	c.updateTargets(e, &next, u, changed, t.interval)
+	if r := c.updateTargets(e, &next, u, changed, t.interval); r != nil {
+		h.refuse(r)
+		return
+	}
 	e.reconcile(&next, u.Epochs.Target, c.topics, changed, owned)
 	respond := func() {
 		if h.Matches != nil {
@@ -81,24 +84,28 @@ func withoutNames(m consumers.EpochMember) *consumers.EpochMember {
 
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
-func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) {
+func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) *refusal {
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
 	due := func() bool {
 		return u.Epochs.Group > u.Epochs.Target && time.Since(e.assigned) >= interval && !time.Now().Before(e.delayed)
 	}
 	if !changed && e.topics == c.topics.Version && !due() {
-		return // the usual heartbeat, whose cost must not grow with the number of members
+		return nil // the usual heartbeat, whose cost must not grow with the number of members
 	}
 	topics, all := c.topics, e.membersAfter(next, u.Removed)
+	wanted := e.kind.partitions(topics, all)
 	if changed || e.topics != topics.Version {
 		if hash := e.kind.hash(topics, all); changed || hash != e.Topics {
+			if r := c.noRoomFor(wanted-e.counted, e.counted > 0); r != nil {
+				return r
+			}
 			u.Epochs.Group, u.Epochs.Topics = e.Group+1, hash
 		}
 		e.topics = topics.Version
 	}
-	if !due() {
-		return
+	if c.setWanted(e, wanted); !due() {
+		return nil
 	}
 	e.kind.assign(topics, all)
 	// The interval starts after the assignment, so that a slow assignor leaves time for other groups.
@@ -108,6 +115,7 @@ func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember,
 			u.Changed = append(u.Changed, *m)
 		}
 	}
+	return nil
 }
 
 // respondConfirmed sends the member's assignment from memory, after a quorum check: a deposed coordinator's would be stale.

@@ -29,6 +29,8 @@ type groupType interface {
 
 	// hash covers the assignor's inputs other than the members, to detect when targets are stale.
 	hash(t *Topics, members []*consumers.EpochMember) uint64
+	// partitions returns how many partitions or tasks assign may put into the targets.
+	partitions(t *Topics, members []*consumers.EpochMember) int
 	// assign computes all members' targets.
 	assign(t *Topics, members []*consumers.EpochMember)
 	// reads says whether a member may have a partition of its target.
@@ -120,6 +122,13 @@ func (consumerType) respond(c *Coordinator, _ *group, h *EpochHeartbeat, t timin
 
 func (consumerType) hash(t *Topics, members []*consumers.EpochMember) uint64 {
 	return t.hash(t.subscribedByAny(members))
+}
+
+func (consumerType) partitions(t *Topics, members []*consumers.EpochMember) (n int) {
+	for _, topic := range t.subscribedByAny(members) {
+		n += int(t.ByName[t.names[topic]].Partitions)
+	}
+	return n
 }
 
 func (consumerType) assign(t *Topics, members []*consumers.EpochMember) {

@@ -38,7 +38,16 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 	if !c.fits(cmd) {
 		return refuse("its members have more than raft.max_entry_bytes")
 	}
+	held := 0
+	for i := range u.Changed {
+		held += len(u.Changed[i].SinceEpoch)
+	}
+	if r := c.noRoomFor(held, true); r != nil {
+		return r
+	}
+	c.assigned.Add(int64(held)) // other groups must not take the room while this is in flight
 	c.proposeFor(g, cmd, func(fsm.Result) {
+		c.assigned.Add(-int64(held))
 		g.dropClassic()
 		g.useEpochs(consumerType{})
 		c.applyUpdate(g, u)
@@ -133,6 +142,7 @@ func (c *Coordinator) resumeClassic(g *group) {
 	if cmd := fsm.Binary(a); c.fits(cmd) {
 		c.propose(g, cmd, func() {
 			e.end()
+			c.stopCounting(e)
 			g.epochs = nil
 			c.loadGeneration(g, a.Number, a.Roster, a.Assignments)
 		})

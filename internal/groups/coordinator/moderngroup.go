@@ -30,6 +30,10 @@ type modernGroup struct {
 	delayed   time.Time // no targets are computed before this time
 	committed bool      // the group is in the catalog
 
+	wanted  int // partitions in the targets, or in the next ones if these are out of date
+	held    int // partitions that members own or have yet to revoke
+	counted int // the group's part of Coordinator.assigned
+
 	classic    int            // members of the classic protocol
 	supporters map[string]int // how many of them support a protocol
 }
@@ -85,6 +89,9 @@ func (c *Coordinator) loadEpochs(g *group, has Committed) error {
 		return err
 	}
 	g.useEpochs(kind)
+	for i := range all {
+		g.epochs.wanted += len(all[i].Target)
+	}
 	c.applyUpdate(g, &consumers.UpdateMembers{Epochs: has.Members.Epochs, Changed: all})
 	return nil
 }
@@ -101,6 +108,10 @@ func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	for i := range update.Changed {
 		c.putEpochMember(g, &update.Changed[i])
 	}
+	if e.size() == 0 {
+		e.wanted = 0
+	}
+	c.setWanted(e, e.wanted)
 }
 
 func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember) {
@@ -119,6 +130,7 @@ func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember)
 	m.EpochMember = *committed
 	e.members[id] = m
 	e.countClassic(m, 1)
+	e.held += len(m.Assigned) + len(m.Revoking)
 	if isNew {
 		m.session.set(c.timingOf(g).sessionOf(m))
 	}
@@ -149,6 +161,7 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 // release removes the member's ownership of its partitions, and its protocols.
 func (e *modernGroup) release(m *epochMember) {
 	e.countClassic(m, -1)
+	e.held -= len(m.Assigned) + len(m.Revoking)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		for _, one := range e.kind.claims(&m.EpochMember, tp) {
 			if e.owners[one] == m.ID {

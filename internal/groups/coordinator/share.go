@@ -29,6 +29,11 @@ func (shareType) assign(t *Topics, members []*consumers.EpochMember) { t.assign(
 func (shareType) claims(*consumers.EpochMember, fsm.TP) []claim      { return nil }
 func (shareType) subscriptions(*modernGroup, func([]string))         {}
 
+// partitions counts two members for each partition. Only a member that would have none adds one more, for a name that it has sent.
+func (s shareType) partitions(t *Topics, members []*consumers.EpochMember) int {
+	return min(2, len(members)) * s.consumerType.partitions(t, members)
+}
+
 func (shareType) admit(c *Coordinator, g *group, _ *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal {
 	if changed || g.epochs.topics != c.topics.Version {
 		return c.tooManySharePartitions(g.name, c.topics.subscribed(next))

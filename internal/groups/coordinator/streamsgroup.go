@@ -139,6 +139,10 @@ func (s *streamsType) hash(t *Topics, _ []*consumers.EpochMember) uint64 {
 	return t.hash(t.numbers(s.topology.Topics())) + uint64(s.standbys)
 }
 
+func (s *streamsType) partitions(t *Topics, members []*consumers.EpochMember) int {
+	return s.planFor(t).Tasks(members, s.standbys)
+}
+
 func (s *streamsType) assign(t *Topics, members []*consumers.EpochMember) {
 	s.planFor(t).Assign(members, s.standbys)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 var testSettings = Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 3,
-	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3, MaxBytes: 256 << 10}
+	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3, MaxBytes: 256 << 10, MaxAssigned: 1 << 20}
 
 // world is a catalog with a coordinator. Its time is synctest's.
 type world struct {

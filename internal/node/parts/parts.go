@@ -61,7 +61,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
-		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings,
+		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings, p.coordinatorFindings,
 		func() (problems, warnings []string) { return p.SharePartitions.Findings() })
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
@@ -86,6 +86,13 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds)
 	return p
+}
+
+func (p *Parts) coordinatorFindings() (problems, warnings []string) {
+	if c := p.Requests.GroupCoordinator(); c != nil {
+		warnings = c.Warnings()
+	}
+	return nil, warnings
 }
 
 // Open starts all parts.

@@ -58,6 +58,23 @@ func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
 	}
 }
 
+// Tasks returns how many tasks Assign gives. It is known before the internal topics exist.
+func (p *Plan) Tasks(members []*consumers.EpochMember, standbys int) (n int) {
+	if p.Invalid != nil || len(members) == 0 {
+		return 0
+	}
+	processes := make(map[string]bool)
+	for _, m := range members {
+		processes[m.Streams.Process] = true
+	}
+	for i := range p.inputs {
+		if n += int(p.tasks(i)); len(p.subtopologies[i].StateChangelogTopics) > 0 {
+			n += min(standbys, len(processes)-1) * int(p.tasks(i))
+		}
+	}
+	return n
+}
+
 func newAssignor(members []*consumers.EpochMember) *assignor {
 	a := &assignor{had: make(map[fsm.TP][]*thread), copies: make(map[placement]bool)}
 	byID := make(map[string]*process)

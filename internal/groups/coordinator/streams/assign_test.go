@@ -66,6 +66,13 @@ func TestAssignorKeepsItsProperties(t *testing.T) {
 				members = append(members, threadOf(changed, fmt.Sprint("p", rng.IntN(4))))
 			}
 			p.Assign(members, standbys)
+			uncounted := -p.Tasks(members, standbys)
+			for _, m := range members {
+				uncounted += len(m.Target)
+			}
+			if uncounted != 0 {
+				t.Fatalf("seed %d: %d more tasks are assigned than counted", seed, uncounted)
+			}
 			now := owners(t, p, members, standbys)
 			for task, was := range before {
 				if now[task] != was && was != changed && now[task] != changed {

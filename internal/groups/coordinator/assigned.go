@@ -1,0 +1,55 @@
+package coordinator
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// The coordinator's memory grows with the partitions and tasks that it assigns, and a small request can ask for many. So a group
+// counts them before they are assigned: as soon as a subscription or a topic calls for them. Classic groups do not count, because
+// their members send the assignments.
+
+// setWanted notes how many partitions a group's targets will have, and updates the sum of all groups. Partitions that are no
+// longer wanted count until the members have revoked them.
+func (c *Coordinator) setWanted(e *modernGroup, partitions int) {
+	now := max(partitions, e.held)
+	c.assigned.Add(int64(now - e.counted))
+	e.wanted, e.counted = partitions, now
+}
+
+// stopCounting removes a group from the sum; e may be nil.
+func (c *Coordinator) stopCounting(e *modernGroup) {
+	if e != nil {
+		e.held = 0
+		c.setWanted(e, 0)
+	}
+}
+
+// noRoomFor returns an error if a group cannot have more partitions. A new group gets only half of the limit, so that the topics
+// of running groups can still grow.
+func (c *Coordinator) noRoomFor(more int, running bool) *refusal {
+	limit, has := c.settings().MaxAssigned, int(c.assigned.Load())
+	if !running {
+		limit /= 2
+	}
+	if more <= 0 || has+more <= limit {
+		return nil
+	}
+	return refused(kerr.GroupMaxSizeReached, "The group needs %d more partitions or tasks, but all groups together have %d of at most %d: "+
+		"stop other groups, or raise limits.memory_budget on all nodes.", more, has, limit)
+}
+
+// Warnings returns a status message from half of the limit for new groups on. It does not block.
+func (c *Coordinator) Warnings() []string {
+	has := int(c.assigned.Load())
+	if has == 0 {
+		return nil
+	}
+	limit := c.settings().MaxAssigned
+	if has < limit/4 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the members of all groups have %d partitions and tasks; beyond %d new groups are refused, and beyond %d running ones that grow: "+
+		"raise limits.memory_budget on all nodes", has, limit/2, limit)}
+}
