@@ -155,6 +155,40 @@ func TestPartitionsCountUntilTheyAreRevoked(t *testing.T) {
 	})
 }
 
+// Members may come and go above the limit, and the next coordinator counts targets that no member has taken yet.
+func TestRebalanceAboveTheLimit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := &epochClient{w: w, id: "a", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
+		a.beat(true)
+		w.limitAssigned(1)
+		if r := b.beat(true); r.ErrorCode != codeNone {
+			t.Fatal(*r.ErrorMessage)
+		}
+		w.limitAssigned(20)
+		w.apply(fsm.Control(fsm.KindCreatePartitions, fsm.CreatePartitions{Topic: 1, Total: 20, Groups: 1}))
+		b.beat(false)
+		w.takeOver()
+		if warnings := w.coordinator().Warnings(); len(warnings) != 1 || !strings.Contains(warnings[0], "have 20 partitions") {
+			t.Errorf("%q", warnings)
+		}
+	})
+}
+
+func TestGroupThatLosesItsNameDoesNotCount(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.upgrade()
+		w.limitAssigned(6)
+		w.holdLog()
+		go w.resetSharePartition()
+		synctest.Wait()
+		go (&subscriberOf{w: w, kind: consumerProtocol, group: "g", topic: "orders"}).beat()
+		synctest.Wait()
+		w.release()
+		synctest.Wait()
+		expectServed(t, "g has become a share group", "+", &subscriberOf{w: w, kind: consumerProtocol, group: "other", topic: "orders"})
+	})
+}
+
 func TestStandbyTasksCount(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.offerStreams(false)
