@@ -21,8 +21,8 @@ const (
 // their share overtake large ones.
 type Requests struct {
 	capacity int64
-	reserved int64 // size of the largest possible request
-	largest  int64 // possible request
+	reserved int64 // the part of capacity that only small requests may use
+	largest  int64 // size of the largest possible request
 
 	mu      sync.Mutex
 	used    int64
