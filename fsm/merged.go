@@ -20,11 +20,11 @@ import (
 //	a batch without a producer, with the records of all parts in their order
 const MergeLevel = 6
 
-// MergeLevelOf returns the feature level from which a batch may be merged. Older builds would re-encode a merged batch of sized
-// parts (see Batch.Sized) with different framing, so their brokers' bytes would diverge.
+// MergeLevelOf returns the feature level from which a batch may be merged. If its compressed records begin with their
+// decompressed size (Batch.Sized), older builds would re-encode them differently, and their brokers would diverge.
 func MergeLevelOf(b kafkawire.Batch) int {
 	if b.Sized() {
-		return MajorityLevel
+		return MajorityLevel // the level that also brought this
 	}
 	return MergeLevel
 }

@@ -16,7 +16,8 @@ func (it Item) Runs(from, to int64, logAppendTime bool, take func(base int64, re
 	var base int64
 	var bytes int
 	var failed error
-	lostAppendTime := logAppendTime && it.Batch.LostAppendTime() // the new batches show no sign of compaction
+	// Compaction can drop a batch's append-time flag. Restore it now: the new batches no longer reveal the loss.
+	lostAppendTime := logAppendTime && it.Batch.LostAppendTime()
 	err := kafkawire.VisitRecords(it.Batch, MaxRecordBytes, func(r kafkawire.Record) bool {
 		offset := it.Base + int64(r.OffsetDelta)
 		if offset < from || offset >= to {

@@ -18,13 +18,13 @@ const probeTimeout = 30 * time.Second
 type generation struct {
 	position
 	first    format.Name // its Number is 0 before the first object
-	end      format.Name // the last complete point
+	end      format.Name // the last complete point: one with every partition up to its log end
 	complete int64       // the number of its first complete point, 0 if there is none
 	// recent are the earlier positions, to resume from if an upload in progress fails.
 	recent []position
 
-	backlog map[format.Place]int64 // the log ends when this node began its full copy
-	wrong   map[format.Place]wrongLog
+	backlog map[format.Place]int64    // log end offsets when this node began the full copy; reads below them have a rate
+	wrong   map[format.Place]wrongLog // partitions whose batches did not match the committed hash
 	// unreadTopics are the topics with a partition whose read failed during the last point.
 	unreadTopics map[uint64]bool
 }
@@ -33,11 +33,12 @@ type generation struct {
 type position struct {
 	last     format.Name // its Number is 0 before the first object
 	progress progress
-	copy     *format.Copy // of its header, for the next object
-	quiet    int64        // see format.Header
+	copy     *format.Copy // its header, which the next object repeats in case this one is lost
+	quiet    int64        // consecutive points without changes, up to this one
 }
 
-// choose decides which generations get the next point, and begins a new one if that is due.
+// choose decides which generations get the next point. It begins a new one if full is set, or if the newest is
+// missing, damaged, or older than backup.keep and changed since its first complete point.
 func (u *Uploader) choose(s *session, c *clusterState, full bool) {
 	notes, _ := u.book.read()
 	s.writing = slices.DeleteFunc(s.writing, func(g *generation) bool { return g.complete == 0 && (full || notes.damaged(g.last.Generation.ID)) })
@@ -57,7 +58,7 @@ func (u *Uploader) choose(s *session, c *clusterState, full bool) {
 	u.log.Info("the backup begins a full copy", "generation", g.String())
 }
 
-// noteDamage reports a generation of which something cannot be read, if err is not nil. Any goroutine.
+// noteDamage reports a generation of which something cannot be read, if err is not nil. Any goroutine may call it.
 func (u *Uploader) noteDamage(g *format.Generation, at time.Time, err error) {
 	if err == nil {
 		return
@@ -73,7 +74,7 @@ func (u *Uploader) noteDamage(g *format.Generation, at time.Time, err error) {
 	})
 }
 
-// has returns an error unless the store has all these objects. Any goroutine.
+// has returns an error unless the store has all these objects. Any goroutine may call it.
 func (u *Uploader) has(ctx context.Context, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

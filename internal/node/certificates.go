@@ -69,7 +69,7 @@ func (c certificates) load(section string, t configs.TLS, clientAuth string) (*t
 
 // watchBroker monitors the expiry of the broker.ssl certificates. They are loaded only at startup.
 func (c certificates) watchBroker(files configs.TLS) {
-	// The files were read before, so an error means that they are not set.
+	// These files were loaded once already, so an error means that the setting is empty.
 	own, _ := tlsfiles.ReadCertificates(files.CertFile)
 	cas, _ := tlsfiles.ReadCertificates(files.CAFile)
 	c.Add(certwatch.Source{Name: "broker.ssl", Next: "replace " + files.CertFile + " and its key, and restart the node",
@@ -92,7 +92,8 @@ func (c certificates) watchPresented(setting string, secure *tls.Config) {
 	c.Add(certwatch.Source{Name: setting, Next: "renew it in the broker's keystore", InUse: func(time.Time) *x509.Certificate { return shown.Load() }})
 }
 
-// certified builds server.Config.Certified (see Certified). It returns nil if broker.client_certificates is not set.
+// certified returns a function that gives the address and TLS settings for dialing the broker with a certificate in a
+// client's name. It returns nil if broker.client_certificates is not set.
 func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (string, *tls.Config), error) {
 	const section = "broker.client_certificates"
 	cc := b.ClientCertificates

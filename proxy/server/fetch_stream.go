@@ -22,7 +22,8 @@ const (
 	streamPause = 30 * time.Second
 )
 
-// mayStream reports whether the response keeps its length. Hiding filler batches, cutting batches and topic ids all change it.
+// mayStream reports whether the response can be patched in place. Its length changes if the node hides fillers (batches
+// that only use up offsets), splits a merged batch to fit a small limit, or replaces names by topic ids.
 func (f *fetchState) mayStream() bool {
 	return !f.compacted && !f.small && f.ids == nil && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
 }
@@ -51,7 +52,7 @@ func (f *fetchState) respondStream(head []byte, size int, rest *upstream.Stream)
 // visitStreamed patches one partition of a streamed response, on the connection's writer goroutine.
 func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch int32) {
 	var asked *fetchPart
-	if f.deleted || f.adopted {
+	if f.deleted || f.adopted { // only then may its log start or leader epoch need a patch
 		if asked = f.find(string(p.Topic), p.Partition); asked != nil {
 			p.RaiseLogStart(asked.start)
 		}

@@ -12,6 +12,7 @@ import (
 )
 
 // Summary describes a generation: a full backup and its increments, the points (restore points).
+// A point is complete if it has every partition up to its log end.
 type Summary struct {
 	Cluster    string    `json:"cluster"`
 	Generation int       `json:"generation"`
@@ -19,7 +20,7 @@ type Summary struct {
 	Bytes      int64     `json:"bytes"`
 	First      time.Time `json:"first,omitzero"` // First and Last bound the complete, undamaged points
 	Last       time.Time `json:"last,omitzero"`
-	Branch     string    `json:"branch,omitempty"`   // of the point at Last
+	Branch     string    `json:"branch,omitempty"`   // the id of the point at Last, for --branch
 	Problems   []string  `json:"problems,omitempty"` // the first few
 
 	newest time.Time // of the newest complete point, readable or not
@@ -28,7 +29,7 @@ type Summary struct {
 // Report describes a store.
 type Report struct {
 	Generations []Summary `json:"generations"`
-	Foreign     []string  `json:"foreign,omitempty"`
+	Foreign     []string  `json:"foreign,omitempty"` // a sample of the objects that are not restore points
 	Warnings    []string  `json:"warnings,omitempty"`
 	// Topic is set if one was asked for.
 	Topic *History `json:"topic,omitempty"`
@@ -37,7 +38,7 @@ type Report struct {
 const maxProblems = 10
 
 // Describe reports on a store from its listing and the last point of each branch. Given a topic, it adds that topic's history in
-// the cluster that Listing.Of selects.
+// one cluster: the one that is named, else the one in this cluster's own folder, else the only one.
 func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Report, error) {
 	l, r, err := a.report(ctx)
 	if err != nil {
@@ -94,7 +95,8 @@ func (a *Archive) explainEmpty(ctx context.Context, err error) error {
 	return err
 }
 
-// summary follows every branch. bad has the errors of objects that cannot be read, by their ids.
+// summary covers every branch (a chain of points; concurrent uploaders leave one each). bad has the errors of
+// unreadable objects, by their ids.
 func (g *Generation) summary(bad map[uint64]error) Summary {
 	s := Summary{Cluster: g.Cluster, Generation: g.Number}
 	problem := func(err error) {

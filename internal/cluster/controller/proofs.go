@@ -99,7 +99,8 @@ func proofsByPartition(proofs []repair.PartitionProof) map[int32]repair.Partitio
 	return by
 }
 
-// judgeProof compares what a node has verified with the committed log end.
+// judgeProof classifies a peer's replica: verified up to the committed log end, not yet verified, catching up
+// (filling), quarantined but only outdated or empty (dispensable), or wrong.
 func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) peerCopy {
 	p, has := proofs[want.number]
 	switch {

@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Kubernetes accepts a NetworkPolicy even if the network plug-in does not enforce it. So the Job, which the move's policies
-// always block, tests enforcement by dialing the broker.
+// Kubernetes accepts a NetworkPolicy even if the network plug-in does not enforce it. Every policy here blocks the
+// takeover Job (this process), so it tests enforcement by dialing the broker.
 
 const (
 	// probes is the number of successful dials after which the policy counts as not enforced.
@@ -43,7 +43,7 @@ func (t *Takeover) tryPolicy(ctx context.Context, p plan) (err error) {
 		object{"ipBlock": object{"cidr": all.String(), "except": []string{netip.PrefixFrom(own, own.BitLen()).String()}}})
 }
 
-// applyPolicy applies a NetworkPolicy that admits only peers to the broker's pod, and waits until it is enforced.
+// applyPolicy lets only the given sources reach the broker's pod. With RequirePolicy it waits for enforcement.
 func (t *Takeover) applyPolicy(ctx context.Context, p plan, owners []object, peers ...object) error {
 	spec := object{"podSelector": object{"matchLabels": p.Selector}, "policyTypes": []string{"Ingress"}, "ingress": []object{{"from": peers}}}
 	manifest := object{"metadata": object{"name": t.private(), "ownerReferences": owners}, "spec": spec}

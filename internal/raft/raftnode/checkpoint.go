@@ -49,7 +49,8 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 }
 
 // retained returns the log bytes that cannot be trimmed, and the limit above which producers block. These are the bytes after
-// the checkpoint or, if lower, after the floor (the lowest checkpoint in a cluster with a witness).
+// the checkpoint or, if lower, after the floor: the lowest checkpoint of the nodes that the log waits for. Only a
+// cluster with a witness (a voter without a broker) has a floor.
 func (m *machine) retained() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
@@ -82,7 +83,7 @@ func (m *machine) Applied() *watch.Index { return &m.applied }
 // SnapshotsInstalled implements apply.Log.
 func (m *machine) SnapshotsInstalled() *watch.Index { return &m.installs }
 
-// Checkpoint implements apply.Log. Its Index may lie above the last entry with commands.
+// Checkpoint implements apply.Log. Its Index may be that of one of Raft's own entries, which have no commands.
 func (m *machine) Checkpoint() (*fsm.Group, error) {
 	index, raw := m.checkpoint.get()
 	if raw == nil {
@@ -105,7 +106,7 @@ func (m *machine) SetCheckpoint(index uint64, state []byte) {
 	}
 }
 
-// Gone implements apply.Log.
+// Gone implements apply.Log: err means that the log no longer has the entry.
 func (m *machine) Gone(err error) bool { return errors.Is(err, raft.ErrLogNotFound) }
 
 // Bytes implements apply.Log. With a floor it reports a lower limit, so that the applier checkpoints early: the other nodes
@@ -121,13 +122,13 @@ func (m *machine) Bytes() (retained, limit int64) {
 	return disk.sizes.BytesAfter(m.checkpoint.moved.Get()), limit
 }
 
-// Never implements apply.Log.
+// Never implements apply.Log: a leader's snapshot skipped the entry, so this log never had it.
 func (m *machine) Never(index uint64) bool {
 	disk := m.disk.Load()
 	return disk != nil && slices.ContainsFunc(disk.marks.knownGaps(), func(g gap) bool { return g.after < index && index <= g.upTo })
 }
 
-// Missing implements apply.Log.
+// Missing implements apply.Log: the newest index that a leader's snapshot skipped, 0 if none.
 func (m *machine) Missing() uint64 {
 	disk := m.disk.Load()
 	if disk == nil {

@@ -16,8 +16,8 @@ import (
 // topic then, the topic is deleted.
 
 const (
-	// guardTimeout bounds the checks with the brokers before a topic is created.
-	guardTimeout = 2 * time.Second
+	// topicCheckTimeout bounds the checks with the brokers before a topic is created.
+	topicCheckTimeout = 2 * time.Second
 	// leaderlessFor is how long a new topic may have no leaders before the brokers are checked again.
 	leaderlessFor = 3 * time.Second
 	// maxLeaderlessToWait is how many partitions brokers can create quickly. Above it, CreateTopics does not wait.
@@ -31,7 +31,7 @@ func (c *Requests) validateWithBrokers(ctx context.Context, spec proxy.TopicSpec
 	if c.topics == nil || c.node.TopicNamed(spec.Name) != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
+	ctx, cancel := context.WithTimeout(ctx, topicCheckTimeout)
 	defer cancel()
 	refused := make(chan *proxy.KafkaError, 1)
 	go func() { refused <- c.topics.Obstacle(ctx, spec) }()
@@ -81,7 +81,7 @@ func (c *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topic
 
 // removeIfRefused deletes a new topic if a broker rejects it, even if the client was already told that it was created.
 func (c *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
-	ask, cancel := context.WithTimeout(c.ctx, guardTimeout)
+	ask, cancel := context.WithTimeout(c.ctx, topicCheckTimeout)
 	defer cancel()
 	why := c.topics.Obstacle(ask, spec)
 	if why == nil {
