@@ -50,9 +50,9 @@ func (c Config) CopyBytes() int64 { return int64(c.Limits.MemoryBudget) / 8 }
 // FetchSessionBytes returns the memory for consumers' fetch sessions. Share sessions have as much.
 func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) / 16 }
 
-// AssignedPartitions returns how many partitions and tasks the group coordinator may assign. They get a quarter of the budget,
-// and each takes up to 256 bytes.
-func (c Config) AssignedPartitions() int { return int(c.Limits.MemoryBudget / 4 / 256) }
+// AssignedPartitions returns how many partitions and tasks the group coordinator may assign. Each takes up to 320 bytes, so all
+// take about a third of the budget.
+func (c Config) AssignedPartitions() int { return int(c.Limits.MemoryBudget / KiB) }
 
 // maxFittingAppendEntries returns the largest raft.max_append_entries that fits
 // limits.memory_budget beside the clients' requests; 0 if not even one fits.

@@ -62,7 +62,7 @@ func TestDeletedOffsetsAreRemembered(t *testing.T) {
 func TestAssignmentsCountWithTheirMemory(t *testing.T) {
 	g, m := NewGroup(CatalogGroup), consumers.EpochMember{ID: "m", Streams: new(consumers.StreamsMember)}
 	for n := range int32(10_000) {
-		m.Target = append(m.Target, TP{Partition: n})
+		m.Target, m.Topics = append(m.Target, TP{Partition: n}), append(m.Topics, "t")
 	}
 	update := &consumers.UpdateMembers{Term: 1, Group: "app", Epochs: consumers.Epochs{Group: 2, Target: 2}, Of: consumers.OfStreamsGroup, Topology: []byte{1}, Changed: []consumers.EpochMember{m}}
 	for _, c := range []Command{Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: StreamsLevel, Seed: 1}), Binary(update)} {
@@ -74,7 +74,7 @@ func TestAssignmentsCountWithTheirMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if size := g.Catalog.Consumers.Size(); size < 1_000_000 || read.Catalog.Consumers.Size() != size {
-		t.Errorf("10,000 tasks count %d bytes, and %d after a snapshot", size, read.Catalog.Consumers.Size())
+	if size := g.Catalog.Consumers.Size(); size < 1_600_000 || read.Catalog.Consumers.Size() != size {
+		t.Errorf("10,000 tasks and names count %d bytes, and %d after a snapshot", size, read.Catalog.Consumers.Size())
 	}
 }

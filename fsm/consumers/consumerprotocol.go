@@ -24,12 +24,12 @@ type EpochMembers struct {
 }
 
 type encodedMember struct {
-	raw        []byte
-	partitions int // assigned, revoking and target
+	raw     []byte
+	decoded int // estimated memory of its partitions and topic names in the coordinator
 }
 
 func (m *EpochMember) encodedAs(raw []byte) encodedMember {
-	return encodedMember{raw, len(m.Assigned) + len(m.Revoking) + len(m.Target)}
+	return encodedMember{raw, partitionBytes*(len(m.Assigned)+len(m.Revoking)+len(m.Target)) + nameBytes*(len(m.Topics)+len(m.Matches))}
 }
 
 // Epochs are the epochs of a consumer group as a whole.

@@ -144,6 +144,7 @@ func (g *Group) HasMembers() bool {
 const (
 	groupBytes     = 512 // without offsets and members
 	partitionBytes = 128 // of a member's assignment or target
+	nameBytes      = 32  // of a topic that a member subscribes to
 	topologyFactor = 16  // for a decoded topology and its plan
 )
 
@@ -161,7 +162,7 @@ func (g *Group) size() int {
 	if g.Members != nil {
 		n += topologyFactor*len(g.Members.Topology) + len(g.Members.Shutdown)
 		for id, m := range g.Members.members {
-			n += 8 + len(id) + len(m.raw) + partitionBytes*m.partitions
+			n += 8 + len(id) + len(m.raw) + m.decoded
 		}
 	}
 	return n

@@ -2,7 +2,10 @@ package coordinator
 
 import (
 	"fmt"
+	"maps"
+	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -18,6 +21,22 @@ func (c *Coordinator) setWanted(e *modernGroup, partitions int) {
 	e.wanted, e.counted = partitions, now
 }
 
+// growth returns how many more partitions a group would count. If members hold more than their targets have, a changed
+// subscription may add all of its own to those.
+func (e *modernGroup) growth(wanted int, changed bool) int {
+	if changed && e.held > e.wanted {
+		return wanted
+	}
+	return wanted - e.counted
+}
+
+// shrinkOwners frees the memory of revoked partitions. A Go map keeps its size, and a group stays as long as its offsets.
+func (e *modernGroup) shrinkOwners() {
+	if e.mostOwners = max(e.mostOwners, len(e.owners)); 4*len(e.owners) < e.mostOwners {
+		e.owners, e.mostOwners = maps.Collect(maps.All(e.owners)), len(e.owners)
+	}
+}
+
 // stopCounting removes a group from the sum; e may be nil.
 func (c *Coordinator) stopCounting(e *modernGroup) {
 	if e != nil {
@@ -28,7 +47,7 @@ func (c *Coordinator) stopCounting(e *modernGroup) {
 
 // noRoomFor returns an error if a group cannot have more partitions. A new group gets only half of the limit, so that the topics
 // of running groups can still grow.
-func (c *Coordinator) noRoomFor(more int, running bool) *refusal {
+func (c *Coordinator) noRoomFor(group string, more int, running bool) *refusal {
 	limit, has := c.settings().MaxAssigned, int(c.assigned.Load())
 	if !running {
 		limit /= 2
@@ -36,20 +55,26 @@ func (c *Coordinator) noRoomFor(more int, running bool) *refusal {
 	if more <= 0 || has+more <= limit {
 		return nil
 	}
+	if time.Since(c.refusalLogged) >= time.Minute {
+		c.refusalLogged = time.Now()
+		c.logger.Warn("refused to assign more partitions", "consumer-group", hclog.Quote(group), "needs", more, "assigned", has, "limit", limit,
+			"next", "stop other groups, or raise limits.memory_budget on all nodes")
+	}
 	return refused(kerr.GroupMaxSizeReached, "The group needs %d more partitions or tasks, but all groups together have %d of at most %d: "+
 		"stop other groups, or raise limits.memory_budget on all nodes.", more, has, limit)
 }
 
-// Warnings returns a status message from half of the limit for new groups on. It does not block.
-func (c *Coordinator) Warnings() []string {
-	has := int(c.assigned.Load())
-	if has == 0 {
-		return nil
-	}
-	limit := c.settings().MaxAssigned
+// Findings returns status messages: a warning from half of the limit for new groups, a problem from that limit on. It does not
+// block.
+func (c *Coordinator) Findings() (problems, warnings []string) {
+	has, limit := int(c.assigned.Load()), c.settings().MaxAssigned
 	if has < limit/4 {
-		return nil
+		return nil, nil
 	}
-	return []string{fmt.Sprintf("the members of all groups have %d partitions and tasks; beyond %d new groups are refused, and beyond %d running ones that grow: "+
+	text := []string{fmt.Sprintf("the members of all groups have %d partitions and tasks; beyond %d new groups are refused, and beyond %d running ones that grow: "+
 		"raise limits.memory_budget on all nodes", has, limit/2, limit)}
+	if has < limit/2 {
+		return nil, text
+	}
+	return text, nil
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 type subscriberOf struct {
 	w                  *world
 	kind, group, topic string
+	id                 string // follows "m"
 	epoch              int32
 }
 
@@ -30,16 +32,16 @@ func (m *subscriberOf) beat() int16 {
 	}
 	switch m.kind {
 	case consumerProtocol:
-		req := &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: m.group, MemberID: "m", MemberEpoch: m.epoch, RebalanceTimeoutMillis: 300_000, SubscribedTopicNames: topics}
+		req := &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: m.group, MemberID: "m" + m.id, MemberEpoch: m.epoch, RebalanceTimeoutMillis: 300_000, SubscribedTopicNames: topics}
 		if m.epoch == epochJoins {
 			req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		}
 		c.EpochHeartbeat(&EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) { note(r.ErrorCode, r.MemberEpoch) }})
 	case shareProtocol:
-		c.ShareHeartbeat(&kmsg.ShareGroupHeartbeatRequest{GroupID: m.group, MemberID: "m", MemberEpoch: m.epoch, SubscribedTopicNames: topics},
+		c.ShareHeartbeat(&kmsg.ShareGroupHeartbeatRequest{GroupID: m.group, MemberID: "m" + m.id, MemberEpoch: m.epoch, SubscribedTopicNames: topics},
 			Client{}, func(r *kmsg.ShareGroupHeartbeatResponse) { note(r.ErrorCode, r.MemberEpoch) })
 	default:
-		req := &kmsg.StreamsGroupHeartbeatRequest{Group: m.group, MemberID: "m", MemberEpoch: m.epoch, RebalanceTimeoutMillis: 300_000}
+		req := &kmsg.StreamsGroupHeartbeatRequest{Group: m.group, MemberID: "m" + m.id, MemberEpoch: m.epoch, RebalanceTimeoutMillis: 300_000}
 		if none := []kmsg.TaskIDs{}; m.epoch == epochJoins {
 			req.ProcessID, req.Topology, req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = new("p"), topologyOf(m.topic), none, none, none
 			req.Topology.Subtopologies[0].StateChangelogTopics = nil
@@ -55,6 +57,13 @@ func (w *world) limitAssigned(partitions int) {
 	s := *w.settings.Load()
 	s.MaxAssigned = partitions
 	w.settings.Store(&s)
+}
+
+func (w *world) expectCounted(want int64) {
+	w.t.Helper()
+	if got := w.coordinator().assigned.Load(); got != want {
+		w.t.Fatalf("%d partitions count, want %d", got, want)
+	}
 }
 
 // expectServed sends a heartbeat of each member. want has a + for each that is served, and a - for each that finds no room.
@@ -168,9 +177,7 @@ func TestRebalanceAboveTheLimit(t *testing.T) {
 		w.apply(fsm.Control(fsm.KindCreatePartitions, fsm.CreatePartitions{Topic: 1, Total: 20, Groups: 1}))
 		b.beat(false)
 		w.takeOver()
-		if warnings := w.coordinator().Warnings(); len(warnings) != 1 || !strings.Contains(warnings[0], "have 20 partitions") {
-			t.Errorf("%q", warnings)
-		}
+		w.expectCounted(20)
 	})
 }
 
@@ -218,6 +225,7 @@ func TestSharedPartitionsCountTwice(t *testing.T) {
 		w.limitAssigned(6)
 		w.shareBeat("b", 0, "epoch 3 has 3")
 		w.shareBeat("c", 0, "epoch 4 has 2")
+		w.expectCounted(6) // although a and b have yet to hear of their new targets
 	})
 }
 
@@ -241,12 +249,79 @@ func TestGroupsCountWhileTheyUseTheConsumerProtocol(t *testing.T) {
 		if r := modern.beat(true); r.ErrorCode != codeNone {
 			t.Fatalf("with room: %s", *r.ErrorMessage)
 		}
-		if warnings := w.coordinator().Warnings(); len(warnings) != 1 || !strings.Contains(warnings[0], "have 3 partitions") {
-			t.Errorf("upgraded: %q", warnings)
-		}
+		w.expectCounted(3)
 		modern.leave(epochLeaves)
-		if run(); w.coordinator().List()[0].GroupType != "classic" || w.coordinator().Warnings() != nil {
-			t.Errorf("downgraded: %+v, %q", w.coordinator().List(), w.coordinator().Warnings())
+		if run(); w.coordinator().List()[0].GroupType != "classic" {
+			t.Errorf("not downgraded: %+v", w.coordinator().List())
+		}
+		w.expectCounted(0)
+	})
+}
+
+// The next coordinator does not know what a group without targets has asked for.
+func TestGroupInItsInitialDelayCountsAtTheNextCoordinator(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.offerStreams(false)
+		w.limitAssigned(6)
+		a, b := &subscriberOf{w: w, kind: streamsProtocol, group: "a", topic: "orders"}, &subscriberOf{w: w, kind: streamsProtocol, group: "b", topic: "orders"}
+		expectServed(t, "joining", "+-", a, b)
+		w.takeOver()
+		expectServed(t, "at the next coordinator", "+-", b, a)
+	})
+}
+
+func TestGroupCannotPileUpPartitionsThatItDoesNotRevoke(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.upgrade()
+		w.limitAssigned(9)
+		for i := range 10 {
+			m := &subscriberOf{w: w, kind: consumerProtocol, group: "g", id: fmt.Sprint(i), topic: fmt.Sprint("t", i)}
+			w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: m.topic, Partitions: 3, Groups: 1}))
+			if m.beat() == codeNone {
+				m.topic = "none"
+				expectServed(t, "unsubscribing", "+", m)
+			}
+		}
+		w.expectCounted(9)
+	})
+}
+
+func TestStatusAndLogTellOfTheLimit(t *testing.T) {
+	forEachType(t, "orders", func(w *world, m []*subscriberOf) {
+		for i, want := range []string{"0 0", "0 1", "1 0", "1 0", "1 0"} {
+			if problems, warnings := w.coordinator().Findings(); fmt.Sprint(len(problems), len(warnings)) != want {
+				w.t.Errorf("after %d joins: problems %q, warnings %q", i, problems, warnings)
+			}
+			m[i%len(m)].beat()
+		}
+		if n := strings.Count(w.logged.String(), "refused to assign"); n != 1 {
+			w.t.Errorf("two refusals in a row are logged %d times", n)
+		}
+	})
+}
+
+// A group stays as long as its offsets do.
+func TestGroupGivesBackTheMemoryOfItsPartitions(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	forEachType(t, "wide", func(w *world, members []*subscriberOf) {
+		const partitions = 10_000
+		w.limitAssigned(1 << 20)
+		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "wide", Partitions: partitions, Groups: 1}))
+		before := heap()
+		expectServed(w.t, "joining", "++++", members...)
+		pass(5 * time.Second)
+		expectServed(w.t, "with assignments", "++++", members...)
+		for _, m := range members {
+			m.epoch = epochLeaves
+		}
+		expectServed(w.t, "leaving", "++++", members...)
+		if each := (heap() - before) / (4 * partitions); each > 48 { // a share group keeps its start offsets
+			w.t.Errorf("%d bytes stay for each partition", each)
 		}
 	})
 }

@@ -79,6 +79,8 @@ type Coordinator struct {
 	recent  recentIDs
 	unknown []func(code int16) // deletions that wait in respondUnknown
 	closed  bool
+
+	refusalLogged time.Time // by noRoomFor
 }
 
 // Committed holds a consumer group's committed members, of one protocol or the other. If

@@ -46,7 +46,7 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 		t.interval = 0
 	}
 	full := e.kind.wantsAssignment(h, &before, owned)
-	if r := c.updateTargets(e, &next, u, changed, t.interval); r != nil {
+	if r := c.updateTargets(g, &next, u, changed, t.interval); r != nil {
 		h.refuse(r)
 		return
 	}
@@ -84,7 +84,8 @@ func withoutNames(m consumers.EpochMember) *consumers.EpochMember {
 
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
-func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) *refusal {
+func (c *Coordinator) updateTargets(g *group, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) *refusal {
+	e := g.epochs
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
 	due := func() bool {
@@ -97,10 +98,12 @@ func (c *Coordinator) updateTargets(e *modernGroup, next *consumers.EpochMember,
 	wanted := e.kind.partitions(topics, all)
 	if changed || e.topics != topics.Version {
 		if hash := e.kind.hash(topics, all); changed || hash != e.Topics {
-			if r := c.noRoomFor(wanted-e.counted, e.counted > 0); r != nil {
+			u.Epochs.Group, u.Epochs.Topics = e.Group+1, hash
+		}
+		if u.Epochs.Group > u.Epochs.Target { // also if the previous coordinator left the targets out of date
+			if r := c.noRoomFor(g.name, e.growth(wanted, changed), e.counted > 0); r != nil {
 				return r
 			}
-			u.Epochs.Group, u.Epochs.Topics = e.Group+1, hash
 		}
 		e.topics = topics.Version
 	}

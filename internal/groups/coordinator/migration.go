@@ -42,7 +42,7 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 	for i := range u.Changed {
 		held += len(u.Changed[i].SinceEpoch)
 	}
-	if r := c.noRoomFor(held, true); r != nil {
+	if r := c.noRoomFor(g.name, held, true); r != nil {
 		return r
 	}
 	c.assigned.Add(int64(held)) // other groups must not take the room while this is in flight
@@ -50,6 +50,7 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 		c.assigned.Add(-int64(held))
 		g.dropClassic()
 		g.useEpochs(consumerType{})
+		g.epochs.wanted = held
 		c.applyUpdate(g, u)
 		if r := c.handleEpochHeartbeat(g, h); r != nil {
 			h.refuse(r)

@@ -30,9 +30,10 @@ type modernGroup struct {
 	delayed   time.Time // no targets are computed before this time
 	committed bool      // the group is in the catalog
 
-	wanted  int // partitions in the targets, or in the next ones if these are out of date
-	held    int // partitions that members own or have yet to revoke
-	counted int // the group's part of Coordinator.assigned
+	wanted     int // partitions in the targets, or in the next ones if these are out of date
+	held       int // partitions for which members have claims
+	counted    int // the group's part of Coordinator.assigned
+	mostOwners int // the largest size that the map owners has had
 
 	classic    int            // members of the classic protocol
 	supporters map[string]int // how many of them support a protocol
@@ -112,6 +113,7 @@ func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 		e.wanted = 0
 	}
 	c.setWanted(e, e.wanted)
+	e.shrinkOwners()
 }
 
 func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember) {
@@ -130,7 +132,6 @@ func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember)
 	m.EpochMember = *committed
 	e.members[id] = m
 	e.countClassic(m, 1)
-	e.held += len(m.Assigned) + len(m.Revoking)
 	if isNew {
 		m.session.set(c.timingOf(g).sessionOf(m))
 	}
@@ -138,7 +139,9 @@ func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember)
 		e.static[m.Instance] = id
 	}
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		for _, one := range e.kind.claims(committed, tp) {
+		claims := e.kind.claims(committed, tp)
+		e.held += min(len(claims), 1)
+		for _, one := range claims {
 			e.owners[one] = id
 		}
 	}
@@ -161,9 +164,10 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 // release removes the member's ownership of its partitions, and its protocols.
 func (e *modernGroup) release(m *epochMember) {
 	e.countClassic(m, -1)
-	e.held -= len(m.Assigned) + len(m.Revoking)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		for _, one := range e.kind.claims(&m.EpochMember, tp) {
+		claims := e.kind.claims(&m.EpochMember, tp)
+		e.held -= min(len(claims), 1)
+		for _, one := range claims {
 			if e.owners[one] == m.ID {
 				delete(e.owners, one)
 			}

@@ -90,9 +90,9 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 
 func (p *Parts) coordinatorFindings() (problems, warnings []string) {
 	if c := p.Requests.GroupCoordinator(); c != nil {
-		warnings = c.Warnings()
+		return c.Findings()
 	}
-	return nil, warnings
+	return nil, nil
 }
 
 // Open starts all parts.
