@@ -145,6 +145,10 @@ func TestGroupsAboveALowerLimitContinue(t *testing.T) {
 	forEachType(t, "orders", func(w *world, m []*subscriberOf) {
 		expectServed(w.t, "joining", "++", m[:2]...)
 		pass(5 * time.Second)
+		if m[0].kind == shareProtocol { // with two topics it counts more than the targets that the next coordinator loads
+			w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "second", Partitions: 1, Groups: 1}))
+			expectServed(w.t, "a second member", "+", &subscriberOf{w: w, kind: shareProtocol, group: m[0].group, id: "2", topic: "second"})
+		}
 		expectServed(w.t, "with assignments", "++", m[:2]...)
 		w.limitAssigned(1)
 		w.takeOver()
