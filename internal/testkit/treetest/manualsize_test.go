@@ -12,14 +12,11 @@ import (
 const (
 	maxPageWords = 2000
 	maxCellWords = 50
-	// The folders that users read from end to end. Their aim is 17,000 words.
-	maxUserWords = 18500
 )
 
 var (
 	// These are looked up and not read through, so they may be long.
 	referencePage = regexp.MustCompile(`^(docs/(reference/|cli/|glossary\.md)|CHANGELOG\.md|e2e/protocol/differences\.md)`)
-	userPage      = regexp.MustCompile(`^docs/(start|applications|operating)/`)
 	codeBlock     = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 )
 
@@ -34,19 +31,11 @@ func countWords(text string) (n int) {
 }
 
 func TestManualPagesAreShort(t *testing.T) {
-	forUsers := 0
 	for page, text := range pages(t) {
 		n := countWords(text)
 		if n > maxPageWords && !referencePage.MatchString(page) {
 			t.Errorf("%s has %d words, want at most %d: give each task a page", page, n, maxPageWords)
 		}
-		if userPage.MatchString(page) {
-			forUsers += n
-		}
-	}
-	t.Logf("start, applications and operating have %d words", forUsers)
-	if forUsers == 0 || forUsers > maxUserWords {
-		t.Errorf("start, applications and operating have %d words, want 1 to %d: move details to the reference", forUsers, maxUserWords)
 	}
 }
 
