@@ -62,6 +62,8 @@ func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
 		} else {
 			err = a.Restore(*cmd)
 		}
+	case *SetAuthorizer:
+		r = c.setAuthorizer(cmd)
 	default:
 		return Result{}, false
 	}

@@ -110,6 +110,7 @@ type Catalog struct {
 	Defaults     Defaults
 	Backup       BackupNotes
 	Lost         LostRanges // from LostRangesLevel on; replaced, never modified
+	Authorizer   Authorizer // from AuthorizerLevel on
 
 	entry entry // the Raft entry being applied
 }

@@ -91,6 +91,7 @@ const (
 	KindAlterQuotas   Kind = 62
 	KindAlterUsers    Kind = 63
 	KindRestoreAccess Kind = 59
+	KindSetAuthorizer Kind = 120
 
 	// Transactions: the requests of clients, then the coordinator's own steps.
 	KindInitProducer           Kind = 64
@@ -195,6 +196,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindAlterQuotas:   decodeJSON[AlterQuotas],
 	KindAlterUsers:    decodeJSON[AlterUsers],
 	KindRestoreAccess: decodeJSON[RestoreAccess],
+	KindSetAuthorizer: decodeJSON[SetAuthorizer],
 
 	KindInitProducer:           decodeBinary(txnids.ReadInitProducer),
 	KindAddToTransaction:       decodeBinary(txnids.ReadAddToTransaction),

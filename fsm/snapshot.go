@@ -248,6 +248,7 @@ type catalogState struct {
 	Backup           BackupNotes          `json:"backup,omitzero"`
 	Lost             LostRanges           `json:"lost,omitempty"`
 	DeletedOffsets   []consumers.Deletion `json:"deleted_offsets,omitempty"`
+	Authorizer       Authorizer           `json:"authorizer,omitempty"`
 }
 
 func (c *Catalog) state() *catalogState {
@@ -269,6 +270,7 @@ func (c *Catalog) state() *catalogState {
 		Backup:           c.Backup,
 		Lost:             c.Lost,
 		DeletedOffsets:   c.Consumers.Deletions(),
+		Authorizer:       c.Authorizer,
 	}
 	for slot, number := range c.counters.proposalNumbers {
 		if number != 0 {
@@ -329,6 +331,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
+	c.decodeAuthorizer(r, s.Authorizer)
 	c.decodeReservations(r, s)
 	if c.FeatureLevel >= DeletionsLevel { // below that level, any deletions fail the comparison that follows
 		c.Consumers.Remember(s.DeletedOffsets)

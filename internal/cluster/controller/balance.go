@@ -71,7 +71,7 @@ func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, wh
 func (c *balancer) noteHealthy(since map[int32]time.Time) {
 	announced := c.view.Announcements()
 	for _, id := range c.node.Peers() {
-		if !monitor.HasBroker(announced[id]) {
+		if !monitor.Serves(announced[id]) {
 			delete(since, id)
 		} else if _, ok := since[id]; !ok {
 			since[id] = time.Now()
@@ -89,6 +89,9 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	own, mine := c.cfg.Broker(), announced[c.cfg.Self]
 	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
 		return s.best(fitness.Leave), "the broker of " + self + " is unreachable"
+	}
+	if mine != nil && mine.Broker.LacksAuthorizer {
+		return s.best(fitness.Leave), "the broker of " + self + " has no authorizer"
 	}
 	if c.isDrained(c.cfg.Self) {
 		if to := s.best(fitness.Drain); to != 0 {

@@ -38,6 +38,7 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 			c.advanceMembers(ctx)
 			c.reap(ctx, reaping)
 			c.raiseFeatureLevel(ctx, &raise)
+			c.reviewAuthorizer(ctx)
 			c.reviewExcuses(ctx, &excused)
 		} else {
 			raise.majoritySince = time.Time{} // this node did not watch while another one led

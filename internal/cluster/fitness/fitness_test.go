@@ -20,8 +20,9 @@ func TestJudge(t *testing.T) {
 		{&Node{BrokerUp: true, Problem: "was replaced"}, Unfit, "was replaced"},
 		{&Node{Witness: true}, Votes, "is a witness: it has no broker, and serves no client"},
 		{&Node{}, Votes, "has no broker"},
-		{&Node{BrokerUp: true, ClockOff: year}, HasBroker, "has a clock that is 365 days ahead"},
-		{&Node{BrokerUp: true, ClockOff: -time.Hour, Incomplete: 1}, HasBroker, "has a clock that is 1h0m0s behind"},
+		{&Node{BrokerUp: true, ClockOff: year}, Serves, "has a clock that is 365 days ahead"},
+		{&Node{BrokerUp: true, ClockOff: -time.Hour, Incomplete: 1}, Serves, "has a clock that is 1h0m0s behind"},
+		{&Node{BrokerUp: true, LacksAuthorizer: true, ClockOff: year}, HasBroker, "has a broker without the cluster's authorizer"},
 		{&Node{BrokerUp: true, Incomplete: 2, IncompleteGroup: 1}, Leads, "has no healthy replica of 2 partitions of Raft group 1"},
 		{&Node{BrokerUp: true, RecentlyLate: true}, Healthy, ""},
 	} {

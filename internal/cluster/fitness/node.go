@@ -14,6 +14,8 @@ type Node struct {
 	Problem  string
 	Witness  bool
 	BrokerUp bool
+	// LacksAuthorizer says that the cluster requires an authorizer, and its broker has none.
+	LacksAuthorizer bool
 	// ClockOff is how far its clock is ahead of the cluster's time; 0 within MaxClockOff.
 	ClockOff time.Duration
 	// Incomplete counts the partitions without a complete copy in IncompleteGroup, the first group that has any.
@@ -29,6 +31,7 @@ const (
 	Unfit     Level = iota
 	Votes           // it counts towards a Raft majority
 	HasBroker       // its broker counts as a replica
+	Serves          // clients may use it
 	Leads           // it may be given leadership
 	Healthy         // it has complete replicas, and can lead any group
 )
@@ -46,8 +49,10 @@ func Judge(n *Node) (Level, string) {
 		return Votes, "is a witness: it has no broker, and serves no client"
 	case !n.BrokerUp:
 		return Votes, "has no broker"
+	case n.LacksAuthorizer:
+		return HasBroker, "has a broker without the cluster's authorizer"
 	case n.ClockOff != 0:
-		return HasBroker, "has a clock that is " + AheadOrBehind(n.ClockOff)
+		return Serves, "has a clock that is " + AheadOrBehind(n.ClockOff)
 	case n.Incomplete > 0:
 		return Leads, fmt.Sprintf("has no healthy replica of %d partitions of Raft group %d", n.Incomplete, n.IncompleteGroup)
 	}

@@ -64,7 +64,7 @@ func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time
 		return 0
 	}
 	return slices.MaxFunc(candidates, func(a, b Candidate) int {
-		return cmp.Or(prefer(a.BrokerUp, b.BrokerUp), prefer(!a.Leaving, !b.Leaving), prefer(!a.Drained, !b.Drained),
+		return cmp.Or(prefer(a.Is(Serves), b.Is(Serves)), prefer(!a.Leaving, !b.Leaving), prefer(!a.Drained, !b.Drained),
 			m.compare(a, b), cmp.Compare(b.Replica.Incomplete, a.Replica.Incomplete), prefer(a.ClockOff == 0, b.ClockOff == 0),
 			cmp.Compare(a.Replica.Broker, b.Replica.Broker))
 	}).ID
@@ -83,11 +83,11 @@ func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 		// Accept a candidate too: its heartbeat may predate the election, and the previous leader may be dead.
 		return c.Is(Votes) && (r.Follows() || r.Role == "candidate")
 	case Leave:
-		return c.Is(HasBroker) && r.Follows()
+		return c.Is(Serves) && r.Follows()
 	case Move:
-		return c.Is(HasBroker) && r.CaughtUp(l.Applied)
+		return c.Is(Serves) && r.CaughtUp(l.Applied)
 	case MoreCompleteReplicas:
-		return c.Is(HasBroker) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Incomplete < l.Incomplete
+		return c.Is(Serves) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Incomplete < l.Incomplete
 	case RightClock, Drain:
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:

@@ -36,7 +36,7 @@ const maxRebuilds = 8
 
 func (c *Monitor) ownAnnouncement() *Announcement {
 	a := &Announcement{Node: c.cfg.Self, Process: c.own.process, Number: c.own.number.Add(1), Incarnation: c.node.Incarnation(), Version: c.cfg.Version,
-		Stopping: c.own.stopping.Load(), Problem: c.node.Problem(), RejectedPeers: c.node.RejectedPeers(), Broker: c.cfg.Broker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
+		Stopping: c.own.stopping.Load(), Problem: c.node.Problem(), RejectedPeers: c.node.RejectedPeers(), Broker: c.ownBroker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
 	for _, g := range c.node.Groups() {
 		a.Groups = append(a.Groups, c.ownGroupReport(g))
 	}

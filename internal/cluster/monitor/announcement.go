@@ -24,6 +24,8 @@ type BrokerReport struct {
 	Witness bool `json:"witness,omitempty"`
 	// Authorizer says whether the broker has an ACL authorizer, nil if that is not known yet.
 	Authorizer *bool `json:"authorizer,omitempty"`
+	// LacksAuthorizer says that it has none, and the cluster requires one. It is still a replica, but serves no client.
+	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 	// APIs are the broker's API keys, each with its lowest and highest version.

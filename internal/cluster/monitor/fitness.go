@@ -14,7 +14,8 @@ func (a *Announcement) Fitness() *fitness.Node {
 	if a == nil {
 		return nil
 	}
-	n := &fitness.Node{Stopping: a.Stopping, Problem: a.Problem, Witness: a.IsWitness(), BrokerUp: a.Broker.Up, ClockOff: a.Clock.Off()}
+	n := &fitness.Node{Stopping: a.Stopping, Problem: a.Problem, Witness: a.IsWitness(), BrokerUp: a.Broker.Up, ClockOff: a.Clock.Off(),
+		LacksAuthorizer: a.Broker.LacksAuthorizer}
 	for i := range a.Groups {
 		rep := &a.Groups[i]
 		if n.Incomplete == 0 {

@@ -61,7 +61,7 @@ func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) [
 	announced := c.Announcements()
 	for _, n := range c.views.published.Get().View.Nodes {
 		a := announced[n.ID]
-		if n.Rack != rack || n.ID == c.cfg.Self || a == nil || a.Stopping || !a.Broker.Up {
+		if n.Rack != rack || n.ID == c.cfg.Self || a == nil || a.Stopping || !a.Broker.servesClients() {
 			continue
 		}
 		for i, g := range groups {

@@ -47,6 +47,12 @@ func (r *groupReadiness) noteTruncations(g *raftnode.Group, tps []fsm.TP) {
 // ownNotReady lists the partitions of a group that this node leads and cannot serve yet. The
 // caller must not change the list. Any goroutine.
 func (c *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.TP {
+	if c.ownBroker().LacksAuthorizer {
+		var all []fsm.TP
+		g.Read(func(s *fsm.Group) { all = slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) })
+		return all
+	}
+
 	now := &groupReadiness{leadership: l, shape: g.PartitionsChanged().Get(), changes: c.applier.Changes().Get()} // read before the partitions: a later change is then found by the next call
 	r := &c.readiness
 	r.mu.Lock()

@@ -54,7 +54,7 @@ func (p *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announce
 		if a == nil {
 			delete(p.nodes, n.ID)
 		} else {
-			hidden[n.ID] = !p.update(n.ID, a.Broker.Up, now)
+			hidden[n.ID] = !p.update(n.ID, a.Broker.Up, now) || a.Broker.LacksAuthorizer
 		}
 		if n.Alive && !hidden[n.ID] {
 			alive++

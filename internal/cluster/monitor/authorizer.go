@@ -1,0 +1,43 @@
+package monitor
+
+import (
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/raft/raftnode"
+)
+
+// Serves reports whether a node can serve clients from its broker.
+func Serves(a *Announcement) bool { return a.Fitness().Is(fitness.Serves) }
+
+// servesClients reports whether clients may be sent to the broker's node.
+func (b BrokerReport) servesClients() bool { return b.Up && !b.LacksAuthorizer }
+
+// ownBroker reports on the local broker, and compares it with what the catalog requires.
+func (c *Monitor) ownBroker() BrokerReport {
+	b := c.cfg.Broker()
+	b.LacksAuthorizer = b.Authorizer != nil && !*b.Authorizer && c.node.Authorizer() == fsm.AuthorizerRequired
+	return b
+}
+
+// BrokerAuthorizers sorts the nodes by whether their broker has an authorizer.
+type BrokerAuthorizers struct {
+	With, Without []int32
+	Unknown       []int32 // the node or its broker is down, or the broker does not say
+}
+
+// CompareAuthorizers sorts every node that has a broker, except those that have yet to join.
+func CompareAuthorizers(n *raftnode.Node, announced map[int32]*Announcement) (all BrokerAuthorizers) {
+	_, nodes := n.CatalogNodes()
+	for _, id := range n.WithBroker(n.ListedNodes(nodes)) {
+		switch a := announced[id]; {
+		case nodes[id] != nil && nodes[id].State == fsm.NodeAwaited:
+		case a == nil || !a.Broker.Up || a.Broker.Authorizer == nil:
+			all.Unknown = append(all.Unknown, id)
+		case *a.Broker.Authorizer:
+			all.With = append(all.With, id)
+		default:
+			all.Without = append(all.Without, id)
+		}
+	}
+	return all
+}
