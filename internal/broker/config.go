@@ -32,6 +32,8 @@ import (
 type Config struct {
 	// BootstrapServer is the broker's host:port. It is resolved at every dial.
 	BootstrapServer string
+	// Network is nil for TCP. Tests in simulated time have one in memory.
+	Network Network
 	// TLS is nil for plaintext. An empty ServerName stands for the host of
 	// BootstrapServer.
 	TLS *tls.Config

@@ -74,6 +74,10 @@ type background struct {
 
 // New creates the parts of a node.
 func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (*Node, error) {
+	return newNode(nil, cfg, version, log, output)
+}
+
+func newNode(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (*Node, error) {
 	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
@@ -83,7 +87,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 	n.certs.watchBroker(cfg.Broker.SSL)
 	n.certs.watchPresented("broker.bootstrap_server", brokerTLS)
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
-		RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
+		Network: network, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
 	if err != nil {
@@ -91,6 +95,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 	}
 	nodeCfg.Broker = brokerCheck{n.broker, cfg}
 	n.raft = raftnode.New(nodeCfg)
+	n.raft.UseNetwork(network)
 	if err := n.raft.Init(); err != nil {
 		return nil, err
 	}
@@ -122,16 +127,16 @@ func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput)
 	if n.safe, err = n.newSafeguards(); err != nil {
 		return nil, err
 	}
-	if n.proxy, err = n.newProxy(); err != nil {
+	if n.proxy, err = n.newProxy(network); err != nil {
 		return nil, err
 	}
-	if n.admin, err = n.newAdmin(output); err != nil {
+	if n.admin, err = n.newAdmin(network, output); err != nil {
 		return nil, err
 	}
 	return n, nil
 }
 
-func (n *Node) newProxy() (*server.Server, error) {
+func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
 	cfg.OutdatedUsers = n.access.OutdatedUsers
@@ -150,6 +155,9 @@ func (n *Node) newProxy() (*server.Server, error) {
 	if err := n.certs.secureListeners(n.cfg, cfg.Listeners); err != nil {
 		return nil, err
 	}
+	for i := range cfg.Listeners {
+		cfg.Listeners[i].UseNetwork(network)
+	}
 	n.limitClients(&cfg)
 	forClients := struct {
 		*monitor.Monitor
@@ -163,11 +171,12 @@ func (n *Node) newProxy() (*server.Server, error) {
 	return s, nil
 }
 
-func (n *Node) newAdmin(output LogOutput) (*admin.Server, error) {
+func (n *Node) newAdmin(network transport.Network, output LogOutput) (*admin.Server, error) {
 	cfg, err := adminConfig(n.cfg, n.version, n.certs, n.raft, n.log, output)
 	if err != nil {
 		return nil, err
 	}
+	cfg.Network = network
 	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Gaps, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	n.exchange = n.newExchange()

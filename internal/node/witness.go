@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/transactions"
+	"lockstep/transport"
 )
 
 // Process is a Node or a witness. Node documents the methods.
@@ -34,10 +35,15 @@ type Process interface {
 
 // NewProcess creates a witness if node.witness is set, and otherwise a Node.
 func NewProcess(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
+	return NewProcessOn(nil, cfg, version, log, output)
+}
+
+// NewProcessOn is NewProcess for the simulator: clients, peers, the broker and the admin port all use that network. nil is TCP.
+func NewProcessOn(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
 	if cfg.Node.Witness {
-		return newWitness(cfg, version, log, output)
+		return newWitness(network, cfg, version, log, output)
 	}
-	n, err := New(cfg, version, log, output)
+	n, err := newNode(network, cfg, version, log, output)
 	if err != nil {
 		return nil, err
 	}
@@ -57,13 +63,14 @@ type witness struct {
 	topics  *topicdefaults.Defaults // of the others' brokers
 }
 
-func newWitness(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
+func newWitness(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
 	w := &witness{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls"))}
 	raftCfg, err := raftConfig(cfg, version, w.certs, log)
 	if err != nil {
 		return nil, err
 	}
 	w.raft = raftnode.New(raftCfg)
+	w.raft.UseNetwork(network)
 	if err := w.raft.Init(); err != nil {
 		return nil, err
 	}
@@ -73,6 +80,7 @@ func newWitness(cfg configs.Config, version string, log hclog.Logger, output Log
 	if err != nil {
 		return nil, err
 	}
+	adminCfg.Network = network
 	w.admin = admin.New(adminCfg, adminCluster(w.parts), w.raft, nil)
 	return w, nil
 }

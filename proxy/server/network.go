@@ -11,6 +11,9 @@ type network interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
+// UseNetwork replaces TCP, for tests in simulated time.
+func (l *Listener) UseNetwork(on network) { l.network = on }
+
 // on returns the listener's network.
 func (l Listener) on() network {
 	if l.network == nil {

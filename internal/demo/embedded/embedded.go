@@ -45,6 +45,8 @@ type Config struct {
 	Parent io.Reader
 	// Front, if set, starts a proxy on ln in front of the broker, and returns its stop function. Only tests set it.
 	Front func(ln net.Listener, broker string) (stop func())
+	// Settings are broker configs, such as message.max.bytes. Only tests set them.
+	Settings map[string]string
 	// Logger receives the broker's warnings.
 	Logger hclog.Logger
 }
@@ -119,7 +121,12 @@ func Open(cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{front: newFront(ln)}
+	return OpenOn(ln, cfg)
+}
+
+// OpenOn is Open on a listener that only well-formed requests reach. The broker closes it.
+func OpenOn(ln net.Listener, cfg Config) (b *Broker, err error) {
+	b = &Broker{front: newFront(ln)}
 	if b.Cluster, err = openKfake(cfg, b.front.inner); err != nil {
 		b.front.close()
 		return nil, err
@@ -145,6 +152,7 @@ func openKfake(cfg Config, ln net.Listener) (*kfake.Cluster, error) {
 		kfake.NumBrokers(1),
 		kfake.ClusterID("lockstep-embedded"),
 		kfake.DataDir(cfg.DataDir),
+		kfake.BrokerConfigs(cfg.Settings),
 		// With a released version, kfake also accepts a first sequence other than 0 in a
 		// new partition (KAFKA-15591), which copies of a log need.
 		kfake.MaxVersions(kversion.V4_0_0()),

@@ -33,6 +33,8 @@ import (
 
 type Config struct {
 	Listen string
+	// Network is nil for TCP. Tests in simulated time have one in memory.
+	Network Network
 
 	// Token, if not empty, is required for requests that change something
 	// (Authorization: Bearer). It is never logged.
@@ -143,9 +145,21 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	return s
 }
 
+// Network binds the admin port.
+type Network interface {
+	Listen(ctx context.Context, address string) (net.Listener, error)
+}
+
+func (s *Server) listen() (net.Listener, error) {
+	if s.cfg.Network != nil {
+		return s.cfg.Network.Listen(context.Background(), s.cfg.Listen)
+	}
+	return net.Listen("tcp", s.cfg.Listen)
+}
+
 // Open binds the port and starts to serve.
 func (s *Server) Open() error {
-	ln, err := net.Listen("tcp", s.cfg.Listen)
+	ln, err := s.listen()
 	if err != nil {
 		return fmt.Errorf("listen for admin requests on %s: %w", s.cfg.Listen, err)
 	}
