@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,7 +11,6 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/sys/watch"
 )
 
 func drainCommand() *cobra.Command {
@@ -23,8 +23,9 @@ func drainCommand() *cobra.Command {
 restarts. Use it before you reboot a machine or upgrade its broker.
 
 The node keeps its vote and its replicas. It leads only while no other node can, and for a
-moment after it has won an election. The exit code is 0 when other nodes lead everything, and
-1 after --wait. The node stays drained in both cases.`,
+moment after it has won an election. The exit code is 0 when the node may be stopped: other nodes
+lead everything, have complete replicas, and are a majority. It is 1 after --wait. The node stays
+drained in both cases.`,
 		Example: `  lockstep drain 2`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,9 +42,7 @@ moment after it has won an election. The exit code is 0 when other nodes lead ev
 					return err
 				}
 				printWarnings(cmd, warnings)
-				ctx, cancel := context.WithTimeout(ctx, wait)
-				defer cancel()
-				if err := awaitDrained(ctx, client, addr, id); err != nil {
+				if err := awaitDrained(ctx, cmd, client, addr, id, wait); err != nil {
 					return err
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d is drained, and leads nothing; lockstep undrain %[1]d ends that\n", id)
@@ -57,23 +56,28 @@ moment after it has won an election. The exit code is 0 when other nodes lead ev
 	return cmd
 }
 
-// awaitDrained waits until every Raft group has a leader, and it is another node than id.
-func awaitDrained(ctx context.Context, client *admin.Client, addr string, id int32) error {
-	left := "no status was read"
-	for {
-		st, _, err := client.Status(ctx, addr)
-		switch i := slices.IndexFunc(st.Groups, func(g status.Group) bool { return g.Leader == id || g.Leader == 0 }); {
-		case err == nil && i < 0:
-			return nil
-		case err == nil:
-			left = fmt.Sprintf("no other node leads Raft group %d", st.Groups[i].Group)
-		case ctx.Err() == nil:
-			left = err.Error()
+// awaitDrained waits until the cluster can do without node id. If the wait runs out, it prints the status and fails.
+func awaitDrained(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, id int32, wait time.Duration) error {
+	seen, left := awaitStatus(ctx, client, []string{addr}, wait, func(s *seenStatus) string {
+		if s.err != nil {
+			return "no status was read"
 		}
-		if !watch.Pause(ctx, statusAskEvery) {
-			return fmt.Errorf("node %d is drained, but %s: do not stop it yet, and see lockstep status", id, left)
-		}
+		return stillNeeded(&s.Cluster, id)
+	})
+	if left == "" {
+		return nil
 	}
+
+	unread := seen.print(cmd.OutOrStdout(), textFlag(cmd, "output"))
+	return errors.Join(fmt.Errorf("node %d is drained, but %s: do not stop it yet", id, left), unread)
+}
+
+// stillNeeded says why a node must not be stopped, "" if it may be.
+func stillNeeded(st *status.Cluster, id int32) string {
+	if i := slices.IndexFunc(st.Groups, func(g status.Group) bool { return g.Leader == id || g.Leader == 0 }); i >= 0 {
+		return fmt.Sprintf("no other node leads Raft group %d", st.Groups[i].Group)
+	}
+	return st.Counted().Needed[id]
 }
 
 func undrainCommand() *cobra.Command {

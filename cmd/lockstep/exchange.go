@@ -124,9 +124,7 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	case err != nil:
 		return fmt.Errorf("do not stop the broker of node %d:\n  %w", id, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(s.wait, handOverWithin))
-	defer cancel()
-	if err := awaitDrained(ctx, client, s.addr, id); err != nil {
+	if err := awaitDrained(ctx, cmd, client, s.addr, id, max(s.wait, handOverWithin)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "the other brokers have everything, and node %d is drained\n"+

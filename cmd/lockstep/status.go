@@ -16,6 +16,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 )
@@ -54,23 +55,33 @@ func interruptible() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 }
 
+// ignoreLimitsVariable stands for --ignore-limits. The chart sets it, because an older image would reject the flag.
+const ignoreLimitsVariable = "LOCKSTEP_IGNORE_LIMITS"
+
+// statusFlags are the flags that decide the exit code of status.
+type statusFlags struct {
+	adminFlags
+	wait         time.Duration
+	ignoreLimits bool
+}
+
 func statusCommand() *cobra.Command {
-	var f adminFlags
-	var wait time.Duration
+	var f statusFlags
 	var ready, strict bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, Raft groups, leaders and lag, as one node sees them",
 		Long: `Show nodes, Raft groups, leaders and lag, as one node sees them. The exit code is 1 if the
-cluster is not healthy.
+cluster is not healthy, or if --wait runs out. A cluster is not healthy while a replica is
+incomplete, or while a limit refuses clients.
 
 With --ready it asks one node whether clients can use that node: it is a member, its
 broker is up, and every Raft group has a leader. A witness must vote in every Raft group
 instead of having a broker. Another node may be down. This is meant for health checks.
 
 With --strict the node must also be able to stand in for another: it votes in all its Raft
-groups, every node that is up reaches it, and it neither copies nor lags. Wait for that
-before you stop the next node.`,
+groups, every node that is up reaches it, and its replicas are complete. That says nothing
+of the other nodes: before you stop one, ask them all, or use --wait.`,
 		Example: `  lockstep status --wait 5m
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
 		Args: cobra.NoArgs,
@@ -78,7 +89,7 @@ before you stop the next node.`,
 			if err := f.check(); err != nil {
 				return err
 			}
-			if err := checkStatusWait(wait); err != nil {
+			if err := checkStatusWait(f.wait); err != nil {
 				return err
 			}
 			if strict && !ready {
@@ -94,18 +105,20 @@ before you stop the next node.`,
 			if ready {
 				return failed(showReady(ctx, client, f.addrs[0], strict, cmd.OutOrStdout()))
 			}
-			if err := awaitHealthy(ctx, client, &f, wait, cmd.ErrOrStderr()); err != nil {
-				return failed(err)
+			if f.wait > 0 {
+				return failed(f.awaitHealthy(ctx, client, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 			}
-			return failed(showStatus(ctx, client, &f, cmd.OutOrStdout()))
+			return failed(f.showStatus(ctx, client, cmd.OutOrStdout()))
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long until the cluster is healthy and no replica is being copied")
+	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until the cluster is healthy and every replica is complete, and fail after this time")
+	cmd.Flags().BoolVar(&f.ignoreLimits, "ignore-limits", os.Getenv(ignoreLimitsVariable) == "true",
+		"succeed although a limit refuses clients, for the restarts that raise it; or $"+ignoreLimitsVariable+"=true")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
-	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether it is safe to restart the next node (/readyz?strict=true)")
+	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether it can stand in for another node (/readyz?strict=true)")
 	configFlag(cmd, "ask the node with this configuration file, which names its port and certificate, instead of --admin")
-	for _, other := range []string{"wait", "output"} {
+	for _, other := range []string{"wait", "output", "ignore-limits"} {
 		cmd.MarkFlagsMutuallyExclusive("ready", other)
 	}
 	for _, other := range []string{"admin", "admin-ca", "admin-cert", "admin-key"} {
@@ -141,20 +154,17 @@ func showReady(ctx context.Context, client *admin.Client, addr string, strict bo
 	return err
 }
 
-func showStatus(ctx context.Context, client *admin.Client, f *adminFlags, w io.Writer) error {
-	st, raw, err := anyStatus(ctx, client, f.addrs)
-	if err != nil {
+func (f *statusFlags) showStatus(ctx context.Context, client *admin.Client, w io.Writer) error {
+	var seen seenStatus
+	seen.Cluster, seen.raw, seen.err = anyStatus(ctx, client, f.addrs)
+	if err := seen.print(w, f.output); err != nil {
 		return err
 	}
-	if f.output == outputJSON {
-		_, err = w.Write(raw)
-	} else {
-		err = printStatus(w, &st)
+
+	if seen.FirstProblem(f.ignoreLimits) != "" {
+		return errNotHealthy
 	}
-	if err == nil && !st.Healthy {
-		err = errNotHealthy
-	}
-	return err
+	return nil
 }
 
 // anyStatus asks the nodes one after the other until one responds.
@@ -179,6 +189,7 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	for _, warning := range st.Warnings {
 		fmt.Fprintf(w, "  warning: %s\n", warning)
 	}
+	printUnderReplicated(w, st.Counted())
 	printProfiles(w, st)
 	printTransactions(w, st.Transactions)
 	printShareGroups(w, st.ShareGroups)
@@ -212,6 +223,24 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 		return err
 	}
 	return printRecovery(w, st)
+}
+
+// maxUnderReplicatedShown bounds the partitions that the text names. The JSON has more.
+const maxUnderReplicatedShown = 5
+
+func printUnderReplicated(w io.Writer, r *safety.Report) {
+	if r.UnderReplicated == 0 {
+		return
+	}
+
+	fmt.Fprintf(w, "  under-replicated partitions: %d\n", r.UnderReplicated)
+	shown := r.Partitions[:min(len(r.Partitions), maxUnderReplicatedShown)]
+	for _, p := range shown {
+		fmt.Fprintf(w, "    %s  complete on: %s  not on: %s\n", p.Name(), dash(idList(p.Complete)), idList(p.Incomplete))
+	}
+	if more := r.UnderReplicated - len(shown); more > 0 {
+		fmt.Fprintf(w, "    and %d more\n", more)
+	}
 }
 
 func printShareGroups(w io.Writer, s status.ShareGroups) {
@@ -294,7 +323,7 @@ func headline(st *status.Cluster) string {
 		st.ClusterID, health, catalog, tolerance(st), st.Topics, st.NodeID)
 }
 
-// tolerance returns how many more nodes may fail before writes to a group stop.
+// tolerance returns how many more nodes may fail before a partition stops.
 func tolerance(st *status.Cluster) string {
 	t := st.Tolerance()
 	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))

@@ -14,12 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/repair"
 )
 
 func sampleStatus() status.Cluster {
-	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4,
+	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, Safety: &safety.Report{Tolerates: 1, AnyMajority: true},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
 			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},
@@ -100,6 +101,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	st := sampleStatus()
 	st.Healthy, st.Problems = false, []string{"node 3 is unreachable"}
 	st.Nodes[2].Alive, st.Groups[0].Leader = false, 0
+	st.Safety = nil
 	addr := serveStatus(t, &st)
 	out, code, err := runCommand(statusCommand(), "--admin", "127.0.0.1:1", "--admin", addr)
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {

@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
 )
 
 const (
@@ -23,46 +24,80 @@ func checkStatusWait(wait time.Duration) error {
 	return nil
 }
 
-// awaitHealthy returns when the cluster is healthy and nothing is copied, or when wait is
-// over. Until then it shows on w what it waits for.
-func awaitHealthy(ctx context.Context, client *admin.Client, f *adminFlags, wait time.Duration, w io.Writer) error {
-	if wait == 0 {
-		return nil
-	}
-	bar := progress.Start(w, "status")
-	defer bar.Done()
-	timeout, tick := time.After(wait), time.Tick(statusAskEvery)
-	for {
-		st, _, err := anyStatus(ctx, client, f.addrs)
-		if err != nil {
-			bar.Set(0, 0, "no node responds")
-		} else if percent, what := unfinished(&st); what == "" {
-			return nil
-		} else {
-			bar.SetPercent(percent, what)
+// seenStatus is the outcome of one request for the status.
+type seenStatus struct {
+	status.Cluster
+	raw []byte // as the node sent it
+	err error  // no node responded
+}
+
+// awaitStatus asks for the status until pending returns "", or wait is over. It returns the status on which it decided, and what
+// was still pending then. A second request might contradict the exit code, so callers print this one.
+func awaitStatus(ctx context.Context, client *admin.Client, addrs []string, wait time.Duration, pending func(*seenStatus) string) (seen seenStatus, left string) {
+	for end := time.Now().Add(wait); ; {
+		seen.Cluster, seen.raw, seen.err = anyStatus(ctx, client, addrs)
+		left = pending(&seen)
+		if left == "" || !time.Now().Before(end) {
+			return seen, left
 		}
-		select {
-		case <-tick:
-		case <-timeout:
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
+
+		if !watch.Pause(ctx, min(statusAskEvery, time.Until(end))) {
+			return seenStatus{err: context.Cause(ctx)}, left
 		}
 	}
 }
 
+// print writes the status, or returns why there is none.
+func (s *seenStatus) print(w io.Writer, output string) error {
+	switch {
+	case s.err != nil:
+		return s.err
+	case output == outputJSON:
+		_, err := w.Write(s.raw)
+		return err
+	}
+	return printStatus(w, &s.Cluster)
+}
+
+// awaitHealthy waits until the cluster is healthy and nothing is copied, and prints the status. It fails when the wait is over.
+func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w, errs io.Writer) error {
+	bar := progress.Start(errs, "status")
+	seen, left := awaitStatus(ctx, client, f.addrs, f.wait, func(s *seenStatus) string {
+		percent, what := int64(0), "no node responds"
+		if s.err == nil {
+			percent, what = f.unfinished(&s.Cluster)
+		}
+		if what != "" {
+			bar.SetPercent(percent, what)
+		}
+		return what
+	})
+	bar.Done()
+
+	if err := seen.print(w, f.output); err != nil || left == "" {
+		return err
+	}
+	return fmt.Errorf("%w after --wait %s: %s", errNotHealthy, f.wait, left)
+}
+
 // unfinished returns what the command waits for, "" if the cluster is healthy and complete.
-func unfinished(st *status.Cluster) (percent int64, what string) {
+func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string) {
 	for _, n := range st.Nodes {
 		if n.Recovery != nil && n.Recovery.Copy != nil {
 			return int64(n.Recovery.Copy.Percent), fmt.Sprintf("node %d copies %s", n.ID, copyText(n.Recovery.Copy))
 		}
 	}
-	if !st.Healthy {
-		what = "not healthy"
-		if len(st.Problems) > 0 {
-			what = st.Problems[0]
+
+	if what = st.FirstProblem(f.ignoreLimits); what != "" || st.Safety != nil {
+		return 0, what
+	}
+
+	// An older node calls the cluster healthy although replicas are incomplete.
+	counted := st.Counted()
+	for _, n := range st.Nodes {
+		if why := counted.Lacks(n.ID); why != "" {
+			return 0, fmt.Sprintf("node %d %s", n.ID, why)
 		}
 	}
-	return 0, what
+	return 0, ""
 }

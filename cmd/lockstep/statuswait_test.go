@@ -7,6 +7,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/internal/cluster/safety"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/apply"
 )
 
 // Waiting ends when nothing is copied any more and the cluster is healthy, or
@@ -28,8 +32,8 @@ func TestStatusWait(t *testing.T) {
 	if out, code, err := runCommand(statusCommand(), "--admin", addr, "--wait", "1m"); code != 0 || strings.Contains(out, "42% of 5") {
 		t.Errorf("exit %d, %v\n%s", code, err, out)
 	}
-	if asked != 4 {
-		t.Errorf("asked %d times, not until nothing is copied and once for what is shown", asked)
+	if asked != 3 {
+		t.Errorf("asked %d times, not until nothing is copied", asked)
 	}
 	sick := sampleStatus()
 	sick.Healthy, sick.Problems = false, []string{"node 3 is away"}
@@ -44,11 +48,60 @@ func TestStatusWait(t *testing.T) {
 		}
 	}
 	sick.Problems = nil
-	if percent, what := unfinished(&sick); percent != 42-1 || !strings.Contains(what, "node 3 copies") {
+	if percent, what := new(statusFlags).unfinished(&sick); percent != 42-1 || !strings.Contains(what, "node 3 copies") {
 		t.Errorf("%d, %q", percent, what)
 	}
 	sick.Nodes = nil
-	if _, what := unfinished(&sick); what != "not healthy" {
+	if _, what := new(statusFlags).unfinished(&sick); what != "not healthy" {
 		t.Errorf("%q", what)
+	}
+}
+
+func TestWaitThatRunsOutFails(t *testing.T) {
+	for want, st := range map[string]status.Cluster{
+		"node 3 copies 42%":               sampleStatus(),
+		"partition orders/0 is attaching": olderStatus(apply.StateConnecting, 2),
+	} {
+		out, code, err := runCommand(statusCommand(), "--admin", serveStatus(t, &st), "--wait", "20ms")
+		if code != exitFailed || !strings.Contains(err.Error(), want) || !strings.Contains(out, "3/3 nodes") {
+			t.Errorf("%s: exit %d, %v\n%s", want, code, err, out)
+		}
+	}
+}
+
+func TestDrainFailsWhileTheNodeIsNeeded(t *testing.T) {
+	st := olderStatus(apply.StateReady)
+	st.Safety = &safety.Report{Needed: map[int32]string{2: "it has the last replica"}, UnderReplicated: 8,
+		Partitions: []safety.UnderReplicated{{Topic: "orders", Complete: []int32{2}, Incomplete: []int32{1, 3}}}}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(&st) }))
+	defer s.Close()
+
+	out, code, err := runCommand(drainCommand(), "2", "--admin", s.URL, "--wait", "20ms")
+	if code != exitFailed || !strings.Contains(err.Error(), "last replica") || !strings.Contains(out, "orders/0  complete on: 2  not on: 1,3\n    and 7 more") {
+		t.Errorf("exit %d, %v\n%s", code, err, out)
+	}
+	if _, code, err := runCommand(drainCommand(), "3", "--admin", s.URL); code != 0 {
+		t.Errorf("another node: exit %d, %v", code, err)
+	}
+}
+
+func TestStatusCanIgnoreLimits(t *testing.T) {
+	exit := func(problems []string, args ...string) int {
+		st := olderStatus(apply.StateReady)
+		st.Healthy, st.Problems, st.Limits = false, problems, []string{"full"}
+		_, code, _ := runCommand(statusCommand(), append(args, "--admin", serveStatus(t, &st))...)
+		return code
+	}
+
+	for _, wait := range []string{"--wait=0", "--wait=10ms"} {
+		got := [...]int{exit([]string{"full"}, wait), exit([]string{"full"}, wait, "--ignore-limits"), exit([]string{"full", "down"}, wait, "--ignore-limits")}
+		if got != [...]int{exitFailed, 0, exitFailed} {
+			t.Errorf("%s: exit codes %v", wait, got)
+		}
+	}
+
+	t.Setenv(ignoreLimitsVariable, "true")
+	if code := exit([]string{"full"}); code != 0 {
+		t.Errorf("with the variable: exit %d", code)
 	}
 }

@@ -64,7 +64,7 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement
 		n := nodes[other]
 		return other == id || n.State != fsm.NodeMember || n.Witness || n.Excused
 	})
-	n, bad := nodes[id], unhealthy(c.withoutWrittenOff(others, known), known)
+	n, bad := nodes[id], c.unfit(c.withoutWrittenOff(others, known), known)
 	if n == nil || n.Witness || n.Excused || fsm.WitnessOf(nodes) == 0 || len(others) == 0 || len(bad) < len(others) {
 		return nil // safe, or the catalog will reject the request with a better reason
 	}

@@ -233,7 +233,7 @@ func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Anno
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]
 		others := raftnode.Without(p.Nodes, id)
-		if p.Includes(id) && len(others) > 0 && 2*len(unhealthy(others, announced)) >= len(others) {
+		if p.Includes(id) && len(others) > 0 && 2*len(c.unfit(others, announced)) >= len(others) {
 			return group, false
 		}
 	}

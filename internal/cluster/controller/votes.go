@@ -85,6 +85,11 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 	if 2*here <= voters {
 		return fmt.Errorf("remove node %d: of the %d remaining voters only %d are up", gone.Node, voters, here)
 	}
+
+	// Another broker may have lost its disk since the removal was accepted.
+	if last := c.countReplicas(announced).LastReplica(g.ID, gone.Node); last != "" {
+		return fmt.Errorf("remove node %d: it has the only complete replica of %s", gone.Node, last)
+	}
 	return nil
 }
 

@@ -54,21 +54,6 @@ func successor(group uint32, ids, remaining []int32, drained func(int32) bool, a
 	return s.best(fitness.Yield)
 }
 
-// unfit returns an error for each node that is unhealthy, or excused (the Raft logs do not wait for its broker). A witness
-// only has to be able to vote.
-func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
-	for _, id := range ids {
-		switch why := monitor.UnhealthyReason(announced[id]); {
-		case c.node.IsWitness(id) && monitor.CanVote(announced[id]):
-		case why != "":
-			bad = append(bad, fmt.Errorf("node %d %s", id, why))
-		case slices.Contains(c.node.Excused(), id):
-			bad = append(bad, fmt.Errorf("node %d is excused, and its broker does not have everything yet", id))
-		}
-	}
-	return bad
-}
-
 // RefusePlacement rejects assigning Raft groups to nodes if the cluster has a witness, that is, if witness is not 0.
 func RefusePlacement(witness int32) error {
 	if witness == 0 {

@@ -10,7 +10,8 @@ import (
 //	to take over from a leader that must go   CaughtUp          FarBehind entries
 //	to take over when no client may notice    Current           and Late, and MaxRaftLag
 //	to serve consumers as a follower          Progress.Serves   it had everything maxFollowerLag ago
-//	to let the next node restart              StandIn           FarBehind entries, and maxStandInLag
+//	to count as a complete replica            package safety    it has all that is older than MaxCompleteLag
+//	to let the next node restart              StandIn           that, and FarBehind entries
 //	to get a vote                             MayVote           FarBehind entries, and all up to a mark
 //	to let another replica be removed         Has               all up to an index
 //	to be awaited by the Raft logs again      HasDurably        and has flushed what its Raft log has trimmed
@@ -24,8 +25,8 @@ const (
 	MaxRaftLag = time.Second
 	// maxFollowerLag corresponds to Kafka's replica.lag.time.max.ms. It equals the lifetime of an announcement.
 	maxFollowerLag = 1500 * time.Millisecond
-	// maxStandInLag is the most lag with which a node counts as ready during a rolling restart.
-	maxStandInLag = 3 * time.Second
+	// MaxCompleteLag is the most lag with which a replica counts as complete. The Raft logs have the newer records.
+	MaxCompleteLag = 3 * time.Second
 )
 
 // Replica is a node's reported state in one Raft group.
@@ -78,7 +79,7 @@ func (r Replica) StandIn(applied, leaderApplied uint64) error {
 		return fmt.Errorf("its log lacks %d entries of Raft group %d", leaderApplied-applied, r.Group)
 	case !near(r.Broker, r.Applied):
 		return fmt.Errorf("its broker lacks %d entries of Raft group %d", r.Applied-r.Broker, r.Group)
-	case r.Lag > maxStandInLag:
+	case r.Lag > MaxCompleteLag:
 		return fmt.Errorf("its broker lags in Raft group %d by %.1f s", r.Group, r.Lag.Seconds())
 	}
 	return nil

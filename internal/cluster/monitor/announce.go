@@ -70,7 +70,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 }
 
 func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
-	rep := GroupReport{Group: g.ID, Role: "none", AppliedIndex: g.Log().Applied().Get()}
+	rep := GroupReport{Group: g.ID, Role: "none", AppliedIndex: g.Log().Applied().Get(), Missing: &MissingReport{All: true}}
 	r := g.Raft()
 	if r == nil {
 		return rep
@@ -91,6 +91,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
 	}
 	rep.Pace = c.ownPace(&rep, l != nil)
+	rep.Missing = c.ownMissing(&rep, l != nil, &st)
 	rep.Log.Room, rep.Log.Floor = new(g.LogRoom()), c.ownFloor(g)
 	if l == nil {
 		return rep

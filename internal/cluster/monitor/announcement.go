@@ -73,6 +73,8 @@ type GroupReport struct {
 	Servers map[int32]bool `json:"servers,omitempty"`
 	// Offline are partitions that the node's broker cannot serve now, at most maxOffline.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
+	// Missing is nil on older builds; see MissingPartitions.
+	Missing *MissingReport `json:"missing,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
 }

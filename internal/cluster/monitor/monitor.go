@@ -69,6 +69,7 @@ type Applier interface {
 	NoteFollowerRead(tp fsm.TP)
 	NoteLeaderApplied(group uint32, applied uint64)
 	Status(group uint32) apply.GroupStatus
+	Missing(group uint32, due uint64) (partitions []fsm.TP, all bool)
 	Changes() *watch.Index
 	BoundTopics(limit int) []topics.Bound
 }
@@ -112,6 +113,7 @@ type announcer struct {
 	announceDue chan struct{}     // capacity 1
 	outboxes    map[int32]*outbox // by peer; owned by announceLoop
 	commitMarks []commitMarks     // by group; owned by announceLoop
+	dueIndexes  []dueIndex        // by group; owned by announceLoop
 	paces       []pace            // by group; owned by announceLoop
 }
 
@@ -132,7 +134,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	host, _ := os.Hostname() // only shown to operators, and may be empty
 	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
 		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
-			commitMarks: make([]commitMarks, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
+			commitMarks: make([]commitMarks, len(n.Groups())), dueIndexes: make([]dueIndex, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
 		views:     publisher{viewStale: make(chan struct{}, 1), visibility: visibility{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerVisibility)}},
 		store:     newStore(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}

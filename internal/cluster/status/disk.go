@@ -43,7 +43,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	switch {
 	case first == nil:
 	case monitor.DisksFull(announced):
-		s.Problems = append(s.Problems, "producers are refused: "+lowText+largest(first)+next)
+		s.addLimit("producers are refused: " + lowText + largest(first) + next)
 	case len(low) > 0:
 		s.Warnings = append(s.Warnings, lowText+largest(first)+next)
 	default:

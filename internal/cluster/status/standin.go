@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 )
 
 // A rolling restart stops the next node once the previous one is ready. Ready must mean that it can stand in for the next
@@ -16,11 +17,12 @@ import (
 type NotReadyReasons struct {
 	Votes    error // it is no voter of a group that it should hold
 	Peers    error // a node that is up does not reach it
-	Replicas error // a partition is offline on its broker, or not checked yet
+	Replicas error // a replica on its broker is not complete
 	Lag      error // its log or its broker is behind
 }
 
-// NotReadyReasons checks only this node; a peer that is down does not make it unready. Any goroutine.
+// NotReadyReasons checks only this node. If a peer's fault made it unready, one failure would take every pod out of service. Any
+// goroutine.
 func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	announced := c.monitor.Announcements()
 	own := announced[c.self]
@@ -34,15 +36,15 @@ func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 		}
 	}
 	s.Votes, s.Peers = c.membershipReason(own), c.peersReason(announced)
-	if own.Recovery != nil && own.Recovery.Copy != nil {
-		s.Replicas = fmt.Errorf("%d partitions are being copied", own.Recovery.Copy.Partitions)
+	published, _ := c.monitor.Published()
+	if why := safety.Count(safety.Observe(c.node, announced, published.View.CatalogReady)).Lacks(c.self); why != "" {
+		s.Replicas = fmt.Errorf("node %d %s", c.self, why)
 	}
 	places := c.node.Placements()
 	for _, g := range c.node.Groups() {
 		if p := places[g.ID]; p != nil && !p.Includes(c.self) {
 			continue
 		}
-		rep := &own.Groups[g.ID]
 		leader, lead := monitor.AnnouncedLeader(g.ID, announced)
 		switch {
 		case lead == nil || g.Leader.Get() != leader:
@@ -51,10 +53,6 @@ func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
 		default:
 			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
-		}
-		if len(rep.Offline) > 0 {
-			p := &rep.Offline[0]
-			note(&s.Replicas, fmt.Errorf("partition %s/%d is %s", p.Topic, p.Partition, p.State))
 		}
 	}
 	return s

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 )
@@ -40,6 +41,7 @@ type Cluster struct {
 	Healthy   bool     `json:"healthy"`
 	Problems  []string `json:"problems,omitempty"`
 	Warnings  []string `json:"warnings,omitempty"` // they do not affect Healthy
+	Limits    []string `json:"limits,omitempty"`   // those of Problems that are limits which refuse clients
 	Nodes     []Node   `json:"nodes"`
 	Groups    []Group  `json:"groups"`
 	Topics    int      `json:"topics"`
@@ -48,9 +50,11 @@ type Cluster struct {
 	// Transactions is absent if the build does not support them.
 	Transactions Transactions `json:"transactions,omitzero"`
 	ShareGroups  ShareGroups  `json:"share_groups,omitzero"`
-	// OneCopy says why acknowledged records may be on one disk only. It needs a witness (a voter without a broker).
+	// Safety counts the complete replicas. It is nil in the status of an older node; see Counted.
+	Safety *safety.Report `json:"safety,omitempty"`
+	// OneCopy says why acknowledged records may be on one disk only.
 	OneCopy []string `json:"one_copy,omitempty"`
-	// LogWait is set while the Raft logs of such a cluster grow for a broker that is behind.
+	// LogWait is set while the Raft logs of a cluster with a witness grow for a broker that is behind.
 	LogWait *LogWait `json:"log_wait,omitempty"`
 	// Backup is set if a node that is up has backup.to.
 	Backup *Backup `json:"backup,omitempty"`
@@ -60,6 +64,8 @@ type Cluster struct {
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
 	// LeaderChanges are the latest changes that this node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
+
+	incomplete int // how many of Problems say that a node's replicas are incomplete
 }
 
 // Node is one member.
@@ -158,7 +164,9 @@ func (c *Reporter) Status() Cluster {
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
-	c.addWitnessStatus(&out, announced)
+	if c.node.Witness() != 0 {
+		out.addLogWait(announced)
+	}
 	if s.View.CatalogReady { // a stale catalog may have an old feature level
 		out.addLevelProblem(c.node, registered, announced)
 	}
@@ -171,6 +179,7 @@ func (c *Reporter) Status() Cluster {
 		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
 	}
+	out.addSafety(safety.Observe(c.node, announced, s.View.CatalogReady), c.monitor.LastAnnouncements())
 	if out.NotReady = s.Unserved(); out.NotReady > 0 {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}

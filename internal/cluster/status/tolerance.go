@@ -1,68 +1,97 @@
 package status
 
 import (
+	"fmt"
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 )
+
+// OneCopy is the prefix of the messages that Cluster.OneCopy causes.
+const OneCopy = "one copy: "
 
 // Tolerance says how many failures a cluster survives.
 type Tolerance struct {
-	Up int // nodes that are alive and have no problem
-	// Spare is how many more nodes may fail before a Raft group loses its majority or its last broker. It is negative if a
-	// group has already lost its majority.
-	Spare       int
+	Up          int  // nodes that are alive and have no problem
+	Spare       int  // safety.Report.Tolerates
 	AnyMajority bool // at least one group has its majority
 }
 
-// Tolerance judges the cluster by the group with the fewest voters to spare.
+// Tolerance returns the figures of the headline.
 func (s *Cluster) Tolerance() Tolerance {
-	t := Tolerance{Spare: s.spareVoters(nil)} // all members vote in the catalog's group
+	counted := s.Counted()
+	t := Tolerance{Spare: counted.Tolerates, AnyMajority: counted.AnyMajority}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Alive && n.Problem == "" {
 			t.Up++
 		}
 	}
-	for _, g := range s.Groups {
-		spare := s.spareVoters(g.Placed)
-		t.Spare, t.AnyMajority = min(t.Spare, spare), t.AnyMajority || spare >= 0
-	}
-	if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Witness }) {
-		t.Spare = min(t.Spare, s.spareBrokers())
-	}
 	return t
 }
 
-// spareBrokers returns the number of serving brokers minus one. With a witness (a voter without a broker), the majority can
-// outlive the last broker.
-func (s *Cluster) spareBrokers() int {
-	serving := 0
+// addSafety counts the complete replicas. s.Nodes must be filled. last has each node's newest announcement, however old.
+func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*monitor.Announcement) {
+	s.Safety = safety.Count(c)
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Broker.State == "up" && n.Problem == "" && !n.Excused {
-			serving++
+		if why := s.Safety.Lacks(s.Nodes[i].ID); why != "" {
+			s.Problems = append(s.Problems, fmt.Sprintf("node %d %s", s.Nodes[i].ID, why))
+			s.incomplete++
 		}
 	}
-	return max(serving-1, 0)
+
+	s.OneCopy = safety.OneCopy(c, last)
+	for _, why := range s.OneCopy {
+		s.Problems = append(s.Problems, OneCopy+why)
+	}
+
+	if len(c.Nodes) == 2 && slices.ContainsFunc(c.Nodes, func(n safety.Node) bool { return n.Witness }) {
+		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
+		s.Warnings = append(s.Warnings, OneCopy+s.OneCopy[0])
+	}
 }
 
-// spareVoters returns how many more voters are up than a majority needs. If placed (the group's assigned nodes) is empty,
-// every node that has finished joining counts as a voter.
-func (s *Cluster) spareVoters(placed []int32) int {
-	voters, up := 0, 0
+// OnlyIncomplete reports whether incomplete replicas are the only problem. It is known only on the node that made the status.
+func (s *Cluster) OnlyIncomplete() bool { return len(s.Problems) == s.incomplete }
+
+// Counted returns s.Safety. An older node sends none, so its replicas are counted from the rest of its status. That does not
+// list the partitions, so none is reported as under-replicated.
+func (s *Cluster) Counted() *safety.Report {
+	if s.Safety != nil {
+		return s.Safety
+	}
+
+	c := safety.Cluster{Announced: make(map[int32]*monitor.Announcement)}
+	for _, g := range s.Groups {
+		c.Groups = append(c.Groups, safety.Group{Placed: g.Placed})
+	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		joining := n.Membership == string(fsm.NodeJoining)
-		votes := slices.Contains(placed, n.ID)
-		if len(placed) == 0 {
-			votes = !joining && n.Membership != string(fsm.NodeAwaited)
-		}
-		if !votes {
-			continue
-		}
-		voters++
-		if n.Alive && (n.Problem == "" || joining) { // joining is always listed as a problem
-			up++
+		c.Nodes = append(c.Nodes, safety.Node{ID: n.ID, State: fsm.NodeState(n.Membership), Witness: n.Witness, Excused: n.Excused})
+		if n.Alive {
+			c.Announced[n.ID] = s.announcementOf(n)
 		}
 	}
-	return up - (voters/2 + 1)
+	return safety.Count(c)
+}
+
+// announcementOf restores those parts of a node's announcement that safety.Count reads.
+func (s *Cluster) announcementOf(n *Node) *monitor.Announcement {
+	a := &monitor.Announcement{Node: n.ID, Stopping: n.State == NodeStopping, Broker: monitor.BrokerReport{Up: n.Broker.State == "up", Witness: n.Witness}}
+	if n.Membership != string(fsm.NodeJoining) { // joining is always listed as a problem
+		a.Problem = n.Problem
+	}
+
+	for _, g := range s.Groups {
+		rep := monitor.GroupReport{Group: g.Group, Role: monitor.RoleAway}
+		if i := slices.IndexFunc(g.Members, func(m Replica) bool { return m.Node == n.ID }); i >= 0 {
+			m := &g.Members[i]
+			rep.Role, rep.Leading = m.Role, g.Leader == n.ID
+			rep.AppliedIndex, rep.BrokerIndex = m.Applied, m.Broker
+			rep.LagReport, rep.Offline = m.LagReport, m.Offline
+		}
+		a.Groups = append(a.Groups, rep)
+	}
+	return a
 }

@@ -15,9 +15,6 @@ import (
 // BrokerWitness is the Broker.State of a witness, which is a voter without a broker.
 const BrokerWitness = "witness"
 
-// OneCopy is the prefix of the messages that Cluster.OneCopy causes.
-const OneCopy = "one copy: "
-
 // LogWait describes the Raft log that will fill first while it retains entries for a lagging broker.
 type LogWait struct {
 	Node    int32   `json:"node"` // the lagging broker's node
@@ -40,62 +37,6 @@ func (c *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
 func (g *Group) witnessLeads() string {
 	if slices.ContainsFunc(g.Members, func(m Replica) bool { return m.Witness && m.Role == "leader" }) {
 		return " that serves clients: the witness leads it until a node with a broker has the whole log"
-	}
-	return ""
-}
-
-// addWitnessStatus adds the checks for a cluster with a witness. s.Nodes must be filled.
-func (c *Reporter) addWitnessStatus(s *Cluster, announced map[int32]*monitor.Announcement) {
-	if c.node.Witness() != 0 {
-		s.addOneCopy(c.monitor.LastAnnouncements())
-		s.addLogWait(announced)
-	}
-}
-
-// addOneCopy reports why fewer than two brokers have all records, or can get them from the Raft logs. A node that is merely
-// down still counts, because the logs retain its records.
-func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
-	var reasons []string
-	brokers := 0
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; !n.Witness {
-			brokers++
-			if why := incompleteBroker(n, last[n.ID]); why != "" {
-				reasons = append(reasons, why)
-			}
-		}
-	}
-	switch {
-	case brokers-len(reasons) >= 2:
-	case len(reasons) == 0: // no fault: the cluster has only one broker
-		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
-		s.Warnings = append(s.Warnings, OneCopy+s.OneCopy[0])
-	default:
-		s.OneCopy = reasons
-		for _, why := range reasons {
-			s.Problems = append(s.Problems, OneCopy+why)
-		}
-	}
-}
-
-// incompleteBroker returns why a node's broker lacks records that no Raft log keeps for it, empty if
-// it does not. Its last announcement may be nil.
-func incompleteBroker(n *Node, last *monitor.Announcement) string {
-	incomplete := 0
-	if last != nil {
-		for i := range last.Groups {
-			incomplete += last.Groups[i].Incomplete
-		}
-	}
-	switch {
-	case n.Excused:
-		return fmt.Sprintf("node %d is excused, so the Raft logs do not wait for it; that ends when its broker has everything again", n.ID)
-	case n.Membership != "":
-		return fmt.Sprintf("node %d is %s", n.ID, n.Membership)
-	case !n.Alive && n.Problem != "" && n.Incarnation != "": // rejected by its peers, for example after losing its disk
-		return fmt.Sprintf("node %d is kept out of the cluster", n.ID)
-	case incomplete > 0:
-		return fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, incomplete)
 	}
 	return ""
 }

@@ -1,37 +1,11 @@
 package status
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"lockstep/internal/cluster/monitor"
 )
-
-func TestOneCopy(t *testing.T) {
-	incomplete := &monitor.Announcement{Groups: []monitor.GroupReport{{Incomplete: 1}, {Incomplete: 2}}}
-	for name, c := range map[string]struct {
-		others []Node // beside node 1 and the witness
-		last   *monitor.Announcement
-		want   string
-	}{
-		"away":             {[]Node{{ID: 2}}, nil, ""},
-		"excused":          {[]Node{{ID: 2, Excused: true}}, nil, "node 2 is excused"},
-		"being refilled":   {[]Node{{ID: 2, Alive: true}}, incomplete, "no complete replica of 3 partitions"},
-		"away, incomplete": {[]Node{{ID: 2}}, incomplete, "no complete replica of 3 partitions"},
-		"lost its disk":    {[]Node{{ID: 2, Incarnation: "a", Problem: "it has another incarnation"}}, nil, "kept out"},
-		"replaced":         {[]Node{{ID: 2, Membership: "awaited"}}, nil, "node 2 is awaited"},
-		"a third joins":    {[]Node{{ID: 2}, {ID: 4, Membership: "joining"}}, nil, ""},
-		"one broker":       {nil, nil, "only one broker"},
-	} {
-		s := Cluster{Nodes: append([]Node{{ID: 1}, {ID: 3, Witness: true}}, c.others...)}
-		s.addOneCopy(map[int32]*monitor.Announcement{2: c.last})
-		report := strings.Join(slices.Concat(s.Problems, s.Warnings), "\n")
-		if (c.want == "") != (s.OneCopy == nil) || !strings.Contains(report, c.want) || (s.Warnings != nil) != (c.others == nil) {
-			t.Errorf("%s: %q, problems %q, warnings %q", name, s.OneCopy, s.Problems, s.Warnings)
-		}
-	}
-}
 
 func TestLogWait(t *testing.T) {
 	filling := func(percent int64, seconds float64) *monitor.FloorReport {

@@ -26,6 +26,10 @@ func (a *noApplier) Status(group uint32) apply.GroupStatus {
 	return apply.GroupStatus{BrokerApplied: a.node.Group(group).Log().Applied().Get()}
 }
 
+func (a *noApplier) Missing(group uint32, due uint64) (partitions []fsm.TP, all bool) {
+	return nil, a.Status(group).BrokerApplied < due
+}
+
 func (a *noApplier) Changes() *watch.Index        { return &a.changes }
 func (*noApplier) Ready(fsm.TP, int64) bool       { return false }
 func (*noApplier) BoundTopics(int) []topics.Bound { return nil }

@@ -177,10 +177,7 @@ func (p *page) judge(st *status.Cluster) {
 		p.Tolerance = fmt.Sprintf("%d of %d nodes are up; one more failure can stop writes", up, len(st.Nodes))
 	}
 	switch {
-	case st.Healthy && len(p.Copies) > 0:
-		p.Verdict = warn("Catching up")
-		p.Tolerance += "; clients are served, and not every broker has everything yet"
-	case st.Healthy:
+	case st.Healthy && len(p.Copies) == 0:
 		p.Verdict = good("Healthy")
 	case t.Spare < 0 && t.AnyMajority:
 		p.Verdict = bad("Not everything can be used")
@@ -192,6 +189,9 @@ func (p *page) judge(st *status.Cluster) {
 		p.Verdict = bad("Not everything can be used")
 	case len(st.OneCopy) > 0:
 		p.Verdict = warn("One copy")
+	case len(p.Copies) > 0 && st.OnlyIncomplete():
+		p.Verdict = warn("Catching up")
+		p.Tolerance += "; clients are served, and not every broker has everything yet"
 	default:
 		p.Verdict = warn("Needs attention")
 	}
@@ -201,6 +201,7 @@ func (p *page) judge(st *status.Cluster) {
 		}
 		return tone
 	}
+	underReplicated := st.Counted().UnderReplicated
 	copying := 0
 	for i := range st.Nodes {
 		if r := st.Nodes[i].Recovery; r != nil && r.Copy != nil {
@@ -211,6 +212,7 @@ func (p *page) judge(st *status.Cluster) {
 		{tone(up == len(st.Nodes), "warn"), "Nodes up", fmt.Sprintf("%d/%d", up, len(st.Nodes)), ""},
 		{tone(led == len(st.Groups), "bad"), "Raft groups with a leader", fmt.Sprintf("%d/%d", led, len(st.Groups)), ""},
 		{tone(st.NotReady == 0, "bad"), "Partitions not ready", count(st.NotReady), "of " + plural(st.Topics, "topic")},
+		{tone(underReplicated == 0, "warn"), "Under-replicated", count(underReplicated), "partitions"},
 		{tone(len(p.Offline) == 0, "warn"), "Offline replicas", count(len(p.Offline) + p.MoreOffline), "replicas"},
 		{tone(copying == 0, "warn"), "Still to be copied", count(copying), "copies"},
 		{"", "Largest lag", count(lag), "entries"},

@@ -158,12 +158,13 @@ func leadsCatalog(m status.Member) bool {
 // topics, and would then block on the new node's broker, which is not there yet.
 func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 	st, _, err := client.Status(ctx, addr)
-	if err != nil || len(st.Nodes) > 1 || st.Healthy {
+	if err != nil || len(st.Nodes) > 1 {
 		return err
 	}
-	why := "it is not healthy"
-	if len(st.Problems) > 0 {
-		why = st.Problems[0]
+
+	why := st.FirstProblem(true) // more nodes may be the cure for a limit
+	if why == "" {
+		return nil
 	}
 	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
 }

@@ -70,6 +70,8 @@ const (
 	CountTimeTwice Mutant = "count-time-twice"
 	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
+	// CountNoReplicas says how many failures the cluster tolerates by its voters alone.
+	CountNoReplicas Mutant = "count-no-replicas"
 )
 
 // Bugs that restoring a backup must reveal (internal/backup, and the bank workload of e2e/backup).
@@ -93,7 +95,7 @@ func OfBackup() []Mutant {
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
-	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader}
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader, CountNoReplicas}
 }
 
 // List returns every other mutant.

@@ -137,6 +137,15 @@ func (a *FakeApplier) Status(group uint32) apply.GroupStatus {
 	return s
 }
 
+// Missing takes every partition in Trouble for one with records.
+func (a *FakeApplier) Missing(group uint32, due uint64) (partitions []fsm.TP, all bool) {
+	s := a.Status(group)
+	for _, p := range s.Offline {
+		partitions = append(partitions, fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+	}
+	return partitions, s.BrokerApplied < due
+}
+
 func (a *FakeApplier) Changes() *watch.Index { return &a.changes }
 
 func (a *FakeApplier) Damaged() []apply.Damage {

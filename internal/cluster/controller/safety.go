@@ -1,0 +1,32 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
+)
+
+// countReplicas judges the cluster as lockstep status does. The caller leads a Raft group, or has waited for the catalog.
+func (c *links) countReplicas(announced map[int32]*monitor.Announcement) *safety.Report {
+	return safety.Count(safety.Observe(c.node, announced, true))
+}
+
+// unfit returns an error for each node of ids that cannot stand in for a node that stops or is removed: it is unhealthy, excused
+// (the Raft logs do not wait for its broker), or its replicas are not complete. A witness only has to be able to vote.
+func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
+	counted := c.countReplicas(announced)
+	for _, id := range ids {
+		switch why, lacks := monitor.UnhealthyReason(announced[id]), counted.LacksRecoverable(id); {
+		case c.node.IsWitness(id) && monitor.CanVote(announced[id]):
+		case why != "":
+			bad = append(bad, fmt.Errorf("node %d %s", id, why))
+		case slices.Contains(c.node.Excused(), id):
+			bad = append(bad, fmt.Errorf("node %d is excused, and its broker does not have everything yet", id))
+		case lacks != "":
+			bad = append(bad, fmt.Errorf("node %d %s", id, lacks))
+		}
+	}
+	return bad
+}

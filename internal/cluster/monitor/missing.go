@@ -1,0 +1,107 @@
+package monitor
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/replica/apply"
+)
+
+// maxMissing bounds the partitions that a MissingReport lists. Beyond it the whole Raft group counts as missing.
+const maxMissing = 20_000
+
+// MissingReport lists the partitions of a Raft group that are not known to be complete on a node's broker. Unlike
+// GroupReport.Offline it leaves none out, and it includes those that are served but behind. Package safety counts by it.
+type MissingReport struct {
+	// All is set if the node cannot vouch for any partition of the group.
+	All        bool               `json:"all,omitempty"`
+	Partitions map[uint64][]int32 `json:"partitions,omitempty"` // by topic id
+}
+
+func missingReport(partitions []fsm.TP) *MissingReport {
+	if len(partitions) > maxMissing {
+		return &MissingReport{All: true}
+	}
+
+	slices.SortFunc(partitions, fsm.TP.Compare)
+	m := &MissingReport{Partitions: make(map[uint64][]int32)}
+	for _, tp := range slices.Compact(partitions) {
+		m.Partitions[tp.Topic] = append(m.Partitions[tp.Topic], tp.Partition)
+	}
+	return m
+}
+
+// MissingPartitions returns rep.Missing. For an older build, which sends none, it assumes the worst that the rest of the report
+// allows. leader is nil if the group has none.
+func (rep *GroupReport) MissingPartitions(leader *GroupReport) *MissingReport {
+	if rep.Missing != nil {
+		return rep.Missing
+	}
+
+	behind := leader != nil && rep.BrokerIndex+fitness.FarBehind < leader.AppliedIndex
+	if behind || seconds(rep.LagSeconds) > fitness.MaxCompleteLag || rep.OfflineCapped() {
+		return &MissingReport{All: true}
+	}
+
+	var partitions []fsm.TP
+	for _, p := range rep.Offline {
+		partitions = append(partitions, fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+	}
+	return missingReport(partitions)
+}
+
+// OfflineCapped reports whether rep.Offline may leave partitions out.
+func (rep *GroupReport) OfflineCapped() bool { return len(rep.Offline) >= maxOffline }
+
+// dueIndex follows the index up to which a complete replica has a Raft group's entries: what the leader had applied
+// fitness.MaxCompleteLag ago. The local applied index would hide entries that have not arrived. announceLoop owns it.
+type dueIndex struct {
+	marks commitMarks
+	heard time.Time // when a leader was last heard
+	floor uint64    // the leader's index after the last silence; entries up to it are of unknown age, so they are due at once
+}
+
+func (d *dueIndex) note(now time.Time, leaderApplied uint64) {
+	if now.Sub(d.heard) > fitness.MaxCompleteLag {
+		d.floor = leaderApplied
+	}
+	d.heard = now
+	d.marks.note(now, leaderApplied)
+}
+
+// at returns the due index. It is unknown until this process has heard a leader.
+func (d *dueIndex) at(now time.Time) (index uint64, known bool) {
+	return max(d.floor, d.marks.appliedAt(now.Add(-fitness.MaxCompleteLag))), !d.heard.IsZero()
+}
+
+// ownMissing reports on the local broker. rep has the group's indexes, and st is what the applier said of the group.
+func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStatus) *MissingReport {
+	now, index := time.Now(), &c.own.dueIndexes[rep.Group]
+	if leading {
+		index.note(now, rep.AppliedIndex)
+	} else if _, leader := AnnouncedLeader(rep.Group, c.Known()); leader != nil {
+		index.note(now, leader.AppliedIndex)
+	}
+
+	due, known := index.at(now)
+	b := c.cfg.Broker()
+	if !known || !b.Up && !b.Witness {
+		return &MissingReport{All: true}
+	}
+	if len(st.Offline) == 0 && st.BrokerApplied >= due { // the usual case needs no second pass over the partitions
+		return &MissingReport{}
+	}
+
+	partitions, all := c.applier.Missing(rep.Group, due)
+	if all {
+		return &MissingReport{All: true}
+	}
+	for i := range st.Offline {
+		if p := &st.Offline[i]; stuck(p, b) { // even without records: the broker would not get the first one
+			partitions = append(partitions, fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+		}
+	}
+	return missingReport(partitions)
+}

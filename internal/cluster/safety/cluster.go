@@ -1,0 +1,84 @@
+package safety
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+)
+
+// Cluster is what Count judges.
+type Cluster struct {
+	Nodes  []Node  // by ascending id
+	Groups []Group // by id
+	// Announced has the unexpired announcements (heartbeats), by node.
+	Announced map[int32]*monitor.Announcement
+	// Current says that Groups lists all partitions. Otherwise a group without any may have some.
+	Current bool
+}
+
+// Node is what the catalog (cluster metadata) says of a node.
+type Node struct {
+	ID          int32
+	Incarnation string // the id of its data_dir; empty if the catalog does not have the node yet
+	State       fsm.NodeState
+	Witness     bool // it votes, and has no broker
+	Excused     bool // the Raft logs do not wait for its broker
+	KeptOut     bool // a peer rejects it, for example because it has lost its disk
+}
+
+// Group is a Raft group.
+type Group struct {
+	Placed     []int32 // empty if every node holds it
+	Partitions []Partition
+}
+
+// Partition is a partition that clients can see.
+type Partition struct {
+	TP    fsm.TP
+	Topic string
+}
+
+func (g *Group) isPlacedOn(id int32) bool { return len(g.Placed) == 0 || slices.Contains(g.Placed, id) }
+
+// Observe returns the cluster as a node sees it. current says that the node's catalog is up to date. Any goroutine.
+func Observe(n *raftnode.Node, announced map[int32]*monitor.Announcement, current bool) Cluster {
+	c := Cluster{Groups: observeGroups(n), Announced: announced, Current: current}
+	_, registered := n.CatalogNodes()
+	rejected := n.RejectedPeers()
+
+	for _, id := range n.ListedNodes(registered) {
+		node := Node{ID: id, Witness: n.IsWitness(id), KeptOut: rejected[id] != ""}
+		if reg := registered[id]; reg != nil {
+			node.Incarnation, node.State, node.Excused = reg.Incarnation, reg.State, reg.Excused
+			node.Witness = node.Witness || reg.Witness
+		}
+		for _, a := range announced {
+			node.KeptOut = node.KeptOut || a.RejectedPeers[id] != ""
+		}
+		c.Nodes = append(c.Nodes, node)
+	}
+	return c
+}
+
+func observeGroups(n *raftnode.Node) []Group {
+	groups := make([]Group, len(n.Groups()))
+	n.Catalog().Read(func(s *fsm.Group) {
+		for id := range groups {
+			if p := s.Catalog.Placements[uint32(id)]; p != nil {
+				groups[id].Placed = p.Nodes
+			}
+		}
+
+		for _, t := range s.Catalog.Topics {
+			if t.State == fsm.TopicDeleting {
+				continue
+			}
+			for number, id := range t.Groups[:t.Opened] {
+				groups[id].Partitions = append(groups[id].Partitions, Partition{fsm.TP{Topic: t.ID, Partition: int32(number)}, t.Name})
+			}
+		}
+	})
+	return groups
+}

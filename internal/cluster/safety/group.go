@@ -1,0 +1,111 @@
+package safety
+
+import (
+	"cmp"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/mutant"
+)
+
+// countedGroup is a Raft group with what each node has of it.
+type countedGroup struct {
+	*Group
+	id       uint32
+	replicas map[int32]*replica // of the voters, and of the nodes that are to become voters
+	voters   []*replica         // by ascending id
+}
+
+func countGroup(c *Cluster, id uint32) countedGroup {
+	g := countedGroup{Group: &c.Groups[id], id: id, replicas: make(map[int32]*replica)}
+	_, leader := monitor.AnnouncedLeader(id, c.Announced)
+
+	for _, n := range c.Nodes {
+		voter := g.hasVoter(n, leader)
+		if !voter && !g.isPlacedOn(n.ID) {
+			continue
+		}
+
+		g.replicas[n.ID] = newReplica(c, id, n, leader)
+		if voter {
+			g.voters = append(g.voters, g.replicas[n.ID])
+		}
+	}
+	return g
+}
+
+// hasVoter takes the leader's word. Without a leader it goes by the catalog.
+func (g *Group) hasVoter(n Node, leader *monitor.GroupReport) bool {
+	switch {
+	case leader != nil && len(leader.Servers) > 0:
+		return leader.Servers[n.ID]
+	case len(g.Placed) > 0:
+		return g.isPlacedOn(n.ID)
+	}
+	return n.State != fsm.NodeJoining && n.State != fsm.NodeAwaited
+}
+
+func (g *countedGroup) count(is func(*replica) bool) (n int) {
+	for _, v := range g.voters {
+		if is(v) {
+			n++
+		}
+	}
+	return n
+}
+
+// spareVotes returns how many more voters are up than a majority needs.
+func (g *countedGroup) spareVotes() int {
+	return g.count((*replica).votes) - (len(g.voters)/2 + 1)
+}
+
+// tolerates counts the brokers that have the whole group, because one leader serves all of its partitions. Two brokers that
+// each lack another partition cannot stand in for the third.
+func (g *countedGroup) tolerates() int {
+	if mutant.On(mutant.CountNoReplicas) {
+		return g.spareVotes()
+	}
+	return min(g.spareVotes(), max(g.count((*replica).canLead)-1, 0))
+}
+
+// needs says what the group would lose if a voter stopped, "" if nothing. A group of two never has a vote to spare, so there only
+// the replicas count: its brokers must still be able to restart.
+func (g *countedGroup) needs(v *replica) string {
+	others := g.count(func(o *replica) bool { return o != v && o.canLead() })
+	switch {
+	case others == 0 && v.hasBroker():
+		return fmt.Sprintf("no other node has complete replicas of all partitions of Raft group %d, and can serve them", g.id)
+	case g.spareVotes() == 0 && v.votes() && len(g.voters) > 2:
+		return fmt.Sprintf("Raft group %d has no majority without it", g.id)
+	}
+	return ""
+}
+
+func (g *countedGroup) underReplicated() (all []UnderReplicated) {
+	if g.count(func(v *replica) bool { return !v.Witness && !v.hasAll() }) == 0 {
+		return nil
+	}
+
+	for _, p := range g.Partitions {
+		u := UnderReplicated{Topic: p.Topic, Partition: p.TP.Partition, Complete: []int32{}}
+		for _, v := range g.voters {
+			if v.has(p.TP) {
+				u.Complete = append(u.Complete, v.ID)
+			} else if !v.Witness {
+				u.Incomplete = append(u.Incomplete, v.ID)
+			}
+		}
+		if len(u.Incomplete) > 0 {
+			all = append(all, u)
+		}
+	}
+	return all
+}
+
+// Name returns "topic/partition".
+func (u UnderReplicated) Name() string { return fmt.Sprintf("%s/%d", u.Topic, u.Partition) }
+
+func worstFirst(a, b UnderReplicated) int {
+	return cmp.Or(cmp.Compare(len(a.Complete), len(b.Complete)), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}

@@ -1,0 +1,118 @@
+package safety
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+)
+
+// replica is what one node has of one Raft group.
+type replica struct {
+	Node
+	group *Group
+
+	announced *monitor.Announcement // nil if the node is down, or is not the member with its id
+	report    *monitor.GroupReport  // a part of announced
+	astray    bool                  // the group has a leader, which the node does not follow
+
+	missesAll bool
+	missing   map[fsm.TP]bool
+}
+
+func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *replica {
+	v := &replica{Node: n, group: &c.Groups[group]}
+	a := c.Announced[n.ID]
+	if a == nil || n.Incarnation != "" && a.Incarnation != n.Incarnation {
+		return v
+	}
+
+	v.announced, v.report = a, &a.Groups[group]
+	v.astray = leader != nil && v.report.Role != "leader" && v.report.Role != "follower"
+	if c.Current && len(v.group.Partitions) == 0 && len(v.report.Offline) == 0 {
+		return v
+	}
+
+	m := v.report.MissingPartitions(leader)
+	v.missesAll = m.All || v.astray
+	v.missing = make(map[fsm.TP]bool)
+	for topic, numbers := range m.Partitions {
+		for _, number := range numbers {
+			v.missing[fsm.TP{Topic: topic, Partition: number}] = true
+		}
+	}
+	return v
+}
+
+// votes reports whether the node counts towards a majority. A witness that is behind would hold up every commit.
+func (v *replica) votes() bool {
+	return monitor.CanVote(v.announced) && !v.astray && !(v.Witness && v.missesAll)
+}
+
+func (v *replica) hasBroker() bool { return monitor.HasBroker(v.announced) }
+func (v *replica) running() bool   { return v.hasBroker() || v.Witness && monitor.CanVote(v.announced) }
+func (v *replica) misses() bool    { return v.missesAll || len(v.missing) > 0 }
+
+// counts is false for an excused node: its broker may lose records that the Raft logs no longer have.
+func (v *replica) counts() bool       { return v.hasBroker() && !v.Excused && !v.missesAll }
+func (v *replica) has(tp fsm.TP) bool { return v.counts() && !v.missing[tp] }
+func (v *replica) hasAll() bool       { return v.counts() && len(v.missing) == 0 }
+
+// canLead reports whether the node could serve the whole group.
+func (v *replica) canLead() bool { return v.votes() && v.hasAll() && monitor.Serves(v.announced) }
+
+func (v *replica) onlyUnrecoverable() bool {
+	n := v.report.WrittenOff
+	for _, p := range v.report.Offline {
+		if apply.State(p.State) == apply.StateRefused {
+			n++
+		}
+	}
+
+	if v.report.Missing == nil || v.report.OfflineCapped() { // only the listed partitions can be told apart
+		return n > 0 && len(v.report.Offline) <= n
+	}
+	return !v.missesAll && len(v.missing) <= n
+}
+
+// describe sums up the replicas of one node that miss something.
+func describe(lacking []*replica) string {
+	if len(lacking) == 0 {
+		return ""
+	}
+
+	partitions := 0
+	for _, v := range lacking {
+		if v.missesAll {
+			partitions += len(v.group.Partitions)
+		} else {
+			partitions += len(v.missing)
+		}
+	}
+
+	first := lacking[0]
+	if first.Witness || partitions == 0 {
+		return fmt.Sprintf("has not caught up with Raft group %d", first.report.Group)
+	}
+	return fmt.Sprintf("has no complete replica of %d partitions: %s", partitions, first.example())
+}
+
+// example names one thing that the replica misses.
+func (v *replica) example() string {
+	for _, p := range v.report.Offline {
+		if v.missesAll || v.missing[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] {
+			return fmt.Sprintf("partition %s/%d is %s", p.Topic, p.Partition, p.State)
+		}
+	}
+
+	if len(v.missing) > 0 {
+		tp := slices.MinFunc(slices.Collect(maps.Keys(v.missing)), fsm.TP.Compare)
+		if i := slices.IndexFunc(v.group.Partitions, func(p Partition) bool { return p.TP == tp }); i >= 0 {
+			return fmt.Sprintf("partition %s/%d is behind", v.group.Partitions[i].Topic, tp.Partition)
+		}
+	}
+	return fmt.Sprintf("it has not caught up with Raft group %d", v.report.Group)
+}

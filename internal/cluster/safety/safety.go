@@ -1,0 +1,97 @@
+// Package safety counts complete replicas. Count says how many failures the cluster tolerates, and which partitions are
+// under-replicated. Status, the metrics, strict readiness and the checks before a node is stopped or removed all use it.
+//
+// A replica is complete if its node and broker are up, the node has compared the broker's log with the committed one, and the
+// broker has all that was committed more than fitness.MaxCompleteLag ago. What is unknown is not complete.
+package safety
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+)
+
+// maxListed bounds Report.Partitions.
+const maxListed = 100
+
+// Report is the result of Count. The exported fields are a part of lockstep status.
+type Report struct {
+	// Tolerates is how many more nodes may fail, whichever they are, while every Raft group keeps its majority and a broker
+	// that can serve all of its partitions. It is negative if a group has already lost its majority.
+	Tolerates   int  `json:"tolerates"`
+	AnyMajority bool `json:"any_majority"` // at least one group has its majority
+	// UnderReplicated counts the partitions that are not complete on the broker of every voter of their group.
+	UnderReplicated int `json:"under_replicated_partitions"`
+	// Partitions lists at most maxListed of them, those with the fewest complete replicas first.
+	Partitions []UnderReplicated `json:"partitions,omitempty"`
+	// Needed says for each node that must not stop now what the cluster would lose.
+	Needed map[int32]string `json:"needed,omitempty"`
+
+	groups []countedGroup
+}
+
+// UnderReplicated is a partition with the nodes that have, and that should have, a complete replica of it.
+type UnderReplicated struct {
+	Topic      string  `json:"topic"`
+	Partition  int32   `json:"partition"`
+	Complete   []int32 `json:"complete"`
+	Incomplete []int32 `json:"incomplete"`
+}
+
+// Count judges a cluster. It is pure.
+func Count(c Cluster) *Report {
+	r := &Report{Needed: make(map[int32]string)}
+	for i := range c.Groups {
+		g := countGroup(&c, uint32(i))
+		r.groups = append(r.groups, g)
+
+		if tolerates := g.tolerates(); g.id == fsm.CatalogGroup || tolerates < r.Tolerates {
+			r.Tolerates = tolerates
+		}
+		r.AnyMajority = r.AnyMajority || g.spareVotes() >= 0
+		r.Partitions = append(r.Partitions, g.underReplicated()...)
+
+		for _, v := range g.voters {
+			if why := g.needs(v); why != "" && r.Needed[v.ID] == "" {
+				r.Needed[v.ID] = why
+			}
+		}
+	}
+
+	r.UnderReplicated = len(r.Partitions)
+	slices.SortFunc(r.Partitions, worstFirst)
+	r.Partitions = r.Partitions[:min(len(r.Partitions), maxListed)]
+	return r
+}
+
+// Lacks says what keeps a running node's broker from being complete, such as "has no complete replica of 3 partitions". It is
+// empty if nothing does, and for a node that is down or whose broker is.
+func (r *Report) Lacks(id int32) string {
+	return r.lacks(id, func(*replica) bool { return false })
+}
+
+// LacksRecoverable is Lacks without the partitions that waiting cannot mend: those whose loss is accepted, and those in which the
+// broker refuses a batch. Removing a node may be the only way to serve them again.
+func (r *Report) LacksRecoverable(id int32) string {
+	return r.lacks(id, (*replica).onlyUnrecoverable)
+}
+
+func (r *Report) lacks(id int32, exempt func(*replica) bool) string {
+	var lacking []*replica
+	for _, g := range r.groups {
+		if v := g.replicas[id]; v != nil && v.running() && v.misses() && !exempt(v) {
+			lacking = append(lacking, v)
+		}
+	}
+	return describe(lacking)
+}
+
+// LastReplica names a partition of a group whose only complete replica is on a node. It is empty if there is none.
+func (r *Report) LastReplica(group uint32, id int32) string {
+	for _, p := range r.groups[group].underReplicated() {
+		if slices.Equal(p.Complete, []int32{id}) {
+			return p.Name()
+		}
+	}
+	return ""
+}
