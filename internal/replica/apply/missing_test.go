@@ -9,7 +9,7 @@ import (
 
 func (w *world) wantMissing(when string, due uint64, want ...fsm.TP) {
 	w.t.Helper()
-	if got, all := w.a.Missing(1, due); all || !slices.Equal(got, want) {
+	if got, all := w.applier.Missing(1, due); all || !slices.Equal(got, want) {
 		w.t.Errorf("%s: %v are missing (all: %v), want %v", when, got, all, want)
 	}
 }
@@ -25,13 +25,13 @@ func TestNewTopicIsMissingOnlyOnceRecordsAreDue(t *testing.T) {
 
 	w.wantMissing("just created", created-1)
 	w.wantMissing("its records are due", newest, tpA)
-	if _, all := w.a.Missing(1, newest+1); !all {
+	if _, all := w.applier.Missing(1, newest+1); !all {
 		t.Error("nothing is missing of an entry that has not arrived")
 	}
 
 	w.broker.start()
 	w.settled()
-	w.await("a complete replica", func() bool { return len(w.a.Status(1).Offline) == 0 })
+	w.await("a complete replica", func() bool { return len(w.applier.Status(1).Offline) == 0 })
 	w.wantMissing("written", newest)
 }
 
@@ -44,7 +44,7 @@ func TestReplicaIsMissingUntilItIsCompared(t *testing.T) {
 	due := w.heads[1].Index
 
 	w.broker.stop()
-	w.await("a lost connection", func() bool { return len(w.a.Status(1).Offline) == 1 })
+	w.await("a lost connection", func() bool { return len(w.applier.Status(1).Offline) == 1 })
 	w.wantMissing("without a connection", due, tpA)
 
 	w.send(tpA, 1)
