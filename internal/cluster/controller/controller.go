@@ -151,6 +151,7 @@ func itoa(n int32) string { return strconv.Itoa(int(n)) }
 func (c *Controller) Open() {
 	for _, g := range c.node.Groups() {
 		c.wg.Go(func() { c.memberLoop(c.ctx, g) })
+		c.wg.Go(func() { c.logExpiryLoop(c.ctx, g) })
 		if c.isWitness() {
 			c.wg.Go(func() { c.yieldLoop(c.ctx, g) })
 		}

@@ -32,7 +32,7 @@ func (c *Controller) Handlers() []transport.Handler {
 // there is none.
 func (c *Controller) NextChange(group uint32) (name string, check func() error) {
 	_, nodes, place := c.readMembership(group)
-	next := c.nextChange(c.node.Group(group), nodes, place)
+	next := c.nextChange(c.ctx, c.node.Group(group), nodes, place)
 	if next == nil {
 		return "", nil
 	}

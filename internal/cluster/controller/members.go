@@ -65,7 +65,7 @@ func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 	for current := false; g.Leading.Get() != nil; {
 		// Read the catalog first, so that the configuration includes every change made for an older catalog.
 		index, nodes, place := c.readMembership(g.ID)
-		next := c.nextChange(g, nodes, place)
+		next := c.nextChange(ctx, g, nodes, place)
 		if next == nil {
 			if index > c.reconciled.get(g.ID) {
 				c.reconciled.set(g.ID, index)
@@ -107,7 +107,7 @@ func noCheck() error { return nil }
 
 // nextChange returns the next change of the group's configuration, or nil. Nodes that left the cluster are removed before
 // others are added. Nodes that were only reassigned away from this group are removed last.
-func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
+func (c *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
 	servers := g.Servers()
 	in := make(map[string]raftnode.Server)
 	var last *memberChange // made when all placed nodes are voters
@@ -141,7 +141,10 @@ func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.Ca
 		switch {
 		case !ok:
 			return &memberChange{name: "add node " + itoa(id) + ", without a vote", check: noCheck,
-				apply: func() error { return g.AddNonvoter(n.RaftServer(), n.Raft) }}
+				apply: func() error {
+					c.snapshotForNewServer(ctx, g)
+					return g.AddNonvoter(n.RaftServer(), n.Raft)
+				}}
 		case !s.Voter:
 			return &memberChange{name: "let node " + itoa(id) + " vote",
 				check: func() error { return c.checkVote(g, n) },

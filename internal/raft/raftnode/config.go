@@ -84,12 +84,15 @@ type Retention struct {
 	// LogLimitBytes caps the log of all groups that the broker has not flushed yet (default 4 GiB). Above it, leaders accept
 	// no new records.
 	LogLimitBytes int64
+	// LogMaxAge is the time within which an entry leaves the disk, if every broker has it (default 24 h).
+	LogMaxAge time.Duration
 }
 
 func (r *Retention) defaults() {
 	r.SnapshotBytes = cmp.Or(r.SnapshotBytes, 64<<20)
 	r.LogRetainBytes = cmp.Or(r.LogRetainBytes, 512<<20)
 	r.LogLimitBytes = cmp.Or(r.LogLimitBytes, 4<<30)
+	r.LogMaxAge = cmp.Or(r.LogMaxAge, 24*time.Hour)
 }
 
 // testHooks let tests replace the disk and disturb the messages of Raft. They are nil otherwise.

@@ -15,7 +15,8 @@ import (
 func (g *Group) openStores(fatal func(error)) (*stores, error) {
 	cfg := g.n.cfg
 	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
-		timeout: cfg.Timing.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
+		segmentAge: segmentSteps * cfg.Retention.ageStep(),
+		timeout:    cfg.Timing.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
 		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.MaxAppendEntries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
 }
 

@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/raft/walstore"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
 )
 
 // errDamaged is wrapped by all errors about a log that is not what was written.
@@ -39,6 +40,7 @@ type guardedLog struct {
 	rules    trimRules
 	floor    floor.Keeper
 	sizes    logsize.Sizes
+	expired  watch.Index // entries up to it are not kept for followers; see logexpiry.go
 	closed   atomic.Bool // set before the store is closed
 	onResize func()      // called after the log grew or shrank
 

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,9 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	boltstore "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
+	"lockstep/internal/raft/boltlog"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/logcache"
 	"lockstep/internal/raft/raftnode/logend"
@@ -50,7 +50,8 @@ type stores struct {
 	guard   *diskguard.Guard
 	dir     string
 	end     *logend.Log
-	fileOf  func(index uint64) string // names the file of a log entry
+	fileOf  func(index uint64) string   // names the file of a log entry
+	erase   func(context.Context) error // overwrites trimmed entries; nil if their files are deleted
 	closers []func() error
 }
 
@@ -59,6 +60,7 @@ type storeConfig struct {
 	dir          string
 	kind         string
 	segmentBytes int
+	segmentAge   time.Duration
 	timeout      time.Duration
 	logger       hclog.Logger
 	fatal        func(error)
@@ -165,18 +167,16 @@ func (s *stores) openLog(c storeConfig, migrated bool) error {
 func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 	if c.kind == StoreBoltDB {
 		path := filepath.Join(c.dir, "log.db")
-		if err := boltfile.CheckPages(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
-		}
-		b, err := boltstore.New(boltstore.Options{Path: path,
-			BoltOptions: &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}})
+		b, err := boltlog.Open(path)
 		if err != nil {
 			return nil, err
 		}
 		s.closers, s.fileOf = append(s.closers, b.Close), func(uint64) string { return path }
+		s.erase = b.Erase
 		return b, nil
 	}
-	w, err := walstore.Open(walstore.Config{Dir: filepath.Join(c.dir, "wal"), SegmentBytes: c.segmentBytes, Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
+	w, err := walstore.Open(walstore.Config{Dir: filepath.Join(c.dir, "wal"), SegmentBytes: c.segmentBytes, SegmentAge: c.segmentAge,
+		Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,8 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {
 		return s.replaceBySnapshot(index, from, to)
 	}
-	if allowed := min(s.rules.limit(), s.floor.TrimLimit(), s.sizes.IndexKeeping(s.rules.retain)); to > allowed {
+	unwanted := max(s.sizes.IndexKeeping(s.rules.retain), s.expired.Get())
+	if allowed := min(s.rules.limit(), s.floor.TrimLimit(), unwanted); to > allowed {
 		s.log.Debug("raft log is kept", "asked-to", to, "cut-to", allowed, "first", first)
 		to = allowed
 	}

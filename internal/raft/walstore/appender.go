@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"time"
 
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
@@ -21,6 +22,7 @@ import (
 type appender struct {
 	*segmentFile
 	buffer   *writeBuffer
+	maxAge   time.Duration
 	incoming *[]*raft.Log // the real entries; Append's arguments are placeholders (see Log.StoreLogs)
 	tornTo   int64        // a crash left a part of a batch up to here; 0: zeros follow the last batch
 	failed   error        // sticky: after a failed write or sync the file's contents are unknown
@@ -102,7 +104,7 @@ func (a *appender) clearTorn() error {
 	return w.sync()
 }
 
-// commit writes one batch, whose entries' frames have size bytes. If the segment is full then, the
+// commit writes one batch, whose entries' frames have size bytes. If the segment is full or old then, the
 // batch ends with the index.
 func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) error {
 	w := a.begin(len(a.tail) + fileHeaderLen + size + frameHeaderLen)
@@ -120,7 +122,7 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 		w.pad(int(lengths[i]))
 	}
 	var indexStart uint64
-	if w.position()+int64(frameLen(4*len(offsets))) > int64(a.info.SizeLimit) {
+	if w.position()+int64(frameLen(4*len(offsets))) > int64(a.info.SizeLimit) || a.old() {
 		indexStart = uint64(w.position() + frameHeaderLen)
 		index := make([]byte, 0, 4*len(offsets))
 		for _, at := range offsets {
@@ -146,6 +148,11 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 		a.tail = nil
 	}
 	return nil
+}
+
+// old reports whether the segment has reached Config.SegmentAge, or the clock was set back by as much.
+func (a *appender) old() bool {
+	return a.maxAge > 0 && time.Since(a.info.CreateTime).Abs() >= a.maxAge
 }
 
 // begin starts to write about size bytes, from the beginning of the last block on. The caller

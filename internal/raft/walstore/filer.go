@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/fs"
@@ -17,6 +18,7 @@ import (
 type filer struct {
 	dir      string
 	files    Files
+	maxAge   time.Duration
 	list     segmentList
 	buffer   writeBuffer
 	rotation rotation
@@ -43,7 +45,7 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	if err != nil {
 		return nil, f.rotation.remember(errors.Join(err, file.Close()))
 	}
-	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer, incoming: &f.incoming}, nil
+	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer, maxAge: f.maxAge, incoming: &f.incoming}, nil
 }
 
 // RecoverTail implements types.SegmentFiler. It accepts only the damage that a crash can cause. Then it syncs the segment,
@@ -54,7 +56,7 @@ func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error)
 	if err != nil {
 		return nil, err
 	}
-	a := &appender{buffer: &f.buffer, incoming: &f.incoming}
+	a := &appender{buffer: &f.buffer, maxAge: f.maxAge, incoming: &f.incoming}
 	err = f.open(info, func(s *segmentFile, path string) error {
 		a.segmentFile = s
 		if err := viewFile(path, a.recover); err != nil {

@@ -120,13 +120,15 @@ type diskFile struct {
 	disk   *Disk
 	direct directWriter // nil: writes go through the page cache
 	block  int
-	named  bool // the directory was synced
+	end    int64 // of what was written since the file was opened
+	named  bool  // the directory was synced
 }
 
 func (f *diskFile) Block() int { return f.block }
 
 // WriteAt implements File. Some file systems take O_DIRECT at open, and refuse the write.
 func (f *diskFile) WriteAt(p []byte, at int64) (int, error) {
+	f.end = max(f.end, at+int64(len(p)))
 	if f.direct != nil {
 		n, err := f.direct.WriteAt(p, at)
 		if err == nil || !f.disk.refuses(err) {
@@ -152,7 +154,11 @@ func (f *diskFile) Sync() error {
 
 func (f *diskFile) Prefetch(at, n int64) { prefetch(f.File, at, n) }
 
+// Finish implements File. A segment that is sealed by age has used little of the space that was allocated for it.
 func (f *diskFile) Finish() {
+	if f.end > 0 {
+		releaseFrom(f.File, f.end)
+	}
 	f.closeDirect()
 	setReadAhead(f.File, true)
 }

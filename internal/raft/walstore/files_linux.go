@@ -27,7 +27,7 @@ func syncData(f *os.File) error {
 	}
 }
 
-// The remaining functions are hints to the kernel. Errors are ignored: they only make the log slower.
+// The remaining functions are hints to the kernel. Errors are ignored: they only make the log slower or larger.
 
 func setReadAhead(f *os.File, on bool) {
 	advice := unix.FADV_RANDOM
@@ -40,3 +40,10 @@ func setReadAhead(f *os.File, on bool) {
 func prefetch(f *os.File, at, n int64) { _ = unix.Fadvise(int(f.Fd()), at, n, unix.FADV_WILLNEED) }
 
 func preferHugePage(p []byte) { _ = unix.Madvise(p, unix.MADV_HUGEPAGE) }
+
+// releaseFrom frees the blocks from a position on. The file keeps its size, which is checked at the next start.
+func releaseFrom(f *os.File, at int64) {
+	if info, err := f.Stat(); err == nil && info.Size() > at {
+		_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, info.Size()-at)
+	}
+}

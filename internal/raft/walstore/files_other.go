@@ -14,3 +14,4 @@ func syncData(f *os.File) error               { return f.Sync() }
 func setReadAhead(*os.File, bool)             {}
 func prefetch(*os.File, int64, int64)         {}
 func preferHugePage([]byte)                   {}
+func releaseFrom(*os.File, int64)             {}

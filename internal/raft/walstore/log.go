@@ -11,6 +11,7 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -27,6 +28,7 @@ var ErrDamaged = errors.New("the raft log is damaged")
 type Config struct {
 	Dir          string
 	SegmentBytes int
+	SegmentAge   time.Duration // the next append seals a segment of this age; 0: only a full one
 	Logger       hclog.Logger
 
 	// Files and Meta let tests inject disk faults. Both are nil otherwise.
@@ -48,7 +50,7 @@ func Open(c Config) (*Log, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	f := &filer{dir: c.Dir, files: cmp.Or[Files](c.Files, NewDisk(c.Logger))}
+	f := &filer{dir: c.Dir, maxAge: c.SegmentAge, files: cmp.Or[Files](c.Files, NewDisk(c.Logger))}
 	var err error
 	if f.list, err = openList(f); err != nil {
 		return nil, err

@@ -36,6 +36,17 @@ type pageReader struct {
 	seen []bool
 }
 
+func newPageReader(file io.ReaderAt, size int64) (*pageReader, error) {
+	m, err := newestMeta(file, uint64(size))
+	if err != nil {
+		return nil, err
+	}
+	if m.pages > uint64(size)/m.pageSize {
+		return nil, damaged("it has %d bytes, and had %d pages of %d", size, m.pages, m.pageSize)
+	}
+	return &pageReader{meta: m, file: file, seen: make([]bool, m.pages)}, nil
+}
+
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrDamaged)
 }
@@ -43,15 +54,12 @@ func damaged(format string, args ...any) error {
 // walk checks the structure of a file without nested buckets, and calls visit for each key. It
 // returns the id of the last transaction.
 func walk(file io.ReaderAt, size int64, visit func(bucket, key, value []byte)) (txid uint64, err error) {
-	m, err := newestMeta(file, uint64(size))
+	r, err := newPageReader(file, size)
 	if err != nil {
 		return 0, err
 	}
-	if m.pages > uint64(size)/m.pageSize {
-		return 0, damaged("it has %d bytes, and had %d pages of %d", size, m.pages, m.pageSize)
-	}
-	r, buckets := &pageReader{meta: m, file: file, seen: make([]bool, m.pages)}, 0
-	err = r.tree(m.root, 0, span{}, func(flags uint32, name, bucket []byte) error {
+	buckets := 0
+	err = r.tree(r.root, 0, span{}, func(flags uint32, name, bucket []byte) error {
 		if buckets++; flags != 1 || len(bucket) < bucketLen {
 			return damaged("%q is no bucket", name)
 		}
@@ -67,13 +75,13 @@ func walk(file io.ReaderAt, size int64, visit func(bucket, key, value []byte)) (
 		}
 		return r.elements(bucket[bucketLen:], 0, span{}, each)
 	})
-	if err == nil && buckets == 0 && m.txid > 1 {
+	if err == nil && buckets == 0 && r.txid > 1 {
 		err = damaged("its buckets are gone")
 	}
 	if err != nil {
 		return 0, err
 	}
-	return m.txid, r.checkFreelist()
+	return r.txid, r.checkFreelist()
 }
 
 // newestMeta requires both meta pages to be intact: bbolt would fall back to the older one, and lose the last transaction. A
@@ -109,25 +117,43 @@ func (r *pageReader) take(id uint64) error {
 	return nil
 }
 
-// page reads a page with its overflow.
-func (r *pageReader) page(id uint64) ([]byte, error) {
+type pageHeader struct {
+	kind     uint16
+	overflow uint64
+}
+
+// takePage marks a page and its overflow as used.
+func (r *pageReader) takePage(id uint64) (pageHeader, error) {
 	if err := r.take(id); err != nil {
-		return nil, err
+		return pageHeader{}, err
 	}
 	var head [headerLen]byte
 	if _, err := r.file.ReadAt(head[:], int64(id*r.pageSize)); err != nil {
-		return nil, err
+		return pageHeader{}, err
 	}
 	if order.Uint64(head[:]) != id {
-		return nil, damaged("page %d has another id", id)
+		return pageHeader{}, damaged("page %d has another id", id)
 	}
 	overflow := uint64(order.Uint32(head[12:]))
 	for i := range overflow {
 		if err := r.take(id + 1 + i); err != nil {
-			return nil, err
+			return pageHeader{}, err
 		}
 	}
-	p := make([]byte, (1+overflow)*r.pageSize)
+	return pageHeader{kind: order.Uint16(head[8:]), overflow: overflow}, nil
+}
+
+// page takes and reads a page with its overflow.
+func (r *pageReader) page(id uint64) ([]byte, error) {
+	head, err := r.takePage(id)
+	if err != nil {
+		return nil, err
+	}
+	return r.read(id, head)
+}
+
+func (r *pageReader) read(id uint64, head pageHeader) ([]byte, error) {
+	p := make([]byte, (1+head.overflow)*r.pageSize)
 	_, err := r.file.ReadAt(p, int64(id*r.pageSize))
 	return p, err
 }

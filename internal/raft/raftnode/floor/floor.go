@@ -173,6 +173,14 @@ func (k *Keeper) TrimLimit() uint64 {
 	return max(k.Index(), k.inFlight+1) - k.inFlight - 1
 }
 
+// Margin returns how many entries before the floor TrimLimit keeps, 0 if there is no floor.
+func (k *Keeper) Margin() uint64 {
+	if k.Get() == nil {
+		return 0
+	}
+	return k.inFlight
+}
+
 // Limit returns how much of the log may lie above the floor. Every voter must have room for it.
 func (k *Keeper) Limit(own int64) int64 {
 	if f := k.now.Load(); f != nil && f.Limit > 0 {

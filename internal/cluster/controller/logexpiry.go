@@ -1,0 +1,63 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+// expireLogEvery is short, so that a node that is often restarted trims its logs too.
+const expireLogEvery = time.Minute
+
+// logExpiryLoop removes old entries from this node's log of a group, and with them the records that were deleted since.
+func (c *links) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
+	var erasedAt time.Time
+	for watch.Pause(ctx, min(expireLogEvery, g.ExpiryStep()/2)) {
+		if err := g.PadLog(ctx); err != nil {
+			c.log.Debug("cannot append to a quiet raft log now", "group", g.ID, "error", err)
+		}
+
+		durable, slowest := c.durableOnAllBrokers(g)
+		err := g.ExpireLog(ctx, durable)
+
+		// Erasing and warning happen once in a step.
+		if time.Since(erasedAt) < g.ExpiryStep() {
+			continue
+		}
+		erasedAt = time.Now()
+		err = errors.Join(err, g.EraseLog(ctx))
+		if err != nil && ctx.Err() == nil && !c.view.Away(g) {
+			c.log.Warn("deleted records may still be in the raft log", "group", g.ID, "error", err, "slowest-broker", slowest,
+				"next", "see lockstep status: entries stay until every broker is up and has them")
+		}
+	}
+}
+
+// durableOnAllBrokers returns the index up to which the brokers of all voters have a group's entries on disk, and the node with
+// the lowest. The index is 0 if a broker is down, incomplete or unknown: a Raft log may then have the second copy of a record.
+func (c *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest int32) {
+	announced := c.view.Announcements()
+	for _, id := range c.node.WithBroker(g.Voters()) {
+		a := announced[id]
+		if !monitor.HasBroker(a) || int(g.ID) >= len(a.Groups) || a.Groups[g.ID].Incomplete > 0 {
+			return 0, id
+		}
+		if durable := a.Groups[g.ID].DurableIndex; slowest == 0 || durable < index {
+			index, slowest = durable, id
+		}
+	}
+	return index, slowest
+}
+
+// snapshotForNewServer keeps the log's history from a server that is about to be added. A failure does not delay that: another
+// replica matters more, and its log expires like any other.
+func (c *links) snapshotForNewServer(ctx context.Context, g *raftnode.Group) {
+	durable, _ := c.durableOnAllBrokers(g)
+	if err := g.SnapshotForNewServer(ctx, durable); err != nil && ctx.Err() == nil {
+		c.log.Warn("a new member may get old raft entries instead of a snapshot", "group", g.ID, "error", err)
+	}
+}

@@ -1,0 +1,160 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sort"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+)
+
+// A log holds records, also those that were deleted since. So it is trimmed by age, as well as by size.
+//
+// Retention.LogMaxAge is divided into steps, which are hours by default. An entry's segment is sealed after segmentSteps, by the
+// next append, which comes within a step. The segment's last entry is trimmed within trimSteps. That leaves three steps to spare.
+const (
+	ageSteps     = 24
+	segmentSteps = 6
+	keepSteps    = 12 // younger entries are not trimmed by age
+	trimSteps    = 14 // an entry of this age causes a snapshot
+)
+
+// bootstrapIndex is the entry with the first configuration. It has no time.
+const bootstrapIndex = 1
+
+// padTimeout bounds the wait for one entry of padding.
+const padTimeout = 5 * time.Second
+
+// ErrLogOverdue means that a log must keep entries for longer than Retention.LogMaxAge.
+var ErrLogOverdue = errors.New("the raft log has entries that are older than raft.log_max_age")
+
+func (r Retention) ageStep() time.Duration { return r.LogMaxAge / ageSteps }
+
+// ExpiryStep is the longest time that may pass between two calls of PadLog, ExpireLog or EraseLog.
+func (g *Group) ExpiryStep() time.Duration { return g.n.cfg.Retention.ageStep() }
+
+// PadLog appends entries without records to a quiet log, if this node leads. Otherwise the last records would stay for ever: the
+// newest entries are never trimmed, and only an append seals a segment.
+func (g *Group) PadLog(ctx context.Context) error {
+	i := g.running.Load()
+	if i == nil || g.Leading.Get() == nil || !g.canPad() {
+		return nil
+	}
+
+	disk := i.stores.disk
+	_, last := disk.sizes.Span()
+	needed := disk.floor.Margin() + 1
+	if last >= bootstrapIndex+needed && disk.age(last+1-needed) < g.ExpiryStep() {
+		return nil
+	}
+
+	for range needed {
+		if err := g.pad(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *Group) canPad() bool { return g.n.FeatureLevel() >= fsm.IdentityLevel }
+
+// pad commits a command that is harmless at any time. Raft's own empty entries would move no checkpoint.
+func (g *Group) pad(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, padTimeout)
+	defer cancel()
+	_, err := g.ProposeAndWait(ctx, fsm.Control(fsm.KindExpireProducers, fsm.ExpireProducers{}))
+	return err
+}
+
+// ExpireLog trims old entries. Every broker of the group must have the entries up to durable on disk.
+func (g *Group) ExpireLog(ctx context.Context, durable uint64) error {
+	i := g.running.Load()
+	if i == nil {
+		return nil
+	}
+	disk, step := i.stores.disk, g.ExpiryStep()
+	if disk.oldestAge() < trimSteps*step {
+		return nil
+	}
+
+	first, last := disk.sizes.Span()
+	old := sort.Search(int(last-first), func(n int) bool { return disk.age(first+uint64(n)) < keepSteps*step })
+	if upTo := min(first+uint64(old)-1, g.expiryLimit(disk, durable)); old > 0 && upTo >= first {
+		if err := i.snapshotAndTrim(ctx, upTo); err != nil {
+			return err
+		}
+	}
+
+	if disk.oldestAge() > ageSteps*step {
+		return ErrLogOverdue
+	}
+	return nil
+}
+
+// EraseLog overwrites trimmed entries, if the store does not delete their files.
+func (g *Group) EraseLog(ctx context.Context) error {
+	i := g.running.Load()
+	if i == nil || i.stores.erase == nil {
+		return nil
+	}
+	return i.stores.erase(ctx)
+}
+
+// SnapshotForNewServer lets the server that this leader adds next begin with the present state, and so without deleted records.
+// Its broker then copies from the others. So nothing happens unless they are complete: durable is as for ExpireLog.
+func (g *Group) SnapshotForNewServer(ctx context.Context, durable uint64) error {
+	i := g.running.Load()
+	if i == nil || !g.canPad() || g.expiryLimit(i.stores.disk, durable) < bootstrapIndex {
+		return nil
+	}
+
+	// Raft takes no snapshot while the last entry is a change of configuration.
+	if err := g.pad(ctx); err != nil {
+		return err
+	}
+	// It sends its newest snapshot as soon as a single entry is missing.
+	return i.snapshotAndTrim(ctx, bootstrapIndex)
+}
+
+// expiryLimit returns the highest index that no broker needs. The entry at durable stays, because Raft needs its term to send
+// the next one.
+func (g *Group) expiryLimit(disk *guardedLog, durable uint64) uint64 {
+	if !g.machine.witness {
+		durable = min(durable, g.CheckpointIndex())
+	}
+	return min(max(durable, 1)-1, disk.floor.TrimLimit())
+}
+
+// snapshotAndTrim takes a snapshot, after which Raft trims the log. It takes another if the one before still needs the entries.
+func (i *instance) snapshotAndTrim(ctx context.Context, upTo uint64) error {
+	i.stores.disk.expired.Set(upTo)
+
+	for range 2 {
+		if err := awaitRaft(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
+			return fmt.Errorf("take a snapshot: %w", err)
+		}
+		if i.stores.snaps.TrimLimit() >= upTo {
+			break
+		}
+	}
+	return nil
+}
+
+// age returns how long ago a leader appended an entry, 0 if the log does not have it. A time in the future counts like one in the
+// past, so that a wrong clock cannot keep the log for years. Trimming early loses nothing.
+func (s *guardedLog) age(index uint64) time.Duration {
+	var l raft.Log
+	if s.read(index, &l) != nil {
+		return 0
+	}
+	return time.Since(l.AppendedAt).Abs()
+}
+
+func (s *guardedLog) oldestAge() time.Duration {
+	first, _ := s.sizes.Span()
+	return s.age(max(first, bootstrapIndex+1))
+}
