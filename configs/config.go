@@ -105,6 +105,7 @@ type RaftLog struct {
 	SnapshotBytes  Size          `yaml:"snapshot_bytes"`
 	LogRetainBytes Size          `yaml:"log_retain_bytes"`
 	LogLimitBytes  Size          `yaml:"log_limit_bytes"`
+	LogMaxAge      time.Duration `yaml:"log_max_age"`
 	ExcuseAtLimit  bool          `yaml:"excuse_at_limit"`
 }
 
@@ -235,6 +236,7 @@ func Default() Config {
 				StoreTimeout:   5 * time.Second,
 				SnapshotBytes:  64 * MiB,
 				LogRetainBytes: 512 * MiB,
+				LogMaxAge:      24 * time.Hour,
 				LogLimitBytes:  4 * GiB,
 			},
 			LeaderRebalanceDelay: 10 * time.Second,

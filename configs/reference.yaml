@@ -279,6 +279,11 @@ raft:
   # and producers wait at the smallest limit that any node has.
   log_limit_bytes: 4GiB
 
+  # A record leaves this node's Raft logs within this time after it was written, also
+  # if the logs are smaller than log_retain_bytes. While a broker is down or lacks
+  # records, the logs are trimmed only by size.
+  log_max_age: 24h
+
   # Only with a witness: at log_limit_bytes, stop waiting for a broker that is down or
   # behind, as lockstep members excuse does. Producers then go on, and new records have
   # one copy until that broker has caught up. Set the same value on every node.

@@ -273,6 +273,7 @@ func (c Config) validateRaftTraffic(p *problems) {
 func (c Config) validateRaftTiming(p *problems) {
 	r := c.Raft
 	between(p, "raft.commit_timeout", r.CommitTimeout, time.Millisecond, time.Minute)
+	between(p, "raft.log_max_age", r.Log.LogMaxAge, time.Minute, 365*24*time.Hour)
 	between(p, "raft.store_timeout", r.Log.StoreTimeout, 10*time.Millisecond, time.Hour)
 	between(p, "raft.leader_rebalance_delay", r.LeaderRebalanceDelay, 0, time.Hour)
 	if r.ReapAfter != 0 {

@@ -80,6 +80,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"election short", []string{"raft.election_timeout=249ms"}, []string{"raft.election_timeout", "at least as long"}},
 		{"heartbeat", []string{"raft.heartbeat_timeout=4ms"}, []string{"raft.heartbeat_timeout", "at least 5ms"}},
 		{"commit", []string{"raft.commit_timeout=0s"}, []string{"raft.commit_timeout", "at least 1ms"}},
+		{"log age", []string{"raft.log_max_age=0s"}, []string{"raft.log_max_age"}},
 		{"store", []string{"raft.store_timeout=-5s"}, []string{"raft.store_timeout"}},
 		{"reap", []string{"raft.reap_after=9m59s"}, []string{"raft.reap_after", "10m"}},
 		{"reap, negative", []string{"raft.reap_after=-1s"}, []string{"raft.reap_after"}},

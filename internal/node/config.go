@@ -54,7 +54,7 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 			StoreTimeout: cfg.Raft.Log.StoreTimeout, BrokerWait: cfg.Broker.WaitAtStart,
 		},
 		// Zero would mean the default, so "retain nothing" is one byte.
-		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.Log.SnapshotBytes),
+		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.Log.SnapshotBytes), LogMaxAge: cfg.Raft.Log.LogMaxAge,
 			LogRetainBytes: max(1, int64(cfg.Raft.Log.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.Log.LogLimitBytes)},
 		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: AdminAddress(cfg), Raft: peers[cfg.Node.ID], Witness: cfg.Node.Witness},
 		Logger: log,
