@@ -94,10 +94,7 @@ func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload
 }
 
 func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
-	var ended error
-	if o.EndTransactions {
-		ended = c.handBackTransactions(ctx)
-	}
+	ended := c.handBackTransactions(ctx, o)
 	r, err := c.commitToBroker(ctx, o.Backup)
 	err = errors.Join(ended, err)
 	if c.cfg.HandBackRetention != nil {

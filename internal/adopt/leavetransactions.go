@@ -21,8 +21,7 @@ type Transactions interface {
 
 // LeaveRequest is the admin request to leave. It is also a peer message.
 type LeaveRequest struct {
-	// EndTransactions aborts the open transactions, waits until every broker has all markers, and lets
-	// the brokers verify transactions again.
+	// EndTransactions aborts the open transactions. Only if none is open do the brokers verify transactions again.
 	EndTransactions bool `json:"end_transactions,omitempty"`
 	// Backup means that the cluster keeps running: offsets of groups with members are written too, and of the topic configs only
 	// retention is handed back.
@@ -47,11 +46,18 @@ func (c *Adopter) openTransactions(ctx context.Context) (ids []string, err error
 	return ids, err
 }
 
-// handBackTransactions lets the local broker manage transactions by itself, once it has all markers.
-func (c *Adopter) handBackTransactions(ctx context.Context) error {
-	if c.cfg.AwaitMarkers == nil {
+// handBackTransactions lets the local broker manage transactions by itself, once it has all markers. It does nothing
+// while transactions are left open, which Leave reports.
+func (c *Adopter) handBackTransactions(ctx context.Context, o LeaveRequest) error {
+	if c.cfg.AwaitMarkers == nil || o.Backup && !o.EndTransactions {
 		return nil
 	}
+	if !o.EndTransactions {
+		if open, err := c.openTransactions(ctx); err != nil || len(open) > 0 {
+			return err
+		}
+	}
+
 	wait, cancel := context.WithTimeout(ctx, markersTimeout)
 	defer cancel()
 	if err := c.cfg.AwaitMarkers(wait); err != nil {

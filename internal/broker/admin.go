@@ -42,6 +42,8 @@ type Admin struct {
 	coordinatorLog coordinatorLog
 	// permissive caches the permissive settings (topicconfig.go) under this broker's config names; nil until they are known.
 	permissive atomic.Pointer[[]setting]
+	// producerExpiry is a time.Duration; 0: unknown.
+	producerExpiry atomic.Int64
 }
 
 // NewAdmin returns an Admin. The first call connects.

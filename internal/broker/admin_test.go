@@ -195,23 +195,9 @@ func TestAdminTopicDoesNotCreate(t *testing.T) {
 	}
 }
 
-func TestSetBrokerDefaults(t *testing.T) {
-	cluster, addr := brokertest.New(t)
-	ctx := brokertest.Context(t)
-	a := newAdmin(t, addr)
-	if _, err := a.SetBrokerDefaults(ctx); err != nil {
-		t.Fatal(err)
-	}
-	cluster.ControlKey(int16(kmsg.IncrementalAlterConfigs), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
-		req := kreq.(*kmsg.IncrementalAlterConfigsRequest)
-		resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-		r := kmsg.NewIncrementalAlterConfigsResponseResource()
-		r.ResourceType, r.ResourceName = req.Resources[0].ResourceType, req.Resources[0].ResourceName
-		r.ErrorCode = kerr.ClusterAuthorizationFailed.Code
-		resp.Resources = append(resp.Resources, r)
-		return resp, nil, true
-	})
-	warnings, err := a.SetBrokerDefaults(ctx)
+func TestCheckSettingsWarnsOfARefusal(t *testing.T) {
+	a, _ := fakeProducerExpiry(t, formerProducerExpiry, kmsg.ConfigSourceDynamicDefaultBrokerConfig, kerr.ClusterAuthorizationFailed.Code)
+	warnings, err := a.CheckSettings(brokertest.Context(t))
 	if err != nil || len(warnings) == 0 {
 		t.Fatalf("refused setting: warnings %v, %v", warnings, err)
 	}

@@ -12,14 +12,9 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// producerExpiry is the maximum of producer.id.expiration.ms. If the broker expired Lockstep's producer state, it would accept
-// any sequence number and no longer reject gaps.
-const producerExpiry = "2147483647"
-
-// SetBrokerDefaults changes the settings that a running broker can change, and checks
-// those that only its configuration file can set. Each warning names a problem and the
-// next step. err is set only if the broker does not respond.
-func (a *Admin) SetBrokerDefaults(ctx context.Context) (warnings []string, err error) {
+// CheckSettings takes back what earlier releases set, and checks the settings that only the broker's configuration file can
+// set. Each warning names a problem and the next step. err is set only if the broker does not respond.
+func (a *Admin) CheckSettings(ctx context.Context) (warnings []string, err error) {
 	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
 	if err != nil {
 		return nil, fmt.Errorf("ask who the broker is: %w", err)
@@ -27,12 +22,8 @@ func (a *Admin) SetBrokerDefaults(ctx context.Context) (warnings []string, err e
 	if n := len(meta.Brokers); n > 1 {
 		warnings = append(warnings, fmt.Sprintf("the broker belongs to a cluster of %d nodes; put each lockstep node in front of a broker of its own", n))
 	}
-	// The empty name is the default of all brokers, and this is the only one.
-	err = a.AlterConfig(ctx, kmsg.ConfigResourceTypeBroker, "", map[string]*string{
-		"producer.id.expiration.ms": kmsg.StringPtr(producerExpiry),
-	})
-	if err != nil {
-		warnings = append(warnings, fmt.Sprintf("cannot set producer.id.expiration.ms=%s: %v; set it in the broker's configuration file", producerExpiry, err))
+	if err := a.RestoreProducerExpiry(ctx); err != nil {
+		warnings = append(warnings, err.Error())
 	}
 	node := meta.ControllerID
 	if len(meta.Brokers) > 0 {

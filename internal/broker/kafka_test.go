@@ -69,7 +69,7 @@ func TestKafkaDeletedRecords(t *testing.T) {
 
 func TestKafkaBrokerDefaults(t *testing.T) {
 	a := newAdmin(t, kafkaAddr(t))
-	warnings, err := a.SetBrokerDefaults(brokertest.Context(t))
+	warnings, err := a.CheckSettings(brokertest.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestKafkaBrokerDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	config, err := a.Settings(brokertest.Context(t), meta.Brokers[0].NodeID)
-	if err != nil || config["producer.id.expiration.ms"] != producerExpiry {
+	if err != nil || config["producer.id.expiration.ms"] != "86400000" {
 		t.Fatalf("producer.id.expiration.ms=%s, %v", config["producer.id.expiration.ms"], err)
 	}
 	kind, err := a.Describe(brokertest.Context(t))
@@ -87,7 +87,7 @@ func TestKafkaBrokerDefaults(t *testing.T) {
 	}
 	t.Logf("%s; warnings %q", kind, warnings)
 	for _, w := range warnings {
-		if strings.Contains(w, "cannot set") {
+		if strings.Contains(w, producerExpirySetting) {
 			t.Errorf("warning: %s", w)
 		}
 	}

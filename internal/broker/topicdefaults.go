@@ -39,6 +39,7 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the broker's settings: %w", err)
 	}
+	a.noteProducerExpiry(config)
 	earlier := synonyms.SplitTimestampDifference(config, "log.")
 	defaults := synonyms.DefaultsOf(config)
 	isKafka, truthful := judgeDefaults(meta.ClusterID, described)

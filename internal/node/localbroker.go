@@ -94,7 +94,7 @@ func (b *localBroker) Close() error {
 	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.space.Close())
 }
 
-// watch reads the broker's features and applies Lockstep's settings whenever the broker comes up. A starting Kafka responds
+// watch reads the broker's features and checks its settings whenever the broker comes up. A starting Kafka responds
 // before it has loaded its own settings, so watch retries until it succeeds.
 func (b *localBroker) watch(ctx context.Context) {
 	pause := time.Duration(0) // 0: the broker has just come up
@@ -112,7 +112,7 @@ func (b *localBroker) watch(ctx context.Context) {
 				b.log.Warn("cannot read the broker's APIs and authorizer yet; until then the broker is asked about every client", "error", err)
 			}
 			if first || err == nil {
-				b.setDefaults(ctx)
+				b.checkSettings(ctx)
 			}
 			pause = min(max(2*pause, minFeaturesPause), maxFeaturesPause)
 			if err != nil {
@@ -232,11 +232,11 @@ func (b *localBroker) prepareGroups(ctx context.Context) {
 	})
 }
 
-// setDefaults changes the broker's settings to those that Lockstep needs.
-func (b *localBroker) setDefaults(ctx context.Context) {
-	warnings, err := b.SetBrokerDefaults(ctx)
+// checkSettings warns of the broker's settings that work against Lockstep.
+func (b *localBroker) checkSettings(ctx context.Context) {
+	warnings, err := b.CheckSettings(ctx)
 	if err != nil {
-		b.log.Warn("cannot set the broker's defaults", "error", err)
+		b.log.Warn("cannot check the broker's settings", "error", err)
 	}
 	for _, w := range warnings {
 		b.log.Warn("broker setting", "warning", w)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
@@ -21,10 +22,16 @@ func (b scannedBroker) Batches(ctx context.Context, topic string, partition int3
 
 func (n *Node) connectParts(cfg parts.Config) {
 	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
-	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.applier.HandBackSettings
+	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.handBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
 	n.topics.KeepIn(catalogDefaults{n})
+}
+
+// handBackSettings undoes what nodes have set on the broker's topics, and what earlier releases set on the broker.
+func (n *Node) handBackSettings(ctx context.Context) (busy []string, err error) {
+	busy, err = n.applier.HandBackSettings(ctx)
+	return busy, errors.Join(err, n.broker.RestoreProducerExpiry(ctx))
 }
 
 // takeOver configures the automatic adoption of the broker's topics, offsets and ACLs. It is nil unless topics.adopt is all.

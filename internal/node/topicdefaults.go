@@ -129,15 +129,3 @@ func (b brokerSettings) AlterDefaults(ctx context.Context, replace bool, setting
 	}
 	return &proxy.KafkaError{Code: kerr.BrokerNotAvailable.Code, Message: err.Error()}
 }
-
-// AlterDefaults changes the broker's default settings. A non-incremental change resets all other settings, so those that Lockstep
-// needs are applied again.
-func (b *localBroker) AlterDefaults(ctx context.Context, c broker.SettingsChange) error {
-	if err := b.Admin.AlterDefaults(ctx, c); err != nil {
-		return err
-	}
-	if c.Replace && !c.ValidateOnly {
-		b.setDefaults(ctx)
-	}
-	return nil
-}

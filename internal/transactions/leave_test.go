@@ -34,5 +34,13 @@ func TestLeaveEndsTransactions(t *testing.T) {
 			t.Errorf("with the order: %+v", got)
 		}
 		r.lastIs(1, "abort")
+
+		for _, backup := range []bool{true, false} {
+			restored[1].Store(false)
+			got := via.Leave(r.Ctx(), adopt.LeaveRequest{Backup: backup})
+			if got[1].Error != "" || restored[1].Load() == backup {
+				t.Errorf("with no open transaction, backup %v: restored %v, %+v", backup, restored[1].Load(), got)
+			}
+		}
 	})
 }

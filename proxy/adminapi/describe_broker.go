@@ -20,8 +20,7 @@ const MaxDescribedPartitions = 2000
 // has only the cluster-wide dynamic defaults.
 func describeBroker(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
 	res.Configs = slices.DeleteFunc(res.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		setByLockstep := res.ResourceName == "" && c.Name == "producer.id.expiration.ms"
-		return setByLockstep || strings.HasPrefix(c.Name, "listener.name.")
+		return strings.HasPrefix(c.Name, "listener.name.")
 	})
 	if res.ResourceName == "" {
 		return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -32,6 +33,8 @@ type Broker interface {
 	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	// DeleteRecords raises a partition's log start and returns the new one.
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
+	// ProducerExpiry returns how long the broker remembers an idle producer. It does not block.
+	ProducerExpiry() time.Duration
 	// LogDirs returns the broker's log directories as the broker sees them.
 	LogDirs(ctx context.Context, topic string, partitions int32) ([]broker.LogDir, error)
 }

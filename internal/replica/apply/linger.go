@@ -74,8 +74,8 @@ func (l *lane) unawaited(now time.Time) bool {
 // pipelined behind it. Nor may a transactional batch: it shares no request with another transaction, and its marker
 // follows soon.
 func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool {
-	l := p.l
-	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, now) || !it.IsFenced(now) {
+	l, since := p.l, p.l.a.fencedSince(now)
+	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, since) || !it.IsFenced(since) {
 		return false
 	}
 	l.mu.Lock()

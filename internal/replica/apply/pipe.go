@@ -46,6 +46,7 @@ type pipe struct {
 	restarting       bool           // the next connection resumes at the newest checkpoint; until then no batch is queued
 	inCheckpoint     bool           // the partition came with the checkpoint, not with an entry
 	everAgreed       bool           // the broker's log agreed with the committed log at least once
+	sentOld          bool           // the last batch sent was so old that the broker may forget its producer, and not recognise a repeat
 	noLateAppends    bool           // no batch sent earlier can still reach the broker; false at startup, as the previous process may have sent one
 }
 
@@ -225,6 +226,7 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 			return nil, p.sendMarker(conn, it)
 		}
 		head, body := it.Wire(l.tp.Topic)
+		p.sentOld = !it.IsFenced(l.a.fencedSince(now))
 		lingers := p.mayLinger(conn, it, now)
 		p.submit(conn, broker.Append{Head: head, Body: body, MayWait: lingers})
 		if lingers {
@@ -251,8 +253,8 @@ func (p *pipe) submit(conn *connection, a broker.Append) {
 // checks no sequences, does not know the producer, or expires it because of old timestamps. So all batches in flight
 // have the producer id and epoch of the last acknowledged one, and a marker is sent alone.
 func (p *pipe) canPipeline(conn *connection, now time.Time) bool {
-	next := &p.pending[p.sent]
-	return conn.success && conn.sess.Fences() && p.last.Fences(next, now) && p.pending[p.sent-1].Fences(next, now)
+	next, since := &p.pending[p.sent], p.l.a.fencedSince(now)
+	return conn.success && conn.sess.Fences() && p.last.Fences(next, since) && p.pending[p.sent-1].Fences(next, since)
 }
 
 // handleResponse handles the broker's response to the oldest batch in flight.

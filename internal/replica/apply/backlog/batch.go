@@ -69,16 +69,16 @@ func (it *Item) WithoutBytes() *Item {
 }
 
 // IsFenced reports whether the broker will still know this batch's producer at the next append, and so refuse a batch
-// out of sequence. A producer with an open transaction never expires.
-func (it *Item) IsFenced(now time.Time) bool {
-	return it.Kind == partlog.Transactional || now.UnixMilli()-it.MaxMs < FenceHorizon.Milliseconds()
+// out of sequence. A producer with an open transaction never expires, and others not soon if their batch is newer than since.
+func (it *Item) IsFenced(since time.Time) bool {
+	return it.Kind == partlog.Transactional || it.MaxMs > since.UnixMilli()
 }
 
 // Fences reports whether the broker's sequence check accepts next only after this batch. Sequence numbers count per
 // producer id and epoch, and a producer's first batch may have any. A marker has none.
-func (it *Item) Fences(next *Item, now time.Time) bool {
+func (it *Item) Fences(next *Item, since time.Time) bool {
 	return it.Kind != partlog.Marker && next.Kind != partlog.Marker &&
-		it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(now)
+		it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(since)
 }
 
 // Step is broker.Append.Step. It sorts by transaction, and a transaction's batches before its markers.
