@@ -32,6 +32,34 @@ func TestRollingUpgradeOfTheFourthRelease(t *testing.T) {
 	upgradeKeepsEverything(t, harness.FourthRelease, harness.FourthReleaseLevel)
 }
 
+// TestRollingUpgradeOfTheFifthRelease is the same from harness.FifthRelease.
+func TestRollingUpgradeOfTheFifthRelease(t *testing.T) {
+	upgradeKeepsEverything(t, harness.FifthRelease, harness.FifthReleaseLevel)
+}
+
+// remembersProducersFor waits until a node's broker has this producer.id.expiration.ms as a dynamic default; "": none.
+func remembersProducersFor(t *testing.T, n *harness.Node, want string) {
+	t.Helper()
+	req := &kmsg.DescribeConfigsRequest{Version: 1, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker}}}
+	harness.WaitFor(t, fmt.Sprintf("producer.id.expiration.ms=%s on broker %d", want, n.ID), time.Minute, func(ctx context.Context) error {
+		resp, err := harness.RawCall[*kmsg.DescribeConfigsResponse](ctx, n.Broker.Addr(), req)
+		if err != nil {
+			return err
+		}
+
+		got := ""
+		for _, c := range resp.Resources[0].Configs {
+			if c.Name == "producer.id.expiration.ms" && c.Value != nil {
+				got = *c.Value
+			}
+		}
+		if got != want {
+			return fmt.Errorf("it is %q", got)
+		}
+		return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+	})
+}
+
 // offersStreams wants streams groups from every node or from none. If they are offered, a member joins.
 func offersStreams(t *testing.T, c *harness.Cluster, topic string, want bool) {
 	none := []kmsg.TaskIDs{}
@@ -78,9 +106,11 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	want := []string{"before"}
 	for _, n := range c.Nodes {
 		waitLevel(n, t, level)
-		offersStreams(t, c, ledger, false)
+		offersStreams(t, c, ledger, level >= harness.FifthReleaseLevel)
+		remembersProducersFor(t, n, "2147483647")
 		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
+		remembersProducersFor(t, n, "")
 		if err := small.w.H.WaitAcks(ctx, smallPartitions, time.Now(), 100); err != nil {
 			t.Fatalf("after the upgrade of node %d: %v", n.ID, err)
 		}

@@ -15,11 +15,13 @@ const (
 	SecondRelease = "5ecf3f428813275e8d307509ee8613b300963afd"
 	ThirdRelease  = "296306fe618f506f59f2883bd2744f0bcd5e396e"
 	FourthRelease = "fd15d7a9a6da5f12a5b3f7f7a41b64a94a811b3e"
+	FifthRelease  = "678b96a5d7cc3bd791b785be7a575b177fb451d6"
 
 	// The newest feature levels that they know.
 	SecondReleaseLevel = 3
 	ThirdReleaseLevel  = 8
 	FourthReleaseLevel = 9
+	FifthReleaseLevel  = 10
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.

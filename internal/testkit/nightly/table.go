@@ -142,6 +142,7 @@ var longer = map[string]time.Duration{
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
+	"TestRollingUpgradeOfTheFifthRelease": 4,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
