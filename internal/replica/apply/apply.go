@@ -139,7 +139,8 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if err != nil {
 		return err
 	}
-	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.notes.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
+	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.notes.file, AwaitDefaults: a.cfg.TopicDefaults,
+		Notes: a.notes.replicaNotes, Logger: a.log})
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,9 @@ type connection struct {
 // where the lane resumes.
 func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection, error) {
 	l := p.l
+	if err := p.followBinding(); err != nil {
+		return nil, err
+	}
 	if l.shown.state == StateOpening { // only this goroutine changes it
 		l.setState(StateConnecting, "")
 	}
@@ -58,6 +61,10 @@ func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection
 	if err := conn.readBroker(ctx); err != nil {
 		return nil, err
 	}
+	if err := conn.checkReturn(); err != nil {
+		return nil, err
+	}
+	p.sentEnd = max(p.sentEnd, conn.end)
 	failpoint.Hit(failpoint.ConnectAfter)
 	return conn, nil
 }
@@ -174,7 +181,7 @@ func (conn *connection) startFromCheckpoint(acked int64) error {
 	if target > 0 || conn.end < acked {
 		r.lostFrom = new(conn.end)
 	}
-	p.restarting = false
+	p.restarting, p.sentEnd = false, conn.end
 	l.mu.Lock()
 	l.progress.prevBatch, l.source.resume, l.copying.target, l.copying.startIndex = prev, r, target, checkpoint.Index
 	l.progress.oldest, l.history.transactions = r.oldest(), l.history.transactions || transactions

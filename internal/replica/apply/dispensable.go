@@ -63,11 +63,18 @@ func (l *lane) explain(ctx context.Context, p repair.PartitionProof) repair.Part
 }
 
 // ReleaseEmpty ends the quarantines of a topic's partitions whose log on the broker ends at offset 0,
-// as after the loss of its disk. They are then copied like any lost partition. Any goroutine may call
-// it after Open.
+// as after the loss of its disk. They are then copied like any lost partition. It also ends those
+// whose replica an earlier one has replaced. Any goroutine may call it after Open.
 func (a *Applier) ReleaseEmpty(ctx context.Context, topic uint64) error {
+	if a.notes.quarantines.Rebuilding(topic) {
+		return nil
+	}
+	if err := a.releaseReturned(ctx, topic); err != nil {
+		return err
+	}
+
 	lanes := slices.DeleteFunc(a.lanesOf(topic), func(l *lane) bool { return !l.mayRefill() })
-	if len(lanes) == 0 || a.notes.quarantines.Rebuilding(topic) {
+	if len(lanes) == 0 {
 		return nil
 	}
 	// Create a lost topic first. If the old replica returns, its different topic id identifies it.
@@ -100,6 +107,9 @@ func (l *lane) releaseIfEmpty(ctx context.Context) error {
 	}
 	if end > 0 {
 		return nil
+	}
+	if err := l.noteVanished(); err != nil {
+		return err
 	}
 	if found, err := l.a.notes.quarantines.End(l.tp); !found || err != nil {
 		return err

@@ -33,6 +33,14 @@ func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	default:
 		return nil
 	}
+	return l.setFlatEnd(end)
+}
+
+// setFlatEnd stores where the flat part ends. Only the lane's goroutine calls it.
+func (l *lane) setFlatEnd(end int64) error {
+	if end == l.copying.flatEnd {
+		return nil
+	}
 	if err := l.a.notes.flat.PutTogether(l.tp, uint64(end)); err != nil {
 		return fmt.Errorf("store where a flat copy ends (check the disk of data_dir): %w", err)
 	}

@@ -49,6 +49,7 @@ type laneCopy struct {
 	completeIndex uint64 // batches of skipped Raft entries up to it may have been copied
 	flatEnd       int64  // end of the part copied without its transactions; see flatcopy.go
 	keys          keyProof
+	comparison    *comparison // of a replica that has returned; nil: none is due
 }
 
 // reason describes why the lane copies. acked is the broker's log end.
@@ -56,6 +57,9 @@ func (c *laneCopy) reason(acked int64) string {
 	s := fmt.Sprintf("the broker holds offsets up to %d, and the raft log begins at %d", acked, c.target)
 	if acked >= c.target {
 		s = "the copy has offset gaps, so its keys are compared with another broker's"
+	}
+	if acked >= c.target && c.comparison != nil {
+		s = "the broker has its earlier files again, which are being compared with the committed log"
 	}
 	if c.err != "" {
 		s += "; " + c.err

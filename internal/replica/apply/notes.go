@@ -28,6 +28,8 @@ type notes struct {
 	quarantines *store.Quarantines
 	// attempts are the newest attempts of markers that were in doubt; see markers.go.
 	attempts *store.Table[fsm.TP, storedAttempt]
+	// returned are the partitions whose replica was away; see returned.go.
+	returned *store.Table[fsm.TP, storedReturn]
 	// unproved are the partitions whose keys must be compared with a peer's; see keyproof.go.
 	unproved *store.Table[fsm.TP, struct{}]
 	proving  sync.Mutex // held while a lane's keyProof and unproved change together
@@ -56,6 +58,9 @@ func (n *notes) open(path string) (err error) {
 	if n.attempts, err = store.OpenTable[fsm.TP](n.file, "attempts", store.JSON[storedAttempt]()); err != nil {
 		return err
 	}
+	if n.returned, err = store.OpenTable[fsm.TP](n.file, "returned", store.JSON[storedReturn]()); err != nil {
+		return err
+	}
 	n.quarantines, err = store.OpenQuarantines(n.file)
 	return err
 }
@@ -63,5 +68,5 @@ func (n *notes) open(path string) (err error) {
 // forgetClosed deletes the rows of deleted partitions, in one write for each table.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
 	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
-		n.attempts.Delete(tps...), n.flat.Delete(tps...))
+		n.attempts.Delete(tps...), n.flat.Delete(tps...), n.returned.Delete(tps...))
 }

@@ -36,6 +36,7 @@ type pipe struct {
 	l                *lane
 	pending          []backlog.Item // batches without a response, oldest first; pending[:sent] are in flight
 	sent             int
+	sentEnd          int64         // the broker's log cannot end above it, unless its files were changed
 	last             *backlog.Item // the newest batch that the broker is known to have, without its bytes
 	sequenceRefusals int           // responses in a row with a sequence error or without an offset
 	failures         failureStreak
@@ -133,6 +134,9 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 	if err := p.deleteRecords(ctx); err != nil {
 		return nil, err
 	}
+	if err := p.l.advanceComparison(ctx); err != nil {
+		return nil, err
+	}
 	if err := p.updateState(ctx, barred); err != nil || barred != "" {
 		return awaited, err
 	}
@@ -159,7 +163,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 		state, reason = StateConnecting, barred
 	case l.refusal.current != nil:
 		state, reason = StateRefused, l.refusal.current.String()
-	case l.progress.acked < l.copying.target || l.copying.keys.due:
+	case l.progress.acked < l.copying.target || l.copying.keys.due || l.copying.comparison != nil:
 		state, reason = StateCopying, l.copying.reason(l.progress.acked)
 	}
 	done := state == StateReady && l.copying.target > 0
@@ -239,6 +243,7 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 // submit gives the next pending item to the session.
 func (p *pipe) submit(conn *connection, a broker.Append) {
 	a.Step = p.pending[p.sent].Step()
+	p.sentEnd = max(p.sentEnd, p.pending[p.sent].End())
 	p.sent++
 	if conn.results == nil { // most lanes never send anything
 		conn.results = make(chan broker.Result, backlog.MaxInFlight)

@@ -135,7 +135,7 @@ func TestBackupFromBeforeARebuild(t *testing.T) {
 	w.stop()
 	restore := w.broker.saved()
 	w.start()
-	for _, words := range []string{"", "an earlier replica"} {
+	for _, words := range []string{"", "corrupt: offset 3"} {
 		w.wantQuarantine(tpA, words)
 		if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
 			t.Fatal(err)

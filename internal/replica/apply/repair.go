@@ -21,6 +21,7 @@ type fetcher interface {
 	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)
 	FirstRecord(ctx context.Context, p repair.Partition, from, to int64) (offset int64, found bool, err error)
 	Salvage(tp fsm.TP) *repair.Salvage
+	CompareLog(ctx context.Context, scrub *repair.Scrubber, p repair.ScrubTarget) error
 	ProveKeys(ctx context.Context, p repair.CopyTarget) error
 	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
 }

@@ -84,6 +84,7 @@ type Fetcher struct {
 	large     chan struct{} // one token for each copy that may get an oversized response
 	serving   chan struct{} // one token for each request that is being served
 	comparing chan struct{} // a token while keys are compared
+	reading   chan struct{} // one token for each read of CompareLog
 
 	mu        sync.Mutex // guards what follows
 	runs      map[fsm.TP]*copyRun
@@ -102,7 +103,7 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	limiter.gate = cfg.Reads
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
 		slots: make(chan struct{}, cfg.lanes()), large: make(chan struct{}, largeLanes),
-		serving: make(chan struct{}, RequestsAtOnce), comparing: make(chan struct{}, 1),
+		serving: make(chan struct{}, RequestsAtOnce), comparing: make(chan struct{}, 1), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 

@@ -119,9 +119,8 @@ func (s *Scrubber) noteProgress(sl *scrubbedLog, to int64) {
 	sl.proof.to, sl.proof.size, sl.proof.gap, sl.complete = sl.read.proved(), sl.read.size, sl.read.gap, true
 }
 
-// countFinding notes a finding. If it was found often enough in a row, the partition is
-// quarantined.
-func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
+// confirms notes a finding, and reports whether it was found often enough in a row.
+func (sl *scrubbedLog) confirms(f *finding) bool {
 	if f.same(sl.suspicion) {
 		sl.timesFound++
 	} else {
@@ -131,7 +130,12 @@ func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
 		saved := sl.saved
 		sl.read = &saved
 	}
-	if sl.timesFound < f.confirmations {
+	return sl.timesFound >= f.confirmations
+}
+
+// countFinding quarantines the partition once a finding is confirmed.
+func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
+	if !sl.confirms(f) {
 		return nil
 	}
 	s.mu.Lock()

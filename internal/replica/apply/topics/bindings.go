@@ -18,6 +18,9 @@ type Binding struct {
 	// Former are the ids that the topic had on this broker before a rebuild or a loss, oldest first. A backup may bring
 	// one back, and so may undoing a broker replacement. Zero is a broker without topic ids.
 	Former [][16]byte `json:"former,omitempty"`
+	// FormerNotes describe the topics in Former, and Returns counts how often one of them was bound again. See returned.go.
+	FormerNotes []FormerNotes `json:"former_notes,omitempty"`
+	Returns     uint64        `json:"returns,omitempty"`
 	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
 	// default has no effect on it.
 	HasCleanupPolicy bool `json:"told,omitempty"`
@@ -42,8 +45,14 @@ func (b *Binding) uuids() [][16]byte { return append([][16]byte{b.UUID}, b.Forme
 
 // withFormer returns b with old's topic ids in Former.
 func (b Binding) withFormer(old Binding) Binding {
-	if b.Former = old.Former; old.UUID != b.UUID && old.Name != "" {
-		b.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.UUID)
+	b.Former, b.Returns = old.Former, max(b.Returns, old.Returns)
+	if old.UUID != b.UUID && old.Name != "" {
+		others := slices.DeleteFunc(slices.Clone(old.Former), func(uuid [16]byte) bool { return uuid == b.UUID })
+		if len(others) >= maxFormer {
+			// The oldest ones stay. A broker that starts without its volume again and again gets a new topic each time.
+			others = slices.Delete(others, maxFormer/2, maxFormer/2+1)
+		}
+		b.Former = append(others, old.UUID)
 	}
 	return b
 }
@@ -54,6 +63,7 @@ func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get
 func (k *Keeper) bind(id uint64, b Binding) error {
 	old, bound := k.bound.Get(id)
 	b = b.withFormer(old)
+	b.FormerNotes = k.formerNotes(id, old, b)
 	if err := k.bound.Put(id, b); err != nil {
 		return fmt.Errorf("store the binding of topic %s: %w", b.Name, err)
 	}

@@ -50,7 +50,9 @@ type Config struct {
 	// AwaitDefaults says that SetDefaults will be called. Until then no settings are changed, and a
 	// new topic without a cleanup policy deletes nothing.
 	AwaitDefaults bool
-	Logger        hclog.Logger
+	// Notes returns what is known about the partitions of a bound topic. It must not call the keeper. nil: nothing is.
+	Notes  func(topic uint64, b Binding) map[int32]ReplicaNotes
+	Logger hclog.Logger
 }
 
 // Keeper reconciles the broker's topics with the Raft logs. Any goroutine may call its methods.
@@ -62,6 +64,7 @@ type Keeper struct {
 
 	self          int32
 	awaitDefaults bool
+	notesOf       func(topic uint64, b Binding) map[int32]ReplicaNotes
 	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
 
 	bound *store.Table[uint64, Binding]
@@ -83,7 +86,7 @@ type Keeper struct {
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
-	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, notesOf: cfg.Notes,
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
@@ -239,7 +242,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 }
 
 // takeOver handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,
-// unless an adoption (import) selected or discarded it.
+// unless it is an earlier replica, or an adoption (import) selected or discarded it.
 func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err := k.revoke(ctx, id); err != nil {
 		return err
@@ -258,14 +261,16 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	if earlier, err := k.isEarlierReplica(ctx, b, want, info); err != nil {
 		return err
 	} else if earlier && foreigntopics.HasRecords(ends) {
-		// It may be the very replica that was rebuilt because it was wrong.
-		return repair.CauseDivergent.Errorf("the broker has an earlier replica of the topic again, as after the restore of a backup")
+		if b.wasBoundTo(info) {
+			return k.bindAgain(ctx, b, want, info)
+		}
+		return repair.CauseDivergent.Errorf(hasEarlierTopic + ", from before the topic was deleted and created again")
 	}
 	if done, err := k.takeAdopted(ctx, id, want, info, ends); done || err != nil {
 		return err
 	}
 	if foreigntopics.HasRecords(ends) {
-		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
+		return repair.CauseForeign.Errorf(hasForeignTopic+"%q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
 	}
 	k.logReplaced(ctx, info)
 	if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
