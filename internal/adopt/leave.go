@@ -97,6 +97,9 @@ func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	ended := c.handBackTransactions(ctx, o)
 	r, err := c.commitToBroker(ctx, o.Backup)
 	err = errors.Join(ended, err)
+	if !o.Backup {
+		err = errors.Join(err, c.awaitComplete(ctx))
+	}
 	if c.cfg.HandBackRetention != nil {
 		err = errors.Join(err, c.cfg.HandBackRetention(ctx))
 	}
