@@ -254,7 +254,7 @@ func (t *keyTable) nearestPath(path string) string {
 // itself, what commands use to reach nodes (such as LOCKSTEP_ADMIN_TOKEN), what tests use
 // (such as LOCKSTEP_BIN), and what Kubernetes and Docker links set for a service called
 // lockstep.
-var notSettings = regexp.MustCompile(`^LOCKSTEP_(CONFIG$|BIN$|ADMIN_(TOKEN|CA|CERT|KEY)$|TEST_|E2E_|([A-Z0-9_]+_)?(SERVICE_HOST$|SERVICE_PORT(_|$)|PORT$|PORT_[0-9]))`)
+var notSettings = regexp.MustCompile(`^LOCKSTEP_(CONFIG$|BIN$|IGNORE_LIMITS$|ADMIN_(TOKEN|CA|CERT|KEY)$|TEST_|E2E_|([A-Z0-9_]+_)?(SERVICE_HOST$|SERVICE_PORT(_|$)|PORT$|PORT_[0-9]))`)
 
 func (c *Config) applyEnviron(environ []string) error {
 	keys := knownKeys()
