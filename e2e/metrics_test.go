@@ -196,7 +196,7 @@ func (s *situations) deadNode() {
 		s.t.Fatal(err)
 	}
 	s.more()
-	dead := []alert{{name: "LockstepNotScraped", of: n}, {name: "LockstepNodeAway", labels: series{"node": "2"}}}
+	dead := []alert{{name: "LockstepNotScraped", of: n}, {name: "LockstepNodeAway", labels: series{"node": "2"}}, {name: "LockstepUnderReplicated"}}
 	s.prom.waitFiring(30*time.Second, dead...)
 	n.Settings = append(n.Settings, "raft.log_limit_bytes=20MiB")
 	n.StartProxy(s.t)

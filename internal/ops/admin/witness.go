@@ -40,7 +40,6 @@ func collectWitness(emit emit, st *status.Cluster) {
 	if st.LogWait != nil {
 		wait = *st.LogWait
 	}
-	emit("one_copy", flag(len(st.OneCopy) > 0))
 	emit("log_wait_percent", wait.Percent)
 	emit("log_wait_seconds_left", wait.Seconds)
 }
