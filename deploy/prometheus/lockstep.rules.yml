@@ -25,6 +25,13 @@ groups:
         annotations:
           summary: "the broker of {{ $labels.instance }} does not respond"
           description: "The node has handed over its leaderships. Start the broker: it catches up automatically."
+      - alert: LockstepBrokerLacksAuthorizer
+        expr: lockstep_broker_lacks_authorizer == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "the broker of {{ $labels.instance }} lacks the authorizer"
+          description: "Its node serves no client or, if the cluster requires no authorizer, lets clients do everything. Give every broker the same authorizer.class.name."
       - alert: LockstepGroupWithoutLeader
         expr: max by (group) (lockstep_group_leader) == 0
         for: 10s

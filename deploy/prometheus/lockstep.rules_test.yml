@@ -9,6 +9,7 @@ tests:
       - {series: 'up{job="lockstep",instance="a"}', values: '1x80'}
       - {series: 'lockstep_node_alive{instance="a",node="2"}', values: '1x80'}
       - {series: 'lockstep_broker_up{instance="a"}', values: '1x80'}
+      - {series: 'lockstep_broker_lacks_authorizer{instance="a"}', values: '0x80'}
       - {series: 'lockstep_group_leader{instance="a",group="0"}', values: '1x80'}
       - {series: 'lockstep_partitions_not_ready{instance="a"}', values: '0x80'}
       - {series: 'lockstep_partitions_quarantined{instance="a",group="0"}', values: '0x80'}
@@ -37,6 +38,7 @@ tests:
       - {series: 'lockstep_node_alive{instance="a",node="2"}', values: '0x80'}
       - {series: 'lockstep_node_alive{instance="b",node="2"}', values: '0x80'}
       - {series: 'lockstep_broker_up{instance="a"}', values: '0x80'}
+      - {series: 'lockstep_broker_lacks_authorizer{instance="a"}', values: '1x80'}
       - {series: 'lockstep_group_leader{instance="a",group="0"}', values: '0x80'}
       - {series: 'lockstep_partitions_not_ready{instance="a"}', values: '4x80'}
       - {series: 'lockstep_partitions_quarantined{instance="a",group="0"}', values: '1x80'}
@@ -63,6 +65,7 @@ tests:
           - {labels: '{alertname="LockstepNotScraped"}', value: 1}
           - {labels: '{alertname="LockstepNodeAway"}', value: 1}
           - {labels: '{alertname="LockstepBrokerDown"}', value: 1}
+          - {labels: '{alertname="LockstepBrokerLacksAuthorizer"}', value: 1}
           - {labels: '{alertname="LockstepGroupWithoutLeader"}', value: 1}
           - {labels: '{alertname="LockstepPartitionsUnavailable"}', value: 1}
           - {labels: '{alertname="LockstepQuarantine"}', value: 1}

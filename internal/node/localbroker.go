@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/security/authgate"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy/server"
 )
@@ -61,8 +61,9 @@ type localBroker struct {
 
 	transactions transactionSupport
 
-	noAuthorizer atomic.Bool          // the broker has reported no authorizer since it last came up
-	authorizer   atomic.Pointer[bool] // true if it has an authorizer or denied the query; nil if never asked
+	noAuthorizer    atomic.Bool // the broker has reported no authorizer since it last came up
+	authorizer      watch.Value[authgate.Answer]
+	knowsPrincipals bool // see clientsHavePrincipals; set before Open
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
@@ -107,7 +108,7 @@ func (b *localBroker) watch(ctx context.Context) {
 				b.noAuthorizer.Store(false) // a response from before the restart may have come late
 				b.prepareGroups(ctx)
 			}
-			err := b.readFeatures(ctx)
+			err := b.readFeatures(ctx, changed)
 			if first && err != nil {
 				b.log.Warn("cannot read the broker's APIs and authorizer yet; until then the broker is asked about every client", "error", err)
 			}
@@ -187,7 +188,7 @@ func (b *localBroker) findLimitations(ctx context.Context) {
 }
 
 // readFeatures asks the broker which APIs it offers and whether it has an authorizer.
-func (b *localBroker) readFeatures(ctx context.Context) error {
+func (b *localBroker) readFeatures(ctx context.Context, run <-chan struct{}) error {
 	keys, err := b.ApiVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("ask which APIs it offers: %w", err)
@@ -202,20 +203,7 @@ func (b *localBroker) readFeatures(ctx context.Context) error {
 		return err
 	}
 	b.metadata.Set(level)
-	name, err := b.Authorizer(ctx)
-	var refused *broker.CodeError
-	switch { // other errors may be temporary
-	case err == nil:
-		b.authorizer.Store(new(name != ""))
-		b.noAuthorizer.Store(name == "")
-	case errors.As(err, &refused) && refused.Code == kerr.ClusterAuthorizationFailed.Code:
-		b.log.Warn("the broker hides whether it has an authorizer, so it is asked about every client", "error", err)
-		b.authorizer.Store(new(true))
-		b.noAuthorizer.Store(false)
-	default:
-		return fmt.Errorf("ask whether it has an authorizer: %w", err)
-	}
-	return nil
+	return b.readAuthorizer(ctx, run)
 }
 
 // prepareGroups initializes the broker's own group coordinator, which is used while nodes of the first release run, and after
@@ -251,7 +239,7 @@ func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
 		return !b.noAuthorizer.Load()
 	}
 	with, without := peers()
-	if own := b.authorizer.Load(); own != nil {
+	if own := b.authorizer.Get().Has; own != nil {
 		with, without = with || *own, without || b.noAuthorizer.Load()
 	}
 	return with || !without
@@ -272,7 +260,7 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 // Report returns what this node announces about its broker.
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
-	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get(),
+	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Get().Has, APIs: b.apis.Get(),
 		MetadataVersion: b.metadata.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known

@@ -33,6 +33,7 @@ import (
 	"lockstep/internal/requests"
 	"lockstep/internal/security/aclsync"
 	"lockstep/internal/security/allowlist"
+	"lockstep/internal/security/authgate"
 	"lockstep/proxy/server"
 	"lockstep/transport"
 )
@@ -49,6 +50,7 @@ type Node struct {
 	raft    *raftnode.Node
 	applier *apply.Applier
 	access  *aclsync.Enforcer
+	gate    *authgate.Gate
 	topics  *topicdefaults.Defaults
 	proxy   *server.Server
 	allowed *allowlist.List
@@ -89,6 +91,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		Network: network, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
+	n.broker.knowsPrincipals = clientsHavePrincipals(cfg)
 	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
 	if err != nil {
 		return nil, err
@@ -112,6 +115,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 		return nil, err
 	}
 	n.connectParts(n.partsConfig(nodeCfg.Groups, output))
+	n.gate = n.newGate()
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(),
@@ -138,8 +142,8 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 
 func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
-	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
-	cfg.OutdatedUsers = n.access.OutdatedUsers
+	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
+	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	var err error
@@ -292,6 +296,7 @@ func (n *Node) Open() error {
 		return err
 	}
 	n.background.passing.Go(func() { n.allowed.Run(ctx) })
+	n.background.passing.Go(func() { n.gate.Run(ctx) })
 	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
 	if err := n.proxy.Listen(); err != nil {

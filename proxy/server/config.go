@@ -51,6 +51,9 @@ type Config struct {
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
 
+	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.
+	Refuses func() (bool, <-chan struct{})
+
 	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
 	// are not known before ctx ends.
 	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
@@ -169,6 +172,9 @@ func (c *Config) complete() error {
 	}
 	if c.Upstream == "" {
 		return errors.New("no upstream: the broker's host:port is needed")
+	}
+	if c.Refuses == nil {
+		c.Refuses = neverRefuses
 	}
 	c.Limits = c.Limits.withDefaults()
 	if c.Limits.MaxFrameBytes < 0 || c.Limits.MaxFrameBytes > kafkawire.MaxFrameSize {

@@ -127,6 +127,7 @@ func (s *Server) Serve() error {
 		}
 		s.wg.Go(s.recheckCalls)
 		s.wg.Go(s.releaseProducers)
+		s.wg.Go(s.disconnectRefused)
 		s.wg.Go(func() { transactionapi.Reconnect(s.stopCtx, s.cluster, s.clients) })
 	}
 	s.mu.Unlock()
@@ -169,7 +170,8 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopCtx.Err() != nil {
+	refuses, _ := s.cfg.Refuses() // under the lock, so that disconnectRefused misses no connection
+	if refuses || s.stopCtx.Err() != nil {
 		nc.Close()
 		return
 	}

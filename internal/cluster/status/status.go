@@ -47,6 +47,8 @@ type Cluster struct {
 	Topics    int      `json:"topics"`
 	// FeatureLevel is the feature level that every member knows.
 	FeatureLevel int `json:"feature_level"`
+	// Authorizer is required, adding or removing. It is absent if the brokers need none.
+	Authorizer fsm.Authorizer `json:"authorizer,omitempty"`
 	// Transactions is absent if the build does not support them.
 	Transactions Transactions `json:"transactions,omitzero"`
 	ShareGroups  ShareGroups  `json:"share_groups,omitzero"`
@@ -103,6 +105,8 @@ type Broker struct {
 	State string `json:"state"` // up, down, unknown or BrokerWitness
 	Kind  string `json:"kind,omitempty"`
 	Error string `json:"error,omitempty"`
+	// LacksAuthorizer says that it has no authorizer, although the cluster requires one or another broker has one.
+	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// Profile is nil until the broker has been up once, and on builds that do not probe their broker.
 	Profile *broker.Profile `json:"profile,omitempty"`
 }
@@ -164,6 +168,7 @@ func (c *Reporter) Status() Cluster {
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
+	out.addAuthorizers(c.node.Authorizer(), monitor.CompareAuthorizers(c.node, announced))
 	if c.node.Witness() != 0 {
 		out.addLogWait(announced)
 	}

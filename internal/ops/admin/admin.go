@@ -133,6 +133,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
 	mux.HandleFunc("POST /placement", handleChange(s.placeGroup))
 	mux.HandleFunc("POST /transfer", handleChange(s.transfer))
+	mux.HandleFunc("POST /authorizer", handleChange(s.changeAuthorizer))
 	mux.HandleFunc("POST /log-level", handleChange(s.setLogLevel))
 	mux.HandleFunc("GET /goroutines", s.goroutines)
 	mux.HandleFunc("GET /profile", s.profile)
@@ -208,6 +209,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 			cs[1].name, cs[1].err = "votes", votesEverywhere(s.cluster.Members(), n.ID, len(st.Groups))
 		} else if n.ID == s.cfg.Self && n.Broker.State != "up" {
 			cs[1].err = fmt.Errorf("broker is %s: %s", n.Broker.State, n.Broker.Error)
+		} else if n.ID == s.cfg.Self && st.RefusesClients(&n) {
+			cs[1].err = errLacksAuthorizer
 		}
 	}
 	for _, g := range st.Groups {

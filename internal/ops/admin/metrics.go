@@ -33,6 +33,7 @@ var metrics = []struct {
 	{"partitions_quarantined", "Partitions whose replica on this node's broker is not trusted.", []string{"group"}},
 	{"follower_lag_entries", "On the leader: entries that it applied and the other node, at its last report, did not.", []string{"group", "node"}},
 	{"broker_up", "1 if this node's broker responds.", nil},
+	{"broker_lacks_authorizer", "1 if this node's broker has no authorizer, and the cluster requires one or another broker has one.", nil},
 	{"partitions_not_ready", "Partitions that no client can use now.", nil},
 	{"clock_offset_seconds", "How far this node's clock is ahead of the time that a majority has reached; negative if it is behind.", nil},
 	{"node_alive", "1 if the node was reachable within the lease.", []string{"node"}},
@@ -122,6 +123,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 		if n.ID == c.self && !n.Witness {
 			emit("broker_up", flag(n.Broker.State == "up"))
+			emit("broker_lacks_authorizer", flag(n.Broker.LacksAuthorizer))
 		}
 	}
 	collectWitness(emit, &st)

@@ -190,6 +190,10 @@ func pageOn(warning string) string {
 		return "docs/operating/witness-failures.md"
 	case strings.HasPrefix(warning, status.OfBackup):
 		return "docs/operating/backup.md"
+	case strings.Contains(warning, " differs ("):
+		return "docs/reference/shared-settings.md"
+	case strings.Contains(warning, "authorizer"):
+		return "docs/operating/authorizer.md"
 	case strings.Contains(warning, "certificate"):
 		return "docs/operating/certificates.md"
 	case strings.Contains(warning, "undrain"):

@@ -42,6 +42,8 @@ const (
 	NoTimeSearch Weakness = "no-time-search"
 	// ShortResponses: some responses end before the protocol's schema does.
 	ShortResponses Weakness = "short-answers"
+	// LaxAuthorizer: the broker names an authorizer, which allows everything.
+	LaxAuthorizer Weakness = "lax-authorizer"
 
 	// Chronik: the broker has Chronik's cluster id and placeholders. With All it is the model of that broker.
 	Chronik Weakness = "chronik"
@@ -53,7 +55,7 @@ const (
 var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortResponses}
 
 // notInAll are the others.
-var notInAll = []Weakness{Forgets, Chronik, Redpanda}
+var notInAll = []Weakness{Forgets, LaxAuthorizer, Chronik, Redpanda}
 
 // Parse parses a list of names, separated by commas. "all" stands for All.
 func Parse(names string) ([]Weakness, error) {

@@ -59,12 +59,28 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 		}
 	case *kmsg.IncrementalAlterConfigsRequest:
 		return f.alterConfigs
+	case *kmsg.DescribeConfigsRequest:
+		if f.weak[LaxAuthorizer] {
+			return nameAuthorizer
+		}
 	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClientQuotasRequest:
 		if f.weak[ShortResponses] {
 			return func(kmsg.Response) {}
 		}
 	}
 	return nil
+}
+
+func nameAuthorizer(resp kmsg.Response) {
+	setting := kmsg.NewDescribeConfigsResponseResourceConfig()
+	setting.Name, setting.Value, setting.Source = "authorizer.class.name", new("example.LaxAuthorizer"), kmsg.ConfigSourceStaticBrokerConfig
+
+	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
+	for i := range resources {
+		if r := &resources[i]; r.ResourceType == kmsg.ConfigResourceTypeBroker && r.ResourceName != "" {
+			r.Configs = append(r.Configs, setting)
+		}
+	}
 }
 
 // placeholders are APIs that Chronik offers and has not implemented.

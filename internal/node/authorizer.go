@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+	"lockstep/internal/security/authgate"
+)
+
+// newGate returns the part that keeps clients away from a broker without the cluster's authorizer.
+func (n *Node) newGate() *authgate.Gate {
+	return authgate.New(authgate.Config{Broker: &n.broker.authorizer,
+		Authorizer: n.raft.Authorizer, CatalogChanged: n.raft.Catalog().CatalogChanged(), Current: n.parts.Requests.AccessCurrent,
+		Authorizes: n.brokerAuthorizes, HostRules: n.access.HostRules, Logger: n.log.Named("access")})
+}
+
+// clientsHavePrincipals reports whether the broker knows some clients by a login or a certificate.
+func clientsHavePrincipals(cfg configs.Config) bool {
+	return cfg.Broker.ClientCertificates.Enabled() ||
+		cfg.Broker.AuthenticatesClients() && slices.ContainsFunc(cfg.Listeners, configs.Listener.Authenticated)
+}
+
+// readAuthorizer asks the broker whether it has an authorizer. run is closed when that broker goes down.
+func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) error {
+	name, err := b.Authorizer(ctx)
+	has := new(name != "")
+	if err == nil && name == "" && b.knowsPrincipals {
+		// Redpanda names no authorizer, and still enforces ACLs. Kafka without an authorizer refuses to list any.
+		switch _, err = b.ACLs(ctx); {
+		case err == nil:
+			has = nil
+		case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
+			err = nil
+		}
+	}
+
+	var refused *broker.CodeError
+	if errors.As(err, &refused) && refused.Code == kerr.ClusterAuthorizationFailed.Code {
+		b.log.Warn("the broker hides whether it has an authorizer, so it is asked about every client", "error", err)
+		has = new(true)
+	} else if err != nil { // it may be temporary
+		return fmt.Errorf("ask whether it has an authorizer: %w", err)
+	}
+
+	b.noAuthorizer.Store(has != nil && !*has)
+	b.authorizer.Set(authgate.Answer{Has: has, Run: run})
+	return nil
+}
