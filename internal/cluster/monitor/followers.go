@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -65,7 +66,7 @@ func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) [
 			continue
 		}
 		for i, g := range groups {
-			if out[i] == 0 && g != nil && a.canServe(g.ID, partitions[i]) {
+			if out[i] == 0 && g != nil && a.canServe(g.ID, partitions[i]) && !c.hasLostOffsets(fsm.TP(partitions[i])) {
 				out[i] = n.ID
 			}
 		}
@@ -80,7 +81,30 @@ func (c *Monitor) Follows(p proxy.TopicPartition) bool {
 	}
 	tp := fsm.TP{Topic: p.Topic, Partition: p.Partition}
 	c.applier.NoteFollowerRead(tp)
-	return c.cfg.Broker().Up && c.applier.Ready(tp, 0)
+	return c.catalogCurrent() && !c.hasLostOffsets(tp) && c.ownBroker().servesClients() && c.applier.Ready(tp, 0)
+}
+
+// catalogCurrent reports whether this node has caught up with the catalog's leader since it started or lost contact. Until
+// then it may not know that a topic was deleted, or that records were given up.
+func (c *Monitor) catalogCurrent() bool { return c.views.published.Get().View.CatalogReady }
+
+// hasLostOffsets reports whether a partition's log still spans offsets whose loss was accepted. Only its leader serves it then:
+// a follower that returns may have records there, and finds them only after its catalog has the loss.
+func (c *Monitor) hasLostOffsets(tp fsm.TP) bool {
+	lost := c.node.LostRanges().Of(tp)
+	if len(lost) == 0 {
+		return false
+	}
+
+	var start int64
+	if g := c.GroupOf(tp.Topic, tp.Partition); g != nil {
+		g.Read(func(s *fsm.Group) {
+			if p := s.Partitions[tp]; p != nil {
+				start = p.LogStart
+			}
+		})
+	}
+	return slices.ContainsFunc(lost, func(l fsm.Loss) bool { return l.To > start })
 }
 
 // OthersDurable reports whether a majority of the other brokers have flushed a group's entries up to index. Brokers with an
