@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"net"
+	"net/netip"
 
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/security/allowlist"
 	"lockstep/proxy/server"
 )
@@ -20,6 +22,20 @@ func (n *Node) limitClients(cfg *server.Config) {
 	cfg.AwaitOpening = func(ctx context.Context) {
 		n.allowed.AwaitFirst(ctx)
 		opening(ctx)
+	}
+}
+
+// announceAllowed tells the peers whom the keyword cluster admits here. An entry that only repeats it on some node is left out of
+// the settings that status compares.
+func (n *Node) announceAllowed(a *monitor.Announcement) {
+	a.MemberAddresses = n.allowed.MemberAddresses()
+
+	var members []netip.Addr
+	for _, peer := range n.parts.Monitor.LastAnnouncements() {
+		members = append(members, peer.MemberAddresses...)
+	}
+	if len(members) > 0 {
+		a.Settings = n.cfg.Shared(members...)
 	}
 }
 

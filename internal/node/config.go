@@ -126,13 +126,19 @@ func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, lo
 		UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: log}
 }
 
+// announce adds the reports that only a node with a broker has.
+func (n *Node) announce(a *monitor.Announcement) {
+	n.safe.announce(a)
+	n.announceAllowed(a)
+}
+
 func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 	cfg, self := n.cfg, n.cfg.Node.ID
 	control := controllerConfig(cfg, n.broker.Report, n.log)
 	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version, Settings: cfg.Shared(),
-			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: func(a *monitor.Announcement) { n.safe.announce(a) },
+			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, output.findings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),

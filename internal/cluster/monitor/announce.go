@@ -48,11 +48,11 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		problems, warnings := find()
 		a.Findings.Problems, a.Findings.Warnings = append(a.Findings.Problems, problems...), append(a.Findings.Warnings, warnings...)
 	}
+	a.Host, a.Keeping, a.Settings = c.own.host, c.cfg.Keeping, c.cfg.Settings
 	if c.cfg.Reports != nil {
 		c.cfg.Reports(a)
 	}
 	c.addClock(a)
-	a.Host, a.Keeping, a.Settings = c.own.host, c.cfg.Keeping, c.cfg.Settings
 	a.Place, a.Moved = c.node.Place()
 	if former := c.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -150,6 +151,8 @@ type Announcement struct {
 	Clock        ClockReport `json:"clock,omitzero"`
 	// Settings is configs.Config.Shared: one string is cheap to send, and only status reads it.
 	Settings string `json:"settings,omitempty"`
+	// MemberAddresses are what the members' hosts resolve to at this node, if allowed_clients needs them.
+	MemberAddresses []netip.Addr `json:"member_addresses,omitempty"`
 
 	Disk    *diskspace.Report `json:"disk,omitempty"`
 	Backup  *BackupReport     `json:"backup,omitempty"`

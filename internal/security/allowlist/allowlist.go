@@ -106,6 +106,16 @@ func (l *List) allows(r Rule, client netip.Addr) bool {
 	return false
 }
 
+// MemberAddresses returns the last known addresses of Config.Hosts, none if no rule needs them.
+func (l *List) MemberAddresses() (all []netip.Addr) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, h := range l.hosts {
+		all = append(all, h.addrs...)
+	}
+	return all
+}
+
 // Run keeps the addresses current until ctx ends. It returns at once if no rule needs any.
 func (l *List) Run(ctx context.Context) {
 	l.refresh(ctx)
