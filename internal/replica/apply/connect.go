@@ -50,7 +50,7 @@ func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection
 	if err != nil {
 		return nil, fmt.Errorf("connect to the broker: %w", err)
 	}
-	if !sess.Fences() && !p.noLateAppends {
+	if (!sess.Fences() || p.sentOld) && !p.noLateAppends {
 		if !watch.Pause(ctx, lateAppends) {
 			return nil, context.Cause(ctx)
 		}
