@@ -79,12 +79,12 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(witnessMetrics, safetyMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, safetyMetrics), name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(witnessAlerts, safetyAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, safetyAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
