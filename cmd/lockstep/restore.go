@@ -156,6 +156,10 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if err := awaitRestore(ctx, client, addr, plan.ID, stderr); err != nil || f.output == outputJSON {
 		return err
 	}
+	if len(plan.Topics) == 0 {
+		_, err = fmt.Fprintln(out, "restored the access rules above, and no topic")
+		return err
+	}
 	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only that of node %d has it\nnext: lockstep status --wait 1h\n", plan.Node)
 	return err
 }

@@ -80,6 +80,8 @@ func restoreDeleted(t *testing.T, witness int32, weak ...weakbroker.Weakness) {
 	c.deleteTopic(1, "orders")
 	c.deleteTopic(1, "empty")
 	c.prints(1, backupCommand, []string{"now"}, 0)
+	c.prints(2, restoreCommand, []string{"--all", "--yes"}, 1, `most topics were deleted .* --at 2\S+Z has empty, orders \(15 offsets\)`)
+	c.prints(2, restoreCommand, []string{"--all", "--yes", "--at", "2999-01-01T00:00Z"}, 1, `has empty, orders`, `there is nothing to restore`)
 	c.prints(2, backupCommand, []string{"list", "--topic", "orders"}, 0, `test-\w+ +1 +2\S+Z`, `Z +2\S+Z +deleted`)
 	c.prints(2, restoreCommand, []string{"--topic", "orders", "--at", "1h"}, 1, `the backup goes back to 2`)
 	c.prints(2, restoreCommand, []string{"--topic", "orders"}, 1, `orders +3 +15 `, `nothing was restored`)

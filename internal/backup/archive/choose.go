@@ -32,6 +32,8 @@ type Choice struct {
 	Gaps  []Gap  // for Generation.ChainWith
 	// Notes are warnings: data lost to unreadable objects (gaps), and newer points that were skipped.
 	Notes []string
+
+	generations []*Generation // those from which it was chosen
 }
 
 // damageAdvice is the advice appended to errors about damaged objects.
@@ -63,7 +65,7 @@ func (a *Archive) chooseOf(ctx context.Context, generations []*Generation, w Wan
 			return nil, err
 		}
 	}
-	c = new(Choice)
+	c = &Choice{generations: generations}
 	if note, err := a.checkSingleHistory(ctx, generations, w.At); err != nil {
 		return nil, err
 	} else if note != "" {

@@ -30,6 +30,8 @@ var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a 
 // Refusal returns why the plan is not carried out, nil if it may be.
 func (p *Plan) Refusal() error {
 	switch {
+	case p.empty():
+		return errEmpty
 	case !p.TooLarge:
 		return nil
 	case p.Space-p.Compactable <= p.Room:

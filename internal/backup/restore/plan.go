@@ -5,6 +5,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -77,6 +78,17 @@ type Topic struct {
 }
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
+
+var errEmpty = errors.New("there is nothing to restore: the point has no whole topic, and no access rule that the cluster lacks; " +
+	"--at takes an earlier point, and lockstep backup list --topic NAME shows when a topic was deleted")
+
+// empty reports whether the plan would change nothing.
+func (p *Plan) empty() bool {
+	if p.Rules == nil { // an older node does not say which of them return
+		return len(p.Topics)+p.ACLs+p.Quotas+p.Users == 0
+	}
+	return len(p.Topics)+len(p.Rules.Return) == 0
+}
 
 // pending returns the topics that are not Served.
 func (p *Plan) pending() []Topic {

@@ -62,10 +62,17 @@ func (o Request) Check() error {
 }
 
 func choose(ctx context.Context, a *archive.Archive, o Request, own string) (*archive.Choice, error) {
-	if o.Topic == "" { // a full restore does not prefer this cluster's own backup
-		own = ""
+	w := archive.Wanted{Topic: o.Topic, At: o.At, Cluster: o.Cluster, Branch: o.Branch, Incomplete: o.Incomplete, AcceptGaps: o.AcceptGaps}
+	if o.Topic != "" {
+		w.Own = own // a full restore does not prefer this cluster's own backup
+		return a.Choose(ctx, w)
 	}
-	return a.Choose(ctx, archive.Wanted{Topic: o.Topic, At: o.At, Cluster: o.Cluster, Own: own, Branch: o.Branch, Incomplete: o.Incomplete, AcceptGaps: o.AcceptGaps})
+
+	c, err := a.Choose(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	return c, a.CheckDeletions(ctx, c, w)
 }
 
 func (r *Restorer) load(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {

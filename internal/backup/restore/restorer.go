@@ -205,6 +205,8 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return errBusy
 	case p == nil || p.ID != id:
 		return errors.New("the node has made another plan since, or was restarted: run the command again")
+	case p.empty():
+		return errEmpty
 	}
 	if why := r.cfg.Room(false).lacks(p.Space); why != "" {
 		return fmt.Errorf("%s; %w", why, ErrTooLarge)
