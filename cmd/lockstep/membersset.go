@@ -24,6 +24,7 @@ type membersSet struct {
 	witness                                   int32
 	wait                                      time.Duration
 	remove, onlyRemove, noWait, noNew, dryRun bool
+	keepMembers                               bool
 }
 
 func membersSetCommand() *cobra.Command {
@@ -63,6 +64,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 	cmd.Flags().BoolVar(&f.onlyRemove, "only-remove", false, "remove as --remove does, and add nothing")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "let all new nodes in, and do not wait until they have come")
 	cmd.Flags().BoolVar(&f.noNew, "no-new", false, "fail, and change nothing, if a node of the list is not in the cluster")
+	cmd.Flags().BoolVar(&f.keepMembers, "keep-members", false, "fail, and change nothing, if the list lacks a member or a node that is joining")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print the changes")
 	cmd.MarkFlagsMutuallyExclusive("no-wait", "remove")
 	cmd.MarkFlagsMutuallyExclusive("no-wait", "only-remove")
@@ -70,7 +72,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 }
 
 func (f *membersSet) goal(cmd *cobra.Command, args []string) (roster.Goal, error) {
-	goal := roster.Goal{Add: !f.onlyRemove, Remove: f.remove || f.onlyRemove, NoWait: f.noWait, NoNew: f.noNew}
+	goal := roster.Goal{Add: !f.onlyRemove, Remove: f.remove || f.onlyRemove, NoWait: f.noWait, NoNew: f.noNew, KeepMembers: f.keepMembers}
 	if f.wait <= 0 || f.wait > maxStatusWait {
 		return goal, fmt.Errorf("--wait %s: must be above 0 and at most %s", f.wait, maxStatusWait)
 	}

@@ -26,6 +26,25 @@ func TestMembersSetRefusesBadLists(t *testing.T) {
 	}
 }
 
+func TestMembersSetKeepsMembers(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = []status.Member{{ID: 1, State: "member", Raft: "127.0.0.1:7400", Incarnation: "i", Leads: []uint32{0}}, {ID: 2, State: "member", Raft: "127.0.0.2:7400"}}
+		if r.URL.Path == "/status" {
+			answer = status.Cluster{Healthy: true}
+		} else if r.Method == http.MethodPost {
+			t.Errorf("the node was sent %s", r.URL)
+			w.WriteHeader(http.StatusForbidden) // ends the command
+		}
+		_ = json.NewEncoder(w).Encode(answer) // the client reports it
+	}))
+	defer s.Close()
+
+	_, code, err := runCommand(membersSetCommand(), "1=127.0.0.1:7400", "--admin", s.URL, "--only-remove", "--keep-members", "--wait=1m")
+	if code != exitFailed || !strings.Contains(err.Error(), "lockstep members remove 2") {
+		t.Errorf("exit code %d: %v", code, err)
+	}
+}
+
 // Both clusters have node 1 at the same address, as on two machines that each run a whole cluster.
 func TestMembersSetKeepsTheOwnPeersFromAnotherCluster(t *testing.T) {
 	var orders atomic.Int32

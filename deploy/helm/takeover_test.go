@@ -60,6 +60,27 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
+// A rollback runs the Job that its revision has rendered, whatever the cluster has become since.
+func TestTakeoverRemovesNoMember(t *testing.T) {
+	t.Parallel()
+	dir := chart
+	for _, set := range []string{"replicas=1", "replicas=5", "replicas=3", "replicas=3,takeover.exchanged=true", "replicas=2,takeover=null"} {
+		r := render(t, dir, bitnami(t), "--set="+set)
+		jobs := r["Job/kafka-pre-upgrade"].String() + r["Job/kafka-pre-rollback"].String()
+		removals := strings.Count(jobs, `"--only-remove"`)
+		guarded := strings.Count(jobs, `"--keep-members","--only-remove"`)
+
+		want := removals
+		if strings.HasSuffix(set, "takeover=null") {
+			want = 0
+		}
+		if removals == 0 || guarded != want {
+			t.Errorf("%s: %d of %d removals keep the members, want %d", set, guarded, removals, want)
+		}
+		dir = after(t, r)
+	}
+}
+
 func TestEachStepComparesSettings(t *testing.T) {
 	t.Parallel()
 	const changes = `--set=broker.config.log\.retention\.hours=1,config.groups.offsets_retention=1h,takeover.changedSettings={num.partitions},` +
@@ -112,6 +133,7 @@ func TestTakeoverMistakes(t *testing.T) {
 		{alone, "takeover.checkOnly=true", "would not stop"},
 		{alone, "takeover.exchanged=true", "needs other brokers"},
 		{alone, "takeover.exchanged=true,replicas=3", "needs other brokers"},
+		{grown, "replicas=1", "do not repeat step 1"},
 		{grown, "replicas=3,takeover.service=", "still has the old broker"},
 		{exchanged, "replicas=1", "remove takeover from the values and keep replicas"},
 		{exchanged, "takeover.exchanged=true", "would remove all other nodes"},

@@ -31,6 +31,8 @@ type Goal struct {
 	NoWait bool
 	// NoNew refuses a list with a node that is not in the cluster, before any request.
 	NoNew bool
+	// KeepMembers refuses a list that lacks a node which has come and is not leaving, before any request.
+	KeepMembers bool
 }
 
 // Step is what to do next. The zero Step means that the goal is reached.
@@ -126,6 +128,20 @@ func (g Goal) check(members []status.Member) error {
 	}
 	if !stays {
 		return errors.New("no node of the list is in this cluster with its id and address: check the list and --admin; to exchange all nodes, keep one of them in a first run")
+	}
+	return g.checkKept(members)
+}
+
+func (g Goal) checkKept(members []status.Member) error {
+	if !g.KeepMembers {
+		return nil
+	}
+
+	for _, m := range g.Unlisted(members) {
+		if m.State != stateAwaited && m.State != stateLeaving {
+			return fmt.Errorf("node %d is in the cluster and not in the list, so nothing is changed: list it, or remove it on purpose with lockstep members remove %[1]d; "+
+				"if this is the chart's takeover, keep replicas as the cluster has them", m.ID)
+		}
 	}
 	return nil
 }

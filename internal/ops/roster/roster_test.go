@@ -33,6 +33,7 @@ func cluster(text string) (members []status.Member) {
 
 func goal(list, flags string) Goal {
 	g := Goal{Add: flags != "only-remove", Remove: strings.HasSuffix(flags, "remove"), NoWait: flags == "no-wait", NoNew: strings.HasPrefix(flags, "no-new")}
+	g.KeepMembers = strings.HasPrefix(flags, "keep-members")
 	for _, m := range cluster(list) {
 		g.Nodes = append(g.Nodes, Node{ID: m.ID, Address: m.Raft, Witness: m.Witness})
 	}
@@ -71,6 +72,12 @@ func TestNext(t *testing.T) {
 		{"1 2:gone 3:gone", "1 2 3", "no-new remove", "node 2 is not in the cluster"},
 		{"1 2:awaited", "1 2", "no-new remove", "node 2 is not in the cluster"},
 		{"1 2:leaving", "1 2", "no-new remove", "node 2 is not in the cluster, or is leaving"},
+		{"1 2 3", "1 2 3", "keep-members remove", "done"},
+		{"1 2 3", "1", "keep-members remove", "node 2 is in the cluster and not in the list"},
+		{"1 2 3w", "1 2", "keep-members remove", "node 3 is in the cluster and not in the list"},
+		{"1 2:awaited 3:joining", "1", "keep-members remove", "node 3 is in the cluster and not in the list"},
+		{"1 2:awaited", "1", "keep-members remove", "remove node 2"},
+		{"1 2:gone 3:leaving", "1", "keep-members remove", "node 3 is leaving"},
 	} {
 		step, err := goal(tt.list, tt.flags).Next(cluster(tt.members))
 		got := step.String()

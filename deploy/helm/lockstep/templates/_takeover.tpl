@@ -73,6 +73,9 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{- fail "takeover.exchanged needs other brokers that have everything: set replicas=3 with one upgrade, wait until all pods are ready, then exchange with another" }}
 {{- end }}
 {{- if eq $now "old-broker" }}
+{{- if and $members.removes (lt (int $v.replicas) 2) }}
+{{- fail "the cluster has grown, and replicas=1 would remove its other nodes: do not repeat step 1 of docs/reference/kubernetes-takeover.md; upgrade with --reset-then-reuse-values, and keep replicas as the cluster has them" }}
+{{- end }}
 {{- /* Volumes outlive the release, and its note of the exchange. */}}
 {{- $second := printf "node-%s-2" .Release.Name }}
 {{- if and (not $members.installed) (include "lockstep.existing" (list . "PersistentVolumeClaim" $second) | fromJson) }}

@@ -6,6 +6,8 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- $ask := list "--admin" (join "," $members.admins) "--wait" .Values.upgrade.timeout }}
 {{- $set := concat (list "members" "set" (join "," $members.peers)) $ask }}
 {{- if .Values.witness.enabled }}{{ $set = concat $set (list "--witness" (include "lockstep.witnessID" .)) }}{{ end }}
+{{- /* A step of the takeover that is repeated, or rolled back to, must not shrink the cluster. A rollback renders nothing, so the Job checks. */}}
+{{- if include "lockstep.takeover" . }}{{ $set = append $set "--keep-members" }}{{ end }}
 {{- $remove := dict "name" "remove" "args" (append $set "--only-remove") }}
 {{- $add := dict "name" "add" "args" (append $set "--no-wait") }}
 {{- /* Both need a majority, which an upgrade that repairs the cluster may lack. They stay if the members may change. */}}
