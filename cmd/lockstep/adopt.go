@@ -113,7 +113,11 @@ func printForeign(w io.Writer, r *adopt.ForeignReport) error {
 		return err
 	}
 	printSilent(w, r)
-	if len(r.Topics) == 0 {
+	switch {
+	case len(r.Topics) > 0:
+	case len(r.Silent) > 0:
+		fmt.Fprintln(w, "the brokers that responded hold no topic from before lockstep")
+	default:
 		fmt.Fprintln(w, "no broker holds a topic from before lockstep")
 	}
 	return nil
@@ -177,6 +181,8 @@ func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptReque
 		for _, f := range r.Topics {
 			if f.State == adopt.CopySingle || f.State == adopt.CopySame || f.State == adopt.CopyConflict || f.State == adopt.CopyEmpty {
 				names = append(names, f.Name)
+			} else {
+				fmt.Fprintf(a.progress, "warning: --all leaves out topic %s, whose state is %q: see docs/reference/adoption.md\n", f.Name, f.State)
 			}
 		}
 	}
@@ -197,6 +203,10 @@ func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptReque
 func printOutcomes(w io.Writer, outcomes []adopted) error {
 	for _, one := range outcomes {
 		one.print(w)
+	}
+	if len(outcomes) == 0 {
+		_, err := fmt.Fprintln(w, "there was no topic to adopt")
+		return err
 	}
 	_, err := fmt.Fprintln(w, "lockstep status shows the progress of the copies; lockstep status --wait 1h waits for them")
 	return err

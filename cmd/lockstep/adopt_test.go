@@ -67,6 +67,30 @@ func TestAdoptCommandLists(t *testing.T) {
 	}
 }
 
+func TestAdoptSaysWhatItDidNotDo(t *testing.T) {
+	for _, c := range []struct {
+		report     adopt.ForeignReport
+		flag, want string
+	}{
+		{adopt.ForeignReport{Silent: map[int32]string{3: "asleep"}}, "--all=false", "the brokers that responded hold no topic"},
+		{adopt.ForeignReport{}, "--all", "there was no topic to adopt"},
+		{adopt.ForeignReport{Topics: []adopt.ForeignTopic{{Name: "old", State: adopt.CopyDeleted}}}, "--all", "leaves out topic old"},
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(c.report) // the client reports it
+		}))
+		t.Cleanup(s.Close)
+
+		var said strings.Builder
+		cmd := adoptCommand()
+		cmd.SetErr(&said)
+		out, code, err := runCommand(cmd, "--admin", s.URL, c.flag)
+		if code != 0 || !strings.Contains(said.String()+out, c.want) {
+			t.Errorf("exit %d, %v: %s%s; want %q", code, err, &said, out, c.want)
+		}
+	}
+}
+
 func TestAdoptCommandAdopts(t *testing.T) {
 	addr, asked := adoptServer(t, nil)
 	out, code, err := runCommand(adoptCommand(), "--admin", addr, "--all")
