@@ -24,13 +24,23 @@ import (
 //     lockstep recover. It has only the first 10, and ends before generation 1 does. The operator must choose.
 const released = "testdata/fd15d7a/"
 
+// TestStoreOfTheRelease reads the stores of 0.4.0 and 1.0.0, whose clusters were given the same writes.
 func TestStoreOfTheRelease(t *testing.T) {
-	a := must(archive.New(configs.Backup{To: released + "plain", KeyFile: released + "key"}))
+	for release, dir := range map[string]string{"0.4.0": released, "1.0.0": "testdata/678b96a/"} {
+		t.Run(release, func(t *testing.T) { checkReleasedStore(t, dir) })
+	}
+}
+
+func checkReleasedStore(t *testing.T, dir string) {
+	a := must(archive.New(configs.Backup{To: dir + "plain", KeyFile: dir + "key"}))
 	var got []string
 	for _, g := range must(a.List(t.Context(), "")).Generations {
 		for _, p := range g.Points {
+			if !p.Complete { // the chain of the next point reads it
+				continue
+			}
 			s, records, err := restored(t.Context(), a, must(g.Chain(p)))
-			if err != nil || !p.Complete || !s.Complete() {
+			if err != nil || !s.Complete() {
 				t.Fatalf("%s is not complete: %v", p, err)
 			}
 			got = append(got, fmt.Sprint("generation ", g.Number, describeReleased(t, s, records)))
