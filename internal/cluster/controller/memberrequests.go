@@ -218,7 +218,10 @@ func (c *Controller) transferHere(ctx context.Context, o transferRequest) error 
 	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
 	}
-	return c.handOver(ctx, g, to, "an operator asked for it")
+	if err := c.handOver(ctx, g, to, "an operator asked for it"); err != nil {
+		return err
+	}
+	return awaitNewLeader(ctx, &g.Leader, c.cfg.Self, o)
 }
 
 // handleTransfer serves transport.MethodTransfer.

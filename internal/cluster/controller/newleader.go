@@ -1,0 +1,36 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lockstep/internal/sys/watch"
+)
+
+// newLeaderTimeout fits into requestTimeout together with handOverTimeout.
+const newLeaderTimeout = 5 * time.Second
+
+// awaitNewLeader waits for the outcome of a transfer. That the old leader has stepped down means only that an election has
+// begun, which any node may win.
+func awaitNewLeader(ctx context.Context, leader *watch.Value[int32], old int32, o transferRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
+	defer cancel()
+
+	for {
+		id, changed := leader.Changed()
+		switch {
+		case id == 0 || id == old:
+		case id == o.To || o.To == 0:
+			return nil
+		default:
+			return fmt.Errorf("node %d has won the election of Raft group %d, and not node %d: run the command again", id, o.Group, o.To)
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("node %d has stepped down, but no other node is known to lead Raft group %d: see lockstep status", old, o.Group)
+		}
+	}
+}
