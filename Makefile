@@ -30,12 +30,19 @@ ifeq ($(shell $(GO) env CGO_ENABLED),1)
   RACE := $(shell command -v $(firstword $(shell $(GO) env CC)) >/dev/null 2>&1 && echo -race)
 endif
 
-# test: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at once, one
-# more than there are cores, because some mostly wait.
+# Tests and the linter compile as make build does. With other flags, Go would compile all packages again.
+AS_BUILT ?= CGO_ENABLED=0 GOFLAGS='$(strip $(shell $(GO) env GOFLAGS) -trimpath)'
+
+# test, test-full: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at
+# once, one more than there are cores, because some mostly wait. TEST_TIMEOUT is for each package.
 TEST_FLAGS   ?=
 TEST_JOBS    ?= $(shell echo $$(($$(nproc 2>/dev/null || echo 2) + 1)))
-TEST_TIMEOUT ?= 20m
-GO_TEST       = $(GO) test -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
+TEST_TIMEOUT ?= $(if $(filter test-full,$@),45m,15m)
+# The compiler and the linker are quicker if they collect garbage less often. -exec gives the
+# tests the default again, and lets those that build the program do so as make build does.
+TOOLS_GC := GOGC=400
+GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeout $(TEST_TIMEOUT) env $(1) \
+  $(GO) test -json -exec 'env GOGC=100 $(filter CGO_%,$(AS_BUILT))' -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
 SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/treetest
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
@@ -50,10 +57,10 @@ RECORD   ?= .cache/nightly
 override STEPS := $(value STEPS)
 export STEPS
 
-.PHONY: build help demo test nightly release-check lint vuln rules helm-check image man dist dist-check clone-check docs cli-docs fmt clean
+.PHONY: build help demo test test-full nightly release-check lint vuln rules helm-check image man dist dist-check clone-check docs cli-docs fmt clean
 
 build: ## bin/lockstep, static
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
+	CGO_ENABLED=0 $(TOOLS_GC) $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
 
 help: ## this list
 	@awk -F ': .*## |: ## ' 'FNR == 1 { print (NR > 1 ? "\n" : "") FILENAME } /^[a-z][a-z0-9 -]*:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -61,13 +68,16 @@ help: ## this list
 demo: build ## three nodes with embedded brokers on this machine
 	$(BIN) demo --data-dir data/demo
 
-test: ## every fast test, under the race detector where there are goroutines
-ifeq ($(RACE),)
-	@echo 'no C compiler found: the race detector is off for this run'
-endif
-	GORACE="atexit_sleep_ms=0 $$GORACE" $(GO_TEST) $(RACE) $(SLOWEST) $(CONCURRENT)
-	$(GO_TEST) $(SEQUENTIAL)
-	$(GO_TEST) -run '^TestIdleLaneStack$$' ./internal/replica/apply
+test: ## every package, and a cluster of three processes that survives a kill; no long tests
+	@echo 'go test -short ./...'
+	@$(call GO_TEST) -short -parallel 4 $(SLOWEST) ./...
+
+test-full: ## the long tests too, and all under the race detector where there are goroutines; needs a C compiler
+	@test -n '$(RACE)' || { echo 'the race detector needs cgo and a C compiler: install one, or run go test -timeout 45m ./... without it'; exit 1; }
+	@echo 'go test -race, in the packages with goroutines'
+	@$(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -race -gcflags=all=-dwarf=false $(SLOWEST) $(CONCURRENT)
+	@echo 'go test, in the others'
+	@$(call GO_TEST) $(SEQUENTIAL)
 
 nightly: ## the checks that have waited longest: make nightly BUDGET=30m STEPS='^(fuzz|chaos)'
 release-check: ## the checks of a release that have not passed on this commit; needs root and a Docker engine
@@ -80,13 +90,13 @@ nightly release-check:
 lint: $(GOLANGCI) ## gofmt, then the linters and the import table of .golangci.yml
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
-	$(GOLANGCI) run ./...
+	$(AS_BUILT) $(GOLANGCI) run ./...
 
 # Renamed in one step, so that a build that was interrupted is not taken for
 # the linter.
 $(GOLANGCI):
 	@mkdir -p .cache/bin/build
-	GOBIN=$(CURDIR)/.cache/bin/build $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
+	GOBIN=$(CURDIR)/.cache/bin/build $(AS_BUILT) $(TOOLS_GC) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 	@mv .cache/bin/build/golangci-lint $@
 
 vuln: ## known vulnerabilities in what the program calls; asks Go's vulnerability database
@@ -97,7 +107,7 @@ rules: ## the alert rules, by promtool (Debian: prometheus)
 	promtool test rules deploy/prometheus/lockstep.rules_test.yml
 
 helm-check: $(HELM) ## helm lint, and the chart's settings as nodes read them
-	HELM='$(HELM)' $(GO) test -tags helm -count=1 ./deploy/helm
+	HELM='$(HELM)' $(AS_BUILT) $(GO) test -tags helm -count=1 ./deploy/helm
 
 $(CURDIR)/.cache/helm-$(HELM_VERSION)/bin/helm:
 	micromamba create -qy -p '$(@D)/..' -c conda-forge --override-channels kubernetes-helm=$(HELM_VERSION) || \

@@ -64,8 +64,8 @@ WRITE    ?=
 
 .PHONY: test-busy matrix largest simulate core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
-test-busy: ## make test five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
-	.ci/busy $(or $(ROUNDS),5) $(MAKE) test TEST_FLAGS=-count=1
+test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
+	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
 
 matrix: ## every API, login, listener and error code of the broker, in every combination
 	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix$(ONLY)' ./proxy/server -matrix

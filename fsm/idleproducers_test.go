@@ -13,6 +13,10 @@ var expire = Control(KindExpireProducers, ExpireProducers{})
 // A million producers write one batch each, over a month. The state is then no larger than that of
 // a cluster which saw only the last day, and a day later it has no producer.
 func TestShortLivedProducersLeaveNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: applies a month of producers")
+	}
+
 	const partitions, perMinute, month = 100, 24, 30 * minutesOfADay
 	run := func(fromMinute int) (m *machine, producers int) {
 		m = newMachine(t, 1)

@@ -135,6 +135,10 @@ func TestLimitsOfATransaction(t *testing.T) {
 // keeps its outcome and its identity, CompletedBelow is right, and the offset is the last one that was sent
 // among those that were committed.
 func TestRandomTransactionalIDs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: takes thousands of random steps")
+	}
+
 	for seed := range uint64(12) {
 		r, l := rand.New(rand.NewPCG(seed, 34)), newLedger(t)
 		l.maxIDs = 3

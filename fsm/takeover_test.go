@@ -22,6 +22,10 @@ type rules struct {
 }
 
 func TestNoRecordTwice(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: explores every state of a model")
+	}
+
 	all := rules{logFirst: true, oneTerm: true, oneOrder: true, confirmedReads: true}
 	without := func(f func(*rules)) rules { r := all; f(&r); return r }
 	for _, c := range []struct {

@@ -187,6 +187,10 @@ func consume(ctx context.Context, t *testing.T, cl *kgo.Client, n int) {
 
 // TestDemo is the first five minutes of an operator.
 func TestDemo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: starts a cluster of processes")
+	}
+
 	t.Parallel()
 	bin := buildLockstep(t)
 	ports := testPorts(t, 6)

@@ -89,6 +89,10 @@ func TestKillLeader(t *testing.T) {
 
 // TestKillLeaderWithAWitness: the witness that was dead is started, and with it one broker goes on.
 func TestKillLeaderWithAWitness(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: starts a cluster of processes")
+	}
+
 	t.Parallel()
 	bin := buildLockstep(t)
 	ports := testPorts(t, 6)
@@ -115,6 +119,10 @@ func TestKillLeaderWithAWitness(t *testing.T) {
 }
 
 func TestDemoBringsATopicBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: starts a cluster of processes")
+	}
+
 	t.Parallel()
 	ports := testPorts(t, 6)
 	raw, err := exec.CommandContext(t.Context(), buildLockstep(t), "demo", "restore", "--data-dir", filepath.Join(t.TempDir(), "demo"),

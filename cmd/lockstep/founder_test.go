@@ -23,6 +23,10 @@ import (
 type founderCluster struct{ *inCluster }
 
 func newFounderCluster(t *testing.T, nodes int32, sets []string, weak ...weakbroker.Weakness) founderCluster {
+	if testing.Short() {
+		t.Skip("long: runs a cluster in real time")
+	}
+
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)

@@ -57,6 +57,10 @@ func startWithWitness(t *testing.T, witness int32, weak ...weakbroker.Weakness) 
 // startConfigured is startWithWitness, with other settings on every node. The test becomes parallel.
 func startConfigured(t *testing.T, witness int32, edit func(*configs.Config), weak ...weakbroker.Weakness) *inCluster {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("long: runs a cluster in real time")
+	}
+
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	t.Cleanup(cancel)

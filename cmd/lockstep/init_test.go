@@ -71,6 +71,10 @@ func (c *initCluster) shownAtAdmin(id int32) string {
 // A broker with records becomes two nodes and a witness, and then three nodes. After init, no
 // command is told an address, a CA or a token.
 func TestInitMovesABroker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: runs a cluster in real time")
+	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	c := &initCluster{&inCluster{t: t, ctx: ctx, nodes: map[int32]*testNode{}}, filepath.Join(t.TempDir(), "cluster"), t.TempDir()}

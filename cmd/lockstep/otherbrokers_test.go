@@ -28,6 +28,10 @@ var printedExchange = regexp.MustCompile(`exchange begin[^&]*`)
 // The model of a broker that is not Kafka becomes three nodes by init's steps. Then it is exchanged
 // for one that behaves like Kafka, and transactions work.
 func TestInitMovesAnotherBroker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: runs a cluster in real time")
+	}
+
 	for name, kind := range map[string]struct {
 		weak      []weakbroker.Weakness
 		clusterID string

@@ -30,6 +30,10 @@ func someBackup(t *testing.T, a *archive.Archive) *world {
 }
 
 func TestEachObjectDamaged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: damages every object in twelve ways")
+	}
+
 	for _, keys := range []format.Keys{testKeys, nil} {
 		m, a := newMemory()
 		a.Keys = keys

@@ -66,6 +66,10 @@ func countingBuild(t *testing.T) func(t *testing.T, elements int, only string) c
 // Ten times the elements make no statement run much more than ten times as often. A search inside a
 // loop runs a hundred times as often.
 func TestWorkGrowsWithTheRequest(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: compiles the package again, with counters")
+	}
+
 	if *sendElements > 0 {
 		sendSwollen(t)
 		return

@@ -46,11 +46,15 @@ func TestListIsComplete(t *testing.T) {
 // TestNormalBinaryHasNoFailpoints builds the program as it is shipped and looks for
 // what only a test build holds.
 func TestNormalBinaryHasNoFailpoints(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: builds the program")
+	}
+
 	if Enabled {
 		t.Skip("this is a test build")
 	}
 	path := filepath.Join(t.TempDir(), "lockstep")
-	if out, err := exec.Command("go", "build", "-o", path, "lockstep/cmd/lockstep").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", path, "lockstep/cmd/lockstep").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	raw, err := os.ReadFile(path)

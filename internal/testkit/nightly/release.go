@@ -20,7 +20,8 @@ type releaseStep struct {
 // A step that only prints figures stays nightly.
 var releaseSteps = []releaseStep{
 	{"lint", nil},
-	{"test", []string{"With `reads: linearizable`", "A client may do what", "Committed offsets never"}},
+	{"test", nil},
+	{"test-full", []string{"With `reads: linearizable`", "A client may do what", "Committed offsets never"}},
 	{"rules-and-chart", nil},
 	{"dist-check", []string{"package", "archive"}},
 	{"clone-check", []string{"source"}},
@@ -52,7 +53,8 @@ var releaseSteps = []releaseStep{
 // stepsOfReleases are in the table only for a release: make nightly has longer ones, or .ci/run has them.
 var stepsOfReleases = []step{
 	{"lint", 5 * minute, "", "make lint"},
-	{"test", 12 * minute, "cc", "make test"},
+	{"test", 4 * minute, "", "make test"},
+	{"test-full", 12 * minute, "cc", "make test-full"},
 	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
 	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
 	{"cutoff/short", 3 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep/peers"},

@@ -203,7 +203,7 @@ func (s step) missing() string {
 
 // tree is what the table takes from the sources, so that nothing new is forgotten.
 type tree struct {
-	e2e       []e2eTest // behind the build tag; make test runs the others
+	e2e       []e2eTest // behind the build tag; make test-full runs the others
 	fuzzed    []string  // the top folders that have fuzz targets
 	matrix    []string  // the tests of the authorization matrix, without TestMatrix
 	scenarios []string  // of deploy/kubernetes-check

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// make test runs some packages without the race detector. That is right only while neither they nor
+// make test-full runs some packages without the race detector. That is right only while neither they nor
 // their tests start a goroutine.
 func TestSequentialPackagesStartNoGoroutine(t *testing.T) {
 	makefile, err := fs.ReadFile(root, "Makefile")
