@@ -46,6 +46,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions cannot be used"
           description: "They have no leader whose broker holds everything committed. lockstep status names the reason."
+      - alert: LockstepUnderReplicated
+        expr: max(lockstep_partitions_under_replicated) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions are under-replicated"
+          description: "A broker is down, behind, or being refilled. lockstep status names it, and says how many failures the cluster still tolerates. Stop no other node until that has ended."
       - alert: LockstepQuarantine
         expr: lockstep_partitions_quarantined > 0
         for: 1m
@@ -87,7 +94,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "acknowledged records are on one broker only"
-          description: "The other broker is excused, being refilled or missing, and a witness keeps no history. lockstep status names the reason. Leave the complete broker alone until that has ended."
+          description: "The other brokers are being refilled, quarantined, excused or missing. lockstep status names the reason. Leave the complete broker alone until that has ended."
       - alert: LockstepLeadersFlap
         expr: max by (group) (changes(lockstep_raft_term[10m])) > 5
         labels: {severity: warning}

@@ -95,6 +95,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="LockstepStableOffsetStuck",group="0"}', value: 1}
   - interval: 15s
+    name: a node restarts within two minutes, and later a broker is refilled for ten
+    input_series:
+      - {series: 'lockstep_partitions_under_replicated{instance="a"}', values: '12x8 0x30 12x40 0x10'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 2m, exp_samples: [{labels: '{}', value: 0}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 16m, exp_samples: [{labels: '{alertname="LockstepUnderReplicated"}', value: 1}]}
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 22m, exp_samples: [{labels: '{}', value: 0}]}
+  - interval: 15s
     name: beside a witness a broker is away for 24 minutes, and is excused at the limit
     input_series:
       - {series: 'lockstep_log_wait_seconds_left{instance="a"}', values: '1440-15x96 0x7 -1x40'}

@@ -35,6 +35,8 @@ var metrics = []struct {
 	{"broker_up", "1 if this node's broker responds.", nil},
 	{"broker_lacks_authorizer", "1 if this node's broker has no authorizer, and the cluster requires one or another broker has one.", nil},
 	{"partitions_not_ready", "Partitions that no client can use now.", nil},
+	{"partitions_under_replicated", "Partitions that are not complete on every broker that should have them.", nil},
+	{"failures_tolerated", "How many more nodes may fail while every partition is served; negative without a majority.", nil},
 	{"clock_offset_seconds", "How far this node's clock is ahead of the time that a majority has reached; negative if it is behind.", nil},
 	{"node_alive", "1 if the node was reachable within the lease.", []string{"node"}},
 
@@ -43,7 +45,7 @@ var metrics = []struct {
 	{"raft_log_limit_bytes", "How much may be retained before producers are slowed.", nil},
 	{"raft_disk_bytes", "What the Raft directories take on the disk.", nil},
 	{"raft_groups_throttled", "Raft groups whose log is over its limit. Producers wait if this node leads, or if there is no majority without it.", nil},
-	{"one_copy", "With a witness: 1 if acknowledged records may be on one disk only.", nil},
+	{"one_copy", "1 if acknowledged records may be on one disk only.", nil},
 	{"log_wait_percent", "With a witness: how full the fastest filling Raft log is of what a broker lacks, 0 if all brokers keep up.", nil},
 	{"log_wait_seconds_left", "Time until that log is full at the present rate: 0 if producers wait, -1 if no log is filling.", nil},
 	{"disk_room_bytes", "Free space of this node's fullest disk, less what its broker has yet to get.", nil},
@@ -112,6 +114,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	emit := c.emitTo(ch)
 	st := c.cluster.Status()
 	emit("partitions_not_ready", float64(st.NotReady))
+	emit("partitions_under_replicated", float64(st.Safety.UnderReplicated))
+	emit("failures_tolerated", float64(st.Safety.Tolerates))
+	emit("one_copy", flag(len(st.OneCopy) > 0))
 	for _, n := range st.Nodes {
 		emit("node_alive", flag(n.Alive), strconv.Itoa(int(n.ID)))
 		if n.ID == c.self {
