@@ -148,6 +148,10 @@ func (b *Broker) Close() {
 }
 
 func openKfake(cfg Config, ln net.Listener) (*kfake.Cluster, error) {
+	if err := keepEmptiedLogs(cfg.DataDir); err != nil {
+		return nil, err
+	}
+
 	cluster, err := kfake.NewCluster(
 		kfake.NumBrokers(1),
 		kfake.ClusterID("lockstep-embedded"),
