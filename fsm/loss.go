@@ -15,6 +15,11 @@ type Loss struct {
 	To   int64 `json:"to"`
 }
 
+// Covers reports whether l includes another loss of the same partition, at the same node.
+func (l Loss) Covers(other Loss) bool {
+	return l.Node == other.Node && l.From <= other.From && l.To >= other.To
+}
+
 // AcceptLoss records a Loss, replacing any earlier one of the partition. It needs feature level MajorityLevel.
 type AcceptLoss Loss
 

@@ -13,6 +13,7 @@ const (
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker
 	MethodBatchStatus    uint8 = 18 // whether a node's broker has, or refuses, a batch
 	MethodVerified       uint8 = 19 // whether a node has checked its whole replica of a topic
+	MethodLastReplicas   uint8 = 23 // what a node has of the partitions without a complete replica
 	MethodReadIndex      uint8 = 24 // the catalog index that a reader must have applied
 	MethodForeignTopics  uint8 = 36 // topics on a node's broker that are not in the catalog
 	MethodScanTopic      uint8 = 37 // read one such topic completely, to import it

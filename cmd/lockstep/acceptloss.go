@@ -24,8 +24,9 @@ func acceptLossCommand() *cobra.Command {
 		Long: `Give up records that no broker has, and serve the rest of their partitions.
 
 Without arguments it changes nothing. It lists the partitions of which no node that is up has
-a complete replica, the offsets that the broker of the node at --admin lacks, and the command
-that gives them up. That command is refused if other offsets would be lost by then.
+a complete replica, the offsets that none of them can supply, and the command that gives them
+up. That command is refused if other offsets would be lost by then, or if the broker of another
+node than that at --admin has more.
 
 The offsets stay without records: consumers skip them, and none is given to another record.
 A replica that was copying is served at once. A quarantined one is served when another broker
@@ -35,7 +36,9 @@ logs still have for it, so less may be lost.
 This cannot be undone. If the node with the complete replica can return, start it instead. If
 only its data_dir is lost, its broker still has the records, and a new cluster can adopt them. If
 it returns afterwards, its replica is not served until lockstep rebuild has deleted those records.
-A backup, if there is one, may still have them: if it does, delete the topic and restore it.`,
+
+If a broker was started without its files, start it with them: they are served again. A backup
+may have the records too: lockstep restore --topic TOPIC --as NAME restores them beside the topic.`,
 		Example: `  lockstep accept-loss --admin kafka-2.example:7501
   lockstep accept-loss --admin kafka-2.example:7501 orders/0:1200-1299`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -116,7 +119,7 @@ func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) erro
 	}
 	slices.SortFunc(all, func(a, b monitor.LastReplica) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.TP.Compare(b.TP)) })
 	table := newTable(w, "PARTITION\tLOST OFFSETS\tACKNOWLEDGED\tTHE REST IS SERVED\tACCEPTED")
-	var open []string
+	var open, obstacles []string
 	for _, r := range all {
 		l := namedLoss{r.Topic, r.TP.Partition, r.From, r.To}
 		acknowledged, served, accepted := "maybe", "at once", "yes"
@@ -126,15 +129,28 @@ func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) erro
 		if r.NeedsBroker {
 			served = "when another broker has copied it"
 		}
-		if !r.Accepted {
+		switch {
+		case r.Accepted:
+		case r.Obstacle != "":
+			accepted, obstacles = "no", append(obstacles, r.Obstacle)
+		default:
 			accepted, open = "no", append(open, l.String())
 		}
 		fmt.Fprintf(table, "%s/%d\t%s\t%s\t%s\t%s\n", l.topic, l.partition, l.offsets(), acknowledged, served, accepted)
 	}
-	if err := table.Flush(); err != nil || len(open) == 0 {
+	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\nA backup, if there is one, may still have the records: if it does, delete the topic and run lockstep restore.\n"+
+
+	for _, why := range obstacles {
+		fmt.Fprintf(w, "  ! %s\n", why)
+	}
+	if len(open) == 0 {
+		return nil
+	}
+
+	_, err := fmt.Fprintf(w, "\nIf a broker was started without its files, start it with them: they are served again.\n"+
+		"A backup may have the records too: lockstep restore --topic TOPIC --as NAME restores them beside the topic.\n"+
 		"Nothing was changed. To give these offsets up for good:\n  lockstep accept-loss --admin %s -- %s\n", addr, strings.Join(open, " "))
 	return err
 }

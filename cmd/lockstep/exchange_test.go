@@ -116,6 +116,9 @@ func TestWayBackAfterAnExchange(t *testing.T) {
 			c.prints(1, exchangeCommand, []string{"finish", "--wait", "40s"}, 0, "has everything")
 			c.brokerHas(1, "orders", want)
 			c.identical()
+			if n := c.nodes[1].app.Status().Nodes[0].Recovery.Paths["quarantine"]; n > 0 {
+				t.Errorf("%d of the old broker's replicas were quarantined, and so copied in full", n)
+			}
 		})
 	}
 }

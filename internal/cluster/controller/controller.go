@@ -132,9 +132,10 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 // peerHandlers serve the calls of members, by method.
 func (c *Controller) peerHandlers() map[uint8]transport.Handler {
 	return map[uint8]transport.Handler{
-		transport.MethodBatchStatus: peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
-		transport.MethodVerified:    peercall.Handler("a request for a proof", c.handleVerified),
-		transport.MethodTransfer:    peercall.Handler("a request to transfer leadership", c.handleTransfer),
+		transport.MethodBatchStatus:  peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
+		transport.MethodVerified:     peercall.Handler("a request for a proof", c.handleVerified),
+		transport.MethodLastReplicas: peercall.Handler("a request about incomplete replicas", c.handleLastReplicas),
+		transport.MethodTransfer:     peercall.Handler("a request to transfer leadership", c.handleTransfer),
 	}
 }
 

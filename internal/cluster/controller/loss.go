@@ -10,7 +10,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 )
 
@@ -20,8 +19,8 @@ import (
 // lossHint ends the error for an admin request that would drop the last complete replica.
 const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
 
-// AcceptLoss records in the catalog that the offsets [from, to) of a partition are lost. It rejects the request unless the
-// local broker lacks exactly that range, and no running node may still have it. Safe for concurrent use.
+// AcceptLoss records in the catalog that the offsets [from, to) of a partition are lost. It rejects the request unless that is
+// exactly what no running node has (lossplan.go). Safe for concurrent use.
 func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -36,16 +35,15 @@ func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int
 	if i < 0 {
 		return fmt.Errorf("node %d does not have the last replica of %s/%d, or it is complete: run lockstep accept-loss without arguments", c.cfg.Self, topic, partition)
 	}
-	loss := last[i].Loss
+
+	planned := c.withOtherNodes(ctx, last[i:i+1])[0]
+	if planned.Obstacle != "" {
+		return errors.New(planned.Obstacle)
+	}
+
+	loss := planned.Loss
 	if named := loss.From == from && loss.To == to || loss.From == loss.To && from == to; !named {
 		return fmt.Errorf("%s/%d would lose other offsets than those: run lockstep accept-loss without arguments", topic, partition)
-	}
-	g := c.view.GroupOf(loss.TP.Topic, partition)
-	if g == nil {
-		return fmt.Errorf("there is no partition %s/%d", topic, partition)
-	}
-	if err := c.checkLost(g, topic, loss.TP); err != nil {
-		return err
 	}
 	if err := c.proposeRequest(ctx, fsm.KindAcceptLoss, fsm.AcceptLoss(loss)); err != nil {
 		return err
@@ -61,6 +59,19 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 	if g == nil {
 		return fmt.Errorf("there is no partition %s", l.TP)
 	}
+
+	// A loss ends below the log end if a Raft log has the batches that follow, whose producers must be remembered. In a log with
+	// transactions, what follows may be just markers.
+	followed := false
+	g.Read(func(s *fsm.Group) {
+		if p := s.Partitions[l.TP]; p != nil && p.NextOffset > l.To {
+			followed, l.To = !p.HadTransactions(), p.NextOffset
+		}
+	})
+	if followed {
+		return nil
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	_, err := c.requests.Submit(ctx, g.ID, fsm.KindForgetLostBatches, fsm.ForgetLostBatches(l))
@@ -100,17 +111,6 @@ func (c *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) err
 		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errHasLostRecords)
 	}
 	return errors.Join(errHasLostRecords, err)
-}
-
-// checkLost fails if another running voter may have the whole partition, even if it is unreachable or its broker is down.
-func (c *Controller) checkLost(g *raftnode.Group, topic string, tp fsm.TP) error {
-	known := c.view.Known()
-	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
-		if slices.Contains(g.Voters(), id) && !known[id].Lacks(g.ID, tp) {
-			return fmt.Errorf("node %d is up, and its broker may have all of %s/%d: start that broker and check the network, or stop that node if its broker is lost", id, topic, tp.Partition)
-		}
-	}
-	return nil
 }
 
 // endLosses removes an accepted loss from the catalog once the local broker serves the partition again.

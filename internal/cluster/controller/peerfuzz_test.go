@@ -35,7 +35,8 @@ func FuzzPeerCalls(f *testing.F) {
 	groups := []monitor.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
 		{Group: 1, Role: "follower", Offline: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Incomplete: 1},
 		{Group: 2, Role: monitor.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
-	seed(3, monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups})
+	seed(3, map[string]fsm.TP{"only": b.TP})
+	seed(4, monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups})
 	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
 		Listen: "127.0.0.1:1", Peers: map[int32]string{1: "127.0.0.1:1", 2: "127.0.0.1:2"}, Logger: hclog.NewNullLogger()})
 	if err := n.Init(); err != nil {

@@ -16,6 +16,8 @@ type LastReplica struct {
 	Unacknowledged bool `json:"unacknowledged"`
 	// NeedsBroker is set if the surviving records are served only after another broker has copied them.
 	NeedsBroker bool `json:"needs_broker"`
+	// Obstacle says why the loss cannot be accepted at this node now. The controller sets it, which asks the other nodes.
+	Obstacle string `json:"obstacle,omitempty"`
 }
 
 // LastReplicas lists such partitions on this node, ordered by Raft group. Any goroutine.
@@ -44,7 +46,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 			})
 		}
 		l, accepted := c.node.AcceptedLoss(tp)
-		r.Accepted = accepted && l.Node == r.Node && l.From <= r.From && l.To >= r.To
+		r.Accepted = accepted && l.Covers(r.Loss)
 		// A leader acknowledges only what its broker has. Earlier leaders acknowledged only offsets below Required.
 		term := g.Leading.Get()
 		r.Unacknowledged = r.NeedsBroker && term != nil && term.Required[tp] <= r.From && !left.Short
@@ -76,15 +78,4 @@ func (a *Announcement) OnlyWrittenOff() bool {
 		writtenOff += a.Groups[i].WrittenOff
 	}
 	return writtenOff > 0
-}
-
-// Lacks says whether a node announces that it has no complete replica of a partition of a group.
-func (a *Announcement) Lacks(group uint32, tp fsm.TP) bool {
-	rep := &a.Groups[group]
-	for _, p := range rep.Offline {
-		if p.TopicID == tp.Topic && p.Partition == tp.Partition {
-			return incomplete(apply.State(p.State))
-		}
-	}
-	return a.IsWitness() || rep.Role == RoleAway || rep.Incomplete > maxOffline
 }

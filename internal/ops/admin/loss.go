@@ -3,11 +3,17 @@ package admin
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"strconv"
 
 	"lockstep/internal/cluster/monitor"
 )
+
+// losses lists what accept-loss would give up.
+func (s *Server) losses(w http.ResponseWriter, r *http.Request) {
+	serveJSON(func() []monitor.LastReplica { return s.cluster.Losses(r.Context()) })(w, r)
+}
 
 // acceptLoss accepts the loss of a partition's offsets [from, to).
 func (s *Server) acceptLoss(ctx context.Context, q url.Values) ([]string, error) {

@@ -14,7 +14,7 @@ type Salvage struct {
 }
 
 // lastReplica is appended to the status reason of such a partition.
-const lastReplica = "; no other node has a complete replica: bring back one that has, or see lockstep accept-loss"
+const lastReplica = "; no other node has a complete replica: bring back one that has or a broker's earlier files, or see lockstep accept-loss"
 
 // addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition. l.mu is held.
 func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {

@@ -106,7 +106,7 @@ func (c *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 		}
 		problem := noCompletePeer
 		if end, _ := p.ServedEnd(); len(peers) == 0 {
-			c.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end}, false)
+			c.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end})
 		} else {
 			c.forgetSalvage(p.TP())
 		}

@@ -20,6 +20,9 @@ import (
 //	a replica that waits for a copy   fills the gap itself, and goes on with the Raft log
 //	a quarantined one                 gives its intact part to another broker, and is rebuilt from that
 //
+// If another node's Raft log reaches further back, the loss ends there. A replica that waits for a copy then gives its part to
+// that node too, and copies the rest from it.
+//
 // A log with transactions is not continued over a gap, so it is quarantined and rebuilt unless it is empty.
 
 // salvageEvery is how often a quarantined replica checks whether any peer still has a complete replica.
@@ -36,18 +39,17 @@ type Salvage struct {
 // salvaged is a Salvage that is valid until ctx ends.
 type salvaged struct {
 	Salvage
-	ctx         context.Context
-	quarantined bool
+	ctx context.Context
 }
 
 // noteSalvage notes a Salvage until ctx ends or it is forgotten.
-func (c *Fetcher) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage, quarantined bool) {
+func (c *Fetcher) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage) {
 	if c.cfg.Loss == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.salvaged[tp] = &salvaged{s, ctx, quarantined}
+	c.salvaged[tp] = &salvaged{s, ctx}
 }
 
 func (c *Fetcher) salvageOf(tp fsm.TP) *salvaged {
@@ -110,7 +112,7 @@ func (c *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 			}
 			kept = end
 		}
-		c.noteSalvage(ctx, p.TP(), Salvage{Kept: kept, Resumes: -1}, true)
+		c.noteSalvage(ctx, p.TP(), Salvage{Kept: kept, Resumes: -1})
 	}
 }
 
@@ -193,7 +195,7 @@ func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 		}
 		left = Salvage{Kept: kept, Resumes: -1}
 	}
-	c.noteSalvage(ctx, tp, left, false)
+	c.noteSalvage(ctx, tp, left)
 	l, accepted := c.loss(tp)
 	if !accepted || l.Node != c.cfg.Self || l.From > left.Kept || l.To < r.want.NextOffset {
 		return nil
@@ -230,11 +232,11 @@ func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from i
 	return r.p.AllowGaps(!kept)
 }
 
-// respondSalvaged responds for a quarantined replica: its intact part, and a gap up to the end of the loss.
+// respondSalvaged responds for the survivor of an accepted loss: its intact part, and a gap up to the end of the loss.
 func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
 	s := c.salvageOf(req.tp)
 	l, accepted := c.loss(req.tp)
-	if s == nil || !s.quarantined || !accepted || l.Node != c.cfg.Self || l.From > s.Kept {
+	if s == nil || !accepted || l.Node != c.cfg.Self || l.From > s.Kept {
 		return copyResponse{status: copyNotReady}, nil
 	}
 	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
@@ -253,7 +255,10 @@ func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySo
 		return copyResponse{status: copyNotReady}, nil
 	}
 	// Only now is the gap certain. A peer that still has these batches in its Raft log would not have asked.
-	if len(a.batches) == 0 && l.From < l.To {
+	if len(a.batches) == 0 && l.From < l.To && s.Resumes < 0 {
+		if len(c.cfg.Peers.Complete(req.tp)) > 0 { // producers may be writing again
+			return copyResponse{status: copyNotReady}, nil
+		}
 		if err := c.cfg.Forget(ctx, l); err != nil {
 			return copyResponse{}, fmt.Errorf("give up the lost batches (see lockstep accept-loss at that node): %w", err)
 		}

@@ -1,0 +1,124 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/repair"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// Several running nodes may each have a part of a partition: a beginning on the broker, and an end in the Raft log. Only what
+// lies between the longest beginning and the longest end is lost. The loss is accepted at the node with that beginning. The node
+// with that end copies it, fills the gap, and is then the complete replica from which the others copy.
+
+// lastReplicasRequest is the request of transport.MethodLastReplicas.
+type lastReplicasRequest struct {
+	Only *fsm.TP `json:"only,omitempty"` // nil: all partitions
+}
+
+// handleLastReplicas serves transport.MethodLastReplicas.
+func (c *Controller) handleLastReplicas(_ context.Context, q lastReplicasRequest) ([]monitor.LastReplica, error) {
+	return slices.DeleteFunc(c.view.LastReplicas(), func(r monitor.LastReplica) bool { return q.Only != nil && r.TP != *q.Only }), nil
+}
+
+// Losses lists the partitions of this node that have no complete replica, with the offsets that no running node has. Safe for
+// concurrent use.
+func (c *Controller) Losses(ctx context.Context) []monitor.LastReplica {
+	return c.withOtherNodes(ctx, c.view.LastReplicas())
+}
+
+// withOtherNodes takes what the other running nodes have out of this node's losses. It edits local.
+func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastReplica) []monitor.LastReplica {
+	if len(local) == 0 {
+		return nil
+	}
+
+	var q lastReplicasRequest
+	if len(local) == 1 {
+		q.Only = &local[0].TP
+	}
+
+	known := c.view.Known()
+	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
+		if known[id].IsWitness() {
+			continue
+		}
+
+		parts := c.askSalvages(ctx, known[id], q)
+		for i := range local {
+			r := &local[i]
+			if left, found := parts[r.TP]; found {
+				subtract(r, id, left)
+			} else if c.mayHave(known[id], r.TP) {
+				r.Obstacle = fmt.Sprintf("node %d is up, and has not said how much of %s/%d it has: if it is still reading its replica, ask again; "+
+					"otherwise start its broker and check the network, or give it an empty broker if that is lost", id, r.Topic, r.TP.Partition)
+			}
+		}
+	}
+
+	for i := range local {
+		accepted, found := c.node.AcceptedLoss(local[i].TP)
+		local[i].Accepted = found && accepted.Covers(local[i].Loss)
+	}
+	return local
+}
+
+// subtract takes what another node has out of a loss.
+func subtract(r *monitor.LastReplica, node int32, left repair.Salvage) {
+	if left.Kept > r.From {
+		r.Obstacle = fmt.Sprintf("the broker of node %d has more of %s/%d, up to offset %d: run lockstep accept-loss at that node",
+			node, r.Topic, r.TP.Partition, left.Kept-1)
+		return
+	}
+
+	if to := max(left.Resumes, r.From); left.Resumes >= 0 && to < r.To {
+		r.To, r.NeedsBroker = to, true
+	}
+}
+
+// mayHave reports whether a running node holds a partition.
+func (c *Controller) mayHave(a *monitor.Announcement, tp fsm.TP) bool {
+	g := c.view.GroupOf(tp.Topic, tp.Partition)
+	return g != nil && slices.Contains(g.Voters(), a.Node) && a.Groups[g.ID].Role != monitor.RoleAway
+}
+
+// askSalvages returns what a node has of the partitions without a complete replica.
+func (c *Controller) askSalvages(ctx context.Context, a *monitor.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+
+	all, err := peercall.Ask[[]monitor.LastReplica](ctx, c.node, a.Node, transport.MethodLastReplicas, q)
+	if err != nil {
+		return announcedSalvages(a)
+	}
+
+	parts := make(map[fsm.TP]repair.Salvage)
+	for _, r := range all {
+		left := repair.Salvage{Kept: r.From, Resumes: r.To}
+		if r.NeedsBroker {
+			left.Resumes = -1
+		}
+		parts[r.TP] = left
+	}
+	return parts
+}
+
+// announcedSalvages is askSalvages for an older or unreachable node. An announcement lists only some partitions.
+func announcedSalvages(a *monitor.Announcement) map[fsm.TP]repair.Salvage {
+	parts := make(map[fsm.TP]repair.Salvage)
+	for i := range a.Groups {
+		for _, p := range a.Groups[i].Offline {
+			if p.Salvage != nil {
+				parts[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] = p.Salvage.Salvage
+			}
+		}
+	}
+	return parts
+}
