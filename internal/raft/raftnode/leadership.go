@@ -50,7 +50,10 @@ func (g *Group) watchLeading(ctx context.Context, notify <-chan bool) {
 			if leads {
 				term, cancel := context.WithCancel(ctx)
 				endTerm = cancel
-				g.wg.Go(func() { g.startLeading(term) })
+				g.wg.Go(func() {
+					g.startLeading(term)
+					g.alignApplied(term)
+				})
 			}
 		case <-ctx.Done():
 			stop()
