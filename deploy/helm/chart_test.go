@@ -63,6 +63,7 @@ func TestDefaults(t *testing.T) {
 		equal(t, name+" after an upgrade", same[name], r[name].String())
 	}
 	equal(t, "before an upgrade", same.steps("pre-upgrade"), "healthy")
+	equal(t, "an upgrade may raise a limit", same["Job/kafka-pre-upgrade"].at("spec", "template", "spec", "containers", 0, "env", 2, "name"), "LOCKSTEP_IGNORE_LIMITS")
 	checkCertificate(t, render(t, after(t, r), `external: {enabled: true, host: "kafka-{id}.example"}`), r, "kafka-3.example")
 }
 

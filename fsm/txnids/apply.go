@@ -31,6 +31,7 @@ type Result struct {
 	Codes         []int16 // StageOffsets: for each offset, if Code is 0
 	ProducerEpoch         // InitProducer, and a DecideTransaction that bumps the epoch
 	Forgotten     int     // transactional ids
+	Full          bool    // InitProducer: there is no room for another transactional id
 	Changed       bool    // false if a decision or a coordinator step was a repeat
 }
 

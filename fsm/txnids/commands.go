@@ -132,7 +132,7 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	case t == nil:
 		var room bool
 		if r.Forgotten, room = ts.makeRoom(a.ID, a.MaxIDs); !room {
-			r.Code = kerr.CoordinatorLoadInProgress.Code
+			r.Code, r.Full = kerr.CoordinatorLoadInProgress.Code, true
 			return r
 		}
 		t = &TransactionalID{Name: a.ID, ProducerEpoch: ProducerEpoch{Epoch: lastEpoch}}

@@ -19,7 +19,7 @@ import (
 // counts are what this node has done as the coordinator.
 type counts struct {
 	commits, aborts, timeouts, forgotten atomic.Int64
-	lastForgotten                        atomic.Pointer[time.Time]
+	lastForgotten, lastRefused           watch.Recent // at transactions.max_ids
 }
 
 func (n *counts) ended(o partlog.Outcome) *atomic.Int64 {
@@ -32,11 +32,14 @@ func (n *counts) ended(o partlog.Outcome) *atomic.Int64 {
 // forgottenFor is how long lockstep status warns after a transactional id was evicted early.
 const forgottenFor = time.Hour
 
-// noteForgotten counts the ids that were evicted for a new one.
+// noteForgotten counts the ids that were evicted for a new one, and notes if none could be.
 func (c *Transactions) noteForgotten(r fsm.TransactionResult) {
 	if r.Forgotten > 0 {
 		c.counts.forgotten.Add(int64(r.Forgotten))
-		c.counts.lastForgotten.Store(new(time.Now()))
+		c.counts.lastForgotten.Note()
+	}
+	if r.Full {
+		c.counts.lastRefused.Note()
 	}
 }
 
@@ -107,10 +110,19 @@ func (c *Transactions) Findings() (problems, warnings []string) {
 	if e, took := c.slowestEnd(); took > cmp.Or(c.cfg.StuckAfter, stuckAfter) {
 		problems = append(problems, fmt.Sprintf("a transaction of %.200q is decided and does not end, so consumers with read_committed wait: %s", e.id, e.lastError))
 	}
-	if last := c.counts.lastForgotten.Load(); last != nil && time.Since(*last) < forgottenFor {
+	if c.counts.lastForgotten.Within(forgottenFor) {
 		warnings = append(warnings, fmt.Sprintf("transactional ids are forgotten early, because there are transactions.max_ids (%d): raise it, or let Flink reuse its ids (POOLING)", c.cfg.MaxIDs))
 	}
 	return problems, warnings
+}
+
+// LimitsReached is for monitor.Config.Limits.
+func (c *Transactions) LimitsReached() (problems, warnings []string) {
+	if c.counts.lastRefused.Within(watch.RecentFor) {
+		problems = append(problems, fmt.Sprintf("new transactional ids are refused, because there is no room within transactions.max_ids (%d): raise it, or end open transactions",
+			c.view.Keeping().TransactionalIDs))
+	}
+	return problems, nil
 }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {

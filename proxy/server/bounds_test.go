@@ -28,6 +28,7 @@ func TestShareSessionsStayWithinTheirMemory(t *testing.T) {
 	if want := []int16{0, 0, full, 0, full, kerr.ShareSessionNotFound.Code, 0, 0}; fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("codes %v, want %v", got, want)
 	}
+	f.wantLimit("share consumers are refused")
 	other := f.dial()
 	if err := c.nc.Close(); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"lockstep/proxy/adminapi"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
-	"lockstep/proxy/shareapi"
 	"lockstep/proxy/transactionapi"
 )
 
@@ -27,11 +26,10 @@ type handler func(*request) error
 
 // newHandlers returns the handler of every API that kafkawire.Served lists.
 func (s *Server) newHandlers() map[int16]handler {
-	shares := shareapi.New(s.responses, s.cfg.Limits.FetchSessionBytes)
 	all := map[kmsg.Key]client.Handler{
 		kmsg.OffsetForLeaderEpoch: client.Handle(s.offsetForLeaderEpoch),
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),
-		kmsg.ShareAcknowledge:     client.Handle(shares.Acknowledge),
+		kmsg.ShareAcknowledge:     client.Handle(s.shares.Acknowledge),
 	}
 	maps.Copy(all, adminapi.Handlers())
 	maps.Copy(all, transactionapi.Handlers())
@@ -45,7 +43,7 @@ func (s *Server) newHandlers() map[int16]handler {
 		int16(kmsg.SASLAuthenticate):        handle(saslAuthenticate),
 		int16(kmsg.SASLHandshake):           handle(saslHandshake),
 		int16(kmsg.ShareFetch): handle(func(r *request, req *kmsg.ShareFetchRequest) (kmsg.Response, error) {
-			return shares.Fetch(&r.Request, req, r.shareQuota())
+			return s.shares.Fetch(&r.Request, req, r.shareQuota())
 		}),
 	}
 	for key, h := range all {

@@ -23,6 +23,7 @@ import (
 	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/groupapi"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/shareapi"
 	"lockstep/proxy/transactionapi"
 )
 
@@ -44,9 +45,11 @@ type Server struct {
 
 	settings topicsettings.Effective
 	groups   *groupapi.API
+	shares   *shareapi.API
 	handlers map[int16]handler // by the key of the API
 
-	openListener atomic.Bool // the broker has served an unauthenticated client
+	refusedConnection watch.Recent // at Limits.MaxConnections
+	openListener      atomic.Bool  // the broker has served an unauthenticated client
 
 	stopCtx context.Context // done when the server is to end
 	stop    context.CancelCauseFunc
@@ -74,6 +77,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		quotas:    quota.NewMeter(),
 	}
 	s.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
+	s.shares = shareapi.New(s.responses, cfg.Limits.FetchSessionBytes)
 	s.handlers = s.newHandlers()
 	s.stopCtx, s.stop = context.WithCancelCause(context.Background())
 	s.auto = &autoCreator{ctx: s.stopCtx, create: s.autoCreate, wait: autoCreateWait, running: make(map[string]*creation)}
@@ -176,6 +180,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 		return
 	}
 	if len(s.conns) >= s.cfg.Limits.MaxConnections {
+		s.refusedConnection.Note()
 		nc.Close()
 		s.notices.warn("", "connections", "refused a client: too many connections", "listener", l.Name,
 			"remote", nc.RemoteAddr().String(), "limit", s.cfg.Limits.MaxConnections)

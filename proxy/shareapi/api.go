@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
@@ -36,6 +37,8 @@ const (
 // API has the share sessions of one node.
 type API struct {
 	responses *memory.Responses
+
+	tooMany, tooLarge watch.Recent // sessions that were refused
 
 	mu    sync.Mutex // guards what follows, and the sessions of each connection
 	conns map[*client.Conn]*connection
@@ -119,6 +122,17 @@ var (
 	errSessionBytes = proxy.Errorf(kerr.ShareSessionLimitReached, "share sessions have used up their part of this node's limits.memory_budget")
 )
 
+// LimitsReached names the limits at which a session was refused lately.
+func (a *API) LimitsReached() (problems []string) {
+	if a.tooMany.Within(watch.RecentFor) {
+		problems = append(problems, "share consumers are refused, because the node has group.share.max.share.sessions: raise it on the brokers, or stop some consumers")
+	}
+	if a.tooLarge.Within(watch.RecentFor) {
+		problems = append(problems, "share consumers are refused, because their sessions have used up their part of limits.memory_budget: raise it, or stop some consumers")
+	}
+	return problems
+}
+
 // The memory of a session, here and in its share-partitions, with one waiting request.
 const sessionBytes, partitionBytes = 2 << 10, 512
 
@@ -132,6 +146,7 @@ func (a *API) charge(c *connection, m member, s *session) *proxy.KafkaError {
 	case bytes-s.bytes > a.room:
 		a.remove(c, m)
 		s.Close()
+		a.tooLarge.Note()
 		return errSessionBytes
 	default:
 		a.room, s.bytes = a.room+s.bytes-bytes, bytes
@@ -157,6 +172,7 @@ func (a *API) sessionOf(r *client.Request, c *connection, m member, epoch int32)
 	case s == nil:
 		locks := r.Cluster.OpenShareSession(m.group, m.id)
 		if locks == nil {
+			a.tooMany.Note()
 			return nil, errSessionLimit
 		}
 		s = &session{ShareSession: locks}

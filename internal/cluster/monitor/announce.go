@@ -44,10 +44,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		r := c.cfg.Recovery()
 		a.Recovery = &r
 	}
-	for _, find := range c.cfg.Findings {
-		problems, warnings := find()
-		a.Findings.Problems, a.Findings.Warnings = append(a.Findings.Problems, problems...), append(a.Findings.Warnings, warnings...)
-	}
+	a.Findings = c.ownFindings()
 	a.Host, a.Keeping, a.Settings = c.own.host, c.cfg.Keeping, c.cfg.Settings
 	if c.cfg.Reports != nil {
 		c.cfg.Reports(a)
@@ -67,6 +64,20 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 	rebuilds := c.changes.Rebuilds()
 	a.Rebuilds = rebuilds[:min(maxRebuilds, len(rebuilds))]
 	return a
+}
+
+func (c *Monitor) ownFindings() (f Findings) {
+	collect := func(sources []func() (problems, warnings []string)) (all []string) {
+		for _, find := range sources {
+			problems, warnings := find()
+			all, f.Warnings = append(all, problems...), append(f.Warnings, warnings...)
+		}
+		return all
+	}
+
+	others, limits := collect(c.cfg.Findings), collect(c.cfg.Limits)
+	f.Problems, f.Limits = append(others, limits...), limits
+	return f
 }
 
 func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {

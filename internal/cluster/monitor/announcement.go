@@ -40,6 +40,7 @@ type BrokerReport struct {
 // Findings are problems and warnings that other components report for status. They do not affect leadership.
 type Findings struct {
 	Problems []string `json:"problems,omitempty"` // the cluster is not healthy
+	Limits   []string `json:"limits,omitempty"`   // those of Problems that are limits which refuse clients
 	Warnings []string `json:"warnings,omitempty"`
 }
 

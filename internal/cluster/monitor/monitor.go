@@ -38,6 +38,8 @@ type Config struct {
 
 	// Findings return problems and warnings for status. They are called for each announcement, and must not block.
 	Findings []func() (problems, warnings []string)
+	// Limits are like Findings. Their problems are limits that refuse clients.
+	Limits []func() (problems, warnings []string)
 
 	// Reports adds the disk and backup reports to each announcement. It may be nil.
 	Reports func(*Announcement)

@@ -40,6 +40,9 @@ func (s *Cluster) addFindings(a *monitor.Announcement) {
 	for _, p := range a.Findings.Problems {
 		s.Problems = append(s.Problems, "node "+itoa(a.Node)+": "+p)
 	}
+	for _, p := range a.Findings.Limits {
+		s.Limits = append(s.Limits, "node "+itoa(a.Node)+": "+p)
+	}
 	for _, w := range a.Findings.Warnings {
 		s.Warnings = append(s.Warnings, "node "+itoa(a.Node)+": "+w)
 	}

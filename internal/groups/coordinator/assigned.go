@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"fmt"
 	"maps"
 	"time"
 
@@ -55,6 +54,7 @@ func (c *Coordinator) noRoomFor(group string, more int, running bool) *refusal {
 	if more <= 0 || has+more <= limit {
 		return nil
 	}
+	c.turnedAway.noteAssignment(limit - more)
 	if time.Since(c.refusalLogged) >= time.Minute {
 		c.refusalLogged = time.Now()
 		c.logger.Warn("refused to assign more partitions", "consumer-group", hclog.Quote(group), "needs", more, "assigned", has, "limit", limit,
@@ -62,19 +62,4 @@ func (c *Coordinator) noRoomFor(group string, more int, running bool) *refusal {
 	}
 	return refused(kerr.GroupMaxSizeReached, "The group needs %d more partitions or tasks, but all groups together have %d of at most %d: "+
 		"stop other groups, or raise limits.memory_budget on all nodes.", more, has, limit)
-}
-
-// Findings returns status messages: a warning from half of the limit for new groups, a problem from that limit on. It does not
-// block.
-func (c *Coordinator) Findings() (problems, warnings []string) {
-	has, limit := int(c.assigned.Load()), c.settings().MaxAssigned
-	if has < limit/4 {
-		return nil, nil
-	}
-	text := []string{fmt.Sprintf("the members of all groups have %d partitions and tasks; beyond %d new groups are refused, and beyond %d running ones that grow: "+
-		"raise limits.memory_budget on all nodes", has, limit/2, limit)}
-	if has < limit/2 {
-		return nil, text
-	}
-	return text, nil
 }

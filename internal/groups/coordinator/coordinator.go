@@ -80,7 +80,8 @@ type Coordinator struct {
 	unknown []func(code int16) // deletions that wait in respondUnknown
 	closed  bool
 
-	refusalLogged time.Time // by noRoomFor
+	refusalLogged time.Time  // by noRoomFor
+	turnedAway    turnedAway // safe for concurrent use
 }
 
 // Committed holds a consumer group's committed members, of one protocol or the other. If

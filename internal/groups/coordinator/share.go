@@ -96,6 +96,7 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from 
 func (c *Coordinator) tooManySharePartitions(name string, topics []uint64) (r *refusal) {
 	c.log.Read(func(s *fsm.Group) {
 		if !s.Catalog.Consumers.SharePartitionsFit(s.Catalog, name, topics) {
+			c.turnedAway.noteShareGroup()
 			r = refused(kerr.GroupMaxSizeReached, "Share groups would read more than %d partitions together: delete unused share groups.", consumers.MaxSharePartitions)
 		}
 	})

@@ -115,6 +115,10 @@ func TestLimitOfQueues(t *testing.T) {
 		if code := w.resetSharePartition(); code != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("a reset: code %d", code)
 		}
+
+		w.expectProblems("after the refusal", 1)
+		pass(refusalShownFor)
+		w.expectProblems("later", 0)
 	})
 }
 

@@ -61,8 +61,10 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
-		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings, p.coordinatorFindings,
+		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings,
 		func() (problems, warnings []string) { return p.SharePartitions.Findings() })
+	cfg.Monitor.Limits = append(slices.Clone(cfg.Monitor.Limits), p.StateSize.Findings, p.coordinatorFindings,
+		func() (problems, warnings []string) { return p.Transactions.LimitsReached() })
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
 		if p.SharePartitions.Announce(a); ofNode != nil {

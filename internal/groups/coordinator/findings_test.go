@@ -1,0 +1,26 @@
+package coordinator
+
+import "testing"
+
+func (w *world) expectProblems(when string, want int) {
+	w.t.Helper()
+	if problems, _ := w.coordinator().Findings(); len(problems) != want {
+		w.t.Errorf("%s: problems %q", when, problems)
+	}
+}
+
+// The sum stays below the limit, because the group that would pass it is refused.
+func TestRefusedGroupIsAProblemUntilItFits(t *testing.T) {
+	forEachType(t, "orders", func(w *world, m []*subscriberOf) {
+		w.limitAssigned(16)
+		expectServed(w.t, "two groups", "++", m[0], m[1])
+		w.expectProblems("below the limit", 0)
+
+		expectServed(w.t, "a third", "-", m[2])
+		w.expectProblems("after the refusal", 1)
+
+		m[0].epoch = epochLeaves
+		expectServed(w.t, "one group stops", "+", m[0])
+		w.expectProblems("with room again", 0)
+	})
+}

@@ -1,0 +1,16 @@
+package server
+
+import (
+	"fmt"
+
+	"lockstep/internal/sys/watch"
+)
+
+// LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.
+func (s *Server) LimitsReached() (problems, warnings []string) {
+	if s.refusedConnection.Within(watch.RecentFor) {
+		problems = append(problems, fmt.Sprintf("clients are refused, because the node has limits.max_connections (%d): raise it, or stop the clients that hold too many",
+			s.cfg.Limits.MaxConnections))
+	}
+	return append(problems, s.shares.LimitsReached()...), nil
+}
