@@ -119,6 +119,7 @@ type Recovery struct {
 	CopyBytesPerSecond  Size          `yaml:"copy_bytes_per_second"`
 	ScrubInterval       time.Duration `yaml:"scrub_interval"`
 	ScrubBytesPerSecond Size          `yaml:"scrub_bytes_per_second"`
+	SaveBytes           Size          `yaml:"save_bytes"`
 	Rebuild             string        `yaml:"rebuild"`
 	Replace             string        `yaml:"replace"`
 }
@@ -245,6 +246,7 @@ func Default() Config {
 		Recovery: Recovery{
 			ScrubInterval:       time.Hour,
 			ScrubBytesPerSecond: 8 * MiB,
+			SaveBytes:           64 * MiB,
 			Rebuild:             RebuildAuto,
 			Replace:             ReplaceManual,
 		},

@@ -343,6 +343,11 @@ recovery:
   # replica is not served either way.
   rebuild: auto
 
+  # Before a rebuild, the node saves the records that no other broker has in data_dir. If
+  # all saved records together would take more than this, it waits for lockstep rebuild.
+  # With 0 it waits whenever there is such a record.
+  save_bytes: 64MiB
+
   # What happens if a member comes back with an empty data_dir. manual: it waits for
   # lockstep members replace. auto: it takes its old place, if its broker has no topics,
   # its address and role are the same, and all other members are healthy and have all

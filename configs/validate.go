@@ -380,6 +380,7 @@ func (c Config) validateRest(p *problems) {
 	if r.ScrubInterval != 0 {
 		between(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)
 	}
+	between(p, "recovery.save_bytes", r.SaveBytes, 0, maxLogBytes)
 	p.oneOf("recovery.rebuild", r.Rebuild)
 	p.oneOf("recovery.replace", r.Replace)
 	p.oneOf("log.level", c.Log.Level)

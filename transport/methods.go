@@ -26,6 +26,7 @@ const (
 	MethodTopicDefaults  uint8 = 76 // the settings that a node's broker gives to topics
 	MethodHoldings       uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
 	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
+	MethodProduceSaved   uint8 = 79 // a partition's leader appends records that a rebuild has saved
 	MethodLogEnds        uint8 = 80 // the log bounds of a Raft group's partitions, from its leader
 	MethodBackupNow      uint8 = 81 // take a restore point now
 	MethodSharePositions uint8 = 82 // a share group's offsets in a Raft group's partitions, from its leader

@@ -24,7 +24,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// safeguards combines backup, restore and the disk space guard. Replication does not protect against an operator's mistake or a
+// safeguards combines backup, restore, saved records and the disk guard. Replication does not protect against an operator's mistake or a
 // full disk: it repeats both on every node. It implements admin.Backups.
 type safeguards struct {
 	*restore.Restorer
@@ -33,12 +33,16 @@ type safeguards struct {
 	archive  *archive.Archive // nil without backup.to
 	uploader *backup.Uploader // likewise
 	disk     *diskspace.Guard
+	saved    savedRecords
 }
 
 func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
 	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
 		Defaults: n.topicDefaults, Stretch: n.applier.Read, SharePartitions: n.parts.SharePartitions}}
+	if s.saved, err = n.newSavedRecords(); err != nil {
+		return nil, err
+	}
 	s.live.Serve()
 	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("a request for a backup point", s.nowHere))
 	if cfg.Backup.To != "" {
@@ -79,6 +83,7 @@ func (n *Node) awaitRoom(ctx context.Context, bytes int64, show func(why string)
 
 // announce adds the disk, restore and backup reports to the status that the node broadcasts to its peers.
 func (s *safeguards) announce(a *monitor.Announcement) {
+	s.saved.announce(a)
 	if a.Disk, a.Restore = s.disk.Report(), s.Report(); s.uploader != nil {
 		a.Backup = new(s.uploader.Report())
 	}

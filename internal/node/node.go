@@ -185,6 +185,7 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*admin.Ser
 	cfg.Transactions = n.applier.Transactions
 	n.exchange = n.newExchange()
 	cfg.Exchange = n.exchange
+	cfg.Saved = n.safe.saved
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize)
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
@@ -299,6 +300,7 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.gate.Run(ctx) })
 	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
+	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
 	}

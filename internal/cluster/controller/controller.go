@@ -69,7 +69,7 @@ type Applier interface {
 	Damaged() []apply.Damage
 	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
 	Dispensable(ctx context.Context, topic uint64) []int32
-	Rebuild(ctx context.Context, topic uint64, force bool) error
+	Rebuild(ctx context.Context, topic uint64, o apply.RebuildOptions) error
 	ReleaseEmpty(ctx context.Context, topic uint64) error
 	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)
 

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -27,11 +28,13 @@ import (
 const (
 	rebuildEvery = 500 * time.Millisecond
 	refillEvery  = 2 * time.Second
-	// rebuildTimeout bounds one attempt, including the peers' verification, which resumes at the next attempt.
+	// rebuildTimeout bounds one attempt's wait for the peers' verification, which resumes at the next attempt.
 	rebuildTimeout = 10 * time.Minute
 
 	minRebuildPause = time.Second
 	maxRebuildPause = 30 * time.Second
+	// operatorPause follows an attempt that has read the topic and could not save its records. An operator's request ends it.
+	operatorPause = 6 * time.Hour
 )
 
 // ErrNoDamage rejects a rebuild request for a topic that is not damaged on this node.
@@ -47,13 +50,13 @@ type rebuilder struct {
 type rebuilds struct {
 	wake chan struct{} // capacity 1
 
-	mu        sync.Mutex      // guards the fields below
-	requested map[uint64]bool // topics that an operator wants rebuilt; true: by force
+	mu        sync.Mutex                      // guards the fields below
+	requested map[uint64]apply.RebuildOptions // topics that an operator wants rebuilt
 	stages    map[uint64]monitor.RebuildStatus
 }
 
 func newRebuilds() rebuilds {
-	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]bool), stages: make(map[uint64]monitor.RebuildStatus)}
+	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]apply.RebuildOptions), stages: make(map[uint64]monitor.RebuildStatus)}
 }
 
 // set stores a stage. It returns whether the stage has changed.
@@ -90,11 +93,11 @@ func (r *rebuilds) forget(topic uint64) {
 	delete(r.requested, topic)
 }
 
-func (r *rebuilds) request(topic uint64) (force, requested bool) {
+func (r *rebuilds) request(topic uint64) (o apply.RebuildOptions, requested bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	force, requested = r.requested[topic]
-	return force, requested
+	o, requested = r.requested[topic]
+	return o, requested
 }
 
 // Rebuilds reports on the topics that this node rebuilds, or has to. Any goroutine.
@@ -107,13 +110,14 @@ func (c *rebuilder) Rebuilds() []monitor.RebuildStatus {
 // Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild
 // says. It returns at once; Rebuilds shows the progress. With force one complete copy on another node is
 // enough, and a topic with records that Lockstep did not write may be deleted. Any goroutine.
-func (c *rebuilder) Rebuild(topic string, force bool) error {
+func (c *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
+	o.Requested = true
 	for _, d := range c.applier.Damaged() {
 		if d.Name != topic {
 			continue
 		}
 		c.rebuilds.mu.Lock()
-		c.rebuilds.requested[d.Topic] = force
+		c.rebuilds.requested[d.Topic] = o
 		c.rebuilds.mu.Unlock()
 		watch.Signal(c.rebuilds.wake)
 		return nil
@@ -141,6 +145,7 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 	done := make(chan attempt, 1)
 	var trying uint64           // the topic of the attempt under way
 	var stop context.CancelFunc // ends that attempt; nil: there is none
+	var asked bool              // a request came during that attempt, and must not wait for its pause
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -148,27 +153,35 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 		case <-t.C:
 		case <-c.rebuilds.wake:
 			clear(retries)
+			asked = true
 		case end := <-done:
 			stop = nil
 			c.noteAttempt(end, retries)
+			if asked {
+				clear(retries)
+			}
 		case <-ctx.Done():
 			return
 		}
 		damaged := c.localDamage(c.applier.Damaged())
-		if stop != nil && !slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == trying }) {
+		isDamaged := func(topic uint64) bool {
+			return slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == topic })
+		}
+		if stop != nil && !isDamaged(trying) {
 			stop() // no longer damaged; releaseLocks frees its lock
 		}
+		maps.DeleteFunc(retries, func(topic uint64, _ retry) bool { return !isDamaged(topic) })
 		c.releaseLocks(ctx, damaged)
 		for _, d := range damaged {
-			force, due := c.rebuildDue(d, retries)
+			o, due := c.rebuildDue(d, retries)
 			if !due || stop != nil || ctx.Err() != nil {
 				continue
 			}
-			try, cancel := context.WithTimeout(ctx, rebuildTimeout)
-			trying, stop = d.Topic, cancel
+			try, cancel := context.WithCancel(ctx)
+			trying, stop, asked = d.Topic, cancel, false
 			wg.Go(func() {
 				defer cancel()
-				done <- attempt{d, c.rebuild(try, d, force)}
+				done <- attempt{d, c.rebuild(try, d, o)}
 			})
 		}
 	}
@@ -261,15 +274,15 @@ func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 }
 
 // rebuildDue says whether a damaged topic is to be tried now.
-func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force, due bool) {
-	force, requested := c.rebuilds.request(d.Topic)
+func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (o apply.RebuildOptions, due bool) {
+	o, requested := c.rebuilds.request(d.Topic)
 	if !c.cfg.AutoRebuild && !requested && !d.Begun {
 		if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
 			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
-		return false, false
+		return o, false
 	}
-	return force, !time.Now().Before(retries[d.Topic].at)
+	return o, !time.Now().Before(retries[d.Topic].at)
 }
 
 // noteAttempt stores the outcome of an attempt and the time of the next one.
@@ -283,6 +296,10 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 		c.rebuilds.set(id, end.d.Name, monitor.StageCopying, "")
 		return
 	}
+	if errors.Is(end.err, saved.ErrNeedsOperator) {
+		retries[id] = retry{at: time.Now().Add(operatorPause)}
+		return
+	}
 	r := retries[id]
 	r.pause = min(max(2*r.pause, minRebuildPause), maxRebuildPause)
 	r.at = time.Now().Add(r.pause)
@@ -293,14 +310,14 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 // rebuild takes the lock, waits until enough other copies are verified, and rebuilds the topic.
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
-func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) error {
+func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.RebuildOptions) error {
 	if err := c.checkRebuildAllowed(ctx, d); err != nil {
 		return err
 	}
 	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.cfg.Self}); err != nil {
 		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
 			c.rebuilds.set(d.Topic, d.Name, monitor.StageLock, ke.Message)
-			if force {
+			if o.Force {
 				return errors.Join(err, c.breakLock(ctx, d))
 			}
 		}
@@ -309,15 +326,24 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) err
 	failpoint.Hit(failpoint.RebuildLockTaken)
 	if !d.Begun {
 		c.rebuilds.noteVerifying(d.Topic, d.Name)
-		if err := c.othersComplete(ctx, d, force); err != nil {
+		o.Confirm = func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, rebuildTimeout)
+			defer cancel()
+			return c.othersComplete(ctx, d, o.Force)
+		}
+		if err := o.Confirm(ctx); err != nil {
 			return errors.Join(err, c.giveUpLock(ctx, d.Topic))
 		}
 	}
 	c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
-	if err := c.applier.Rebuild(ctx, d.Topic, force); err != nil {
-		if errors.Is(err, topics.ErrNotOurs) {
+	if err := c.applier.Rebuild(ctx, d.Topic, o); err != nil {
+		switch {
+		case errors.Is(err, topics.ErrNotOurs):
 			c.waitForOperator(d, err.Error())
-		} else {
+		case errors.Is(err, saved.ErrNeedsOperator):
+			c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, err.Error())
+			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", err)
+		default:
 			c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, err.Error())
 		}
 		for _, now := range c.applier.Damaged() {

@@ -85,7 +85,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 					return
 				}
 				// With force one complete copy is enough.
-				if err := m.Cluster.Rebuild("t", true); err != nil {
+				if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err != nil {
 					t.Fatal(err)
 				}
 				r.Reports(m, "the rebuild by force", func(status.Cluster) bool {
@@ -172,7 +172,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 		})
 		m := r.Members[3]
 		awaitStage(r, m, monitor.StageLock)
-		if err := m.Cluster.Rebuild("t", true); err != nil {
+		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		for range 3 {
@@ -212,13 +212,13 @@ func TestRebuildByOrder(t *testing.T) {
 		r, _ := damagedRig(t, nil, nil)
 		m := r.Members[3]
 		awaitStage(r, m, monitor.StageRequest)
-		if err := r.Members[1].Cluster.Rebuild("t", false); !errors.Is(err, controller.ErrNoDamage) {
+		if err := r.Members[1].Cluster.Rebuild("t", apply.RebuildOptions{}); !errors.Is(err, controller.ErrNoDamage) {
 			t.Errorf("a node with nothing to rebuild: %v", err)
 		}
 		if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 			t.Fatal("rebuilt without an order")
 		}
-		if err := m.Cluster.Rebuild("t", false); err != nil {
+		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		r.Reports(m, "the rebuild", func(s status.Cluster) bool {

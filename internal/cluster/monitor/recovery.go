@@ -24,6 +24,10 @@ type RecoveryReport struct {
 	Flushes     uint64                  `json:"flushes"`               // of the broker's log directories
 	FlushErrors uint64                  `json:"flush_errors"`
 	Unflushed   bool                    `json:"unflushed,omitempty"` // the newest flush failed
+
+	// Records that no other machine has: those that a rebuild has saved in data_dir, and those that are still on the broker.
+	Saved   int64 `json:"saved_records,omitempty"`
+	Unsaved int64 `json:"unsaved_records,omitempty"`
 }
 
 // LogReport is the size of all Raft logs of a node together, in bytes.

@@ -28,6 +28,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 )
 
@@ -68,6 +69,9 @@ type Config struct {
 	// Backups and Exchange (broker replacement) are nil on a witness, a node without a broker.
 	Backups  Backups
 	Exchange *exchange.Exchange
+
+	// Saved is nil on a witness too.
+	Saved Saved
 
 	// Metrics are the collectors of other packages.
 	Metrics []prometheus.Collector
@@ -128,6 +132,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
 	mux.HandleFunc("POST /exchange", s.needsBroker(handleLong(s.exchange)))
 	s.handleBackups(mux)
+	s.handleSaved(mux)
 	mux.HandleFunc("GET /members", serveJSON(func() []status.Member { return c.Members() }))
 	mux.HandleFunc("POST /members", handleChange(s.changeMember))
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
@@ -270,7 +275,8 @@ func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, errors.New("rebuild needs ?topic="))
 		return
 	}
-	if err := s.cluster.Rebuild(topic, r.URL.Query().Get("force") == "true"); err != nil {
+	o := apply.RebuildOptions{Force: r.URL.Query().Get("force") == "true", Discard: r.URL.Query().Get("discard") == "true"}
+	if err := s.cluster.Rebuild(topic, o); err != nil {
 		writeError(w, http.StatusConflict, err)
 		return
 	}

@@ -20,6 +20,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/replica/apply"
 )
 
 const (
@@ -100,8 +101,8 @@ func (c *Client) LogEnds(ctx context.Context, addr, topic string, partition int3
 }
 
 // Rebuild requests the rebuild of a topic on the node's broker.
-func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) error {
-	q := url.Values{"topic": {topic}, "force": {strconv.FormatBool(force)}}
+func (c *Client) Rebuild(ctx context.Context, addr, topic string, o apply.RebuildOptions) error {
+	q := url.Values{"topic": {topic}, "force": {strconv.FormatBool(o.Force)}, "discard": {strconv.FormatBool(o.Discard)}}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	resp, err := c.do(ctx, http.MethodPost, addr, "/rebuild", q)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/testaddr"
 )
 
@@ -112,11 +113,11 @@ func TestOpenedServerAsksForTheToken(t *testing.T) {
 	c := NewClient(nil)
 	defer c.Close()
 	// The topic is missing, so that a request which gets through changes nothing.
-	if err := c.Rebuild(t.Context(), addr, "", false); err == nil || !strings.Contains(err.Error(), "--token-file") {
+	if err := c.Rebuild(t.Context(), addr, "", apply.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "--token-file") {
 		t.Fatalf("without a token: got %v", err)
 	}
 	c.Token = token
-	if err := c.Rebuild(t.Context(), addr, "", false); err == nil || !strings.Contains(err.Error(), "?topic=") {
+	if err := c.Rebuild(t.Context(), addr, "", apply.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "?topic=") {
 		t.Fatalf("with the token: got %v, want it to reach the handler", err)
 	}
 }

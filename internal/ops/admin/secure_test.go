@@ -23,6 +23,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/security/tlsfiles"
 	"lockstep/internal/testkit/testaddr"
 )
@@ -160,7 +161,7 @@ func asks(t *testing.T, addr, ca, cert, key, token string) (read, change error) 
 	if read == nil && (len(infos) != 1 || infos[0].Topic != "read") {
 		t.Fatalf("read %v", infos)
 	}
-	return read, c.Rebuild(t.Context(), addr, "orders", false)
+	return read, c.Rebuild(t.Context(), addr, "orders", apply.RebuildOptions{})
 }
 
 func TestCertificateOrTokenChanges(t *testing.T) {
@@ -253,7 +254,7 @@ func TestPlainAndTLSAdminPorts(t *testing.T) {
 	c := NewClient(secure)
 	defer c.Close()
 	// The topic is missing: the request that gets through changes nothing.
-	if err := c.Rebuild(t.Context(), RegisteredURL(s.cfg.Listen), "", false); err == nil || !strings.Contains(err.Error(), "?topic=") {
+	if err := c.Rebuild(t.Context(), RegisteredURL(s.cfg.Listen), "", apply.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "?topic=") {
 		t.Errorf("plain HTTP to a node that registered it: %v", err)
 	}
 }

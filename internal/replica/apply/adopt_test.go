@@ -181,7 +181,7 @@ func keepOtherCopy(t *testing.T, w *world) {
 	s := w.survey("old")
 	w.openAdopted("old", &fsm.Adopted{Sources: []string{strings.Repeat("ab", 16)}, Partitions: s.Partitions})
 	w.wantQuarantine(adoptedTP, "lockstep rebuild old --force")
-	if err := w.applier.Rebuild(t.Context(), 1, false); err == nil {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err == nil {
 		t.Error("a copy kept aside was given up without force")
 	}
 	w.restart()
@@ -189,7 +189,7 @@ func keepOtherCopy(t *testing.T, w *world) {
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
 		t.Fatalf("the broker holds %d batches, had 4", n)
 	}
-	if err := w.applier.Rebuild(t.Context(), 1, true); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitCopying()

@@ -57,7 +57,7 @@ func TestCopyKeptAsideComesBack(t *testing.T) {
 	w.restart() // the weak broker's front keeps idle connections open
 	w.wantQuarantine(adoptedTP, "aside")
 	w.wantQuarantine(second, "aside")
-	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, topics.ErrNotOurs) {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, topics.ErrNotOurs) {
 		t.Errorf("a rebuild without force: %v, want %v", err, topics.ErrNotOurs)
 	}
 }

@@ -87,7 +87,8 @@ type Applier struct {
 	cfg Config
 	log hclog.Logger
 
-	fetcher  fetcher          // nil: copying is not set up; set before Open
+	fetcher  fetcher // nil: copying is not set up; set before Open
+	saving   saving
 	scrubber *repair.Scrubber // nil: scrubbing is not set up; set before Open
 
 	// Set by Open.

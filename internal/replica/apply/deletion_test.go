@@ -212,6 +212,9 @@ func TestEmptiedTopicIsFreed(t *testing.T) {
 	free(time.Hour, "-1")
 	empty(tpB)
 	free(time.Hour, "0")
+	if r := w.local.rawAppend(t, "a", 0, makeBatch(1, 5, 1)); r.Code == 0 {
+		t.Fatal("the broker acknowledges a record that it is about to delete")
+	}
 	write(tpA)
 
 	empty(tpA)

@@ -83,7 +83,7 @@ func (conn *connection) checkLost(ctx context.Context) error {
 		}
 		if found {
 			return repair.CauseGivenUp.Errorf("offset %d: the broker has records there whose loss was accepted (offsets %d-%d), and the other brokers lack them: "+
-				"read them directly from this broker if you need them, then run lockstep rebuild %s at this node, which deletes them", offset, lost.From, lost.To-1, l.name)
+				"lockstep rebuild %s at this node saves them in data_dir, and replaces the replica", offset, lost.From, lost.To-1, l.name)
 		}
 	}
 	c.below = acked

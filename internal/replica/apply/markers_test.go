@@ -146,7 +146,7 @@ func TestAttemptsAreUsedUp(t *testing.T) {
 	w.endTransaction(1)
 	w.wantQuarantine(tpA, "no response in all 7 attempts")
 	w.wantAttempts(0, 1, 2, 3, 4, 5, 6)
-	if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	w.await("it is back", func() bool { return w.applier.Ready(tpA, w.end(tpA)) })

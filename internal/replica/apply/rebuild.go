@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/failpoint"
@@ -18,11 +19,15 @@ import (
 // What a restart finds after a crash (the mark is the stored flag that a rebuild began):
 //
 //	before the mark       the quarantine; this node may still have the rebuild lock
+//	records saved         the same; the next attempt saves them again, and replaces those files
 //	mark written          the quarantine and the mark: the old copy may be deleted; the rebuild runs again
 //	topic deleted         the same, and a binding without a topic. Lanes that were not quarantined create
 //	                      the topic again (path wiped); the rebuild deletes it again
 //	topic created, bound  the same: the empty topic is deleted and created once more
 //	quarantine deleted    the lanes connect to an empty topic and copy; then the rebuild lock ends
+
+// holdTimeout ends an attempt whose broker is down, so that the rebuild lock is free for other nodes.
+const holdTimeout = time.Minute
 
 // Damage is a topic with quarantined partitions on this node.
 type Damage struct {
@@ -63,26 +68,82 @@ func (a *Applier) Damaged() []Damage {
 	return out
 }
 
-// Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from the other nodes' brokers. It
-// returns once the new topic's id is stored, before any copying. After an error it may be called again. The caller holds the
-// topic's rebuild lock (fsm.TakeRebuild), and has checked that the other copies are complete. If force is set, it also deletes a
-// non-empty topic that this node did not create.
-func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
+// RebuildOptions say what an operator has allowed a rebuild to do.
+type RebuildOptions struct {
+	Requested bool // by an operator, so records are saved beyond recovery.save_bytes
+	Force     bool // also replace a non-empty topic that this node did not create
+	Discard   bool // do not save the records that no other broker has
+
+	// Confirm checks the other replicas once more, because the search for those records may have taken hours. It may be nil.
+	Confirm func(context.Context) error
+}
+
+// Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from the other nodes' brokers. First it
+// saves the records that those lack. It returns once the new topic's id is stored, before any copying. After an error it may be
+// called again. The caller holds the topic's rebuild lock (fsm.TakeRebuild), and has checked that the other copies are complete.
+func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer context.AfterFunc(a.ctx, func() { cancel(ErrClosed) })()
 	defer cancel(nil)
-	held, err := a.topics.Hold(ctx, topic)
-	if errors.Is(err, topics.ErrDeleted) {
-		return ErrNotOpen
+
+	search := a.beginSearch(topic, o)
+	if search != nil {
+		defer search.Close()
+		if err := a.searchUnlocked(ctx, topic, search, o); err != nil {
+			return err
+		}
 	}
+
+	held, err := a.holdToRebuild(ctx, topic, o.Force)
 	if err != nil {
 		return err
 	}
 	defer held.Release()
-	want, begun := held.Open, a.notes.quarantines.Rebuilding(topic)
+
+	if search != nil {
+		if err := finishSearch(ctx, search, held); err != nil {
+			return err
+		}
+	}
+
+	want := held.Open
+	if err := a.recreateTopic(ctx, held); err != nil {
+		return fmt.Errorf("rebuild topic %s: %w", want.Name, err)
+	}
+	for _, l := range a.lanesOf(topic) {
+		l.endQuarantine()
+	}
+	a.log.Info("created the topic again on the broker: its partitions are copied from the other nodes' brokers", "topic", want.Name)
+	return nil
+}
+
+// holdToRebuild locks the name of a topic that may be rebuilt now.
+func (a *Applier) holdToRebuild(ctx context.Context, topic uint64, force bool) (*topics.Locked, error) {
+	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
+	defer cancel()
+
+	held, err := a.topics.Hold(ctx, topic)
+	if errors.Is(err, topics.ErrDeleted) {
+		return nil, ErrNotOpen
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	if err := a.checkRebuild(ctx, held, force); err != nil {
+		held.Release()
+		return nil, err
+	}
+	return held, nil
+}
+
+func (a *Applier) checkRebuild(ctx context.Context, held *topics.Locked, force bool) error {
+	topic := held.Open.Topic
+	begun := a.notes.quarantines.Rebuilding(topic)
 	if !begun && len(a.notes.quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined) {
 		return ErrNotQuarantined
 	}
+
 	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
@@ -94,17 +155,7 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 	if err := a.checkpointsPassLost(topic); err != nil {
 		return err
 	}
-	if err := a.awaitQuarantined(ctx, topic); err != nil {
-		return err
-	}
-	if err := a.recreateTopic(ctx, held); err != nil {
-		return fmt.Errorf("rebuild topic %s: %w", want.Name, err)
-	}
-	for _, l := range a.lanesOf(topic) {
-		l.endQuarantine()
-	}
-	a.log.Info("created the topic again on the broker: its partitions are copied from the other nodes' brokers", "topic", want.Name)
-	return nil
+	return a.awaitQuarantined(ctx, topic)
 }
 
 // recreateTopic deletes the topic on the broker and creates it again. Its quarantined lanes wait.

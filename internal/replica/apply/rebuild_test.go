@@ -69,7 +69,7 @@ func quarantinedWorld(t *testing.T) (*world, *brokenAdmin) {
 	w.settled()
 	w.based(1)
 	w.based(2)
-	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, ErrNotQuarantined) {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, ErrNotQuarantined) {
 		t.Errorf("rebuilt what is whole: %v", err)
 	}
 	w.applier.lane(tpA).startQuarantine(repair.CauseCorrupt.Reasonf("offset 3: a flipped bit"))
@@ -109,7 +109,7 @@ func TestRebuild(t *testing.T) {
 		return pass
 	})
 	w.send(tpA, 2) // what comes in the meantime is not lost
-	if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	w.send(tpA, 2)
@@ -124,7 +124,7 @@ func TestRebuild(t *testing.T) {
 	}
 	w.restart()
 	w.settled()
-	if err := w.applier.Rebuild(t.Context(), 7, false); !errors.Is(err, ErrNotOpen) {
+	if err := w.applier.Rebuild(t.Context(), 7, RebuildOptions{}); !errors.Is(err, ErrNotOpen) {
 		t.Errorf("a topic that is not there: %v", err)
 	}
 }
@@ -137,7 +137,7 @@ func TestBackupFromBeforeARebuild(t *testing.T) {
 	w.start()
 	for _, words := range []string{"", "corrupt: offset 3"} {
 		w.wantQuarantine(tpA, words)
-		if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
+		if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		w.back(tpA)
@@ -161,7 +161,7 @@ func TestRebuildIsDoneAgain(t *testing.T) {
 				broken.mu.Lock()
 				broken.fail[at] = 1
 				broken.mu.Unlock()
-				if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, errBroken) {
+				if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, errBroken) {
 					t.Fatalf("got %v", err)
 				}
 				if restarted {
@@ -175,7 +175,7 @@ func TestRebuildIsDoneAgain(t *testing.T) {
 					t.Error("a quarantined partition is ready")
 				}
 				w.send(tpA, 3)
-				if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
+				if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
 					t.Fatal(err)
 				}
 				w.back(tpA)
@@ -203,13 +203,13 @@ func TestRebuildLeavesForeignTopics(t *testing.T) {
 	w.start()
 	w.wantQuarantine(tpB, "foreign-write: the broker already has a topic")
 	theirs := w.uuid("a")
-	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, topics.ErrNotOurs) {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, topics.ErrNotOurs) {
 		t.Fatalf("got %v", err)
 	}
 	if w.uuid("a") != theirs || w.applier.Damaged()[0].Begun {
 		t.Fatal("it was touched")
 	}
-	if err := w.applier.Rebuild(t.Context(), 1, true); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	for _, tp := range w.partitions() {

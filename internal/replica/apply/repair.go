@@ -16,6 +16,7 @@ type fetcher interface {
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
 	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
 	Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) repair.CopySource) (repair.Stretch, error)
+	ReadComplete(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error)
 	Progress() repair.CopyProgress
 	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)

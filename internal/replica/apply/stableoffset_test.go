@@ -51,7 +51,7 @@ func TestWrongStableOffset(t *testing.T) {
 			w.played.do(w.played.log("a", 0).forgetOpen)
 			c.again(w)
 			w.wantQuarantine(tpA, "stable offset is 11 at log end offset 11, committed is 6")
-			if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
+			if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			w.await("it is back", func() bool { return w.applier.Ready(tpA, w.end(tpA)) })

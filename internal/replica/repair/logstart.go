@@ -67,6 +67,9 @@ func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, s
 	if least <= start {
 		return start, nil
 	}
+	if err := c.checkLastWriter(ctx, p, end); err != nil {
+		return start, err
+	}
 	now, err := c.cfg.Broker.DeleteRecords(ctx, p.Topic(), p.TP().Partition, least)
 	switch {
 	case broker.RefusesDeletion(err):
@@ -76,6 +79,22 @@ func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, s
 	}
 	c.log.Info("raised the log start on the broker", "topic", p.Topic(), "partition", p.TP().Partition, "from", start, "to", now)
 	return now, nil
+}
+
+// checkLastWriter quarantines a log that another program has continued. Its records have offsets at which the cluster has
+// written and deleted other ones, so the committed log start says nothing about them.
+func (c *Fetcher) checkLastWriter(ctx context.Context, p Partition, end int64) error {
+	raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, end-1, end, 1)
+	if err != nil && !errors.Is(err, broker.ErrNoBatch) {
+		return fmt.Errorf("read the last batch: %w", err)
+	}
+
+	if b, _, err := kafkawire.ParseBatch(p.AsCommitted(raw)); err == nil {
+		if diff := partlog.Foreign(p.TP().Topic, b); diff != "" {
+			return CauseForeign.Errorf("the broker's last batch, at offset %d, %s", b.BaseOffset(), diff)
+		}
+	}
+	return nil
 }
 
 // afterFillers returns the first offset from start on that is not in a filler. The caller deletes everything below it, so every

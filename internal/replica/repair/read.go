@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -15,6 +16,17 @@ type Stretch struct {
 	Batches     []byte
 	Gaps        bool // the log may have offset gaps
 	TxnStatuses broker.TxnStatuses
+}
+
+// ReadComplete is Read from any other node with a complete replica, at the rate of copies. Any goroutine may call it.
+func (c *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got Stretch, err error) {
+	err = errors.New(noCompletePeer)
+	for _, node := range c.cfg.Peers.Complete(tp) {
+		if got, err = c.Read(ctx, node, tp, from, nil); err == nil {
+			return got, c.limiter.take(ctx, int64(len(got.Batches)))
+		}
+	}
+	return Stretch{}, err
 }
 
 // Read fetches batches of a node's log from an offset on, as the replica fetcher does. The node may be this one: find is as for

@@ -68,6 +68,8 @@ const (
 	SkipChecksum Mutant = "skip-checksum"
 	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
 	CountTimeTwice Mutant = "count-time-twice"
+	// RebuildWithoutSaving deletes a quarantined replica with the records that no other broker has.
+	RebuildWithoutSaving Mutant = "rebuild-without-saving"
 	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
 	// CountNoReplicas says how many failures the cluster tolerates by its voters alone.

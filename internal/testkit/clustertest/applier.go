@@ -188,10 +188,10 @@ func (a *FakeApplier) ReleaseEmpty(_ context.Context, topic uint64) error {
 }
 
 // Rebuild calls OnRebuild, or repairs the damage.
-func (a *FakeApplier) Rebuild(_ context.Context, topic uint64, force bool) error {
+func (a *FakeApplier) Rebuild(_ context.Context, topic uint64, o apply.RebuildOptions) error {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	a.Rebuilt = append(a.Rebuilt, force)
+	a.Rebuilt = append(a.Rebuilt, o.Force)
 	if a.OnRebuild != nil {
 		return a.OnRebuild(topic)
 	}

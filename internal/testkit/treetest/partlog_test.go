@@ -15,6 +15,7 @@ var ofClients = []string{
 	"proxy/server/produce_refused.go",                                                                                 // tells that table of refused batches
 	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
 	"internal/groups/offsetslog/encode.go", // its batches are in no log, and have no producer
+	"internal/replica/saved/produce.go",    // produces as a client does
 }
 
 // TestOnlyPartlogKnowsTheLog holds the hash, the applier's producer id and the arithmetic of its

@@ -83,7 +83,7 @@ func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, in
 }
 
 // nameConflictReason is the quarantine reason for a broker's own, unrelated topic with the name of an adopted one.
-const nameConflictReason = hasOwnCopy + "%q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node deletes it and copies the adopted one"
+const nameConflictReason = hasOwnCopy + "%q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node saves its records in data_dir, and copies the adopted one"
 
 // matchesBinding reports whether the broker's topic is the bound one. Without topic ids the name decides. But a topic that an
 // adoption discarded may come back from a backup, and its records would pass for adopted ones. So a node that was not a source

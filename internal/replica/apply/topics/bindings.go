@@ -31,6 +31,8 @@ type Binding struct {
 	// last stayed long enough to delete the segments. See emptied.go.
 	Freeing bool  `json:"freeing,omitempty"`
 	Freed   int64 `json:"freed,omitempty"`
+	// BatchLimit is the topic's max.message.bytes from before Freeing.
+	BatchLimit string `json:"batch_limit,omitempty"`
 	// HandedBack says that the broker's topic may have the user's config instead of Lockstep's. See handback.go.
 	HandedBack bool `json:"handed_back,omitempty"`
 }

@@ -15,7 +15,8 @@ import (
 
 // After DeleteRecords Kafka keeps the active segment, up to a GiB for each partition. Only the broker's own retention removes
 // that segment. So a topic without any record gets retention.bytes=0 for a while. Nothing is appended until the broker has the
-// old value again, so no record can be lost.
+// old value again, so no record can be lost. The node may stop meanwhile, and applications may then write past it. So the broker
+// refuses every batch for as long.
 
 // settingDelay is how long a broker may take to act on a setting that DescribeConfigs already shows.
 const settingDelay = 250 * time.Millisecond
@@ -49,6 +50,11 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 	if empty, err := h.emptyOnTheBroker(ctx); !empty || err != nil {
 		return err
 	}
+	own, err := k.broker.OwnTopicConfig(ctx, h.Open.Name)
+	if err != nil {
+		return err
+	}
+
 	f, b := newFreeing(), h.binding
 	k.mu.Lock()
 	if due = k.freeing[id] == nil && idle(); due {
@@ -58,9 +64,9 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 	if !due {
 		return nil
 	}
-	b.Freeing = true
+	b.Freeing, b.BatchLimit = true, own[kafkaconfig.MaxMessageBytes]
 	if err = k.bind(id, b); err == nil {
-		err = k.setRetentionBytes(ctx, b.Name, "0")
+		err = k.setRetentionBytes(ctx, b, "0", noBatchFits)
 	}
 	if err != nil {
 		within, ends = 0, b.Freed
@@ -91,21 +97,30 @@ func (h *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// setRetentionBytes polls until DescribeConfigs shows the value: the broker acknowledges a change before applying it.
-func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) error {
-	ctx, cancel := context.WithTimeout(ctx, showTimeout)
+// setRetentionBytes also sets max.message.bytes in the same request, unless the topic had none of its own.
+func (k *Keeper) setRetentionBytes(ctx context.Context, b Binding, value, batchLimit string) error {
+	config := map[string]*string{kafkaconfig.RetentionBytes: &value}
+	if b.BatchLimit != "" {
+		config[kafkaconfig.MaxMessageBytes] = &batchLimit
+	}
+	return k.setShown(ctx, b.Name, config, kafkaconfig.RetentionBytes, showTimeout)
+}
+
+// setShown polls until DescribeConfigs shows the new value of key: the broker acknowledges a change before applying it.
+func (k *Keeper) setShown(ctx context.Context, topic string, config map[string]*string, key string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, map[string]*string{kafkaconfig.RetentionBytes: &value})
+	err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, config)
 	for err == nil {
 		var own map[string]string
-		if own, err = k.broker.OwnTopicConfig(ctx, topic); err == nil && own[kafkaconfig.RetentionBytes] == value {
+		if own, err = k.broker.OwnTopicConfig(ctx, topic); err == nil && own[key] == *config[key] {
 			return nil
 		}
 		if !watch.Pause(ctx, minBackoff) {
 			err = context.Cause(ctx)
 		}
 	}
-	return fmt.Errorf("set retention.bytes=%s for topic %s: %w", value, topic, err)
+	return fmt.Errorf("set %s=%s for topic %s: %w", key, *config[key], topic, err)
 }
 
 // endFreeing resets retention.bytes to -1, and unblocks appends.
@@ -143,7 +158,7 @@ func (k *Keeper) resetRetentionBytes(id uint64, name string, freed int64) error 
 		own, err = k.broker.OwnTopicConfig(k.ctx, name)
 	}
 	if err == nil {
-		err = k.setRetentionBytes(k.ctx, name, "-1")
+		err = k.setRetentionBytes(k.ctx, b, "-1", b.BatchLimit)
 	}
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
 		return err

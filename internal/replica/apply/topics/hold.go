@@ -53,11 +53,14 @@ func (o *nameOwner) unlock() { <-o.busy }
 // Locked is a topic whose name is locked until Release.
 type Locked struct {
 	Open *fsm.Open // the topic as committed in the Raft log
+	// Absent keeps Recreate from deleting a topic that nobody has looked at: a starting broker lists its topics late.
+	Absent bool
 
 	k       *Keeper
 	owner   *nameOwner
 	binding Binding
 	bound   bool
+	undo    map[string]*string // the config before RefuseWrites
 }
 
 // Hold locks a topic's name. It returns ErrDeleted if the topic is gone.
@@ -82,7 +85,12 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	return h, nil
 }
 
-func (h *Locked) Release() { h.owner.unlock() }
+func (h *Locked) Release() {
+	if h.undo != nil {
+		h.acceptWrites()
+	}
+	h.owner.unlock()
+}
 
 // MayDelete returns an error unless the broker's topic is empty or this node's replica (now or earlier).
 func (h *Locked) MayDelete(ctx context.Context) error {
@@ -108,7 +116,7 @@ func (h *Locked) MayDelete(ctx context.Context) error {
 			return fmt.Errorf("read the log end offset: %w", err)
 		}
 		if end > start {
-			return fmt.Errorf("topic %q, partition %d: %w, and it holds records: move it away, or have it deleted by force", want.Name, n, ErrNotOurs)
+			return fmt.Errorf("topic %q, partition %d: %w, and it holds records: lockstep rebuild --force saves them in data_dir, and replaces the topic", want.Name, n, ErrNotOurs)
 		}
 	}
 	return nil
@@ -119,9 +127,12 @@ func (h *Locked) Recreate(ctx context.Context) error {
 	if err := h.k.revoke(ctx, h.Open.Topic); err != nil {
 		return err
 	}
-	if err := h.k.broker.DeleteTopic(ctx, h.Open.Name); err != nil {
-		return err
+	if !h.Absent {
+		if err := h.k.broker.DeleteTopic(ctx, h.Open.Name); err != nil {
+			return err
+		}
 	}
+	h.undo = nil
 	failpoint.Hit(failpoint.RebuildDeleted)
 	return h.k.create(ctx, h.Open.Topic, h.Open)
 }

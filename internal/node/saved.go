@@ -1,0 +1,162 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/saved"
+	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// The times for one batch of saved records: one attempt, the pause before the next, and all of them.
+const (
+	savedAttempt = 10 * time.Second
+	savedPause   = 200 * time.Millisecond
+	savedTimeout = time.Minute
+)
+
+// savedRecords connects the records that rebuilds have saved with the cluster. It implements admin.Saved.
+type savedRecords struct {
+	*saved.Store
+	n *Node
+}
+
+func (n *Node) newSavedRecords() (savedRecords, error) {
+	room := func() (int64, error) {
+		d, err := diskspace.Stat(n.cfg.DataDir)
+		return d.Free - n.cfg.Disk.DataDirReserveOf(d.Total), err
+	}
+	store, err := saved.Open(saved.Config{DataDir: n.cfg.DataDir, Limit: int64(n.cfg.Recovery.SaveBytes), Room: room, Logger: n.log.Named("saved")})
+	if err != nil {
+		return savedRecords{}, err
+	}
+
+	n.applier.SaveTo(store, copiedBroker{n.broker})
+	n.raft.Handle(transport.MethodProduceSaved, peercall.Handler("a batch of saved records", savedProducer{n}.produceHere))
+	return savedRecords{store, n}, nil
+}
+
+// countWaiting counts the records of the topics whose rebuild waits for an operator, until ctx ends.
+func (s savedRecords) countWaiting(ctx context.Context) {
+	damaged := func() map[uint64]bool {
+		waits := make(map[uint64]bool)
+		for _, r := range s.n.parts.Controller.Rebuilds() {
+			if r.Stage != monitor.StageCopying {
+				waits[r.TopicID] = r.Stage == monitor.StageRequest || r.Stage == monitor.StageFrozen
+			}
+		}
+		return waits
+	}
+	s.CountWaiting(ctx, damaged, s.n.applier.TopicToSearch)
+}
+
+func (s savedRecords) announce(a *monitor.Announcement) {
+	a.Recovery.Saved, a.Recovery.Unsaved = s.Records()
+}
+
+func (n *Node) savedFindings() (problems, warnings []string) { return n.safe.saved.Findings() }
+
+// Produce implements admin.Saved.
+func (s savedRecords) Produce(ctx context.Context, topic, to string) (saved.Result, error) {
+	// The next attempt of the rebuild could save the same records again.
+	if slices.ContainsFunc(s.n.applier.Damaged(), func(d apply.Damage) bool { return d.Name == topic }) {
+		return saved.Result{}, fmt.Errorf("topic %s is still quarantined on this node: let its rebuild end first, which lockstep status shows", topic)
+	}
+	return s.Store.Produce(ctx, savedProducer{s.n}, topic, to)
+}
+
+// savedProducer implements saved.Cluster.
+type savedProducer struct{ n *Node }
+
+// savedBatch is the request of transport.MethodProduceSaved.
+type savedBatch struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Batch     []byte `json:"batch"`
+}
+
+// savedOutcome is its response.
+type savedOutcome struct {
+	Code    int16  `json:"code"`
+	Message string `json:"message"`
+}
+
+func (p savedProducer) ProducerID(ctx context.Context) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, savedAttempt)
+	defer cancel()
+	return p.n.parts.Requests.ProducerID(ctx)
+}
+
+func (p savedProducer) Partitions(ctx context.Context, topic string) (int32, error) {
+	ctx, cancel := context.WithTimeout(ctx, savedAttempt)
+	defer cancel()
+	if err := p.n.parts.Requests.UpToDate(ctx); err != nil {
+		return 0, err
+	}
+
+	t := p.n.parts.Monitor.View().Topics[topic]
+	if t == nil || len(t.Partitions) == 0 || topic == proxy.OffsetsTopic {
+		return 0, fmt.Errorf("the cluster has no topic %q: create it first", topic)
+	}
+	return int32(len(t.Partitions)), nil
+}
+
+// Produce retries as a Kafka client does.
+func (p savedProducer) Produce(ctx context.Context, topic string, partition int32, batch []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
+	defer cancel()
+
+	for {
+		got, err := p.produceAtLeader(ctx, savedBatch{topic, partition, batch})
+		if err == nil && got.Code == 0 {
+			return nil
+		}
+		if err == nil {
+			code := kerr.TypedErrorForCode(got.Code)
+			if !code.Retriable || got.Code == kerr.CorruptMessage.Code {
+				return fmt.Errorf("%w %s", code, got.Message)
+			}
+			err = fmt.Errorf("%s %s", code.Message, got.Message)
+		}
+
+		if !watch.Pause(ctx, savedPause) {
+			return fmt.Errorf("a batch for %s/%d was not acknowledged: %w", topic, partition, err)
+		}
+	}
+}
+
+func (p savedProducer) produceAtLeader(ctx context.Context, b savedBatch) (savedOutcome, error) {
+	t := p.n.parts.Monitor.View().Topics[b.Topic]
+	if t == nil || !t.Has(b.Partition) {
+		return savedOutcome{kerr.InvalidTopicException.Code, "It was deleted."}, nil
+	}
+
+	leader := t.Partitions[b.Partition].Leader
+	if leader < 0 || leader == p.n.cfg.Node.ID {
+		return p.produceHere(ctx, b)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, savedAttempt)
+	defer cancel()
+	got, err := peercall.Ask[savedOutcome](ctx, p.n.raft, leader, transport.MethodProduceSaved, b)
+	if err != nil {
+		return got, fmt.Errorf("ask its leader, node %d (if that runs an older release, or a record is above 17 MiB, "+
+			"let this node lead with lockstep transfer): %w", leader, err)
+	}
+	return got, nil
+}
+
+func (p savedProducer) produceHere(_ context.Context, b savedBatch) (savedOutcome, error) {
+	r := p.n.proxy.Produce(b.Topic, b.Partition, b.Batch, time.Now().Add(savedAttempt))
+	return savedOutcome{r.Code, r.Message}, nil
+}

@@ -1,0 +1,79 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/saved"
+)
+
+// ReadComplete plays a peer whose retention has passed all that was committed.
+func (p *peerBroker) ReadComplete(_ context.Context, tp fsm.TP, _ int64) (repair.Stretch, error) {
+	return repair.Stretch{Start: p.w.end(tp), End: p.w.end(tp)}, nil
+}
+
+// busyBroker has a client that writes a record after each look at the log end.
+type busyBroker struct {
+	*local
+	t            *testing.T
+	acknowledged int64
+}
+
+func (b *busyBroker) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
+	start, end, err = b.local.LogEnd(ctx, topic, partition)
+	if b.rawAppend(b.t, topic, 0, makeBatch(1, 5, 1)).Code == 0 {
+		b.acknowledged++
+	}
+	return start, end, err
+}
+
+func TestRebuildSavesAllThatADirectWriterWasPromised(t *testing.T) {
+	w, broken := quarantinedWorld(t)
+	store, err := saved.Open(saved.Config{DataDir: t.TempDir(), Limit: 1 << 20, Logger: hclog.NewNullLogger(),
+		Room: func() (int64, error) { return 1 << 30, nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	busy := &busyBroker{local: w.local, t: t}
+	w.applier.SaveTo(store, busy)
+
+	old, errPeerLost := w.uuid("a"), errors.New("a peer lost its replica during the search")
+	err = w.applier.Rebuild(t.Context(), 1, RebuildOptions{Confirm: func(context.Context) error { return errPeerLost }})
+	if !errors.Is(err, errPeerLost) || w.uuid("a") != old {
+		t.Fatalf("the rebuild went on: %v", err)
+	}
+
+	broken.fail["delete"] = 1
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, errBroken) {
+		t.Fatal(err)
+	}
+	w.send(tpB, 1)
+	w.back(tpB) // the topic accepts writes again
+
+	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := store.Records(); got != busy.acknowledged || got == 0 {
+		t.Errorf("%d records are saved, and the broker acknowledged %d", got, busy.acknowledged)
+	}
+}
+
+func TestCommittedLogStartSparesForeignRecords(t *testing.T) {
+	w := newTrustingWorld(t, 1, nil)
+	w.open(1, 1, "a", 0)
+	w.send(tpA, 1)
+	w.settled()
+	w.local.rawAppend(t, "a", 0, makeBatch(1, 5, 1))
+
+	fetcher := repair.NewFetcher(t.Context(), repair.CopyConfig{Broker: w.local}, hclog.NewNullLogger())
+	_, err := fetcher.RestoreLogStart(t.Context(), repairLane{w.applier.lane(tpA)}, 100, 0, w.end(tpA)+1)
+	if _, quarantined := errors.AsType[*repair.QuarantineError](err); !quarantined {
+		t.Fatalf("want a quarantine: %v", err)
+	}
+	w.startsAt(0)
+}

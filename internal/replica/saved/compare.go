@@ -1,0 +1,194 @@
+package saved
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+// A batch that no node wrote is on this broker alone. One that a node wrote mostly is on the others too, but not if its
+// loss was accepted, or if a recovery gave its offsets to other records. So it is looked up in a peer's replica.
+
+// rememberedBatches exceeds the appends that a node has in flight to one partition.
+const rememberedBatches = 16
+
+// A peer may get a batch a moment later than this broker.
+const (
+	lagTries = 50
+	lagPause = 100 * time.Millisecond
+)
+
+var errPeerLags = errors.New("its replica does not reach that offset yet")
+
+// comparison judges the batches of one partition, in the order of their offsets.
+type comparison struct {
+	topic     *Topic
+	tp        fsm.TP
+	isReplica bool
+	committed Partition
+	inCluster bool
+
+	// shift counts the offsets of foreign and repeated batches. The node's next appends landed that much too high.
+	shift  int64
+	recent []partlog.Header // of the node's newest batches, without their offsets
+
+	peer peerWindow
+}
+
+// peerWindow is the newest response of a peer.
+type peerWindow struct {
+	from, to   int64 // the offsets that it tells about
+	start, end int64 // of the peer's log
+	batches    []kafkawire.Batch
+
+	decoded  kafkawire.Batch
+	payloads map[int64][]byte // of decoded, by offset
+}
+
+func (c *comparison) forgetPeer() { c.peer = peerWindow{} }
+
+// isUnique reports whether a batch has a record that the cluster lacks, and has not deleted on purpose.
+func (c *comparison) isUnique(ctx context.Context, stored kafkawire.Batch) (bool, error) {
+	hasRecords := stored.Count() > 0 && !stored.IsControl() && !stored.IsFiller()
+	if writer, ours := partlog.TopicOf(stored); ours && c.isReplica && stored.BaseOffset() >= c.committed.AdoptedEnd && c.topic.Deleted(writer) {
+		return false, nil
+	}
+
+	b := kafkawire.Batch(partlog.AsCommitted(c.tp.Topic, c.committed.AdoptedEnd, stored))
+	if !c.inCluster || partlog.Foreign(c.tp.Topic, b) != "" {
+		c.shift += int64(b.LastOffsetDelta()) + 1
+		return hasRecords, nil
+	}
+	if !hasRecords || c.isRepeat(b) {
+		return false, nil
+	}
+
+	// A broker's own topic of the same name never had a part in the cluster's retention or compaction.
+	mayBeDeleted := c.isReplica || partlog.Foreign(c.tp.Topic, stored) == ""
+	lacks, err := c.peerLacks(ctx, b, max(0, b.BaseOffset()-c.shift), mayBeDeleted)
+	if lacks && c.shift > 0 { // the foreign batches may have taken the place of committed ones
+		if lacks, err = c.peerLacks(ctx, b, b.BaseOffset(), mayBeDeleted); !lacks {
+			c.shift = 0
+		}
+	}
+	return lacks, err
+}
+
+// isRepeat reports whether the broker has stored one of the node's appends twice.
+func (c *comparison) isRepeat(b kafkawire.Batch) bool {
+	h := partlog.Of(b).Header
+	h.Base = 0
+	if slices.Contains(c.recent, h) {
+		c.shift += int64(h.Count)
+		return true
+	}
+
+	c.recent = append(c.recent[max(0, len(c.recent)+1-rememberedBatches):], h)
+	return false
+}
+
+// peerLacks compares a batch with the peer's log from base on. Copies and compaction make other batches of the same
+// records, so batches that differ are compared record by record.
+func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int64, mayBeDeleted bool) (lacks bool, err error) {
+	theirs, err := c.peerBatch(ctx, base)
+	if err != nil {
+		return false, err
+	}
+	if theirs != nil && theirs.BaseOffset() == base && bytes.Equal(theirs[kafkawire.BatchHeaderLen:], b[kafkawire.BatchHeaderLen:]) {
+		return false, nil
+	}
+
+	malformed := kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+		offset := base + int64(r.OffsetDelta)
+		var payload []byte
+		payload, err = c.peerRecord(ctx, offset)
+
+		switch {
+		case err != nil:
+			return false
+		case payload != nil:
+			lacks = !bytes.Equal(payload, r.Payload)
+		case offset < c.peer.start:
+			lacks = !mayBeDeleted
+		default:
+			lacks = !mayBeDeleted || offset >= c.peer.end || c.committed.Lost.Cover(offset, offset+1)
+		}
+		return !lacks
+	})
+	return lacks || malformed != nil, err
+}
+
+// peerRecord returns the key, value and headers that the peer has at an offset, nil if it has no record there.
+func (c *comparison) peerRecord(ctx context.Context, offset int64) ([]byte, error) {
+	b, err := c.peerBatch(ctx, offset)
+	if b == nil {
+		return nil, err
+	}
+
+	w := &c.peer
+	if w.decoded == nil || w.decoded.BaseOffset() != b.BaseOffset() {
+		w.decoded, w.payloads = b, make(map[int64][]byte)
+		if !b.IsFiller() {
+			err = kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+				w.payloads[b.BaseOffset()+int64(r.OffsetDelta)] = r.Payload
+				return true
+			})
+		}
+	}
+	return w.payloads[offset], err
+}
+
+// peerBatch returns the peer's batch that spans an offset, nil if there is none.
+func (c *comparison) peerBatch(ctx context.Context, offset int64) (kafkawire.Batch, error) {
+	if offset < c.peer.from || offset >= c.peer.to {
+		if err := c.readPeer(ctx, offset); err != nil {
+			return nil, err
+		}
+	}
+
+	batches := c.peer.batches
+	i := sort.Search(len(batches), func(i int) bool { return partlog.LastOffset(batches[i]) >= offset })
+	if i == len(batches) || batches[i].BaseOffset() > offset {
+		return nil, nil
+	}
+	return batches[i], nil
+}
+
+func (c *comparison) readPeer(ctx context.Context, offset int64) error {
+	got, err := c.topic.ReadPeer(ctx, c.tp, offset)
+	for try := 0; err == nil && offset >= got.End && offset < c.committed.End; try++ {
+		if try == lagTries || !watch.Pause(ctx, lagPause) {
+			return errPeerLags
+		}
+		got, err = c.topic.ReadPeer(ctx, c.tp, offset)
+	}
+	if err != nil {
+		return err
+	}
+
+	c.peer = peerWindow{from: offset, to: got.End, start: got.Start, end: got.End}
+	switch {
+	case offset < got.Start:
+		c.peer.to = got.Start
+	case offset >= got.End:
+		c.peer.to = math.MaxInt64
+	}
+
+	for raw := got.Batches; len(raw) > 0; {
+		b, rest, err := kafkawire.ParseBatch(raw)
+		if err != nil {
+			return err
+		}
+		c.peer.batches, c.peer.to, raw = append(c.peer.batches, b), partlog.LastOffset(b)+1, rest
+	}
+	return nil
+}

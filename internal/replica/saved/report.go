@@ -1,0 +1,118 @@
+package saved
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	countEvery = 2 * time.Second
+	// namedTopics bounds the names in a warning, which is a part of each announcement.
+	namedTopics = 3
+)
+
+// CountWaiting counts the records that are still on the broker alone, until ctx ends. damaged returns the topics that
+// need a rebuild, and whether each waits for an operator. Such a topic is read once, and then only what it gains.
+func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool, describe func(id uint64) (Topic, bool)) {
+	searches := make(map[uint64]*Search)
+	for watch.Pause(ctx, countEvery) {
+		before := searches
+		searches = make(map[uint64]*Search)
+		counts := make(map[string]int64)
+
+		for id, waits := range damaged() {
+			search := before[id]
+			if t, exists := describe(id); search == nil && waits && exists {
+				search = s.Search(withoutNeedOfPeers(t), countOnly)
+			}
+			if search == nil {
+				continue
+			}
+
+			if err := search.Read(ctx); err != nil {
+				s.cfg.Logger.Debug("cannot count the records that only this broker has", "topic", search.topic.Name, "error", err)
+				continue
+			}
+			searches[id] = search
+			if n := search.Records(); n > 0 {
+				counts[search.topic.Name] = n
+			}
+		}
+
+		s.mu.Lock()
+		s.onBroker = counts
+		s.mu.Unlock()
+	}
+}
+
+// withoutNeedOfPeers lets a count go on while no peer has the partition. It then has only foreign and given-up records.
+func withoutNeedOfPeers(t Topic) Topic {
+	read := t.ReadPeer
+	t.ReadPeer = func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error) {
+		if got, err := read(ctx, tp, from); err == nil {
+			return got, nil
+		}
+		return repair.Stretch{End: math.MaxInt64}, nil
+	}
+	return t
+}
+
+// counts returns the records that await an operator's decision, by topic.
+func (s *Store) counts() (inFiles, onBroker map[string]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	inFiles = make(map[string]int64)
+	for _, e := range s.entries {
+		inFiles[e.Topic] += e.Records - e.Produced
+	}
+	return inFiles, s.onBroker
+}
+
+// Records counts the records that only this machine has: those that are saved, and those that are still on its broker.
+func (s *Store) Records() (inFiles, onBroker int64) {
+	files, broker := s.counts()
+	return sum(files), sum(broker)
+}
+
+// Findings returns the warnings for lockstep status.
+func (s *Store) Findings() (problems, warnings []string) {
+	inFiles, onBroker := s.counts()
+	if len(inFiles) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d records that no broker has are saved in its data_dir (%s): "+
+			"lockstep saved produce TOPIC at that node writes them to the cluster", sum(inFiles), names(inFiles)))
+	}
+	if len(onBroker) > 0 {
+		warnings = append(warnings, fmt.Sprintf("its broker has %d records that no other broker has (%s): keep its data; "+
+			"lockstep rebuild TOPIC at that node saves them first", sum(onBroker), names(onBroker)))
+	}
+	if len(s.unreadable) > 0 {
+		warnings = append(warnings, fmt.Sprintf("it cannot read %d folders of saved records, such as %q: "+
+			"move them out of data_dir, read them with kafka-dump-log.sh, and restart the node", len(s.unreadable), s.path(s.unreadable[0])))
+	}
+	return nil, warnings
+}
+
+func sum(byTopic map[string]int64) (total int64) {
+	for _, n := range byTopic {
+		total += n
+	}
+	return total
+}
+
+func names(byTopic map[string]int64) string {
+	all := slices.Sorted(maps.Keys(byTopic))
+	if len(all) > namedTopics {
+		return fmt.Sprintf("%s and %d more", strings.Join(all[:namedTopics], ", "), len(all)-namedTopics)
+	}
+	return strings.Join(all, ", ")
+}
