@@ -8,12 +8,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/status"
 )
 
 func TestBareBackupSaysThatItStoredNothing(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/members" {
+			_ = json.NewEncoder(w).Encode([]status.Member{{ID: 1}})
+			return
+		}
 		if r.URL.Path != "/leave" || r.URL.Query().Get("backup") != "true" {
 			http.NotFound(w, r)
 			return
@@ -30,6 +36,26 @@ func TestBareBackupSaysThatItStoredNothing(t *testing.T) {
 		want, _, _ := runCommand(prepareCommand(), args...)
 		if code != 0 || got != want || !strings.Contains(got, "30") || !strings.HasPrefix(said.String(), "nothing was stored") {
 			t.Errorf("exit %d, %v:\n%s\nwant\n%s\nand it said %q", code, err, got, want, &said)
+		}
+	}
+}
+
+func TestPrepareAndLeaveNameABrokerThatLacksRecords(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = map[int32]adopt.LeaveReport{1: {}, 2: {}}
+		if r.URL.Path == "/members" {
+			answer = []status.Member{{ID: 1}, {ID: 2, Incomplete: 3}}
+		}
+		_ = json.NewEncoder(w).Encode(answer) // the client reports it
+	}))
+	t.Cleanup(s.Close)
+
+	for _, cmd := range []*cobra.Command{prepareCommand(), leaveCommand()} {
+		var said strings.Builder
+		cmd.SetErr(&said)
+		_, code, err := runCommand(cmd, "--admin", s.URL)
+		if code != 0 || !strings.Contains(said.String(), "node 2 has 3 incomplete replicas") || strings.Contains(said.String(), "node 1") {
+			t.Errorf("%s: exit %d, %v: %s", cmd.Name(), code, err, &said)
 		}
 	}
 }

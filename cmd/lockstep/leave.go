@@ -64,12 +64,31 @@ then asks no node, and empties the fillers in the broker's files.`,
 // handBack makes the nodes write the committed offsets and topic configs, which only the cluster stores, to their brokers.
 func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveRequest) error {
 	return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+		warnings := incompleteBrokers(ctx, client, addr)
 		reports, err := client.Leave(ctx, addr, o)
 		if err != nil {
 			return err
 		}
+
+		defer printWarnings(cmd, warnings)
 		return printLeave(cmd.OutOrStdout(), reports, o, f.output)
 	})
+}
+
+// incompleteBrokers warns of the brokers that lack records. The operator goes on with one broker, or copies one, and any other
+// will do, so this is no failure.
+func incompleteBrokers(ctx context.Context, client *admin.Client, addr string) (warnings []string) {
+	members, _, err := client.Members(ctx, addr)
+	if err != nil {
+		return []string{fmt.Sprintf("it is not known whether every broker has all records, so see lockstep status: %v", err)}
+	}
+
+	for _, m := range members {
+		if m.Incomplete > 0 && !m.Witness {
+			warnings = append(warnings, fmt.Sprintf("the broker of node %d has %d incomplete replicas: use another broker, or run lockstep status --wait 1h and then this command again", m.ID, m.Incomplete))
+		}
+	}
+	return warnings
 }
 
 func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, o adopt.LeaveRequest, output string) error {
