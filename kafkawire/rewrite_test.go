@@ -39,6 +39,10 @@ func readBack(t testing.TB, b Batch) (head kmsg.RecordBatch, records []kmsg.Reco
 
 // Batches of every client's form are converted to every codec and level of a topic.
 func TestStoredInTheTopicsCodec(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: compresses with every codec")
+	}
+
 	for _, n := range []int{1, 1000} {
 		src := encodeRecords(testRecords(n))
 		_, want := readBack(t, buildBatch(codecNone, n, src))

@@ -136,6 +136,10 @@ func onRoutes(t *testing.T, limits Limits, use func(route) bool, f func(n *stubN
 func serving(r route) bool { return r.served(loggedIn) }
 
 func TestMatrixOfLogins(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: tries every API in many setups")
+	}
+
 	t.Parallel()
 	try := func(n *stubNode, c control, s loginState) {
 		want := n.route.served(s)
@@ -172,6 +176,10 @@ func kafkaCodes() (codes []int16) {
 }
 
 func TestMatrixOfErrorCodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: tries every API in many setups")
+	}
+
 	t.Parallel()
 	codes := kafkaCodes()
 	if len(codes) < 130 {
@@ -212,6 +220,10 @@ func TestMatrixOfErrorCodes(t *testing.T) {
 }
 
 func TestMatrixOfSilence(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: tries every API in many setups")
+	}
+
 	t.Parallel()
 	short := Limits{ProbeTimeout: 20 * time.Millisecond, UpstreamTimeout: 50 * time.Millisecond}
 	for limits, f := range map[Limits]fault{{}: {hangUp: true}, short: {silent: true}} {

@@ -20,7 +20,12 @@ import (
 // coordinator and the log. So no request may end the coordinator, or lead to a command or a
 // snapshot that a node cannot read. Every request gets one response.
 func FuzzRequests(f *testing.F) {
-	for seed := range byte(100) {
+	seeds := byte(100)
+	if testing.Short() {
+		seeds = 10
+	}
+
+	for seed := range seeds {
 		choices := make([]byte, 1500)
 		_, _ = rand.NewChaCha8([32]byte{seed}).Read(choices)
 		f.Add(choices)

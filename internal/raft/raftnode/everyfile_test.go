@@ -176,6 +176,10 @@ func loadedWitnessCluster(t *testing.T, kind string) *testCluster {
 // A bit changes in each file in turn, and each is cut and removed. The node then remembers all that
 // it did, or refuses to start and names the file and the next step.
 func TestEachFileDamaged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: starts a node for each damage to each file")
+	}
+
 	for _, kind := range []string{StoreWAL, StoreBoltDB} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

@@ -26,6 +26,10 @@ import (
 // one. SIM_ROUNDS is the number of rounds, or SIM_TIME the time for them.
 func TestSimulate(t *testing.T) {
 	seed, rounds, limit := uint64(1), 4, time.Duration(0)
+	if testing.Short() {
+		rounds = 1
+	}
+
 	var err error
 	if s := os.Getenv("SIM_SEED"); s != "" {
 		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {

@@ -52,6 +52,10 @@ func TestTopicWithLogAppendTimeIsAdopted(t *testing.T) {
 }
 
 func TestScanHashPointsAreFewAndCoverTheLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: scans a large log")
+	}
+
 	r := partitionScan{topic: 1, p: fsm.AdoptedPartition{Start: 10, End: 10 + 400*3}, pos: 10}
 	for r.pos < r.p.End {
 		b := largeBatch(t, byte(r.pos))

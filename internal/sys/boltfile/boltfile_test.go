@@ -101,6 +101,10 @@ func TestCutFile(t *testing.T) {
 
 // No intact file is refused, whatever shape its writes gave it.
 func TestSumFollowsTheWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: checks the file after each of many writes")
+	}
+
 	path, rnd, want := filepath.Join(t.TempDir(), "f.db"), rand.New(rand.NewPCG(1, 1)), map[string]string{}
 	for round := range 30 {
 		f, err := Open(path)

@@ -212,7 +212,7 @@ type tree struct {
 type e2eTest struct{ folder, name string }
 
 var (
-	testFunc     = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w*)\(\w+ \*testing\.[TF]\)`)
+	testFunc     = regexp.MustCompile(`\nfunc ((?:Test|Fuzz)\w*)\(\w+ \*testing\.[TF]\)`) // a literal prefix is far quicker than ^
 	e2eTag       = regexp.MustCompile(`(?m)^//go:build .*\be2e\b`)
 	scenarioList = regexp.MustCompile(`(?m)^scenarios=\((.+)\)`)
 )
@@ -237,8 +237,10 @@ func readTree(root fs.FS) (*tree, error) {
 			return nil
 		}
 		text, err := fs.ReadFile(root, name)
+		header, _, _ := strings.Cut(string(text), "\nfunc ")
+		tagged := e2eTag.MatchString(header)
 		for _, m := range testFunc.FindAllSubmatch(text, -1) {
-			t.add(path.Dir(name), string(m[1]), e2eTag.Match(text))
+			t.add(path.Dir(name), string(m[1]), tagged)
 		}
 		return err
 	})

@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -26,9 +28,18 @@ func (s source) isTest() bool { return strings.HasSuffix(s.path, "_test.go") }
 
 func (s source) line(p token.Pos) int { return s.fset.Position(p).Line }
 
-// sources parses every Go file, whatever its build tags.
-func sources(t *testing.T) (all []source) {
+// sources returns every Go file, whatever its build tags. The tests share the syntax trees.
+func sources(t *testing.T) []source {
 	t.Helper()
+	all, err := parsed()
+	if err != nil || len(all) == 0 {
+		t.Fatalf("%d Go files were read: %v", len(all), err)
+	}
+	return slices.Clone(all)
+}
+
+var parsed = sync.OnceValues(func() ([]source, error) {
+	var all []source
 	fset := token.NewFileSet()
 	err := fs.WalkDir(root, ".", func(p string, d fs.DirEntry, err error) error {
 		switch {
@@ -49,8 +60,5 @@ func sources(t *testing.T) (all []source) {
 		}
 		return nil
 	})
-	if err != nil || len(all) == 0 {
-		t.Fatalf("%d Go files were read: %v", len(all), err)
-	}
-	return all
-}
+	return all, err
+})
