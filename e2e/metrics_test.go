@@ -240,9 +240,13 @@ func (s *situations) foreignWrite() {
 		s.t.Fatalf("write to the broker of node %d: code %d, %v", n.ID, code, err)
 	}
 	foreign := alert{name: "LockstepQuarantine", of: n}
-	s.prom.waitFiring(time.Minute, foreign)
+	unreplicated := alert{name: "LockstepUnreplicatedRecords", of: n}
+	s.prom.waitFiring(time.Minute, foreign, unreplicated)
 	s.rebuild(n)
-	s.prom.waitGone(30*time.Second, foreign)
+	if _, err := n.CLI(s.ctx, "saved", "discard", watched); err != nil {
+		s.t.Fatal(err)
+	}
+	s.prom.waitGone(30*time.Second, foreign, unreplicated)
 }
 
 // brokerAway kills a broker for longer than the log reaches back. When it comes

@@ -55,10 +55,19 @@ func (c *inCluster) wantProduced(want []string) {
 }
 
 func TestWritesPastANodeAreSavedAndProduced(t *testing.T) {
-	t.Parallel()
 	c, written := writePastNode(t, configs.MiB)
 	c.start(1)
 	c.wantProduced(written)
+}
+
+func TestRemovalNamesSavedRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a cluster with a restart")
+	}
+	c, _ := writePastNode(t, configs.MiB)
+	c.start(1)
+	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records`)
+	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 0, `node 1 has 6 records that no other node has`)
 }
 
 func TestManyWritesPastANodeWaitForTheOperator(t *testing.T) {

@@ -60,6 +60,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} quarantines {{ $value }} partitions of Raft group {{ $labels.group }}"
           description: "Their replica on that broker is not what was committed. With recovery.rebuild: auto they are rebuilt automatically; otherwise run lockstep rebuild."
+      - alert: LockstepUnreplicatedRecords
+        expr: lockstep_unreplicated_records > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} records that the cluster lacks"
+          description: "Mostly applications wrote them directly to its broker. lockstep status names the topics and the next step."
       - alert: LockstepBrokerLags
         expr: lockstep_broker_lag_seconds > 30 or lockstep_broker_lag_entries > 10000
         for: 2m

@@ -13,6 +13,7 @@ tests:
       - {series: 'lockstep_group_leader{instance="a",group="0"}', values: '1x80'}
       - {series: 'lockstep_partitions_not_ready{instance="a"}', values: '0x80'}
       - {series: 'lockstep_partitions_quarantined{instance="a",group="0"}', values: '0x80'}
+      - {series: 'lockstep_unreplicated_records{instance="a"}', values: '0x80'}
       - {series: 'lockstep_broker_lag_seconds{instance="a",group="0"}', values: '10x80'}
       - {series: 'lockstep_raft_log_held_bytes{instance="a"}', values: '100x80'}
       - {series: 'lockstep_raft_log_limit_bytes{instance="a"}', values: '1000x80'}
@@ -42,6 +43,7 @@ tests:
       - {series: 'lockstep_group_leader{instance="a",group="0"}', values: '0x80'}
       - {series: 'lockstep_partitions_not_ready{instance="a"}', values: '4x80'}
       - {series: 'lockstep_partitions_quarantined{instance="a",group="0"}', values: '1x80'}
+      - {series: 'lockstep_unreplicated_records{instance="a"}', values: '148x80'}
       - {series: 'lockstep_broker_lag_seconds{instance="a",group="0"}', values: '40x80'}
       - {series: 'lockstep_raft_log_held_bytes{instance="a"}', values: '900x80'}
       - {series: 'lockstep_raft_log_limit_bytes{instance="a"}', values: '1000x80'}
@@ -69,6 +71,7 @@ tests:
           - {labels: '{alertname="LockstepGroupWithoutLeader"}', value: 1}
           - {labels: '{alertname="LockstepPartitionsUnavailable"}', value: 1}
           - {labels: '{alertname="LockstepQuarantine"}', value: 1}
+          - {labels: '{alertname="LockstepUnreplicatedRecords"}', value: 1}
           - {labels: '{alertname="LockstepBrokerLags"}', value: 1}
           - {labels: '{alertname="LockstepLogNearlyFull"}', value: 1}
           - {labels: '{alertname="LockstepThrottled"}', value: 1}

@@ -96,6 +96,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	if again {
 		warnings = c.ownTopicsWarnings(id)
 	}
+	warnings = append(warnings, unreplicatedWarnings(c.view.LastKnown(id))...)
 	if err := c.proposeRequest(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
 		return nil, err
 	}
@@ -106,6 +107,15 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 		warnings = append(warnings, fmt.Sprintf("node %d is unreachable, and other brokers refuse batches of %s: those that only its broker holds are lost to the cluster; keep its broker's data until you know that nobody needs it", id, parts))
 	}
 	return append(warnings, writtenOffWarnings(c.view.Announcements())...), nil
+}
+
+// unreplicatedWarnings names the records that would leave the cluster with a node. a is nil if it was never heard.
+func unreplicatedWarnings(a *monitor.Announcement) []string {
+	if a == nil || a.Recovery == nil || a.Recovery.Saved+a.Recovery.Unsaved == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("node %d has %d records that no other node has: keep its data_dir/saved and its broker's data, "+
+		"and see docs/operating/saved-records.md", a.Node, a.Recovery.Saved+a.Recovery.Unsaved)}
 }
 
 // refusedPartitions lists the partitions in which brokers reject a committed batch, if node id is unreachable. Its broker may

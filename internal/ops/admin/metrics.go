@@ -51,6 +51,7 @@ var metrics = []struct {
 	{"disk_room_bytes", "Free space of this node's fullest disk, less what its broker has yet to get.", nil},
 	{"disk_low", "1 if that is below disk.reserve.", nil},
 	{"disk_seconds_left", "Time until the reserve is reached, by the last hour's growth; -1 if the free space does not shrink.", nil},
+	{"unreplicated_records", "Records that only this machine has, saved in data_dir or still on its broker.", nil},
 	{"copy_partitions", "Partitions that are still copied from a peer's broker.", nil},
 	{"copy_received_bytes_total", "Bytes received for copies.", nil},
 	{"copy_percent", "How much of the copies in progress is done, 100 if there are none.", nil},
@@ -192,6 +193,7 @@ func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	emit("copy_percent", copies.Percent)
 	emit("copy_throttled", flag(copies.Throttled))
 	emit("copy_seconds_left", copies.Seconds)
+	emit("unreplicated_records", float64(r.Saved+r.Unsaved))
 	emit("copy_received_bytes_total", float64(r.Copied))
 	for path, n := range r.Paths {
 		emit("recoveries_total", float64(n), string(path))
