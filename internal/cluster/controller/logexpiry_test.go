@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,7 +39,8 @@ func newExpiryRig(t *testing.T, store string, witness bool, maxAge time.Duration
 	r.LevelIs(r.Members[1], fsm.FeatureLevel)
 	r.Create(r.Members[1], "t", 2)
 
-	write := fsm.AppendCommand(floorTP, clustertest.Batch(-1, 0, markedRecord))
+	// It fills more pages than BoltDB uses again for later entries.
+	write := fsm.AppendCommand(floorTP, clustertest.Batch(-1, 0, strings.Repeat(markedRecord, 8<<10)))
 	r.Until("the record is acknowledged", func() bool {
 		got, err := r.LeaderOf(floorGroup).Node.Group(floorGroup).ProposeAndWait(r.Ctx(), write)
 		return err == nil && got.Verdict == fsm.Appended
