@@ -123,7 +123,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
 	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))
-	mux.HandleFunc("GET /loss", s.needsBroker(serveJSON(func() []monitor.LastReplica { return c.LastReplicas() })))
+	mux.HandleFunc("GET /loss", s.needsBroker(s.losses))
 	mux.HandleFunc("POST /loss", s.needsBroker(handleChange(s.acceptLoss)))
 	mux.HandleFunc("GET /foreign", s.needsBroker(s.foreign))
 	mux.HandleFunc("GET /reach", s.reach)

@@ -203,6 +203,36 @@ func TestReturnedReplicaIsComparedAfterARestart(t *testing.T) {
 	r.staysQuarantined()
 }
 
+// The log takes several steps to read, and grows with every read.
+func TestReturnedReplicaIsComparedWhileProducersWrite(t *testing.T) {
+	r := newReturnWorld(t)
+	r.openWith(nil)
+	for range 20 {
+		r.commit(1, r.appendCmd(tpA, 1, 500<<10))
+	}
+	r.settled()
+	r.based(1)
+	volume := r.broker.saved()
+	r.unmount()
+
+	read := 0
+	r.reads.set(func() {
+		r.reads.batch = func(b kafkawire.Batch) kafkawire.Batch {
+			read++
+			r.send(tpA, 2)
+			return b
+		}
+	})
+	r.mount(volume)
+	r.await("it is served", func() bool { return r.applier.Ready(tpA, 20) })
+
+	r.reads.set(func() {
+		if read != 20 {
+			t.Errorf("%d batches were compared, and 20 came back", read)
+		}
+	})
+}
+
 func (r *returnWorld) staysQuarantined() {
 	r.t.Helper()
 	before, _ := r.applier.notes.quarantines.Get(tpA)
