@@ -76,6 +76,20 @@ func (d *dueIndex) at(now time.Time) (index uint64, known bool) {
 	return max(d.floor, d.marks.appliedAt(now.Add(-fitness.MaxCompleteLag))), !d.heard.IsZero()
 }
 
+// noCommandsAfter reports whether the entries after applied, up to end, are all Raft's own. An older leader that started from a
+// snapshot may announce the index of such an entry, which no follower reaches until somebody writes. Raft must have passed end
+// to the state machine.
+func noCommandsAfter(log apply.Log, applied, end uint64) bool {
+	for index := applied + 1; index <= end; index++ {
+		data, err := log.Entry(index)
+		trimmed := err != nil && log.Gone(err) && log.Applied().Get() == applied // a command would have moved that index
+		if data != nil || err != nil && !trimmed {
+			return false
+		}
+	}
+	return true
+}
+
 // ownMissing reports on the local broker. rep has the group's indexes, and st is what the applier said of the group.
 func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStatus) *MissingReport {
 	now, index := time.Now(), &c.own.dueIndexes[rep.Group]
@@ -89,6 +103,11 @@ func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStat
 	b := c.cfg.Broker()
 	if !known || !b.Up && !b.Witness {
 		return &MissingReport{All: true}
+	}
+
+	g := c.node.Group(rep.Group)
+	if r := g.Raft(); r != nil && r.AppliedIndex() >= due && noCommandsAfter(g.Log(), rep.AppliedIndex, due) {
+		due = min(due, rep.AppliedIndex)
 	}
 	if len(st.Offline) == 0 && st.BrokerApplied >= due { // the usual case needs no second pass over the partitions
 		return &MissingReport{}

@@ -1,9 +1,48 @@
 package monitor
 
 import (
+	"errors"
+	"io"
 	"testing"
 	"time"
+
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/watch"
 )
+
+// lettersLog has an entry for each letter: a command, a barrier, or one that was trimmed.
+type lettersLog struct {
+	apply.Log
+	entries string
+	applied watch.Index
+}
+
+func (l *lettersLog) Applied() *watch.Index { return &l.applied }
+func (*lettersLog) Gone(err error) bool     { return errors.Is(err, io.EOF) }
+
+func (l *lettersLog) Entry(index uint64) ([]byte, error) {
+	switch l.entries[index-1] {
+	case 'c':
+		return []byte{1}, nil
+	case 't':
+		return nil, io.EOF
+	}
+	return nil, nil
+}
+
+func TestRaftsOwnEntriesAreNotMissing(t *testing.T) {
+	for _, tt := range []struct {
+		entries    string
+		appliedNow uint64
+		want       bool
+	}{{"cbb", 1, true}, {"ttb", 1, true}, {"cbc", 1, false}, {"ttb", 2, false}} {
+		log := &lettersLog{entries: tt.entries}
+		log.applied.Set(tt.appliedNow)
+		if got := noCommandsAfter(log, 1, 3); got != tt.want {
+			t.Errorf("%+v: %v", tt, got)
+		}
+	}
+}
 
 func TestDueIndex(t *testing.T) {
 	var d dueIndex
