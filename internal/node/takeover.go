@@ -24,6 +24,8 @@ func (n *Node) connectParts(cfg parts.Config) {
 	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.handBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
+	// The proxy is created after the monitor.
+	cfg.Monitor.Limits = append(cfg.Monitor.Limits, func() (problems, warnings []string) { return n.proxy.LimitsReached() })
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
 	n.topics.KeepIn(catalogDefaults{n})
 }

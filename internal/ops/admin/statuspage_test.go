@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
@@ -102,7 +103,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 	well := func() status.Cluster {
 		st := status.Cluster{ClusterID: "c", NodeID: 1, Healthy: true, Groups: []status.Group{{Leader: 1}}}
 		for id := range int32(3) {
-			st.Nodes = append(st.Nodes, status.Node{ID: id + 1, Alive: true, State: status.NodeUp})
+			st.Nodes = append(st.Nodes, status.Node{ID: id + 1, Alive: true, State: status.NodeUp, Broker: status.Broker{State: "up"}})
 		}
 		return st
 	}
@@ -116,6 +117,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 			s.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
 			s.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
 		}, "▲ Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more; clients are served, and not every broker has everything yet"},
+		{"one complete replica", func(s *status.Cluster) { s.Safety, s.Healthy = &safety.Report{UnderReplicated: 7}, false }, "Under-replicated 7 partitions"},
 		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; one more failure can stop writes"},
 		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
 		{"no leader", func(s *status.Cluster) { s.Groups[0].Leader, s.Healthy = 0, false }, "✕ Not everything can be used"},
