@@ -307,6 +307,7 @@ func TestAdoptionKilled(t *testing.T) {
 		Settings: func(*harness.Node) []string {
 			return []string{"recovery.copy_bytes_per_second=1MiB", "topics.adopt=auto"}
 		},
+		NoWait: true,
 		Seed: func(c *harness.Cluster) {
 			a.on = c.Node(2)
 			if err := harness.CreateTopic(ctx, a.on.Broker.Addr(), a.topic, a.partitions, 1); err != nil {

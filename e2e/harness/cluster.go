@@ -45,6 +45,7 @@ type ClusterOpts struct {
 	Spare    int                         // nodes that may come later
 	Witness  bool                        // node 3 has no broker
 	PeerAddr func(from, to *Node) string // where one node looks for another
+	NoWait   bool                        // return before the cluster is healthy, for example while it copies
 	shared   bool                        // it outlives the test, see SharedCluster
 }
 

@@ -62,6 +62,10 @@ func NewClusterWith(t *testing.T, o ClusterOpts) *Cluster {
 		o.Seed(c)
 	}
 	c.startNodes(t, o, groups, logStore)
+	if o.NoWait {
+		return c
+	}
+
 	c.WaitHealthy()
 	t.Logf("%d brokers and %d proxies healthy after %s (raft.groups %d, log store %s)",
 		len(c.Serving()), begins, time.Since(begin).Round(100*time.Millisecond), groups, logStore)
