@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/store"
 )
 
 // Binding ties a topic of the catalog to the broker's topic id. It is stored, because a name
@@ -35,6 +36,12 @@ type Binding struct {
 	BatchLimit string `json:"batch_limit,omitempty"`
 	// HandedBack says that the broker's topic may have the user's config instead of Lockstep's. See handback.go.
 	HandedBack bool `json:"handed_back,omitempty"`
+}
+
+// storedBindings are the bindings by topic, with the source of the notes that they keep.
+type storedBindings struct {
+	*store.Table[uint64, Binding]
+	notesOf func(topic uint64, b Binding) map[int32]ReplicaNotes // Config.Notes
 }
 
 // maxFormer bounds Binding.Former.

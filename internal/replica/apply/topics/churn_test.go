@@ -54,7 +54,7 @@ func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, k := range []*Keeper{running, restarted} {
-		k.bound = nil
+		k.bound.Table = nil
 		if got := k.Newest(5); len(got) != 1 || got[0].ID != 3 {
 			t.Errorf("the newest are %v", got)
 		}

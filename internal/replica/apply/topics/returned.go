@@ -49,14 +49,14 @@ func (k *Keeper) formerNotes(id uint64, old, b Binding) []FormerNotes {
 		return nil
 	}
 
-	if old.Name == "" || old.UUID == b.UUID || k.notesOf == nil {
+	if old.Name == "" || old.UUID == b.UUID || k.bound.notesOf == nil {
 		return old.FormerNotes
 	}
 
 	kept := slices.DeleteFunc(slices.Clone(old.FormerNotes), func(former FormerNotes) bool {
 		return former.UUID == old.UUID || !slices.Contains(b.uuids(), former.UUID)
 	})
-	if notes := k.notesOf(id, old); len(notes) > 0 {
+	if notes := k.bound.notesOf(id, old); len(notes) > 0 {
 		kept = append(kept, FormerNotes{old.UUID, notes})
 	}
 	return kept

@@ -64,10 +64,9 @@ type Keeper struct {
 
 	self          int32
 	awaitDefaults bool
-	notesOf       func(topic uint64, b Binding) map[int32]ReplicaNotes
 	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
 
-	bound *store.Table[uint64, Binding]
+	bound storedBindings
 	gaps  gapMarks
 
 	mu        sync.Mutex           // guards what follows
@@ -86,12 +85,12 @@ type Keeper struct {
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
-	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, notesOf: cfg.Notes,
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, bound: storedBindings{notesOf: cfg.Notes},
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
 		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
-	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
+	if k.bound.Table, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
 	if k.gaps.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
