@@ -88,8 +88,11 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 		}
 	}
 
-	if what = st.FirstProblem(f.ignoreLimits); what != "" || st.Safety != nil {
+	if what = st.FirstProblem(f.ignoreLimits); what != "" {
 		return 0, what
+	}
+	if st.NotReady > 0 {
+		return 0, fmt.Sprintf("%d partitions are being created", st.NotReady)
 	}
 
 	// An older node calls the cluster healthy although replicas are incomplete.

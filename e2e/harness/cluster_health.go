@@ -57,6 +57,9 @@ func (s *Status) Complete(nodes int) error {
 			return fmt.Errorf("node %d: alive %t, broker %q, problem %q", n.ID, n.Alive, n.Broker.State, n.Problem)
 		}
 	}
+	if s.PartitionsNotReady > 0 {
+		return fmt.Errorf("%d partitions are being created", s.PartitionsNotReady)
+	}
 	if len(s.Groups) == 0 {
 		return errors.New("it lists no group")
 	}

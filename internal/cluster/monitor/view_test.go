@@ -109,7 +109,7 @@ func TestPartitionInTroubleHasNoLeader(t *testing.T) {
 				return clustertest.Leads(s, "t", 3) == -1 && clustertest.Leads(s, "t", 0) == lead.ID
 			})
 		}
-		r.Reports(lead, "one partition that is not ready", func(s status.Cluster) bool { return !s.Healthy && s.NotReady == 1 })
+		r.Reports(lead, "one new partition that is not ready", func(s status.Cluster) bool { return s.Healthy && s.NotReady == 1 })
 		lead.Applier.Edit(func() { delete(lead.Applier.Unready, bad) })
 		for _, m := range r.Members {
 			r.Sees(m, "partition 3 led again", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 3) == lead.ID })

@@ -82,3 +82,24 @@ func TestLeavingNodeStaysWhileItHasTheLastReplica(t *testing.T) {
 		r.Until("the removal", func() bool { return !votes() })
 	})
 }
+
+func TestUnservedPartitionIsAProblemOnceItHasRecords(t *testing.T) {
+	t.Parallel()
+	for _, written := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.Running(t, nil)
+			topic := r.Create(r.Members[1], "t", 1)
+			lead := r.LeaderOf(clustertest.TopicGroup(topic, 0))
+			r.Settle()
+			if written {
+				r.Produce(lead, topic, 0, clustertest.Batch(-1, -1, "a"))
+			}
+
+			lead.Applier.Edit(func() { lead.Applier.Unready[fsm.TP{Topic: topic.ID}] = true })
+			r.Settle()
+			if s := r.Members[lead.ID%3+1].Cluster.Status(); s.NotReady != 1 || s.Healthy == written {
+				t.Errorf("with records: %v; %d not ready, problems %q", written, s.NotReady, s.Problems)
+			}
+		})
+	}
+}

@@ -185,7 +185,8 @@ func (c *Reporter) Status() Cluster {
 		out.Groups = append(out.Groups, gs)
 	}
 	out.addSafety(safety.Observe(c.node, announced, s.View.CatalogReady), c.monitor.LastAnnouncements())
-	if out.NotReady = s.Unserved(); out.NotReady > 0 {
+	out.NotReady = s.Unserved()
+	if out.NotReady > c.monitor.BeingCreated(s) {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}
 	out.ShareGroups = c.shareGroups()
