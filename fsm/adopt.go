@@ -136,34 +136,34 @@ func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
 		r.Topic = t.ID
 		return r
 	}
-	if a.Name == "" || len(c.reserved.names) >= maxReserved {
+	if a.Name == "" || len(c.names.reserved.names) >= maxReserved {
 		return rejected(kerr.InvalidRequest.Code, "a reservation needs a name, and there are at most %d", maxReserved)
 	}
 	c.unreserve(a.Name)
 	id := c.counters.nextTopic
 	c.counters.nextTopic++
-	c.reserved.names[id] = a.Name
+	c.names.reserved.names[id] = a.Name
 	return Result{Topic: id}
 }
 
 // Reserved reports whether an id is reserved for a name.
 func (c *Catalog) Reserved(name string) bool {
-	return slices.Contains(slices.Collect(maps.Values(c.reserved.names)), name)
+	return slices.Contains(slices.Collect(maps.Values(c.names.reserved.names)), name)
 }
 
 // unreserve ends the reservations for a name. A name's newest topic must have the highest
 // id, so an id that was reserved earlier may not be used after it.
 func (c *Catalog) unreserve(name string) {
-	for id, n := range c.reserved.names {
+	for id, n := range c.names.reserved.names {
 		if n == name {
-			delete(c.reserved.names, id)
-			delete(c.reserved.groups, id)
+			delete(c.names.reserved.names, id)
+			delete(c.names.reserved.groups, id)
 		}
 	}
 }
 
 func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
-	if n, ok := c.reserved.names[a.Topic]; !ok || n != a.Name {
+	if n, ok := c.names.reserved.names[a.Topic]; !ok || n != a.Name {
 		return rejected(CodeNotReserved, "topic id %d is not reserved for %q", a.Topic, a.Name)
 	}
 	if a.Adopted == nil || len(a.Adopted.Sources) == 0 || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
@@ -180,7 +180,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 			return rejected(kerr.InvalidRequest.Code, "partition %d of topic %q: %s", i, a.Name, why)
 		}
 	}
-	delete(c.reserved.names, a.Topic)
+	delete(c.names.reserved.names, a.Topic)
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs}
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)

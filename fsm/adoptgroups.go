@@ -44,10 +44,10 @@ func (c *Catalog) bufferAdoptedGroups(a *AdoptGroups) Result {
 	if c.FeatureLevel < RestoreLevel {
 		return belowRestoreLevel()
 	}
-	if _, ok := c.reserved.names[a.Topic]; !ok {
+	if _, ok := c.names.reserved.names[a.Topic]; !ok {
 		return rejected(CodeNotReserved, "topic id %d is not reserved", a.Topic)
 	}
-	c.reserved.groups[a.Topic] = append(c.reserved.groups[a.Topic], a)
+	c.names.reserved.groups[a.Topic] = append(c.names.reserved.groups[a.Topic], a)
 	return Result{}
 }
 
@@ -62,7 +62,7 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 		}
 	}
 	var configs []consumers.GroupConfig
-	for _, part := range c.reserved.groups[a.Topic] {
+	for _, part := range c.names.reserved.groups[a.Topic] {
 		for _, g := range part.Offsets {
 			name := string(g.Group)
 			for _, o := range g.Offsets {
@@ -71,7 +71,7 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 		}
 		configs = append(configs, part.Configs...)
 	}
-	delete(c.reserved.groups, a.Topic)
+	delete(c.names.reserved.groups, a.Topic)
 	for _, o := range a.Offsets {
 		adopt(string(o.Group), o.Share, PartitionOffset{o.Partition, o.Offset, o.Metadata})
 	}
@@ -82,8 +82,8 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 
 // reservedParts returns all parts, by topic and then in their order.
 func (c *Catalog) reservedParts() (all []*AdoptGroups) {
-	for _, id := range slices.Sorted(maps.Keys(c.reserved.groups)) {
-		all = append(all, c.reserved.groups[id]...)
+	for _, id := range slices.Sorted(maps.Keys(c.names.reserved.groups)) {
+		all = append(all, c.names.reserved.groups[id]...)
 	}
 	return all
 }

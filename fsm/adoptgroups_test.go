@@ -51,7 +51,7 @@ func TestOffsetsInPartsComeWithTheirTopic(t *testing.T) {
 	}
 	m.want("adopt", Control(KindAdoptTopic, a), Done, 0)
 	got, want := m.Catalog.Consumers, whole.Catalog.Consumers
-	if len(got.Groups) != 31 || len(got.Shared("share")[a.Topic].Starts) != 20 || len(got.Configs) != 20 || len(m.Catalog.reserved.groups) > 0 {
+	if len(got.Groups) != 31 || len(got.Shared("share")[a.Topic].Starts) != 20 || len(got.Configs) != 20 || len(m.Catalog.names.reserved.groups) > 0 {
 		t.Errorf("%d groups, %d with configs", len(got.Groups), len(got.Configs))
 	}
 	for name, g := range want.Groups {
@@ -70,8 +70,8 @@ func TestPartsEndWithTheirReservation(t *testing.T) {
 	m.want("a late part", part, Rejected, CodeNotReserved)
 	again.Offsets = nil
 	m.want("adopt", Control(KindAdoptTopic, again), Done, 0)
-	if c := reload(t, m.Group).Catalog; len(c.Consumers.Groups)+len(c.reserved.groups) > 0 {
-		t.Errorf("the first attempt has left %d groups and %d parts", len(c.Consumers.Groups), len(c.reserved.groups))
+	if c := reload(t, m.Group).Catalog; len(c.Consumers.Groups)+len(c.names.reserved.groups) > 0 {
+		t.Errorf("the first attempt has left %d groups and %d parts", len(c.Consumers.Groups), len(c.names.reserved.groups))
 	}
 }
 

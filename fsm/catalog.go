@@ -101,7 +101,6 @@ type Catalog struct {
 	Access       *Access               // never nil; modified in place
 	Transactions *txnids.Transactions  // never nil; modified in place
 	Placements   map[uint32]*Placement // the nodes of each group; nil: every node has every group; replaced, never modified
-	reserved     reservations
 
 	FeatureLevel int       // supported by every member
 	TopicSeed    TopicSeed // 0 at feature level 0
@@ -116,8 +115,9 @@ type Catalog struct {
 }
 
 type topicNames struct {
-	ids     map[string]uint64
-	deleted []string // the newest last
+	ids      map[string]uint64
+	deleted  []string // the newest last
+	reserved reservations
 }
 
 type entry struct {
@@ -137,13 +137,12 @@ func newCatalog() *Catalog {
 	return &Catalog{
 		Nodes:        make(map[int32]*CatalogNode),
 		Topics:       make(map[uint64]*CatalogTopic),
-		names:        topicNames{ids: make(map[string]uint64)},
+		names:        topicNames{ids: make(map[string]uint64), reserved: reservations{make(map[uint64]string), make(map[uint64][]*AdoptGroups)}},
 		counters:     counters{nextTopic: 1, nextProducer: ClientProducerBase},
 		Consumers:    consumers.New(),
 		Rebuilds:     make(map[uint64]int32),
 		Access:       access.New(),
 		Transactions: txnids.New(),
-		reserved:     reservations{make(map[uint64]string), make(map[uint64][]*AdoptGroups)},
 	}
 }
 

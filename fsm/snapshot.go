@@ -259,7 +259,7 @@ func (c *Catalog) state() *catalogState {
 		Coordinators:     c.Coordinators,
 		CoordinatorEpoch: c.counters.coordinatorEpoch,
 		ProposalNumbers:  make(map[int]int64),
-		Reserved:         c.reserved.names,
+		Reserved:         c.names.reserved.names,
 		ReservedGroups:   c.reservedParts(),
 		DeletedNames:     c.names.deleted,
 		FeatureLevel:     c.FeatureLevel,
@@ -351,7 +351,7 @@ func (c *Catalog) decodeReservations(r *stateReader, s *catalogState) {
 		if id >= c.counters.nextTopic || c.Topics[id] != nil {
 			r.Fail("topic id %d is reserved", id)
 		}
-		c.reserved.names[id] = name
+		c.names.reserved.names[id] = name
 	}
 	for _, part := range s.ReservedGroups {
 		if part == nil || c.bufferAdoptedGroups(part).Verdict != Done {

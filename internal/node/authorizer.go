@@ -5,13 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/security/authgate"
+	"lockstep/internal/sys/watch"
 )
+
+// authorization is what is known of how the local broker authorizes clients.
+type authorization struct {
+	noAuthorizer    atomic.Bool // the broker has reported no authorizer since it last came up
+	authorizer      watch.Value[authgate.Answer]
+	knowsPrincipals bool // see clientsHavePrincipals; set before Open
+}
 
 // newGate returns the part that keeps clients away from a broker without the cluster's authorizer.
 func (n *Node) newGate() *authgate.Gate {

@@ -16,7 +16,6 @@ import (
 	"lockstep/internal/broker/examine"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
-	"lockstep/internal/security/authgate"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy/server"
 )
@@ -60,10 +59,7 @@ type localBroker struct {
 	limitationsOf atomic.Pointer[broker.Profile]
 
 	transactions transactionSupport
-
-	noAuthorizer    atomic.Bool // the broker has reported no authorizer since it last came up
-	authorizer      watch.Value[authgate.Answer]
-	knowsPrincipals bool // see clientsHavePrincipals; set before Open
+	authorization
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {

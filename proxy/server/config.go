@@ -51,9 +51,6 @@ type Config struct {
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
 
-	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.
-	Refuses func() (bool, <-chan struct{})
-
 	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
 	// are not known before ctx ends.
 	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
@@ -81,13 +78,20 @@ type Config struct {
 	// end offset. Otherwise the leader's lease is enough.
 	LinearizableReads bool
 
+	Admission
+	Limits Limits
+	Topics Topics
+	Logger hclog.Logger
+}
+
+// Admission says when the server takes clients at all.
+type Admission struct {
 	// AwaitOpening, if not nil, returns when clients may be accepted. They wait in the listeners' queues
 	// meanwhile, as they do while a broker loads its logs.
 	AwaitOpening func(context.Context)
 
-	Limits Limits
-	Topics Topics
-	Logger hclog.Logger
+	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.
+	Refuses func() (bool, <-chan struct{})
 }
 
 // ReadDefects are bugs of the local broker that the node hides from consumers.
