@@ -62,7 +62,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -76,6 +76,10 @@ largest: ## ten times the request costs at most twelve times the statements; the
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raft/raftnode
+
+slips: ## whole nodes in simulated time, with an operator who makes mistakes: make slips SEED=1 ROUNDS=200
+	SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),200)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
+	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h ./internal/testkit/slips
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...

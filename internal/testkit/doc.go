@@ -1,6 +1,6 @@
-// Package testkit holds what only tests use: clustertest and simnet run a cluster in simulated time, brokertest and
-// weakbroker play brokers, treetest checks the tree and the manual, testrun shows the progress of make test, and nightly
-// runs the long checks. The product never imports it.
+// Package testkit holds what only tests use: clustertest and simnet run a cluster in simulated time, slips simulates an
+// operator's mistakes, brokertest and weakbroker play brokers, treetest checks the tree and the manual, testrun shows the
+// progress of make test, and nightly runs the long checks. The product never imports it.
 //
 // This folder may import adopt, broker, cluster, demo, fsm, groups, kafkawire, node, proxy, raft, replica, requests,
 // sys, transactions.

@@ -68,12 +68,16 @@ const (
 	SkipChecksum Mutant = "skip-checksum"
 	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
 	CountTimeTwice Mutant = "count-time-twice"
-	// RebuildWithoutSaving deletes a quarantined replica with the records that no other broker has.
-	RebuildWithoutSaving Mutant = "rebuild-without-saving"
 	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
+)
+
+// Bugs that the simulator of slips must find (internal/testkit/slips).
+const (
 	// CountNoReplicas says how many failures the cluster tolerates by its voters alone.
 	CountNoReplicas Mutant = "count-no-replicas"
+	// RebuildWithoutSaving deletes a quarantined replica with the records that no other broker has.
+	RebuildWithoutSaving Mutant = "rebuild-without-saving"
 )
 
 // Bugs that restoring a backup must reveal (internal/backup, and the bank workload of e2e/backup).
@@ -97,8 +101,11 @@ func OfBackup() []Mutant {
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
-	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader, CountNoReplicas}
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader}
 }
+
+// OfSlips returns the mutants that the simulator of slips must find.
+func OfSlips() []Mutant { return []Mutant{CountNoReplicas, RebuildWithoutSaving} }
 
 // List returns every other mutant.
 func List() []Mutant {

@@ -14,7 +14,7 @@ const Variable = "LOCKSTEP_TEST_MUTANT"
 var made = Mutant(os.Getenv(Variable))
 
 func init() {
-	if made != "" && !slices.Contains(slices.Concat(List(), Simulated(), OfBackup()), made) {
+	if made != "" && !slices.Contains(slices.Concat(List(), Simulated(), OfSlips(), OfBackup()), made) {
 		panic(fmt.Sprintf("%s=%q: there is no such mutant", Variable, made))
 	}
 }

@@ -72,6 +72,7 @@ func table(root fs.FS) ([]step, error) {
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
+		slipsSteps(),
 		backupSteps(),
 		each(t.matrix, step{"matrix/%", 8 * minute, "", "make matrix ONLY=%"}),
 		each([]string{"A-C", "D", "E-L", "M-O"}, step{"largest/%", 12 * minute, "", "make largest ONLY='^[%]'"}),
@@ -110,6 +111,17 @@ func suiteSteps() []step {
 
 // simulatorFinds wants a finding. A run that fails without one, as by not compiling, does not count.
 const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_SEED=[0-9]* SIM_ROUNDS=1:'`
+
+// slipsSteps run 200 seeds, and want each oracle to find its own mutant.
+func slipsSteps() []step {
+	finds := func(m mutant.Mutant, oracle string) step {
+		const command = `said=$(make slips SEED=1 ROUNDS=20 MUTANT=%s 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: %s:'`
+		return step{"simulator-finds/" + string(m), 4 * minute, "", fmt.Sprintf(command, m, oracle)}
+	}
+
+	seeds := each([]string{"1", "2"}, step{"slips/%", 8 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100"})
+	return append(seeds, finds(mutant.CountNoReplicas, "tolerance"), finds(mutant.RebuildWithoutSaving, "last copy"))
+}
 
 func backupSteps() []step {
 	return append([]step{
