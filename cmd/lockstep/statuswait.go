@@ -95,9 +95,12 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 		return 0, fmt.Sprintf("%d partitions are being created", st.NotReady)
 	}
 
-	// An older node calls the cluster healthy although replicas are incomplete.
+	// An older node calls the cluster healthy although a node is stopping, or replicas are incomplete.
 	counted := st.Counted()
 	for _, n := range st.Nodes {
+		if n.State == status.NodeStopping {
+			return 0, fmt.Sprintf("node %d is stopping", n.ID)
+		}
 		if why := counted.Lacks(n.ID); why != "" {
 			return 0, fmt.Sprintf("node %d %s", n.ID, why)
 		}

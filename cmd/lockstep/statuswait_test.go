@@ -58,7 +58,11 @@ func TestStatusWait(t *testing.T) {
 }
 
 func TestWaitThatRunsOutFails(t *testing.T) {
+	stopping := olderStatus(apply.StateReady)
+	stopping.Nodes[2].State = status.NodeStopping
+
 	for want, st := range map[string]status.Cluster{
+		"node 3 is stopping":              stopping,
 		"node 3 copies 42%":               sampleStatus(),
 		"partition orders/0 is attaching": olderStatus(apply.StateConnecting, 2),
 	} {

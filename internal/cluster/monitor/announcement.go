@@ -77,6 +77,10 @@ type GroupReport struct {
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 	// Missing is nil on older builds; see MissingPartitions.
 	Missing *MissingReport `json:"missing,omitempty"`
+	// DueIndex is what the leader had applied fitness.MaxCompleteLag ago. It is 0 on older builds, and until a leader is heard.
+	DueIndex uint64 `json:"due_index,omitempty"`
+	// Adopted counts the partitions with adopted or restored records that Missing has looked at.
+	Adopted int `json:"adopted,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
 }

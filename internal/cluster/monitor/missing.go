@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -34,13 +35,13 @@ func missingReport(partitions []fsm.TP) *MissingReport {
 }
 
 // MissingPartitions returns rep.Missing. For an older build, which sends none, it assumes the worst that the rest of the report
-// allows. leader is nil if the group has none.
-func (rep *GroupReport) MissingPartitions(leader *GroupReport) *MissingReport {
+// allows. due is the group's DueIndex.
+func (rep *GroupReport) MissingPartitions(due uint64) *MissingReport {
 	if rep.Missing != nil {
 		return rep.Missing
 	}
 
-	behind := leader != nil && rep.BrokerIndex+fitness.FarBehind < leader.AppliedIndex
+	behind := rep.BrokerIndex+fitness.FarBehind < due
 	if behind || seconds(rep.LagSeconds) > fitness.MaxCompleteLag || rep.OfflineCapped() {
 		return &MissingReport{All: true}
 	}
@@ -52,6 +53,18 @@ func (rep *GroupReport) MissingPartitions(leader *GroupReport) *MissingReport {
 	return missingReport(partitions)
 }
 
+// DueIndex returns the index of a Raft group that every broker should have reached. The newest applied index serves only if no
+// node names one: nodes announce at different moments, and a busy group commits hundreds of entries between them.
+func DueIndex(group uint32, announced map[int32]*Announcement) uint64 {
+	var due, newest uint64
+	for _, a := range announced {
+		if rep := &a.Groups[group]; rep.Role != RoleAway {
+			due, newest = max(due, rep.DueIndex), max(newest, rep.AppliedIndex)
+		}
+	}
+	return cmp.Or(due, newest)
+}
+
 // OfflineCapped reports whether rep.Offline may leave partitions out.
 func (rep *GroupReport) OfflineCapped() bool { return len(rep.Offline) >= maxOffline }
 
@@ -61,6 +74,23 @@ type dueIndex struct {
 	marks commitMarks
 	heard time.Time // when a leader was last heard
 	floor uint64    // the leader's index after the last silence; entries up to it are of unknown age, so they are due at once
+
+	adopted   int    // as in GroupReport
+	adoptedAt uint64 // the index at which that count was seen to change
+}
+
+// noteAdopted makes an adoption or a restore due at once, because no Raft log has its records.
+func (d *dueIndex) noteAdopted(s *fsm.Group) {
+	adopted := 0
+	for tp := range s.Partitions {
+		if o := s.Topics[tp.Topic]; o != nil && o.AdoptedEnd(tp.Partition) > 0 {
+			adopted++
+		}
+	}
+
+	if adopted != d.adopted {
+		d.adopted, d.adoptedAt = adopted, s.Index
+	}
 }
 
 func (d *dueIndex) note(now time.Time, leaderApplied uint64) {
@@ -90,7 +120,8 @@ func noCommandsAfter(log apply.Log, applied, end uint64) bool {
 	return true
 }
 
-// ownMissing reports on the local broker. rep has the group's indexes, and st is what the applier said of the group.
+// ownMissing reports on the local broker. rep has the group's indexes, and st is what the applier said of the group. It notes
+// in rep what it has measured against.
 func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStatus) *MissingReport {
 	now, index := time.Now(), &c.own.dueIndexes[rep.Group]
 	if leading {
@@ -99,16 +130,20 @@ func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStat
 		index.note(now, leader.AppliedIndex)
 	}
 
+	g := c.node.Group(rep.Group)
+	g.Read(index.noteAdopted)
 	due, known := index.at(now)
+	rep.DueIndex, rep.Adopted = due, index.adopted
+
 	b := c.cfg.Broker()
 	if !known || !b.Up && !b.Witness {
 		return &MissingReport{All: true}
 	}
 
-	g := c.node.Group(rep.Group)
 	if r := g.Raft(); r != nil && r.AppliedIndex() >= due && noCommandsAfter(g.Log(), rep.AppliedIndex, due) {
 		due = min(due, rep.AppliedIndex)
 	}
+	due = max(due, index.adoptedAt)
 	if len(st.Offline) == 0 && st.BrokerApplied >= due { // the usual case needs no second pass over the partitions
 		return &MissingReport{}
 	}

@@ -32,6 +32,7 @@ type Node struct {
 type Group struct {
 	Placed     []int32 // empty if every node holds it
 	Partitions []Partition
+	Adopted    []fsm.TP // those with adopted or restored records, which no Raft log has
 }
 
 // Partition is a partition that clients can see.
@@ -76,7 +77,11 @@ func observeGroups(n *raftnode.Node) []Group {
 				continue
 			}
 			for number, id := range t.Groups[:t.Opened] {
-				groups[id].Partitions = append(groups[id].Partitions, Partition{fsm.TP{Topic: t.ID, Partition: int32(number)}, t.Name})
+				tp := fsm.TP{Topic: t.ID, Partition: int32(number)}
+				groups[id].Partitions = append(groups[id].Partitions, Partition{tp, t.Name})
+				if a := t.Adopted; a != nil && number < len(a.Partitions) && a.Partitions[number].End > 0 {
+					groups[id].Adopted = append(groups[id].Adopted, tp)
+				}
 			}
 		}
 	})

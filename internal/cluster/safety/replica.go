@@ -36,12 +36,19 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		return v
 	}
 
-	m := v.report.MissingPartitions(leader)
+	m := v.report.MissingPartitions(monitor.DueIndex(group, c.Announced))
 	v.missesAll = m.All || v.astray
 	v.missing = make(map[fsm.TP]bool)
 	for topic, numbers := range m.Partitions {
 		for _, number := range numbers {
 			v.missing[fsm.TP{Topic: topic, Partition: number}] = true
+		}
+	}
+
+	// The report is from before an adoption or a restore, and it is not known which one.
+	if v.report.Missing != nil && !n.Witness && v.report.Adopted < len(v.group.Adopted) {
+		for _, tp := range v.group.Adopted {
+			v.missing[tp] = true
 		}
 	}
 	return v

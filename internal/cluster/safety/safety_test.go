@@ -155,3 +155,26 @@ func TestOneCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestReportFromBeforeAnAdoptionDoesNotCount(t *testing.T) {
+	c := complete(3)
+	c.Groups[1].Adopted = []fsm.TP{{Topic: 7}}
+	c.Announced[1].Groups[1].Adopted = 1
+
+	if r := Count(*c); r.Tolerates != 0 || r.LastReplica(1, 1) != "orders/0" {
+		t.Errorf("tolerates %d, under-replicated: %v", r.Tolerates, r.Partitions)
+	}
+}
+
+func TestOlderNodeIsMeasuredByWhatIsDue(t *testing.T) {
+	for has, want := range map[uint64]int{9500: 0, 3000: partitions} {
+		c := with(3, []fault{older(3)})
+		leader := &c.Announced[1].Groups[1]
+		leader.AppliedIndex, leader.DueIndex = 10_000, 4000
+		c.Announced[3].Groups[1].BrokerIndex = has
+
+		if got := Count(c).UnderReplicated; got != want {
+			t.Errorf("at index %d: %d under-replicated partitions", has, got)
+		}
+	}
+}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply/topics"
@@ -21,6 +20,8 @@ func (s *Cluster) addProblems(n *Node) {
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+": "+n.Problem)
 	case !n.Alive:
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is unreachable")
+	case n.State == NodeStopping:
+		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is stopping")
 	case n.Broker.State != "up" && !n.Witness:
 		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
 	}
@@ -78,11 +79,11 @@ func (s *Cluster) addGroupProblems(g *Group) {
 // lagProblem describes a member whose broker is slow or far behind; empty if it is neither.
 func (m *Replica) lagProblem(group uint32) string {
 	switch {
-	case m.Witness && m.Lag > fitness.FarBehind:
+	case m.Witness && m.overdue:
 		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", m.Node, group)
 	case m.Slow:
 		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
-	case m.Lag > fitness.FarBehind:
+	case m.overdue:
 		return fmt.Sprintf("the broker of node %d lags in Raft group %d", m.Node, group)
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply/topics"
 )
 
@@ -38,5 +39,29 @@ func TestFailedFlushIsAProblemForAsLongAsItLasts(t *testing.T) {
 	s.addRecovery(1, &monitor.RecoveryReport{FlushErrors: 3, Unflushed: true})
 	if len(s.Problems) != 1 {
 		t.Errorf("the newest flush failed, and the problems are %q", s.Problems)
+	}
+}
+
+// Both run and lack nothing, but their replicas do not count.
+func TestStoppingAndExcusedNodesAreProblems(t *testing.T) {
+	var s Cluster
+	s.addProblems(&Node{ID: 2, Alive: true, State: NodeStopping, Broker: Broker{State: "up"}})
+	s.addSafety(safety.Cluster{Groups: make([]safety.Group, 1), Nodes: []safety.Node{{ID: 1}, {ID: 2}, {ID: 3, Excused: true}, {ID: 4, Witness: true}}}, nil)
+
+	if got := strings.Join(s.Problems, "; "); !strings.HasPrefix(got, "node 2 is stopping; node 3 is excused") {
+		t.Errorf("problems: %q", got)
+	}
+}
+
+func TestOnlyOverdueEntriesAreALagProblem(t *testing.T) {
+	at := func(index uint64) *monitor.Announcement {
+		return &monitor.Announcement{Groups: []monitor.GroupReport{{Role: "follower", AppliedIndex: index, BrokerIndex: index, DueIndex: 4000}}}
+	}
+	g := groupStatus(0, 1, map[int32]*monitor.Announcement{1: at(10_000), 2: at(9500), 3: at(3000)})
+
+	var s Cluster
+	s.addGroupProblems(&g)
+	if got := strings.Join(s.Problems, "; "); got != "the broker of node 3 lags in Raft group 0" {
+		t.Errorf("problems: %q", got)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/raft/raftnode"
@@ -141,6 +142,7 @@ type Replica struct {
 	// Offline are partitions that the node's broker cannot serve, the worst first. The list is capped.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 
+	overdue   bool          // its broker is far behind monitor.DueIndex
 	stuck     string        // as in monitor.GroupReport
 	recentLag time.Duration // as in monitor.GroupReport
 }
@@ -253,8 +255,11 @@ func groupStatus(id uint32, leader int32, announced map[int32]*monitor.Announcem
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
 			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Offline: rep.Offline, stuck: rep.Stuck})
 	}
+
+	due := monitor.DueIndex(id, announced)
 	for i := range out.Members {
 		m := &out.Members[i]
+		m.overdue = m.Broker+fitness.FarBehind < due
 		if m.Broker < newest {
 			m.Lag = newest - m.Broker
 		}

@@ -45,6 +45,11 @@ func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*monitor.Announceme
 	for _, why := range s.OneCopy {
 		s.Problems = append(s.Problems, OneCopy+why)
 	}
+	for _, n := range c.Nodes {
+		if n.Excused && len(s.OneCopy) == 0 {
+			s.Problems = append(s.Problems, fmt.Sprintf("node %d is excused, so its replicas do not count until its broker has everything again", n.ID))
+		}
+	}
 
 	if len(c.Nodes) == 2 && slices.ContainsFunc(c.Nodes, func(n safety.Node) bool { return n.Witness }) {
 		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
