@@ -292,7 +292,7 @@ func TestTransactionIsPipelined(t *testing.T) {
 	old := backlog.Item{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), MaxMs: 5}
 	w := newPlayedWorld(t, nil)
 	sess, _ := w.played.Session(t.Context())
-	p := &pipe{last: &old, pending: []backlog.Item{old, old}, sent: 1}
+	p := &pipe{l: &lane{a: w.applier}, last: &old, pending: []backlog.Item{old, old}, sent: 1}
 	if !p.canPipeline(&connection{sess: sess, success: true}, w.applier.feeders[1].now().At) {
 		t.Error("the second batch of a transaction waits for the first one's answer")
 	}
