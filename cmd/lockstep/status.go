@@ -65,6 +65,13 @@ type statusFlags struct {
 	ignoreLimits bool
 }
 
+func (f *statusFlags) add(cmd *cobra.Command) {
+	f.adminFlags.add(cmd)
+	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until the cluster is healthy and every replica is complete, and fail after this time")
+	cmd.Flags().BoolVar(&f.ignoreLimits, "ignore-limits", os.Getenv(ignoreLimitsVariable) == "true",
+		"succeed although a limit refuses clients, for the restarts that raise it; or $"+ignoreLimitsVariable+"=true")
+}
+
 func statusCommand() *cobra.Command {
 	var f statusFlags
 	var ready, strict bool
@@ -112,9 +119,6 @@ of the other nodes: before you stop one, ask them all, or use --wait.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until the cluster is healthy and every replica is complete, and fail after this time")
-	cmd.Flags().BoolVar(&f.ignoreLimits, "ignore-limits", os.Getenv(ignoreLimitsVariable) == "true",
-		"succeed although a limit refuses clients, for the restarts that raise it; or $"+ignoreLimitsVariable+"=true")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
 	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether it can stand in for another node (/readyz?strict=true)")
 	configFlag(cmd, "ask the node with this configuration file, which names its port and certificate, instead of --admin")

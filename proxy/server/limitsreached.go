@@ -4,7 +4,16 @@ import (
 	"fmt"
 
 	"lockstep/internal/sys/watch"
+	"lockstep/proxy/fetchsession"
+	"lockstep/proxy/shareapi"
 )
+
+// clientSlots tracks what clients hold between requests, and may run out of.
+type clientSlots struct {
+	fetchSessions     *fetchsession.Cache
+	shares            *shareapi.API
+	refusedConnection watch.Recent // at Limits.MaxConnections
+}
 
 // LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.
 func (s *Server) LimitsReached() (problems, warnings []string) {

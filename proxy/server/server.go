@@ -41,15 +41,13 @@ type Server struct {
 	auto      *autoCreator
 	quotas    *quota.Meter
 
-	fetchSessions *fetchsession.Cache
+	clientSlots
 
 	settings topicsettings.Effective
 	groups   *groupapi.API
-	shares   *shareapi.API
 	handlers map[int16]handler // by the key of the API
 
-	refusedConnection watch.Recent // at Limits.MaxConnections
-	openListener      atomic.Bool  // the broker has served an unauthenticated client
+	openListener atomic.Bool // the broker has served an unauthenticated client
 
 	stopCtx context.Context // done when the server is to end
 	stop    context.CancelCauseFunc
