@@ -17,9 +17,7 @@ const expireLogEvery = time.Minute
 func (c *links) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 	var erasedAt time.Time
 	for watch.Pause(ctx, min(expireLogEvery, g.ExpiryStep()/2)) {
-		if err := g.PadLog(ctx); err != nil {
-			c.log.Debug("cannot append to a quiet raft log now", "group", g.ID, "error", err)
-		}
+		c.padLog(ctx, g)
 
 		durable, slowest := c.durableOnAllBrokers(g)
 		err := g.ExpireLog(ctx, durable)
@@ -34,6 +32,15 @@ func (c *links) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 			c.log.Warn("deleted records may still be in the raft log", "group", g.ID, "error", err, "slowest-broker", slowest,
 				"next", "see lockstep status: entries stay until every broker is up and has them")
 		}
+	}
+}
+
+func (c *links) padLog(ctx context.Context, g *raftnode.Group) {
+	if c.view.Away(g) { // no entry would reach this node
+		return
+	}
+	if err := g.PadLog(ctx); err != nil {
+		c.log.Debug("cannot append to a quiet raft log now", "group", g.ID, "error", err)
 	}
 }
 

@@ -118,6 +118,26 @@ func TestRecordsLeaveAQuietRaftLog(t *testing.T) {
 	}
 }
 
+// The leader's log needs far fewer entries of padding, and far later.
+func TestRecordsLeaveAWitnessByItsOwnSettings(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newExpiryRig(t, raftnode.StoreWAL, true, 24*time.Hour)
+		due := time.Now().Add(logMaxAge)
+		r.knowsTheRecord(3)
+
+		r.Stop(3)
+		r.EditNode = func(c *raftnode.Config) {
+			c.LogStore, c.MaxAppendEntries, c.Retention.LogMaxAge = raftnode.StoreWAL, 4, logMaxAge
+		}
+		r.Start(3)
+
+		r.pass(time.Until(due), 1, 2)
+		r.recordInFiles(false, 3)
+		r.recordInFiles(true, 1, 2)
+	})
+}
+
 func TestOldEntriesStayWhileABrokerLacksThem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

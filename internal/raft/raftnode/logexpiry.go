@@ -15,7 +15,7 @@ import (
 // A log holds records, also those that were deleted since. So it is trimmed by age, as well as by size.
 //
 // Retention.LogMaxAge is divided into steps, which are hours by default. An entry's segment is sealed after segmentSteps, by the
-// next append, which comes within a step. The segment's last entry is trimmed within trimSteps. That leaves three steps to spare.
+// next append, which comes within two steps. The segment's last entry is trimmed within trimSteps. That leaves two steps to spare.
 const (
 	ageSteps     = 24
 	segmentSteps = 6
@@ -37,18 +37,23 @@ func (r Retention) ageStep() time.Duration { return r.LogMaxAge / ageSteps }
 // ExpiryStep is the longest time that may pass between two calls of PadLog, ExpireLog or EraseLog.
 func (g *Group) ExpiryStep() time.Duration { return g.n.cfg.Retention.ageStep() }
 
-// PadLog appends entries without records to a quiet log, if this node leads. Otherwise the last records would stay for ever: the
-// newest entries are never trimmed, and only an append seals a segment.
+// PadLog appends entries without records to a quiet log. Otherwise the last records would stay for ever: the newest entries are
+// never trimmed, and only an append seals a segment. This node must be a server of the group.
 func (g *Group) PadLog(ctx context.Context) error {
 	i := g.running.Load()
-	if i == nil || g.Leading.Get() == nil || !g.canPad() {
+	if i == nil || !g.canPad() {
 		return nil
 	}
 
+	// A follower waits for the leader to do it. But the leader may be an older build, or need less for its own settings.
+	patience := g.ExpiryStep()
+	if g.Leading.Get() == nil {
+		patience *= 2
+	}
+
 	disk := i.stores.disk
-	_, last := disk.sizes.Span()
 	needed := disk.floor.Margin() + 1
-	if last >= bootstrapIndex+needed && disk.age(last+1-needed) < g.ExpiryStep() {
+	if disk.ageOfLast(needed) < patience {
 		return nil
 	}
 
@@ -66,7 +71,7 @@ func (g *Group) canPad() bool { return g.n.FeatureLevel() >= fsm.IdentityLevel }
 func (g *Group) pad(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, padTimeout)
 	defer cancel()
-	_, err := g.ProposeAndWait(ctx, fsm.Control(fsm.KindExpireProducers, fsm.ExpireProducers{}))
+	_, err := g.n.Submit(ctx, g.ID, fsm.Control(fsm.KindExpireProducers, fsm.ExpireProducers{}))
 	return err
 }
 
@@ -152,6 +157,15 @@ func (s *guardedLog) age(index uint64) time.Duration {
 		return 0
 	}
 	return time.Since(l.AppendedAt).Abs()
+}
+
+// ageOfLast returns the age of the oldest among the last n entries. A log that began with a leader's snapshot may have fewer.
+func (s *guardedLog) ageOfLast(n uint64) time.Duration {
+	first, last := s.sizes.Span()
+	if last < first+n {
+		return s.oldestAge()
+	}
+	return s.age(last + 1 - n)
 }
 
 func (s *guardedLog) oldestAge() time.Duration {
