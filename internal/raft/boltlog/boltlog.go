@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"sync"
@@ -130,6 +131,11 @@ func (l *Log) erase(ctx context.Context) error {
 
 // stalePages returns the free pages that hold anything but zeros.
 func (l *Log) stalePages(file *os.File) (pageSize int64, stale []int64, err error) {
+	// FreePages reads every page's header while the log waits. From the disk, that could take longer than a write may.
+	if _, err := io.Copy(io.Discard, file); err != nil {
+		return 0, nil, err
+	}
+
 	l.pages.Lock()
 	pageSize, free, err := boltfile.FreePages(file)
 	l.pages.Unlock()

@@ -2,6 +2,7 @@ package boltlog
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -83,6 +84,21 @@ func TestEraseAfterARestart(t *testing.T) {
 
 	check(t, l.Erase(t.Context()))
 	keepsOnly(t, l, 800)
+}
+
+func TestEraseReadsTheFileIntoThePageCache(t *testing.T) {
+	l := trimmedLog(t)
+	defer l.Close()
+	file, err := os.Open(l.path)
+	check(t, err)
+	defer file.Close()
+
+	_, _, err = l.stalePages(file)
+	check(t, err)
+
+	if rest, err := io.ReadAll(file); err != nil || len(rest) > 0 {
+		t.Errorf("%d bytes were not read ahead, %v", len(rest), err)
+	}
 }
 
 func TestEraseSparesPagesThatAreUsedAgain(t *testing.T) {
