@@ -87,9 +87,7 @@ type Applier struct {
 	cfg Config
 	log hclog.Logger
 
-	fetcher  fetcher // nil: copying is not set up; set before Open
-	saving   saving
-	scrubber *repair.Scrubber // nil: scrubbing is not set up; set before Open
+	repairers
 
 	// Set by Open.
 	topics *topics.Keeper
@@ -113,6 +111,13 @@ type Applier struct {
 	mu      sync.RWMutex // guards what follows
 	lanes   map[fsm.TP]*lane
 	closing bool
+}
+
+// repairers are set before Open.
+type repairers struct {
+	fetcher  fetcher          // nil: copying is not set up
+	scrubber *repair.Scrubber // nil: scrubbing is not set up
+	saving   saving
 }
 
 // New returns an applier that does nothing until Open.
