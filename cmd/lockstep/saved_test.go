@@ -70,6 +70,16 @@ func TestRemovalNamesSavedRecords(t *testing.T) {
 	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 0, `node 1 has 6 records that no other node has`)
 }
 
+func TestRecordsAreCountedWhileTheRebuildWaitsForANode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a cluster with a restart")
+	}
+	c, _ := writePastNode(t, configs.MiB)
+	c.stop(3)
+	c.start(1)
+	c.awaitOutput(2, statusCommand, nil, 1, `node 1: its broker has 6 records that no other broker has`)
+}
+
 func TestManyWritesPastANodeWaitForTheOperator(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: two clusters")

@@ -46,13 +46,13 @@ func (n *Node) newSavedRecords() (savedRecords, error) {
 	return savedRecords{store, n}, nil
 }
 
-// countWaiting counts the records of the topics whose rebuild waits for an operator, until ctx ends.
+// countWaiting counts the records of the topics whose rebuild is held up, by whatever reason, until ctx ends.
 func (s savedRecords) countWaiting(ctx context.Context) {
 	damaged := func() map[uint64]bool {
 		waits := make(map[uint64]bool)
 		for _, r := range s.n.parts.Controller.Rebuilds() {
 			if r.Stage != monitor.StageCopying {
-				waits[r.TopicID] = r.Stage == monitor.StageRequest || r.Stage == monitor.StageFrozen
+				waits[r.TopicID] = r.Reason != ""
 			}
 		}
 		return waits

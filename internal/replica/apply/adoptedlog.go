@@ -1,8 +1,13 @@
 package apply
 
 import (
+	"context"
+	"fmt"
+
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/internal/replica/repair"
 )
 
 // adoptedLog is the part of an adopted partition's log that is older than the adoption (the import of an existing topic). It
@@ -19,4 +24,26 @@ func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
 		return raw
 	}
 	return partlog.AsCommitted(topic, a.end, raw)
+}
+
+// checkAdoptedCopy quarantines an unfinished copy of the adopted part that another program has continued. asCommitted would let
+// its batches pass for adopted ones, and the committed log start would delete them. start and end are the broker's.
+func (l *lane) checkAdoptedCopy(ctx context.Context, start, end int64) error {
+	b, _ := l.a.topics.Binding(l.tp.Topic)
+	if start == end || end > l.adopted.end || !l.a.topics.IsCopy(l.tp.Topic, b.UUID) {
+		return nil
+	}
+
+	last, err := broker.LastBatchIfAny(ctx, l.a.cfg.Broker, l.name, l.tp.Partition, end)
+	if err != nil {
+		return fmt.Errorf("read the last batch: %w", err)
+	}
+	if last == nil {
+		return nil
+	}
+
+	if diff := partlog.Foreign(l.tp.Topic, last); diff != "" {
+		return repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", last.BaseOffset(), diff)
+	}
+	return nil
 }

@@ -79,6 +79,9 @@ func (conn *connection) readBroker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the log end offset: %w", err)
 	}
+	if err := l.checkAdoptedCopy(ctx, start, end); err != nil {
+		return err
+	}
 	if start, err = conn.restoreLogStart(ctx, start, end); err != nil {
 		return err
 	}

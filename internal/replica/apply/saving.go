@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/mutant"
@@ -26,6 +27,7 @@ func (a *Applier) TopicToSearch(id uint64) (saved.Topic, bool) {
 	}
 
 	return saved.Topic{ID: id, Name: open.Name, Broker: a.saving.broker, ReadPeer: a.fetcher.ReadComplete, IsReplica: a.topics.IsBound,
+		IsCopy: func(info broker.TopicInfo) bool { return a.topics.IsCopy(id, info.UUID) },
 		Partition: func(n int32) (saved.Partition, bool) {
 			return a.partitionToSearch(fsm.TP{Topic: id, Partition: n})
 		},

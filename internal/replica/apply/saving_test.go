@@ -32,18 +32,23 @@ func (b *busyBroker) LogEnd(ctx context.Context, topic string, partition int32) 
 	return start, end, err
 }
 
-func TestRebuildSavesAllThatADirectWriterWasPromised(t *testing.T) {
-	w, broken := quarantinedWorld(t)
+func newSavedStore(t *testing.T) *saved.Store {
 	store, err := saved.Open(saved.Config{DataDir: t.TempDir(), Limit: 1 << 20, Logger: hclog.NewNullLogger(),
 		Room: func() (int64, error) { return 1 << 30, nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return store
+}
+
+func TestRebuildSavesAllThatADirectWriterWasPromised(t *testing.T) {
+	w, broken := quarantinedWorld(t)
+	store := newSavedStore(t)
 	busy := &busyBroker{local: w.local, t: t}
 	w.applier.SaveTo(store, busy)
 
 	old, errPeerLost := w.uuid("a"), errors.New("a peer lost its replica during the search")
-	err = w.applier.Rebuild(t.Context(), 1, RebuildOptions{Confirm: func(context.Context) error { return errPeerLost }})
+	err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{Confirm: func(context.Context) error { return errPeerLost }})
 	if !errors.Is(err, errPeerLost) || w.uuid("a") != old {
 		t.Fatalf("the rebuild went on: %v", err)
 	}
@@ -76,4 +81,27 @@ func TestCommittedLogStartSparesForeignRecords(t *testing.T) {
 		t.Fatalf("want a quarantine: %v", err)
 	}
 	w.startsAt(0)
+}
+
+// A rebuild leaves an empty topic, in which a direct writer gets the offsets of adopted records. Retention has passed those.
+func TestForeignRecordsInACopyOfAnAdoptedTopicAreSaved(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.foreignTopic("old", 4)
+	s := w.survey("old")
+	w.openAdopted("old", &fsm.Adopted{Sources: []string{"another"}, Discard: []string{s.CopyID}, Partitions: s.Partitions})
+	w.awaitCopying()
+
+	w.stop()
+	w.local.rawAppend(t, "old", 0, makeBatch(1, 5, 1))
+	w.peer = &peerBroker{w: w}
+	w.start()
+	w.wantQuarantine(adoptedTP, "foreign-write: the broker's last batch")
+
+	store := newSavedStore(t)
+	w.applier.SaveTo(store, w.local)
+	search := w.applier.beginSearch(1, RebuildOptions{})
+	defer search.Close()
+	if err := search.Read(t.Context()); err != nil || search.Records() != 1 {
+		t.Errorf("found %d records, want 1: %v", search.Records(), err)
+	}
 }

@@ -34,6 +34,7 @@ type comparison struct {
 	topic     *Topic
 	tp        fsm.TP
 	isReplica bool
+	isCopy    bool // see Topic.IsCopy
 	committed Partition
 	inCluster bool
 
@@ -63,7 +64,10 @@ func (c *comparison) isUnique(ctx context.Context, stored kafkawire.Batch) (bool
 		return false, nil
 	}
 
-	b := kafkawire.Batch(partlog.AsCommitted(c.tp.Topic, c.committed.AdoptedEnd, stored))
+	b := stored
+	if !c.isCopy {
+		b = partlog.AsCommitted(c.tp.Topic, c.committed.AdoptedEnd, stored)
+	}
 	if !c.inCluster || partlog.Foreign(c.tp.Topic, b) != "" {
 		c.shift += int64(b.LastOffsetDelta()) + 1
 		return hasRecords, nil

@@ -28,8 +28,9 @@ type partitionSearch struct {
 	draft   *draft          // nil while nothing is written
 }
 
-func newPartitionSearch(s *Search, n int32, isReplica bool) *partitionSearch {
-	c := comparison{topic: &s.topic, tp: fsm.TP{Topic: s.topic.ID, Partition: n}, isReplica: isReplica}
+func newPartitionSearch(s *Search, n int32, info broker.TopicInfo) *partitionSearch {
+	c := comparison{topic: &s.topic, tp: fsm.TP{Topic: s.topic.ID, Partition: n}, isReplica: s.topic.IsReplica(info)}
+	c.isCopy = c.isReplica && s.topic.IsCopy(info)
 	return &partitionSearch{comparison: c, search: s, open: make(map[int64]int64)}
 }
 

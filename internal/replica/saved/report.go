@@ -21,17 +21,24 @@ const (
 )
 
 // CountWaiting counts the records that are still on the broker alone, until ctx ends. damaged returns the topics that
-// need a rebuild, and whether each waits for an operator. Such a topic is read once, and then only what it gains.
+// need a rebuild, and whether each is held up. Such a topic is read once, and then only what it gains.
 func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool, describe func(id uint64) (Topic, bool)) {
 	searches := make(map[uint64]*Search)
 	for watch.Pause(ctx, countEvery) {
 		before := searches
 		searches = make(map[uint64]*Search)
 		counts := make(map[string]int64)
+		_, counted := s.counts()
 
 		for id, waits := range damaged() {
+			t, exists := describe(id)
+			if !exists {
+				continue
+			}
+			counts[t.Name] = counted[t.Name] // a broker that cannot be read still has them
+
 			search := before[id]
-			if t, exists := describe(id); search == nil && waits && exists {
+			if search == nil && waits {
 				search = s.Search(withoutNeedOfPeers(t), countOnly)
 			}
 			if search == nil {
@@ -43,10 +50,9 @@ func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool
 				continue
 			}
 			searches[id] = search
-			if n := search.Records(); n > 0 {
-				counts[search.topic.Name] = n
-			}
+			counts[t.Name] = search.Records()
 		}
+		maps.DeleteFunc(counts, func(_ string, n int64) bool { return n == 0 })
 
 		s.mu.Lock()
 		s.onBroker = counts
@@ -93,7 +99,7 @@ func (s *Store) Findings() (problems, warnings []string) {
 	}
 	if len(onBroker) > 0 {
 		warnings = append(warnings, fmt.Sprintf("its broker has %d records that no other broker has (%s): keep its data; "+
-			"lockstep rebuild TOPIC at that node saves them first", sum(onBroker), names(onBroker)))
+			"lockstep rebuild TOPIC at that node saves them first, if other brokers have the topic (docs/operating/saved-records.md)", sum(onBroker), names(onBroker)))
 	}
 	if len(s.unreadable) > 0 {
 		warnings = append(warnings, fmt.Sprintf("it cannot read %d folders of saved records, such as %q: "+

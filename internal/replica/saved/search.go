@@ -31,6 +31,8 @@ type Topic struct {
 	ReadPeer func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error)
 	// IsReplica reports whether the broker's topic is, or was, one of the cluster's.
 	IsReplica func(broker.TopicInfo) bool
+	// IsCopy reports whether a replica of an adopted topic was written by a node, also below Partition.AdoptedEnd.
+	IsCopy func(broker.TopicInfo) bool
 	// Deleted reports whether a client has deleted the topic with that id.
 	Deleted func(topic uint64) bool
 }
@@ -102,7 +104,7 @@ func (s *Search) Read(ctx context.Context) error {
 	}
 
 	for n := int32(len(s.partitions)); n < info.Partitions; n++ {
-		s.partitions = append(s.partitions, newPartitionSearch(s, n, s.topic.IsReplica(info)))
+		s.partitions = append(s.partitions, newPartitionSearch(s, n, info))
 	}
 	for _, p := range s.partitions {
 		if err := p.read(ctx); err != nil {

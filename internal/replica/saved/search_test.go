@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -109,6 +110,8 @@ type scene struct {
 	local, peer *memoryLog // peer is nil while it is down
 	committed   Partition
 	notReplica  bool
+	isCopy      bool
+	brokerDown  atomic.Bool
 	cfg         Config
 	store       *Store
 }
@@ -129,6 +132,9 @@ func (s *scene) restart() {
 }
 
 func (s *scene) Topic(context.Context, string) (broker.TopicInfo, error) {
+	if s.brokerDown.Load() {
+		return broker.TopicInfo{}, errDown
+	}
 	return broker.TopicInfo{Partitions: 1}, nil
 }
 
@@ -147,6 +153,7 @@ func (s *scene) topic() Topic {
 	return Topic{ID: topicID, Name: "orders", Broker: s,
 		Partition: func(int32) (Partition, bool) { return s.committed, true },
 		IsReplica: func(broker.TopicInfo) bool { return !s.notReplica },
+		IsCopy:    func(broker.TopicInfo) bool { return s.isCopy },
 		Deleted:   func(id uint64) bool { return id == deletedID },
 		ReadPeer: func(_ context.Context, _ fsm.TP, from int64) (repair.Stretch, error) {
 			if s.peer == nil {
@@ -211,6 +218,7 @@ func TestExactlyWhatOthersLackIsSaved(t *testing.T) {
 		"lost in a recovery":              {"a b c", "a x", "bc", nil},
 		"adopted":                         {"!ab c !x", "ab c", "x", func(s *scene) { s.committed.AdoptedEnd = 2 }},
 		"a namesake of an adopted topic":  {"!x !y", "_ b", "xy", func(s *scene) { s.committed.AdoptedEnd, s.notReplica = 2, true }},
+		"in a copy of an adopted topic":   {"!x !y", "a _ c", "xy", func(s *scene) { s.committed.AdoptedEnd, s.isCopy, s.peer.start = 3, true, 1 }},
 		"a replica of a deleted topic":    {"^ab !x", "c", "x", nil},
 		"transactions":                    {"a (x - (y !z (w +", "a", "yzw", nil},
 		"only an aborted transaction":     {"a (x -", "a", "", nil},
@@ -294,6 +302,12 @@ func TestRecordsOnTheBrokerAreCountedWithoutPeers(t *testing.T) {
 		<-time.After(5 * time.Second)
 		if _, warnings := s.store.Findings(); !strings.Contains(fmt.Sprint(warnings), "has 2 records that no other broker has (orders)") {
 			t.Error(warnings)
+		}
+
+		s.brokerDown.Store(true)
+		<-time.After(2 * countEvery)
+		if _, n := s.store.Records(); n != 2 {
+			t.Errorf("%d records are counted while the broker is down, want 2", n)
 		}
 
 		damaged.Set(nil)

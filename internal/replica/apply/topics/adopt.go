@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -80,6 +81,16 @@ func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, in
 	k.sendNewerConfig(id, want.Revision, defaults)
 	k.log.Info("adopted the broker's topic as it is", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
 	return nil
+}
+
+// IsCopy reports whether the broker's replica with that id is a copy of an adopted topic, and not a source. Then a node has
+// written all its committed batches. Without topic ids, every replica on a source's broker passes for the source.
+func (k *Keeper) IsCopy(id uint64, uuid [16]byte) bool {
+	want := k.Opened(id)
+	if want == nil || want.Adopted == nil {
+		return false
+	}
+	return !foreigntopics.IsSource(want.Adopted, cmp.Or(foreigntopics.CopyID(k.self, uuid, nil), foreigntopics.OfNode(k.self)))
 }
 
 // nameConflictReason is the quarantine reason for a broker's own, unrelated topic with the name of an adopted one.
