@@ -85,6 +85,10 @@ func (p *producer) run(ctx context.Context, to string) error {
 		return fmt.Errorf("the topic has only %d partitions: add partitions, or name another topic with --to", partitions)
 	}
 
+	if a := p.entry.InDoubt; a != nil && a.Topic != to { // whether or not the other topic has that batch, this one needs it
+		p.entry.InDoubt = nil
+	}
+
 	p.next = Attempt{Topic: to, Partition: p.entry.Partition % partitions}
 	if p.next.Producer, err = p.cluster.ProducerID(ctx); err != nil {
 		return err

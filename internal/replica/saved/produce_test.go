@@ -77,6 +77,28 @@ func TestAnInterruptedCommandRepeatsNoRecord(t *testing.T) {
 	}
 }
 
+// twoTopics is a cluster whose topic "orders" acknowledges nothing.
+type twoTopics struct{ *cluster }
+
+func (c twoTopics) Produce(ctx context.Context, topic string, partition int32, raw []byte) error {
+	if topic == "orders" {
+		return errDown
+	}
+	return c.cluster.Produce(ctx, topic, partition, raw)
+}
+
+func TestAnInterruptedBatchGoesToTheTopicThatIsNamed(t *testing.T) {
+	s := newScene(t, "!ab", "").mustSave(SaveFew)
+	c := twoTopics{newCluster(t)}
+	if _, err := s.store.Produce(t.Context(), c, "orders", "orders"); err == nil {
+		t.Fatal("a lost response counts as a success")
+	}
+
+	if _, err := s.store.Produce(t.Context(), c, "orders", "late"); err != nil || c.values != "ab" {
+		t.Errorf("the other topic has %q: %v", c.values, err)
+	}
+}
+
 func TestARefusedRecordStaysSaved(t *testing.T) {
 	s := newScene(t, "!ab", "").mustSave(SaveFew)
 	c := newCluster(t)
