@@ -38,7 +38,7 @@ AS_BUILT ?= CGO_ENABLED=0 GOFLAGS='$(strip $(shell $(GO) env GOFLAGS) -trimpath)
 TEST_FLAGS   ?=
 TEST_JOBS    ?= $(shell echo $$(($$(nproc 2>/dev/null || echo 2) + 1)))
 TEST_TIMEOUT ?= $(if $(filter test-full,$@),45m,15m)
-# The compiler and the linker are quicker if they collect garbage less often. -exec gives the
+# The compiler is a quarter quicker if it collects garbage less often. -exec gives the
 # tests the default again, and lets those that build the program do so as make build does.
 TOOLS_GC := GOGC=400
 GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeout $(TEST_TIMEOUT) env $(1) \

@@ -117,6 +117,10 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 
 // Under load a broker is always a few entries behind. Its node becomes a voter all the same.
 func TestANodeJoinsUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: takes seconds of CPU to simulate")
+	}
+
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)

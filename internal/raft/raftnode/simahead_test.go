@@ -80,6 +80,10 @@ func (w *simWorld) crashLeader(ctx context.Context, e simEvent) {
 // Leaders crash between sending and writing, again and again. At last one is left with a node that
 // lacks the newest entries, so only its own disk has them.
 func TestLeadersCrashBeforeTheyWrite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: takes seconds of CPU to simulate")
+	}
+
 	t.Parallel()
 	plan := &simPlan{Seed: 1, Nodes: 3, Store: StoreWAL, Pause: 20}
 	for i, wait := range []time.Duration{10, 40, 5, 30} {

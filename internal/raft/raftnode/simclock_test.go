@@ -26,6 +26,10 @@ func (w *simWorld) checkClock(n *Node, sent time.Time) {
 
 // Leadership goes round among nodes that stay up, with and without a witness.
 func TestClockKeepsTimeWhileLeadersChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: takes seconds of CPU to simulate")
+	}
+
 	t.Parallel()
 	for _, witness := range []int32{0, 3} {
 		plan := &simPlan{Seed: 1, Nodes: 3, Store: StoreWAL, Pause: 50, Witness: witness}

@@ -187,6 +187,10 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 // Two nodes with the same address become candidates at the same moment, many times. Raft must
 // treat them as two candidates.
 func TestCandidatesWithSameAddress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: takes seconds of CPU to simulate")
+	}
+
 	t.Parallel()
 	plan := &simPlan{Seed: 1, Nodes: 3, Store: StoreWAL, OneName: true, Pause: 5}
 	for at := time.Second; at < simRoundTime; at += 200 * time.Millisecond {

@@ -40,6 +40,10 @@ func (w *simWorld) witnessMayLackEntries() bool {
 
 // One broker's node is away for long. Then the other one's is, and the witness has to fill the first.
 func TestSimulatedWitnessFillsANode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: takes seconds of CPU to simulate")
+	}
+
 	t.Parallel()
 	plan := &simPlan{Seed: 1, Nodes: 3, Witness: 3, Store: StoreWAL, Pause: 5, Events: []simEvent{
 		{At: time.Second, Kind: simPower, Node: 2, For: 7 * time.Second},
