@@ -79,7 +79,7 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 
 slips: ## whole nodes in simulated time, with an operator who makes mistakes: make slips SEED=1 ROUNDS=200
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),200)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h ./internal/testkit/slips
+	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSlips$$' ./internal/testkit/slips
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...

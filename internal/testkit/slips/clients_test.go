@@ -139,10 +139,11 @@ func (m *machine) consume(port int, p partition, from int64, found offsets) erro
 	}
 }
 
-// deleteOldest deletes the first records of a partition by DeleteRecords.
-func (r *round) deleteOldest(p partition, count int) {
+// deleteAllButNewest sends DeleteRecords.
+func (r *round) deleteAllButNewest(p partition) {
 	m, served := r.leader(p), r.served(p)
-	if m == nil || len(served) <= count {
+	count := len(served) - 1
+	if m == nil || count < 1 {
 		return
 	}
 

@@ -111,6 +111,10 @@ func (m *machine) brokerSettings() map[string]string {
 // start starts what does not run.
 func (m *machine) start() {
 	m.startBroker()
+	m.startNode()
+}
+
+func (m *machine) startNode() {
 	if m.node != nil {
 		return
 	}

@@ -30,7 +30,7 @@ func TestSlips(t *testing.T) {
 		t.Run(fmt.Sprintf("seed-%d", first+i), func(t *testing.T) {
 			dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
 			synctest.Test(t, func(t *testing.T) {
-				r := newRound(t, first+i, dir)
+				r := newRound(t, first+i, newPlan(first+i), dir)
 				defer r.close(artifacts)
 				r.play()
 			})
@@ -78,8 +78,8 @@ type counts struct {
 	NewDisks, Rebuilds               int // by the operator
 }
 
-func newRound(t *testing.T, seed uint64, dir string) *round {
-	r := &round{t: t, seed: seed, plan: newPlan(seed), rnd: rand.New(rand.NewPCG(seed, 3)), net: simnet.New(seed), began: time.Now()}
+func newRound(t *testing.T, seed uint64, p plan, dir string) *round {
+	r := &round{t: t, seed: seed, plan: p, rnd: rand.New(rand.NewPCG(seed, 3)), net: simnet.New(seed), began: time.Now()}
 	r.log = hclog.New(&hclog.LoggerOptions{Output: &r.logged, Level: hclog.Info, TimeFormat: "04:05.000"})
 	for i := range r.plan.Nodes {
 		r.machines = append(r.machines, newMachine(r, int32(i+1), dir))
@@ -87,7 +87,8 @@ func newRound(t *testing.T, seed uint64, dir string) *round {
 	return r
 }
 
-func (r *round) play() {
+// begin starts the cluster, and creates its topics.
+func (r *round) begin() {
 	r.tell("%+v", r.plan.cluster)
 	for _, m := range r.machines {
 		m.start()
@@ -95,6 +96,10 @@ func (r *round) play() {
 	r.heal()
 	r.createTopics(topics...)
 	r.heal()
+}
+
+func (r *round) play() {
+	r.begin()
 	for range history {
 		r.mustWrite(partitions()[0])
 	}

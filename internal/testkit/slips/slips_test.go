@@ -1,9 +1,12 @@
 package slips
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func (r *round) playEpisode(e episode) {
@@ -16,8 +19,8 @@ func (r *round) playEpisode(e episode) {
 		r.commit(s, holders[s.machine])
 		r.judgeAfter(s.pause)
 	}
-	if e.busy && r.rnd.IntN(3) == 0 {
-		r.deleteOldest(partitions()[0], 3)
+	if e.busy && r.rnd.IntN(2) == 0 {
+		r.moveLogStart(partitions()[1])
 	}
 	for _, s := range e.slips {
 		r.takeBack(s, holders[s.machine])
@@ -57,6 +60,15 @@ func (r *round) fill() {
 		r.pass(3 * tick)
 	}
 	r.checkLastCopies()
+}
+
+// moveLogStart writes and then deletes, so that the log starts behind the offsets of records that were written past a node.
+func (r *round) moveLogStart(p partition) {
+	for range 6 {
+		r.write(p, largeValue)
+	}
+	r.deleteAllButNewest(p)
+	r.pass(settleTime) // for a snapshot
 }
 
 func (r *round) mustWrite(p partition) {
@@ -139,14 +151,7 @@ func (r *round) writePast(m *machine, rnd *rand.Rand) {
 			r.must(m.broker.Cluster.CreateTopic(t.name, t.partitions, map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}))
 		}
 
-		p, count := partition{t.name, rnd.Int32N(t.partitions)}, 1+rnd.IntN(5)
-		r.tell("node %s is stopped, and its broker gets %d records for %v", m, count, p)
-		for range count {
-			rec := r.newRecord(p, 100)
-			rec.past = m
-			r.must(m.produce(brokerPort, rec))
-			r.counts.WrittenPast++
-		}
+		m.writeDirectly(partition{t.name, rnd.Int32N(t.partitions)}, 1+rnd.IntN(5))
 		r.pass(2 * tick)
 	}
 
@@ -154,6 +159,21 @@ func (r *round) writePast(m *machine, rnd *rand.Rand) {
 	if rnd.IntN(2) == 0 {
 		r.tell("node %s starts", m)
 		m.start()
+	}
+}
+
+func (m *machine) writeDirectly(p partition, count int) {
+	m.r.tell("node %s is stopped, and its broker gets %d records for %v", m, count, p)
+	for range count {
+		rec := m.r.newRecord(p, 100)
+		rec.past = m
+		err := m.produce(brokerPort, rec)
+		if errors.Is(err, kerr.MessageTooLarge) {
+			continue // a broker refuses records while it frees the segments of an emptied topic
+		}
+
+		m.r.must(err)
+		m.r.counts.WrittenPast++
 	}
 }
 
