@@ -108,6 +108,9 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	}
 	result, err := s.await(ctx, cmd, client)
 	if err == nil {
+		if result.Waiting != "" && s.wait > 0 {
+			s.printStatus(ctx, cmd, client)
+		}
 		printWarnings(cmd, result.Warnings)
 		if why := strings.TrimSpace(strings.Join(append(result.Refusals, result.Waiting), "\n  ")); why != "" {
 			err = errors.New(why)
@@ -130,6 +133,13 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "the other brokers have everything, and node %d is drained\n"+
 		"Stop its broker, start an empty one at the same address, and run lockstep exchange finish.\n", id)
 	return err
+}
+
+// printStatus shows how far the cluster had come when the wait ended. The command fails with the node's own reason anyway.
+func (s *exchangeStep) printStatus(ctx context.Context, cmd *cobra.Command, client *admin.Client) {
+	if st, _, err := client.Status(ctx, s.addr); err == nil {
+		_ = printStatus(cmd.OutOrStdout(), &st)
+	}
 }
 
 // await polls until the step succeeds or is refused, or --wait is over. It never interrupts a request.

@@ -64,7 +64,11 @@ then asks no node, and empties the fillers in the broker's files.`,
 // handBack makes the nodes write the committed offsets and topic configs, which only the cluster stores, to their brokers.
 func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveRequest) error {
 	return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-		warnings := incompleteBrokers(ctx, client, addr)
+		var warnings []string
+		if o.Backup { // for leave, the node of such a broker reports an error
+			warnings = incompleteBrokers(ctx, client, addr)
+		}
+
 		reports, err := client.Leave(ctx, addr, o)
 		if err != nil {
 			return err
@@ -75,8 +79,8 @@ func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveRequest) error {
 	})
 }
 
-// incompleteBrokers warns of the brokers that lack records. The operator goes on with one broker, or copies one, and any other
-// will do, so this is no failure.
+// incompleteBrokers warns of the brokers that lack records. The operator copies one broker, and any other will do,
+// so this is no failure.
 func incompleteBrokers(ctx context.Context, client *admin.Client, addr string) (warnings []string) {
 	members, _, err := client.Members(ctx, addr)
 	if err != nil {

@@ -155,6 +155,9 @@ func (f *membersSet) run(ctx context.Context, cmd *cobra.Command, client *admin.
 			}
 		}})
 	bar.Done()
+	if err != nil && members != nil {
+		return errors.Join(err, printResult(cmd.OutOrStdout(), f.output, members, printMembers))
+	}
 	if err != nil {
 		return err
 	}

@@ -83,6 +83,9 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 // unfinished returns what the command waits for, "" if the cluster is healthy and complete.
 func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string) {
 	for _, n := range st.Nodes {
+		if r := n.Restore; r != nil {
+			return 100 * r.Bytes / max(r.Total, r.Bytes, 1), fmt.Sprintf("node %d restores from the backup", n.ID)
+		}
 		if n.Recovery != nil && n.Recovery.Copy != nil {
 			return int64(n.Recovery.Copy.Percent), fmt.Sprintf("node %d copies %s", n.ID, copyText(n.Recovery.Copy))
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
@@ -60,9 +61,12 @@ func TestStatusWait(t *testing.T) {
 func TestWaitThatRunsOutFails(t *testing.T) {
 	stopping := olderStatus(apply.StateReady)
 	stopping.Nodes[2].State = status.NodeStopping
+	restoring := olderStatus(apply.StateReady)
+	restoring.Nodes[0].Restore = &monitor.RestoreReport{Topics: 1}
 
 	for want, st := range map[string]status.Cluster{
 		"node 3 is stopping":              stopping,
+		"node 1 restores":                 restoring,
 		"node 3 copies 42%":               sampleStatus(),
 		"partition orders/0 is attaching": olderStatus(apply.StateConnecting, 2),
 	} {

@@ -29,12 +29,18 @@ type Config struct {
 
 // Run sends requests until the goal is reached, and returns the members. It retries if nodes do not respond or
 // reject a request. If ctx ends, the error says what was left.
+// If ctx ends first, it returns the members that it saw last, with the error.
 func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member, error) {
 	tick := time.Tick(cfg.Every)
 	cfg.filled = copyProgress{}
 	left := "no node has responded"
+	var last []status.Member
 	for {
 		members, step, err := cfg.round(ctx, client)
+		if members != nil {
+			last = members
+		}
+
 		switch {
 		case err == nil && step == Step{}:
 			return members, nil
@@ -50,7 +56,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member
 		select {
 		case <-tick:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("the members are not the list yet: %s; run the command again to go on", left)
+			return last, fmt.Errorf("the members are not the list yet: %s; run the command again to go on", left)
 		}
 	}
 }
