@@ -7,6 +7,7 @@ import (
 	"context"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -106,6 +107,8 @@ type Controller struct {
 	*rebuilder
 	*refusalResolver
 	replacer replacer
+
+	overdueLogs atomic.Int32 // Raft logs with entries beyond raft.log_max_age
 
 	ctx    context.Context
 	cancel context.CancelFunc

@@ -14,13 +14,21 @@ import (
 const expireLogEvery = time.Minute
 
 // logExpiryLoop removes old entries from this node's log of a group, and with them the records that were deleted since.
-func (c *links) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
+func (c *Controller) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 	var erasedAt time.Time
+	var overdue int32 // this group's part of c.overdueLogs
 	for watch.Pause(ctx, min(expireLogEvery, g.ExpiryStep()/2)) {
 		c.padLog(ctx, g)
 
 		durable, slowest := c.durableOnAllBrokers(g)
 		err := g.ExpireLog(ctx, durable)
+
+		before := overdue
+		overdue = 0
+		if errors.Is(err, raftnode.ErrLogOverdue) && !c.view.Away(g) {
+			overdue = 1
+		}
+		c.overdueLogs.Add(overdue - before)
 
 		// Erasing and warning happen once in a step.
 		if time.Since(erasedAt) < g.ExpiryStep() {
@@ -33,6 +41,14 @@ func (c *links) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 				"next", "see lockstep status: entries stay until every broker is up and has them")
 		}
 	}
+}
+
+// LogAgeFindings returns the warnings for lockstep status. Any goroutine.
+func (c *Controller) LogAgeFindings() (problems, warnings []string) {
+	if c.overdueLogs.Load() == 0 {
+		return nil, nil
+	}
+	return nil, []string{"its Raft logs have records that are older than raft.log_max_age: they stay until every broker is up and has them"}
 }
 
 func (c *links) padLog(ctx context.Context, g *raftnode.Group) {

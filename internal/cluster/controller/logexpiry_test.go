@@ -86,6 +86,13 @@ func (r expiryRig) recordInFiles(want bool, ids ...int32) {
 	}
 }
 
+func (r expiryRig) statusWarns(want bool) {
+	r.T.Helper()
+	if got := fmt.Sprint(r.Members[1].Cluster.Status().Warnings); strings.Contains(got, "raft.log_max_age") != want {
+		r.T.Errorf("the warnings are %s, want one about the logs' age: %v", got, want)
+	}
+}
+
 func (r expiryRig) knowsTheRecord(ids ...int32) {
 	r.T.Helper()
 	for _, id := range ids {
@@ -142,12 +149,14 @@ func TestOldEntriesStayWhileABrokerLacksThem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newExpiryRig(t, raftnode.StoreWAL, false, logMaxAge)
+		r.statusWarns(false)
 		r.pass(logMaxAge, 1, 2)
 		r.recordInFiles(true, 1, 2, 3)
 
 		r.Stop(3)
 		r.pass(logMaxAge/2, 1, 2)
 		r.recordInFiles(true, 1, 2)
+		r.statusWarns(true)
 
 		r.Start(3)
 		r.pass(logMaxAge/2, 1, 2, 3)

@@ -62,6 +62,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
 		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings,
+		func() (problems, warnings []string) { return p.LogAgeFindings() },
 		func() (problems, warnings []string) { return p.SharePartitions.Findings() })
 	cfg.Monitor.Limits = append(slices.Clone(cfg.Monitor.Limits), p.StateSize.Findings, p.coordinatorFindings,
 		func() (problems, warnings []string) { return p.Transactions.LimitsReached() })
