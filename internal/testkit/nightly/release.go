@@ -33,6 +33,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/TestRollingUpgrade", []string{"0.2.0"}},
 	{"e2e/TestRollingUpgradeKeepsEverything", []string{"0.3.0"}},
 	{"e2e/TestRollingUpgradeOfTheFourthRelease", []string{"0.4.0"}},
+	{"e2e/TestRollingUpgradeOfTheFifthRelease", []string{"1.0.0"}},
 	{"e2e/backup/TestUpgradeContinuesTheBackup", []string{"0.4.0"}},
 	{"e2e/TestFailover", []string{"An acknowledged record"}},
 	{"e2e/TestPowerCut", []string{"If nodes and brokers are killed"}},
