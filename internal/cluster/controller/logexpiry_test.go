@@ -101,6 +101,9 @@ func (r expiryRig) knowsTheRecord(ids ...int32) {
 }
 
 func TestRecordsLeaveAQuietRaftLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: four clusters with restarts")
+	}
 	for _, store := range []string{raftnode.StoreWAL, raftnode.StoreBoltDB} {
 		for _, witness := range []bool{false, true} {
 			t.Run(fmt.Sprint(store, ", witness ", witness), func(t *testing.T) {
