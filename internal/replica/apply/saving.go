@@ -87,14 +87,14 @@ func (a *Applier) searchUnlocked(ctx context.Context, topic uint64, search *save
 	return o.Confirm(ctx)
 }
 
-// finishSearch saves what a topic has at last. Whoever wrote to the broker may still do so, and a record that it
+// finishSearch saves what a topic has at last. Somebody may write to the broker at any time, and a record that it
 // acknowledged after the last read would be deleted. So it refuses writes from now on.
 func finishSearch(ctx context.Context, search *saved.Search, held *topics.Locked) error {
 	if err := search.Read(ctx); err != nil {
 		return err
 	}
 	held.Absent = search.Absent()
-	if held.Absent || search.Records() == 0 {
+	if held.Absent {
 		return search.Commit()
 	}
 

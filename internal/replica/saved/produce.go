@@ -68,7 +68,8 @@ type producer struct {
 	cluster Cluster
 	entry   Entry
 
-	next     Attempt // without Count
+	next     Attempt // without Sequence and Count
+	sent     int64   // records, under that producer id
 	maxBytes int     // falls if the topic refuses a batch as too large
 	codec    int8
 
@@ -175,13 +176,14 @@ func (p *producer) sendBatch(ctx context.Context) error {
 	p.entry.Produced += int64(len(records))
 	p.entry.InDoubt = nil
 	if !repeated {
-		p.next.Sequence = (a.Sequence + int32(len(records))) & math.MaxInt32
+		p.sent += int64(len(records))
 	}
 	return nil
 }
 
 func (p *producer) nextAttempt() *Attempt {
 	a, bytes := p.next, 0
+	a.Sequence = int32(p.sent & math.MaxInt32)
 	for _, r := range p.queue {
 		bytes += len(r.Payload)
 		if a.Count > 0 && bytes > p.maxBytes {
