@@ -79,8 +79,7 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 			switch a := announced[f.WaitsFor]; {
 			case f.Full:
 				w.Seconds = 0
-			// Compare lag in time, not in entries: the two heartbeats were sent at different times.
-			case monitor.HasBroker(a) && a.Groups[g].LagSeconds < monitor.SlowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
+			case monitor.HasBroker(a) && keepsUp(&a.Groups[g], rep):
 				continue
 			case f.SecondsLeft >= 0:
 				w.Seconds = max(f.SecondsLeft, 1)
@@ -100,6 +99,12 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 	return new(slices.MinFunc(all, func(a, b LogWait) int {
 		return cmp.Or(cmp.Compare(left(a), left(b)), cmp.Compare(b.Percent, a.Percent))
 	}))
+}
+
+// keepsUp compares lag in time, not in entries: the two heartbeats were sent at different times. The commit index counts too,
+// because the other node may have started from a snapshot at a barrier, which moves no applied index.
+func keepsUp(rep, other *monitor.GroupReport) bool {
+	return rep.LagSeconds < monitor.SlowAfter.Seconds() && max(rep.AppliedIndex, rep.CommitIndex) >= other.Pace.AppliedBefore
 }
 
 // roughly rounds a time that was estimated from a rate.

@@ -15,6 +15,8 @@ func TestLogWait(t *testing.T) {
 		rep := monitor.GroupReport{AppliedIndex: index, LagReport: monitor.LagReport{LagSeconds: lag}}
 		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{rep, rep}}
 	}
+	onlyBarriers := at(496, 0) // the node that reports has started from a snapshot at a barrier
+	onlyBarriers.Groups[1].CommitIndex = 500
 	full := &monitor.FloorReport{WaitsFor: 2, RetainedBytes: 101, LimitBytes: 100, Full: true, SecondsLeft: -1}
 	for name, c := range map[string]struct {
 		floors [2]*monitor.FloorReport
@@ -23,6 +25,7 @@ func TestLogWait(t *testing.T) {
 		words  string
 	}{
 		"it keeps up":       {[2]*monitor.FloorReport{filling(1, 9), filling(50, 5)}, at(700, 0.3), nil, ""},
+		"lacks no command":  {[2]*monitor.FloorReport{nil, filling(0, -1)}, onlyBarriers, nil, ""},
 		"no floor yet":      {[2]*monitor.FloorReport{}, nil, nil, ""},
 		"away":              {[2]*monitor.FloorReport{filling(50, 9000), filling(12, 1271)}, nil, &LogWait{2, 1, 12, 1271}, "group 1 is at 12% of its limit, and producers will wait in about 21m0s"},
 		"far behind":        {[2]*monitor.FloorReport{filling(90, -1), filling(2, 0.2)}, at(5, 0), &LogWait{2, 1, 2, 1}, "in about 1s"},
