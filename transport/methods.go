@@ -30,6 +30,8 @@ const (
 	MethodLogEnds        uint8 = 80 // the log bounds of a Raft group's partitions, from its leader
 	MethodBackupNow      uint8 = 81 // take a restore point now
 	MethodSharePositions uint8 = 82 // a share group's offsets in a Raft group's partitions, from its leader
+	MethodLogStart       uint8 = 83 // the first index of a node's Raft log
+	MethodLostBatches    uint8 = 84 // the batches of losses that a node's Raft log still has
 
 	// From feature level 7 on.
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers

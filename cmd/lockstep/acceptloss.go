@@ -12,12 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/ops/admin"
 )
 
 func acceptLossCommand() *cobra.Command {
 	var addr string
+	var discard bool
 	cmd := &cobra.Command{
 		Use:   "accept-loss [TOPIC/PARTITION:FIRST-LAST]...",
 		Short: "Give up records that no broker has, and serve the rest of their partitions",
@@ -32,6 +34,9 @@ The offsets stay without records: consumers skip them, and none is given to anot
 A replica that was copying is served at once. A quarantined one is served when another broker
 has copied its intact part, so replace the lost node next. That broker also gets what the Raft
 logs still have for it, so less may be lost.
+
+Records of these offsets that a running node still has in its Raft log are saved first, in the
+data_dir of the node at --admin. lockstep saved produce appends them to their partitions.
 
 This cannot be undone. If the node with the complete replica can return, start it instead. If
 only its data_dir is lost, its broker still has the records, and a new cluster can adopt them. If
@@ -50,11 +55,17 @@ may have the records too: lockstep restore --topic TOPIC --as NAME restores them
 				}
 			}
 			return askOne(cmd, addr, func(ctx context.Context, client *admin.Client) error {
+				if !discard {
+					if err := saveLosses(ctx, client, addr, losses, cmd); err != nil {
+						return err
+					}
+				}
 				return acceptLosses(ctx, client, addr, losses, cmd.OutOrStdout())
 			})
 		},
 	}
 	connectToOne(cmd, &addr, "the node whose broker has what is left")
+	cmd.Flags().BoolVar(&discard, "discard", false, "do not save the records that Raft logs still have")
 	needsToken(cmd)
 	return cmd
 }
@@ -92,6 +103,25 @@ func parseLoss(arg string) (namedLoss, error) {
 		return namedLoss{}, fmt.Errorf("%q: the last offset is below the first", arg)
 	}
 	return l, nil
+}
+
+func saveLosses(ctx context.Context, client *admin.Client, addr string, losses []namedLoss, cmd *cobra.Command) error {
+	var named []controller.NamedLoss
+	for _, l := range losses {
+		named = append(named, controller.NamedLoss{Topic: l.topic, Partition: l.partition, From: l.from, To: l.to})
+	}
+
+	report, err := client.SaveLosses(ctx, addr, named)
+	if err != nil {
+		return err
+	}
+
+	for _, e := range report.Saved {
+		fmt.Fprintf(cmd.OutOrStdout(), "saved: %d records of %s/%d from a Raft log; when the partition is served, "+
+			"lockstep saved produce %[2]s at this node appends them\n", e.Records, e.Topic, e.Partition)
+	}
+	printWarnings(cmd, report.Warnings)
+	return nil
 }
 
 func acceptLosses(ctx context.Context, client *admin.Client, addr string, losses []namedLoss, w io.Writer) error {

@@ -111,6 +111,9 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `other offsets`)
 	c.awaitOutput(1, acceptLossCommand, []string{"orders/0:0-0"}, 1, `or it is complete`)
 	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:2-2"}, 0, `accepted: audit/0 loses offsets 2-2`)
+	if !trim { // the replica is quarantined, so the batch is saved from the Raft log
+		c.prints(1, savedCommand, nil, 0, `audit/0 +1 +0 `)
+	}
 	c.succeed(2, 1)
 
 	if err := <-retried; err != nil {
@@ -122,6 +125,10 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 		t.Errorf("a consumer gets %q, want %q", got, want)
 	}
 	c.identical()
+
+	if !trim { // only the foreign record: the new broker got the other from the Raft log after all
+		c.awaitOutput(1, savedCommand, []string{"produce", "audit"}, 0, `produced 1 records`)
+	}
 }
 
 func (c *inCluster) transact(id int32, value string) {

@@ -24,8 +24,9 @@ func savedCommand() *cobra.Command {
 		Long: `List the records that the node at --admin has saved.
 
 Before a node rebuilds a topic, it saves the records that no other broker has in its
-data_dir. Mostly applications wrote them directly to the broker. They stay there, and
-lockstep status counts them, until you produce or discard them.`,
+data_dir. Mostly applications wrote them directly to the broker. lockstep accept-loss saves
+what the Raft logs have of a loss. The records stay there, and lockstep status counts them,
+until you produce or discard them.`,
 		Example: `  lockstep saved --admin kafka-1.example:7501`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -301,6 +301,7 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
+	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.applier.TopicToSearch) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/saved"
@@ -28,7 +29,8 @@ const (
 // savedRecords connects the records that rebuilds have saved with the cluster. It implements admin.Saved.
 type savedRecords struct {
 	*saved.Store
-	n *Node
+	n       *Node
+	rescuer *logrescue.Rescuer
 }
 
 func (n *Node) newSavedRecords() (savedRecords, error) {
@@ -43,7 +45,13 @@ func (n *Node) newSavedRecords() (savedRecords, error) {
 
 	n.applier.SaveTo(store, copiedBroker{n.broker})
 	n.raft.Handle(transport.MethodProduceSaved, peercall.Handler("a batch of saved records", savedProducer{n}.produceHere))
-	return savedRecords{store, n}, nil
+	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft), Monitor: n.parts.Monitor, Store: store}
+	return savedRecords{store, n, rescuer}, nil
+}
+
+// SaveLosses implements admin.Saved.
+func (s savedRecords) SaveLosses(ctx context.Context, losses []monitor.LastReplica) (logrescue.Report, error) {
+	return s.rescuer.Save(ctx, losses)
 }
 
 // countWaiting counts the records of the topics whose rebuild is held up, by whatever reason, until ctx ends.
@@ -71,6 +79,11 @@ func (s savedRecords) Produce(ctx context.Context, topic, to string) (saved.Resu
 	// The next attempt of the rebuild could save the same records again.
 	if slices.ContainsFunc(s.n.applier.Damaged(), func(d apply.Damage) bool { return d.Name == topic }) {
 		return saved.Result{}, fmt.Errorf("topic %s is still quarantined on this node: let its rebuild end first, which lockstep status shows", topic)
+	}
+
+	if err := s.Prune(ctx, s.n.applier.TopicToSearch)[topic]; err != nil && to == topic {
+		return saved.Result{}, fmt.Errorf("it is not known yet which saved records topic %s has lost: %w; "+
+			"wait for that, or name another topic with --to", topic, err)
 	}
 	return s.Store.Produce(ctx, savedProducer{s.n}, topic, to)
 }

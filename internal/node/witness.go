@@ -9,6 +9,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
+	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
@@ -75,6 +76,7 @@ func newWitness(network transport.Network, cfg configs.Config, version string, l
 		return nil, err
 	}
 	w.parts = parts.Connect(w.partsConfig(raftCfg.Groups, output), w.raft, parts.NoApplier(w.raft), nil)
+	logrescue.Serve(w.raft)
 	w.topics = exchangeDefaults(topicdefaults.NewWitness, w.raft, log, topicdefaults.Config{Self: cfg.Node.ID})
 	adminCfg, err := adminConfig(cfg, version, w.certs, w.raft, log, output)
 	if err != nil {

@@ -24,32 +24,62 @@ const lossHint = "fix that first, and keep the data of that node's broker; if th
 func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
-	}
-	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
-		return fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.MajorityLevel, level)
-	}
-	last := c.view.LastReplicas()
-	i := slices.IndexFunc(last, func(r monitor.LastReplica) bool { return r.Topic == topic && r.TP.Partition == partition })
-	if i < 0 {
-		return fmt.Errorf("node %d does not have the last replica of %s/%d, or it is complete: run lockstep accept-loss without arguments", c.cfg.Self, topic, partition)
+	planned, err := c.CheckLosses(ctx, []NamedLoss{{topic, partition, from, to}})
+	if err != nil {
+		return err
 	}
 
-	planned := c.withOtherNodes(ctx, last[i:i+1])[0]
-	if planned.Obstacle != "" {
-		return errors.New(planned.Obstacle)
-	}
-
-	loss := planned.Loss
-	if named := loss.From == from && loss.To == to || loss.From == loss.To && from == to; !named {
-		return fmt.Errorf("%s/%d would lose other offsets than those: run lockstep accept-loss without arguments", topic, partition)
-	}
+	loss := planned[0].Loss
 	if err := c.proposeRequest(ctx, fsm.KindAcceptLoss, fsm.AcceptLoss(loss)); err != nil {
 		return err
 	}
 	c.log.Warn("an operator accepted the loss of records", "topic", topic, "partition", partition, "from", loss.From, "below", loss.To)
 	return nil
+}
+
+// NamedLoss is the offsets [From, To) of a partition, as an operator names them.
+type NamedLoss struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	From      int64  `json:"from"`
+	To        int64  `json:"to"`
+}
+
+// CheckLosses returns the named losses if AcceptLoss would take each of them now. Safe for concurrent use.
+func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planned []monitor.LastReplica, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
+		return nil, fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.MajorityLevel, level)
+	}
+
+	last := c.view.LastReplicas()
+	for _, n := range named {
+		is := func(r monitor.LastReplica) bool { return r.Topic == n.Topic && r.TP.Partition == n.Partition }
+		i := slices.IndexFunc(last, is)
+		if i < 0 {
+			return nil, fmt.Errorf("node %d does not have the last replica of %s/%d, or it is complete: run lockstep accept-loss without arguments", c.cfg.Self, n.Topic, n.Partition)
+		}
+		if slices.ContainsFunc(planned, is) {
+			return nil, fmt.Errorf("%s/%d is named twice", n.Topic, n.Partition)
+		}
+		planned = append(planned, last[i])
+	}
+
+	for i, l := range c.withOtherNodes(ctx, planned) {
+		if l.Obstacle != "" {
+			return nil, errors.New(l.Obstacle)
+		}
+
+		n := named[i]
+		if same := l.From == n.From && l.To == n.To || l.From == l.To && n.From == n.To; !same {
+			return nil, fmt.Errorf("%s/%d would lose other offsets than those: run lockstep accept-loss without arguments", n.Topic, n.Partition)
+		}
+	}
+	return planned, nil
 }
 
 // ForgetLostBatches clears the deduplication state of lost batches, so that a producer's retry is appended again instead of

@@ -2,11 +2,17 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 
+	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 )
 
@@ -24,6 +30,44 @@ func (s *Server) acceptLoss(ctx context.Context, q url.Values) ([]string, error)
 		return nil, err
 	}
 	return nil, s.cluster.AcceptLoss(ctx, q.Get("topic"), int32(partition), from, to)
+}
+
+// saveLosses saves what the Raft logs have of the losses that are about to be accepted.
+func (s *Server) saveLosses(ctx context.Context, q url.Values) (logrescue.Report, error) {
+	var named []controller.NamedLoss
+	if err := json.Unmarshal([]byte(q.Get("losses")), &named); err != nil {
+		return logrescue.Report{}, fmt.Errorf("?losses= is not a list of losses: %w", err)
+	}
+
+	losses, err := s.cluster.CheckLosses(ctx, named)
+	if err != nil {
+		return logrescue.Report{}, err
+	}
+	return s.cfg.Saved.SaveLosses(ctx, losses)
+}
+
+// lossesInRequest keeps a request below the server's limit for headers, whatever the topics' names.
+const lossesInRequest = 2000
+
+// SaveLosses has a node save what the running nodes' Raft logs have of the losses. It precedes AcceptLoss.
+func (c *Client) SaveLosses(ctx context.Context, addr string, losses []controller.NamedLoss) (all logrescue.Report, err error) {
+	for some := range slices.Chunk(losses, lossesInRequest) {
+		raw, err := json.Marshal(some)
+		if err != nil {
+			return all, err
+		}
+
+		r, err := askLong[logrescue.Report](ctx, c, addr, "/saved/losses", url.Values{"losses": {string(raw)}})
+		if err != nil && strings.Contains(err.Error(), "HTTP 404 ") {
+			return logrescue.Report{Warnings: []string{addr + " runs an older release, so no Raft log was read"}}, nil
+		}
+		if err != nil {
+			return all, err
+		}
+		all.Saved = append(all.Saved, r.Saved...)
+		all.Warnings = append(all.Warnings, r.Warnings...)
+	}
+	return all, nil
 }
 
 // LastReplicas returns the partitions whose only remaining replica is incomplete and on the node at addr.

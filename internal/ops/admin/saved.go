@@ -6,18 +6,22 @@ import (
 	"net/http"
 	"net/url"
 
+	"lockstep/internal/cluster/logrescue"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/saved"
 )
 
-// Saved are the records that this node's rebuilds have saved. The port never returns their content.
+// Saved are the records that this node has saved. The port never returns their content.
 type Saved interface {
 	List() []saved.Entry
 	Produce(ctx context.Context, topic, to string) (saved.Result, error)
 	Discard(topic string) (int64, error)
+	SaveLosses(ctx context.Context, losses []monitor.LastReplica) (logrescue.Report, error)
 }
 
 func (s *Server) handleSaved(mux *http.ServeMux) {
 	mux.HandleFunc("GET /saved", s.needsBroker(serveJSON(func() []saved.Entry { return s.cfg.Saved.List() })))
+	mux.HandleFunc("POST /saved/losses", s.needsBroker(handleLong(s.saveLosses)))
 	mux.HandleFunc("POST /saved/produce", s.needsBroker(handleLong(s.produceSaved)))
 	mux.HandleFunc("POST /saved/discard", s.needsBroker(handleLong(s.discardSaved)))
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/fsm"
 	"lockstep/internal/sys/durable"
 )
 
@@ -44,6 +45,9 @@ type Entry struct {
 	Replica   string    `json:"replica"` // the topic's id on the broker
 	Saved     time.Time `json:"saved"`
 
+	// Loss is set for batches from a Raft log, until Prune has compared them with the broker.
+	Loss *fsm.Loss `json:"loss,omitempty"`
+
 	Produced int64    `json:"produced"`
 	InDoubt  *Attempt `json:"in_doubt,omitempty"`
 }
@@ -63,6 +67,7 @@ type Store struct {
 	cfg Config
 	dir string
 
+	pruning  sync.Mutex // held by Prune, before deciding
 	deciding sync.Mutex // held while records are produced or discarded
 
 	mu         sync.Mutex // guards what follows

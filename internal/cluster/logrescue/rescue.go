@@ -1,0 +1,190 @@
+// Package logrescue saves the records of a loss that a Raft log still has, before an operator accepts that loss. No
+// replica can continue with such a log: it is a witness's, its node's replica must be rebuilt, or the entries precede
+// its checkpoint. So the offsets are given up, and the records become saved records.
+package logrescue
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/saved"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+const (
+	startTimeout = 10 * time.Second
+	pageTimeout  = 10 * time.Minute // the first page takes several readings of the whole log
+)
+
+// Report says what was saved.
+type Report struct {
+	Saved    []saved.Entry `json:"saved"`
+	Warnings []string      `json:"warnings,omitempty"`
+}
+
+// Rescuer runs on the node at which losses are accepted. Safe for concurrent use.
+type Rescuer struct {
+	Self    int32
+	Local   *Server
+	Monitor *monitor.Monitor
+	Store   *saved.Store
+
+	saving sync.Mutex // a Server keeps one stream for each node
+}
+
+// Save puts what the running nodes' Raft logs have of the losses into the store.
+func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (report Report, err error) {
+	if !r.saving.TryLock() {
+		return report, errors.New("another lockstep accept-loss is reading the Raft logs: wait until it has ended")
+	}
+	defer r.saving.Unlock()
+
+	byGroup := make(map[*raftnode.Group][]monitor.LastReplica)
+	for _, l := range losses {
+		g := r.Monitor.GroupOf(l.TP.Topic, l.TP.Partition)
+		if g == nil {
+			return report, fmt.Errorf("topic %s was deleted", l.Topic)
+		}
+
+		g.Read(func(s *fsm.Group) {
+			if p := s.Partitions[l.TP]; p != nil { // deleted records stay deleted
+				l.From = max(l.From, p.LogStart)
+			}
+		})
+		if l.From < l.To {
+			byGroup[g] = append(byGroup[g], l)
+		}
+	}
+
+	for _, g := range r.Local.node.Groups() {
+		if err := r.saveGroup(ctx, g, byGroup[g], &report); err != nil {
+			return report, fmt.Errorf("nothing was accepted, because the records in the logs of Raft group %d are not saved: %w; "+
+				"run the command again, or give those records up too with --discard", g.ID, err)
+		}
+	}
+
+	slices.Sort(report.Warnings)
+	report.Warnings = slices.Compact(report.Warnings)
+	return report, nil
+}
+
+func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []monitor.LastReplica, report *Report) error {
+	if len(losses) == 0 {
+		return nil
+	}
+
+	q := request{Group: g.ID, Applied: g.Log().Applied().Get()}
+	source, err := r.longestLog(ctx, g, q, report)
+	if err != nil || source == 0 {
+		return err
+	}
+
+	collector := r.Store.Collect()
+	defer collector.Close()
+	for _, l := range losses {
+		q.Losses = append(q.Losses, l.Loss)
+		collector.Expect(l.Topic, l.Loss)
+	}
+
+	uncertain := make(map[fsm.TP]bool)
+	err = r.fetch(ctx, source, q, func(f found) error {
+		uncertain[f.TP] = uncertain[f.TP] || f.Uncertain
+		return collector.Add(f.TP, f.Batch)
+	})
+	if err != nil {
+		return fmt.Errorf("copy them from node %d: %w", source, err)
+	}
+
+	for _, l := range losses {
+		e, err := collector.Commit(l.TP)
+		if err != nil {
+			return err
+		}
+		report.add(e, l.Unacknowledged, uncertain[l.TP])
+	}
+	return nil
+}
+
+func (r *Report) add(e saved.Entry, unacknowledged, uncertain bool) {
+	if e.Records == 0 {
+		return
+	}
+
+	r.Saved = append(r.Saved, e)
+	if unacknowledged {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the saved records of %s/%d were never acknowledged: "+
+			"if their producers send them again, discard them", e.Topic, e.Partition))
+	}
+	if uncertain {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the saved records of %s/%d may include some that are not lost, or were refused: "+
+			"look at them first, with lockstep saved produce --to", e.Topic, e.Partition))
+	}
+}
+
+// longestLog returns the running node whose log reaches furthest back, 0 if all are empty. It has all that the others have.
+func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request, report *Report) (node int32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+
+	known, voters := r.Monitor.Known(), g.Voters()
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(id int32) bool {
+		return id == r.Self || !slices.Contains(voters, id) || known[id].Groups[g.ID].Role == monitor.RoleAway
+	})
+
+	var lowest uint64
+	for _, id := range append([]int32{r.Self}, others...) {
+		switch first, err := peercall.Ask[uint64](ctx, r, id, transport.MethodLogStart, q); {
+		case errors.Is(err, transport.ErrUnknownMethod):
+			report.Warnings = append(report.Warnings, fmt.Sprintf("node %d runs an older release, so its Raft log was not read", id))
+		case err != nil:
+			return 0, fmt.Errorf("node %d is up, but cannot be reached or has not caught up: %w", id, err)
+		case first != 0 && (node == 0 || first < lowest):
+			node, lowest = id, first
+		}
+	}
+	return node, nil
+}
+
+func (r *Rescuer) fetch(ctx context.Context, node int32, q request, visit func(found) error) error {
+	in := json.NewDecoder(&pages{next: func() ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+		defer cancel()
+
+		page, err := peercall.Ask[[]byte](ctx, r, node, transport.MethodLostBatches, q)
+		q = request{Page: q.Page + 1}
+		return page, err
+	}})
+
+	for {
+		var f found
+		err := in.Decode(&f)
+		if err == io.EOF { // errors.Is would take a lost connection for the end
+			return nil
+		}
+		if err == nil {
+			err = visit(f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// Call implements peercall.Caller, for this node too.
+func (r *Rescuer) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {
+	if node == r.Self {
+		return r.Local.handlers[method](ctx, transport.Hello{NodeID: node}, payload)
+	}
+	return r.Local.node.Call(ctx, node, method, payload)
+}
