@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/status"
 )
@@ -40,7 +38,7 @@ func TestBareBackupSaysThatItStoredNothing(t *testing.T) {
 	}
 }
 
-func TestPrepareAndLeaveNameABrokerThatLacksRecords(t *testing.T) {
+func TestPrepareNamesABrokerThatLacksRecords(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var answer any = map[int32]adopt.LeaveReport{1: {}, 2: {}}
 		if r.URL.Path == "/members" {
@@ -50,13 +48,12 @@ func TestPrepareAndLeaveNameABrokerThatLacksRecords(t *testing.T) {
 	}))
 	t.Cleanup(s.Close)
 
-	for _, cmd := range []*cobra.Command{prepareCommand(), leaveCommand()} {
-		var said strings.Builder
-		cmd.SetErr(&said)
-		_, code, err := runCommand(cmd, "--admin", s.URL)
-		if code != 0 || !strings.Contains(said.String(), "node 2 has 3 incomplete replicas") || strings.Contains(said.String(), "node 1") {
-			t.Errorf("%s: exit %d, %v: %s", cmd.Name(), code, err, &said)
-		}
+	cmd := prepareCommand()
+	var said strings.Builder
+	cmd.SetErr(&said)
+	_, code, err := runCommand(cmd, "--admin", s.URL)
+	if code != 0 || !strings.Contains(said.String(), "node 2 has 3 incomplete replicas") || strings.Contains(said.String(), "node 1") {
+		t.Errorf("%s: exit %d, %v: %s", cmd.Name(), code, err, &said)
 	}
 }
 

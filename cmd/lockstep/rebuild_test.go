@@ -26,7 +26,7 @@ func TestRebuildCommand(t *testing.T) {
 	if _, code, err := runCommand(rebuildCommand(), "sound", "--admin", addr); code != exitFailed || !strings.Contains(err.Error(), "no damage") {
 		t.Errorf("a refusal: exit %d, %v", code, err)
 	}
-	if want := []string{"POST /rebuild?force=true&topic=orders", "POST /rebuild?force=false&topic=sound"}; strings.Join(got, ",") != strings.Join(want, ",") {
+	if want := []string{"POST /rebuild?discard=false&force=true&topic=orders", "POST /rebuild?discard=false&force=false&topic=sound"}; strings.Join(got, ",") != strings.Join(want, ",") {
 		t.Errorf("asked %q, want %q", got, want)
 	}
 	for _, args := range [][]string{{}, {"a", "b"}, {"a", "--admin", "nowhere"}, {"a", "--nope"}} {

@@ -18,8 +18,8 @@ func (n *Node) limitClients(cfg *server.Config) {
 			cfg.Listeners[i].Admits = n.allowed.Admits(allowlist.Rule(who))
 		}
 	}
-	opening := cfg.AwaitOpening
-	cfg.AwaitOpening = func(ctx context.Context) {
+	opening := cfg.Admission.AwaitOpening
+	cfg.Admission.AwaitOpening = func(ctx context.Context) {
 		n.allowed.AwaitFirst(ctx)
 		opening(ctx)
 	}

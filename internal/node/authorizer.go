@@ -24,7 +24,7 @@ type authorization struct {
 
 // newGate returns the part that keeps clients away from a broker without the cluster's authorizer.
 func (n *Node) newGate() *authgate.Gate {
-	return authgate.New(authgate.Config{Broker: &n.broker.authorizer,
+	return authgate.New(authgate.Config{Broker: &n.broker.auth.authorizer,
 		Authorizer: n.raft.Authorizer, CatalogChanged: n.raft.Catalog().CatalogChanged(), Current: n.parts.Requests.AccessCurrent,
 		Authorizes: n.brokerAuthorizes, HostRules: n.access.HostRules, Logger: n.log.Named("access")})
 }
@@ -39,7 +39,7 @@ func clientsHavePrincipals(cfg configs.Config) bool {
 func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) error {
 	name, err := b.Authorizer(ctx)
 	has := new(name != "")
-	if err == nil && name == "" && b.knowsPrincipals {
+	if err == nil && name == "" && b.auth.knowsPrincipals {
 		// Redpanda names no authorizer, and still enforces ACLs. Kafka without an authorizer refuses to list any.
 		switch _, err = b.ACLs(ctx); {
 		case err == nil:
@@ -57,7 +57,7 @@ func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) e
 		return fmt.Errorf("ask whether it has an authorizer: %w", err)
 	}
 
-	b.noAuthorizer.Store(has != nil && !*has)
-	b.authorizer.Set(authgate.Answer{Has: has, Run: run})
+	b.auth.noAuthorizer.Store(has != nil && !*has)
+	b.auth.authorizer.Set(authgate.Answer{Has: has, Run: run})
 	return nil
 }

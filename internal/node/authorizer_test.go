@@ -23,11 +23,11 @@ func TestBrokerThatNamesNoAuthorizer(t *testing.T) {
 			})
 		})
 		local := newLocalBroker(broker.Config{BootstrapServer: k.ListenAddrs()[0], Logger: hclog.NewNullLogger()})
-		local.knowsPrincipals = true
+		local.auth.knowsPrincipals = true
 		b := opened(t, local)
 
-		b.await("an answer", func() bool { return b.authorizer.Get().Run != nil })
-		answer := b.authorizer.Get()
+		b.await("an answer", func() bool { return b.auth.authorizer.Get().Run != nil })
+		answer := b.auth.authorizer.Get()
 		if !reflect.DeepEqual(answer.Has, want) || watch.Closed(answer.Run) {
 			t.Errorf("DescribeAcls has the code %d, and the answer is %+v", code, answer)
 		}

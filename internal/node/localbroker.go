@@ -59,7 +59,7 @@ type localBroker struct {
 	limitationsOf atomic.Pointer[broker.Profile]
 
 	transactions transactionSupport
-	authorization
+	auth         authorization
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
@@ -101,7 +101,7 @@ func (b *localBroker) watch(ctx context.Context) {
 		if b.health.State().Up {
 			first := pause == 0
 			if first {
-				b.noAuthorizer.Store(false) // a response from before the restart may have come late
+				b.auth.noAuthorizer.Store(false) // a response from before the restart may have come late
 				b.prepareGroups(ctx)
 			}
 			err := b.readFeatures(ctx, changed)
@@ -134,7 +134,7 @@ func (b *localBroker) watch(ctx context.Context) {
 
 // examine probes the broker to choose the append mode. The health check calls it before it reports the broker as up.
 func (b *localBroker) examine(ctx context.Context) error {
-	b.noAuthorizer.Store(false) // the broker may have restarted with another configuration
+	b.auth.noAuthorizer.Store(false) // the broker may have restarted with another configuration
 	p, err := b.examiner.Examine(ctx)
 	if err != nil {
 		return err
@@ -232,11 +232,11 @@ func (b *localBroker) checkSettings(ctx context.Context) {
 // one. The node can then still redirect clients to the other nodes.
 func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
 	if b.health.State().Up {
-		return !b.noAuthorizer.Load()
+		return !b.auth.noAuthorizer.Load()
 	}
 	with, without := peers()
-	if own := b.authorizer.Get().Has; own != nil {
-		with, without = with || *own, without || b.noAuthorizer.Load()
+	if own := b.auth.authorizer.Get().Has; own != nil {
+		with, without = with || *own, without || b.auth.noAuthorizer.Load()
 	}
 	return with || !without
 }
@@ -256,7 +256,7 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 // Report returns what this node announces about its broker.
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
-	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Get().Has, APIs: b.apis.Get(),
+	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.apis.Get(),
 		MetadataVersion: b.metadata.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known

@@ -91,7 +91,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		Network: network, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
-	n.broker.knowsPrincipals = clientsHavePrincipals(cfg)
+	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
 	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
 	if err != nil {
 		return nil, err
@@ -142,9 +142,9 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 
 func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
-	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
+	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
 	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
-	cfg.Transactions, cfg.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
+	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {

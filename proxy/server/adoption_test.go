@@ -49,7 +49,7 @@ func TestWhatWaitsForAdoptionIsNotUnknown(t *testing.T) {
 
 func TestRunningClientsSeeWhatTheyKnow(t *testing.T) {
 	open := make(chan struct{})
-	f := newFixture(t, func(c *Config) { c.AwaitOpening = func(context.Context) { <-open } })
+	f := newFixture(t, func(c *Config) { c.Admission.AwaitOpening = func(context.Context) { <-open } })
 	f.createTopic("orders", 2, nil)
 	c := f.dial()
 	c.send(&kmsg.ApiVersionsRequest{})

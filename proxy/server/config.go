@@ -78,10 +78,10 @@ type Config struct {
 	// end offset. Otherwise the leader's lease is enough.
 	LinearizableReads bool
 
-	Admission
-	Limits Limits
-	Topics Topics
-	Logger hclog.Logger
+	Admission Admission
+	Limits    Limits
+	Topics    Topics
+	Logger    hclog.Logger
 }
 
 // Admission says when the server takes clients at all.
@@ -177,8 +177,8 @@ func (c *Config) complete() error {
 	if c.Upstream == "" {
 		return errors.New("no upstream: the broker's host:port is needed")
 	}
-	if c.Refuses == nil {
-		c.Refuses = neverRefuses
+	if c.Admission.Refuses == nil {
+		c.Admission.Refuses = neverRefuses
 	}
 	c.Limits = c.Limits.withDefaults()
 	if c.Limits.MaxFrameBytes < 0 || c.Limits.MaxFrameBytes > kafkawire.MaxFrameSize {

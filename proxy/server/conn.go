@@ -111,7 +111,7 @@ func (c *conn) serve(l Listener) {
 	c.Broker.Wait()
 	c.work.Wait()
 	c.srv.responses.Drop(&c.clientState.claim)
-	c.srv.fetchSessions.Close(&c.clientState.fetches.client)
+	c.srv.slots.fetchSessions.Close(&c.clientState.fetches.client)
 	c.logClose(err)
 }
 

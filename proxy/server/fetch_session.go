@@ -44,7 +44,7 @@ func (f *fetchState) joinSession() (responded bool, err error) {
 		return false, err
 	}
 	var code int16
-	if f.session, code = r.c.srv.fetchSessions.Begin(&all.client, req); code != 0 {
+	if f.session, code = r.c.srv.slots.fetchSessions.Begin(&all.client, req); code != 0 {
 		r.Reply(&kmsg.FetchResponse{ErrorCode: code})
 		return true, nil
 	}
@@ -68,7 +68,7 @@ var (
 )
 
 func (s *Server) collectFetchSessions(ch chan<- prometheus.Metric) {
-	u := s.fetchSessions.Usage()
+	u := s.slots.fetchSessions.Usage()
 	ch <- prometheus.MustNewConstMetric(descFetchSessions, prometheus.GaugeValue, float64(u.Sessions))
 	ch <- prometheus.MustNewConstMetric(descFetchSessionBytes, prometheus.GaugeValue, float64(u.Bytes))
 	ch <- prometheus.MustNewConstMetric(descFetchSessionsDenied, prometheus.CounterValue, float64(u.Denied))

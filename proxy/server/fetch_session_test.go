@@ -171,7 +171,7 @@ func TestSessionEndsWithItsConnection(t *testing.T) {
 	c.send(c.next(fetchOf(longPoll)))
 	f.waitUpstream(1)
 	c.nc.Close()
-	eventually(t, "the session's end", func() bool { u := f.srv.fetchSessions.Usage(); return u.Sessions == 0 && u.Bytes == 0 })
+	eventually(t, "the session's end", func() bool { u := f.srv.slots.fetchSessions.Usage(); return u.Sessions == 0 && u.Bytes == 0 })
 }
 
 func TestFetchWithoutRoomForASession(t *testing.T) {
@@ -180,7 +180,7 @@ func TestFetchWithoutRoomForASession(t *testing.T) {
 	f.fill("orders", 0, "a")
 	c := &sessionClient{rawClient: f.dial(), version: 12}
 	c.poll("no room", news{0: withRecords}, fetchPart{name: "orders"})
-	if u := f.srv.fetchSessions.Usage(); u.Denied != 1 {
+	if u := f.srv.slots.fetchSessions.Usage(); u.Denied != 1 {
 		t.Errorf("%+v", u)
 	}
 }

@@ -17,9 +17,9 @@ type clientSlots struct {
 
 // LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.
 func (s *Server) LimitsReached() (problems, warnings []string) {
-	if s.refusedConnection.Within(watch.RecentFor) {
+	if s.slots.refusedConnection.Within(watch.RecentFor) {
 		problems = append(problems, fmt.Sprintf("clients are refused, because the node has limits.max_connections (%d): raise it, or stop the clients that hold too many",
 			s.cfg.Limits.MaxConnections))
 	}
-	return append(problems, s.shares.LimitsReached()...), nil
+	return append(problems, s.slots.shares.LimitsReached()...), nil
 }

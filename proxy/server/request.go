@@ -29,7 +29,7 @@ func (s *Server) newHandlers() map[int16]handler {
 	all := map[kmsg.Key]client.Handler{
 		kmsg.OffsetForLeaderEpoch: client.Handle(s.offsetForLeaderEpoch),
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),
-		kmsg.ShareAcknowledge:     client.Handle(s.shares.Acknowledge),
+		kmsg.ShareAcknowledge:     client.Handle(s.slots.shares.Acknowledge),
 	}
 	maps.Copy(all, adminapi.Handlers())
 	maps.Copy(all, transactionapi.Handlers())
@@ -43,7 +43,7 @@ func (s *Server) newHandlers() map[int16]handler {
 		int16(kmsg.SASLAuthenticate):        handle(saslAuthenticate),
 		int16(kmsg.SASLHandshake):           handle(saslHandshake),
 		int16(kmsg.ShareFetch): handle(func(r *request, req *kmsg.ShareFetchRequest) (kmsg.Response, error) {
-			return s.shares.Fetch(&r.Request, req, r.shareQuota())
+			return s.slots.shares.Fetch(&r.Request, req, r.shareQuota())
 		}),
 	}
 	for key, h := range all {

@@ -41,7 +41,7 @@ type Server struct {
 	auto      *autoCreator
 	quotas    *quota.Meter
 
-	clientSlots
+	slots clientSlots
 
 	settings topicsettings.Effective
 	groups   *groupapi.API
@@ -74,8 +74,8 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
 	}
-	s.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
-	s.shares = shareapi.New(s.responses, cfg.Limits.FetchSessionBytes)
+	s.slots.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
+	s.slots.shares = shareapi.New(s.responses, cfg.Limits.FetchSessionBytes)
 	s.handlers = s.newHandlers()
 	s.stopCtx, s.stop = context.WithCancelCause(context.Background())
 	s.auto = &autoCreator{ctx: s.stopCtx, create: s.autoCreate, wait: autoCreateWait, running: make(map[string]*creation)}
@@ -118,8 +118,8 @@ func (s *Server) Addrs() []net.Addr {
 // Serve accepts clients until the server is closed, and returns ErrServerClosed
 // then.
 func (s *Server) Serve() error {
-	if s.cfg.AwaitOpening != nil {
-		s.cfg.AwaitOpening(s.stopCtx)
+	if s.cfg.Admission.AwaitOpening != nil {
+		s.cfg.Admission.AwaitOpening(s.stopCtx)
 	}
 	s.mu.Lock()
 	if s.stopCtx.Err() == nil {
@@ -172,13 +172,13 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refuses, _ := s.cfg.Refuses() // under the lock, so that disconnectRefused misses no connection
+	refuses, _ := s.cfg.Admission.Refuses() // under the lock, so that disconnectRefused misses no connection
 	if refuses || s.stopCtx.Err() != nil {
 		nc.Close()
 		return
 	}
 	if len(s.conns) >= s.cfg.Limits.MaxConnections {
-		s.refusedConnection.Note()
+		s.slots.refusedConnection.Note()
 		nc.Close()
 		s.notices.warn("", "connections", "refused a client: too many connections", "listener", l.Name,
 			"remote", nc.RemoteAddr().String(), "limit", s.cfg.Limits.MaxConnections)

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 	case "stubborn": // ignores SIGTERM
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Fprintln(os.Stdout, "ready 127.0.0.1:1")
-		select {}
+		<-time.After(time.Hour) // without cgo, the runtime takes an empty select for a deadlock
 	case "failing":
 		os.Exit(3)
 	case "silent":
@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 		_, addr, err := StartChild(context.Background(), testCommand("broker", os.Getenv(dirEnv)))
 		exit(err)
 		fmt.Fprintln(os.Stdout, "ready "+addr)
-		select {}
+		<-time.After(time.Hour) // without cgo, the runtime takes an empty select for a deadlock
 	}
 }
 

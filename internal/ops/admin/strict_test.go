@@ -33,7 +33,7 @@ func TestStrictReadiness(t *testing.T) {
 		m.Applier.Edit(func() {
 			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
 		})
-		answers("?strict=true", http.StatusServiceUnavailable, "[-]replicas failed: partition t/0 is copying")
+		answers("?strict=true", http.StatusServiceUnavailable, "[-]replicas failed: node 3 has no complete replica of 1 partitions: partition t/0 is copying")
 		answers("?strict", http.StatusServiceUnavailable, "[-]replicas")
 		answers("", http.StatusOK, "[+]groups ok")
 		answers("?strict=false", http.StatusOK, "[+]groups ok")

@@ -101,10 +101,9 @@ type Applier struct {
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	feeders     map[uint32]*feeder // fixed after Open
-	changes     watch.Index        // grows with state changes of lanes
-	excessAfter time.Duration
-	idleAfter   time.Duration
+	feeders map[uint32]*feeder // fixed after Open
+	changes watch.Index        // grows with state changes of lanes
+	after   delays
 
 	life sync.Mutex // held by Open and Close
 
@@ -112,6 +111,9 @@ type Applier struct {
 	lanes   map[fsm.TP]*lane
 	closing bool
 }
+
+// delays are excessAfter and idleAfter, which tests shorten.
+type delays struct{ excess, idle time.Duration }
 
 // repairers are set before Open.
 type repairers struct {
@@ -127,7 +129,7 @@ func New(cfg Config) *Applier {
 	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
 	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
-		excessAfter: excessAfter, idleAfter: idleAfter}
+		after: delays{excess: excessAfter, idle: idleAfter}}
 	a.flusher = newFlusher(a)
 	a.ctx, a.cancel = context.WithCancelCause(context.Background())
 	return a

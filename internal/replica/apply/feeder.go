@@ -65,7 +65,7 @@ func (f *feeder) now() repair.Moment {
 // held.
 func (f *feeder) hasReadUpTo(m repair.Moment) bool {
 	leader := f.leaderApplied.Get()
-	return leader.n >= m.Reports+2 && time.Since(m.At) >= f.a.excessAfter && f.cursor >= max(leader.index, f.log.Applied().Get())
+	return leader.n >= m.Reports+2 && time.Since(m.At) >= f.a.after.excess && f.cursor >= max(leader.index, f.log.Applied().Get())
 }
 
 // run dispatches entries until ctx ends. An unreadable entry stops the applier, because entries must not be skipped.
@@ -75,7 +75,7 @@ func (f *feeder) run(ctx context.Context) {
 	if _, err := f.log.Applied().Wait(ctx, 1); err != nil {
 		return
 	}
-	idle := time.NewTimer(f.a.idleAfter)
+	idle := time.NewTimer(f.a.after.idle)
 	defer idle.Stop()
 	armed := true
 	for ctx.Err() == nil {
@@ -90,7 +90,7 @@ func (f *feeder) run(ctx context.Context) {
 			f.a.flusher.nudge() // it requests a checkpoint and flushes at once
 		}
 		if f.checkpoints.hasNewEntries() && !armed {
-			idle.Reset(f.a.idleAfter)
+			idle.Reset(f.a.after.idle)
 			armed = true
 		}
 		select {

@@ -32,7 +32,7 @@ func newFlatWorld(t *testing.T, config map[string]string) (*world, *twin) {
 	p := &twin{w: w, start: map[fsm.TP]int64{}}
 	w.edit = func(a *Applier) {
 		quickly(a)
-		a.excessAfter = 0
+		a.after.excess = 0
 		a.CopyFrom(repair.CopyConfig{Peers: aheadTwin{p}, Broker: w.played, Method: 17, Alone: func() bool { return true }})
 	}
 	w.restart()

@@ -208,7 +208,7 @@ func TestBrokerLogLongerThanTheCommittedLog(t *testing.T) {
 		w.stop()
 		w.local.rawAppend(t, "a", 0, kafkawire.AppendWithProducer(nil, extra, partlog.ProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
 		w.start()
-		w.applier.excessAfter = patience
+		w.applier.after.excess = patience
 		w.dealt(1)
 		w.await("the lane waits", func() bool {
 			tr := w.applier.Status(1).Offline

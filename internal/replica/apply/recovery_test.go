@@ -17,7 +17,7 @@ func trusting(c *Config) {
 
 // quickly removes delays that only save work.
 func quickly(a *Applier) {
-	a.idleAfter, a.flusher.gap = 10*time.Millisecond, time.Millisecond
+	a.after.idle, a.flusher.gap = 10*time.Millisecond, time.Millisecond
 }
 
 func newTrustingWorld(t *testing.T, groups uint32, edit func(*Config)) *world {

@@ -19,7 +19,7 @@ func newScrubbed(t *testing.T, groups uint32, edit func(*Config)) (*world, *weak
 	w, weak := &world{}, &weakBroker{}
 	w.edit = func(a *Applier) {
 		a.ScrubWith(repair.ScrubConfig{Broker: weak, Interval: 100 * time.Millisecond})
-		a.excessAfter = 0
+		a.after.excess = 0
 	}
 	w.setUp(t, groups, func(c *Config) {
 		weak.local = w.local

@@ -145,7 +145,7 @@ func newWeakWorld(t *testing.T) (*world, *weakBroker) {
 	w.edit = func(a *Applier) {
 		quickly(a)
 		a.ScrubWith(repair.ScrubConfig{Broker: weak, Interval: 100 * time.Millisecond})
-		a.excessAfter = 0
+		a.after.excess = 0
 	}
 	w.setUp(t, 1, func(c *Config) {
 		trusting(c)
