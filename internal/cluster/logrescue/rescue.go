@@ -169,7 +169,7 @@ func (r *Rescuer) fetch(ctx context.Context, node int32, q request, visit func(f
 	for {
 		var f found
 		err := in.Decode(&f)
-		if err == io.EOF { // errors.Is would take a lost connection for the end
+		if err == io.EOF { //nolint:errorlint // errors.Is would take a lost connection for the end
 			return nil
 		}
 		if err == nil {
