@@ -3,9 +3,11 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/configs"
@@ -61,13 +63,20 @@ func TestWritesPastANodeAreSavedAndProduced(t *testing.T) {
 }
 
 func TestRemovalNamesSavedRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("long: a cluster with a restart")
-	}
 	c, _ := writePastNode(t, configs.MiB)
 	c.start(1)
 	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records`)
-	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 0, `node 1 has 6 records that no other node has`)
+
+	var warnings strings.Builder
+	members := func() *cobra.Command {
+		cmd := membersCommand()
+		cmd.SetErr(&warnings)
+		return cmd
+	}
+	c.awaitOutput(2, members, []string{"replace", "1"}, 0)
+	if !strings.Contains(warnings.String(), "node 1 has 6 records that no other node has") {
+		t.Errorf("the warnings are %q", &warnings)
+	}
 }
 
 func TestRecordsAreCountedWhileTheRebuildWaitsForANode(t *testing.T) {
