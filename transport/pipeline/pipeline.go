@@ -21,6 +21,9 @@ type Stream interface {
 const (
 	// freshFor is how long a cached response may be given to Raft, which counts it as contact with the follower at that moment.
 	freshFor = 50 * time.Millisecond
+	// repeatCommitAfter is how long a quiet follower is trusted to remember the commit index. It may restart without any
+	// request failing: a heartbeat that opens a new connection succeeds.
+	repeatCommitAfter = time.Second
 	// fullBytes is a request size that amortizes an fsync. A follower with that much queued gets no entries ahead of Raft.
 	fullBytes = 64 << 10
 )
@@ -116,7 +119,8 @@ func (p *Pipeline) accept(f *future) {
 		p.next.Entries = nil
 	}
 	// Raft repeats the commit index after each raft.commit_timeout, also if the follower has it.
-	if len(req.Entries) == 0 && len(p.waiting) == 0 && p.sentCommit > 0 && p.sentCommit >= req.LeaderCommitIndex {
+	hasCommit := p.sentCommit > 0 && p.sentCommit >= req.LeaderCommitIndex && f.start.Sub(p.response.at) < repeatCommitAfter
+	if len(req.Entries) == 0 && len(p.waiting) == 0 && hasCommit {
 		f.finish(p.response.AppendEntriesResponse, nil)
 		return
 	}

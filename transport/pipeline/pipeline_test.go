@@ -234,6 +234,12 @@ func TestCommitIndexIsToldOnce(t *testing.T) {
 		if f.ask(2, 2); len(f.got()) != 1 {
 			t.Error("a follower that may have restarted is not told")
 		}
+
+		<-time.After(repeatCommitAfter)
+		f.ask(2, 2)
+		if len(f.got()) != 1 {
+			t.Error("a follower that has restarted unnoticed is never told")
+		}
 	})
 }
 
