@@ -47,7 +47,7 @@ func (a *appender) recover(raw []byte) error {
 	}
 	fixedUpTo := end - end%a.file.Block()
 	a.fixedUpTo, a.tail = int64(fixedUpTo), bytes.Clone(raw[fixedUpTo:end])
-	if n := len(bytes.TrimRight(raw[end:], "\x00")); n > 0 {
+	if n := writtenLen(raw[end:]); n > 0 {
 		a.tornTo = int64(end + n)
 	}
 	return nil

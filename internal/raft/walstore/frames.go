@@ -115,11 +115,20 @@ func checkTorn(raw []byte) (end int, err error) {
 	return from, nil
 }
 
+// writtenLen returns the length without trailing zeros. The newest segment ends with megabytes of them, so whole blocks are
+// compared first.
+func writtenLen(raw []byte) int {
+	for bytes.HasSuffix(raw, zeros[:]) {
+		raw = raw[:len(raw)-len(zeros)]
+	}
+	return len(bytes.TrimRight(raw, "\x00"))
+}
+
 // oneBitOff reports whether flipping one bit in a frame header makes an unterminated batch valid. That means corruption, not a
 // crash. The first frame is at offset first.
 func oneBitOff(raw []byte, first int) bool {
 	// The checksum in the commit may end with zeros.
-	batch := bytes.Clone(raw[:min(len(raw), len(bytes.TrimRight(raw, "\x00"))+frameHeaderLen)])
+	batch := bytes.Clone(raw[:min(len(raw), writtenLen(raw)+frameHeaderLen)])
 	for at := first; at+frameHeaderLen <= len(batch); at += frameLen(int(binary.LittleEndian.Uint32(batch[at+4:]))) {
 		for bit := range 8 * frameHeaderLen {
 			batch[at+bit/8] ^= 1 << (bit % 8)
