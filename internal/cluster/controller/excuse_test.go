@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -29,13 +30,22 @@ func (r *floorRig) keepFlushing(what string, ok func() bool) {
 	r.Until(what, func() bool { r.Members[1].Checkpoint(); return ok() })
 }
 
+// stopSecond stops node 2, and waits until node 1 leads. In an election no excuse is accepted: a candidate may be behind.
+func (r *floorRig) stopSecond() {
+	r.T.Helper()
+	r.Stop(2)
+	r.Until("node 1 leads", func() bool {
+		return !slices.ContainsFunc(r.Members[1].Node.Groups(), func(g *raftnode.Group) bool { return g.Leading.Get() == nil })
+	})
+}
+
 func (r *floorRig) excused() []int32 { return r.Members[1].Node.Excused() }
 
 // Node 2 is away, or only its broker is. The majority does not need the witness then, but its log
 // must keep everything all the same.
 func TestProducersWaitAtTheSmallestLimit(t *testing.T) {
 	for name, lose := range map[string]func(*floorRig){
-		"the node":   func(r *floorRig) { r.Stop(2) },
+		"the node":   (*floorRig).stopSecond,
 		"its broker": func(r *floorRig) { r.Members[2].Broker.Set(monitor.BrokerReport{Since: time.Now()}) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +83,7 @@ func TestExcuseEndsWhenTheBrokerHasEverything(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFloorRig(t, nil)
 		before := r.group(2).CheckpointIndex()
-		r.Stop(2)
+		r.stopSecond()
 		r.Members[1].Applier.Edit(func() {
 			r.Members[1].Applier.Trouble[floorGroup] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateQuarantined)}}
 		})
