@@ -36,7 +36,7 @@ MORE     ?=
 PROFILE  ?=
 KEEP     ?=
 FROM     ?= data/bench
-LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole. SKIP leaves some out.
 SKIP     ?=
@@ -62,7 +62,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips aged core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -80,6 +80,11 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 slips: ## whole nodes in simulated time, with an operator who makes mistakes: make slips SEED=1 ROUNDS=200
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),200)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSlips$$' ./internal/testkit/slips
+
+# Its broker is Kafka, unless the caller names another.
+aged: ## years in minutes: work and memory at N and at 10 N: make aged ONLY=churn BROKER=embedded OLD=COMMIT
+	AGED_OLD='$(OLD)' AGED_BROKER='$(if $(filter file,$(origin BROKER)),kafka,$(BROKER))' \
+	  $(GO) test -tags e2e -count=1 -v -parallel 2 -timeout 1h -run '^TestAged$$/$(ONLY)' ./e2e/aged
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...

@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,10 +32,7 @@ func NewClusterWith(t *testing.T, o ClusterOpts) *Cluster {
 	if o.Other == "" && !o.Embedded {
 		o.Other = os.Getenv("E2E_BROKER")
 	}
-	bin := LockstepBinary(t)
-	if o.Program != nil {
-		bin = o.Program.Get(t)
-	}
+	bin := cmp.Or(o.Program, &Built).Get(t)
 	begin := time.Now()
 	begins := 3
 	if o.Begin > 0 {

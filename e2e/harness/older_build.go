@@ -3,7 +3,7 @@
 package harness
 
 import (
-	"os"
+	"cmp"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -30,22 +30,33 @@ func OlderBinary(t *testing.T, commit string) *Program {
 	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
 		t.Skipf("cannot run: this checkout does not have commit %s, from which to upgrade; fetch the whole history (%v %s)", commit, err, out)
 	}
-	dir, err := os.MkdirTemp("", "lockstep-old-*")
-	if err != nil {
+	return RewrittenBinary(t, commit, func(string) error { return nil })
+}
+
+// RewrittenBinary builds lockstep from a copy of the sources, which rewrite may change. Without a commit they are the work tree's.
+func RewrittenBinary(t *testing.T, commit string, rewrite func(dir string) error) *Program {
+	t.Helper()
+	dir := t.TempDir()
+	run := func(what, script string) {
+		cmd := exec.Command("sh", "-c", script, "sh", commit, dir)
+		cmd.Dir = ".."
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s of %s: %v\n%s", what, cmp.Or(commit, "the work tree"), err, out)
+		}
+	}
+
+	archive := `git archive "$1"`
+	if commit == "" {
+		archive = `git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T -`
+	}
+	run("copy the sources", archive+` | tar -x -C "$2"`)
+
+	if err := rewrite(dir); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(dir); err != nil {
-			t.Error(err)
-		}
-	})
-	bin := filepath.Join(dir, "lockstep")
-	build := exec.Command("sh", "-c", `git archive "$1" | tar -x -C "$2" && cd "$2" && CGO_ENABLED=0 go build -trimpath -o "$3" ./cmd/lockstep`, "sh", commit, dir, bin)
-	build.Dir = ".."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the older lockstep: %v\n%s", err, out)
-	}
-	p := &Program{path: bin}
+	run("build lockstep", `cd "$2" && CGO_ENABLED=0 go build -trimpath -o lockstep ./cmd/lockstep`)
+
+	p := &Program{path: filepath.Join(dir, "lockstep")}
 	p.once.Do(func() {}) // it is built
 	return p
 }

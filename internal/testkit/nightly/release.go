@@ -42,6 +42,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/TestOverload", []string{"Producers that are faster"}},
 	{"e2e/TestDeletionIsReplicated", []string{"No record is deleted"}},
 	{"e2e/TestWipedBroker", []string{"A broker that lost data"}},
+	{"aged", nil},
 	{"cutoff/short", []string{"If a node is cut off"}},
 	{"e2e/TestCoordinatorKills", []string{"When the coordinator is lost"}},
 	{"e2e/TestPausedCoordinator", []string{"Committed offsets never"}},

@@ -40,6 +40,7 @@ func table(root fs.FS) ([]step, error) {
 	return slices.Concat(
 		t.shippedSteps(),
 		[]step{
+			{"aged", 8 * minute, kafka, "make aged"},
 			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
 			{"chaos/long-witness", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
 		},
@@ -143,7 +144,7 @@ var both = []string{"embedded", "kafka"}
 // Each other test is a step by itself.
 var ownSteps = []string{
 	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins",
-	"TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
+	"TestAged", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 

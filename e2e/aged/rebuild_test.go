@@ -1,0 +1,76 @@
+//go:build e2e
+
+package aged
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
+)
+
+// rebuildBytes is N. At the scrub's rate, 10 N take 27 minutes of the test build's time.
+const rebuildBytes = 4 * MiB
+
+// rebuild heals a node that was away for longer than the Raft log reaches. A few MiB stand for a reboot.
+func rebuild(t *testing.T, opts harness.ClusterOpts) {
+	opts.Groups = 1
+	c := newCluster(t, opts, "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0")
+	c.awaitTransactionsOn()
+
+	for _, shape := range []struct {
+		partitions  int32
+		recordBytes int
+	}{{3, 256 * KiB}, {300, 4 * KiB}} {
+		c.run(fmt.Sprint(shape.partitions, "-partitions"), func(c *cluster) {
+			// Retention deletes only in the partition that also gets the load.
+			retained := max(4*MiB, 10*rebuildBytes/shape.partitions+MiB)
+			changes := c.create(fmt.Sprint("changes-", shape.partitions), shape.partitions, "retention.bytes", fmt.Sprint(retained))
+			l := c.startLoad(changes)
+
+			for _, size := range sizes {
+				c.outdateAndRebuild(changes, l, size*rebuildBytes, shape.recordBytes)
+				c.verify("--topic", changes.name)
+			}
+		})
+	}
+}
+
+// outdateAndRebuild purges a topic with transactions past the end of node 3's replica, as Kafka Streams does.
+func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
+	n, peers := c.Node(3), c.Others(3)
+	_, err := c.transact(t.name, t, transaction{"once", kgo.TryCommit})
+	c.must(err)
+	c.awaitReplicas(t)
+	n.StopProxy(c.T)
+
+	c.must(c.write(t, noise(100), t.all()...))
+	loadBefore := l.bytes()
+	c.deleteRecords(t, c.ends(t, peers))
+	filled := c.fill(t, total, recordBytes)
+	missed := func() float64 { return filled + l.bytes() - loadBefore }
+
+	c.await("trimmed Raft logs", func(context.Context) error {
+		for _, peer := range peers {
+			if kept := c.metric(peer, "lockstep_raft_log_bytes"); kept > missed()-filled/2 {
+				return fmt.Errorf("node %d keeps %.0f MiB", peer.ID, kept/MiB)
+			}
+		}
+		return nil
+	})
+
+	ends := c.ends(t, peers)
+	before := []float64{c.bytesRead(peers[0]), c.bytesRead(peers[1])}
+	c.startNode(n)
+	atStart := c.bytesRead(n)
+	c.awaitRepair(t, ends, "most bytes read by a node for a rebuild, over bytes missed", func() (read, needed float64) {
+		return max(c.bytesRead(peers[0])-before[0], c.bytesRead(peers[1])-before[1], c.bytesRead(n)-atStart), missed()
+	})
+
+	if c.metrics(n)["lockstep_quarantines_total"] == 0 {
+		c.T.Error("node 3 has healed without a rebuild, so none was tested")
+	}
+}
