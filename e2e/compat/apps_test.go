@@ -11,10 +11,7 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,12 +23,12 @@ import (
 // set up as its own documentation says, with its defaults, does a job, is
 // restarted once in the middle of it, and is held to what stands on the brokers.
 var compatApps = []*compatFeature{
-	{name: "Kafka Streams: word count and join, at_least_once", quick: true, install: needs(appJars), run: streamsApp},
-	{name: "Kafka Streams: word count and join, exactly_once_v2", install: needs(appJars), run: streamsExactlyOnce},
-	{name: "Kafka Connect, distributed: file source and sink", quick: true, install: needs(appJars), run: connectDistributed},
-	{name: "Kafka Connect, distributed: the same with exactly.once.source.support", install: needs(appJars), run: connectExactlyOnce},
-	{name: "Kafka Connect, standalone: file source and sink", install: needs(appJars), run: connectStandalone},
-	{name: "MirrorMaker 2: from a plain broker, and back", install: needs(appJars), run: mirrorMaker},
+	{name: "Kafka Streams: word count and join, at_least_once", quick: true, install: needs(harness.AppJars), run: streamsApp},
+	{name: "Kafka Streams: word count and join, exactly_once_v2", install: needs(harness.AppJars), run: streamsExactlyOnce},
+	{name: "Kafka Connect, distributed: file source and sink", quick: true, install: needs(harness.AppJars), run: connectDistributed},
+	{name: "Kafka Connect, distributed: the same with exactly.once.source.support", install: needs(harness.AppJars), run: connectExactlyOnce},
+	{name: "Kafka Connect, standalone: file source and sink", install: needs(harness.AppJars), run: connectStandalone},
+	{name: "MirrorMaker 2: from a plain broker, and back", install: needs(harness.AppJars), run: mirrorMaker},
 	{name: "Flink: exactly-once sinks through a node's kill -9 and a restart from a checkpoint", kills: true, install: needs(flinkJars), run: flinkSinks},
 	{name: "Spring for Apache Kafka: KafkaTransactionManager, with rollbacks", install: needs(springJars), run: springTransactions},
 	{name: "Spring for Apache Kafka: share listeners", install: needs(springJars), run: springShares},
@@ -58,41 +55,10 @@ type runningApp struct {
 	said *harness.Lines
 }
 
-// appJars are the jars of Kafka's own applications.
-var appJars = jarsOf("apps", "compat/apps/pom.xml", "kafka.version")
-
-// jarsOf fetches the jars that a pom names, once. Their version is a property of it.
-func jarsOf(name, file, property string) func() (*harness.KafkaDist, error) {
-	return sync.OnceValues(func() (*harness.KafkaDist, error) {
-		brokers, err := harness.SharedDist()
-		if err != nil {
-			return nil, err
-		}
-		pom, err := filepath.Abs(file)
-		if err != nil {
-			return nil, err
-		}
-		text, err := os.ReadFile(pom)
-		if err != nil {
-			return nil, err
-		}
-		m := regexp.MustCompile(`<` + property + `>([^<]+)<`).FindSubmatch(text)
-		if m == nil {
-			return nil, fmt.Errorf("read %s: no %s in it", pom, property)
-		}
-		d := &harness.KafkaDist{Version: string(m[1]), Java: brokers.Java, Conf: brokers.Conf}
-		d.Libs, err = cached(name, text, func(into string) error {
-			d.Libs = into
-			return d.FetchJars(pom)
-		})
-		return d, err
-	})
-}
-
 // startJavaApp starts one of Kafka's applications: a class, or a source file of
 // compat/apps.
 func (r *compatRun) startJavaApp(name, class string, args ...string) (*runningApp, error) {
-	return startWith(appJars, r.c.Dir, name, class, args...)
+	return startWith(harness.AppJars, r.c.Dir, name, class, args...)
 }
 
 // startWith starts a Java program, which logs into dir.
@@ -210,7 +176,7 @@ func appVersions() string {
 		return "(unknown)"
 	}
 	python := strings.ReplaceAll(strings.TrimSpace(string(requirements)), "==", " ")
-	return "Kafka Streams, Kafka Connect and MirrorMaker 2 " + jarsVersion(appJars) + ", Flink's connector " + jarsVersion(flinkJars) +
+	return "Kafka Streams, Kafka Connect and MirrorMaker 2 " + jarsVersion(harness.AppJars) + ", Flink's connector " + jarsVersion(flinkJars) +
 		", Spring for Apache Kafka " + jarsVersion(springJars) + ", " + strings.ReplaceAll(python, "\n", ", ") +
 		", kafkametrics " + exporterVersion() + ", Karapace " + karapaceVersion()
 }

@@ -40,7 +40,7 @@ func TestBenchBacklog(t *testing.T) {
 	}
 	clients := map[string]func(args ...string) (*runningApp, error){
 		"Java": func(args ...string) (*runningApp, error) {
-			return startWith(appJars, c.Dir, "Java", "compat/java/Backlog.java", args...)
+			return startWith(harness.AppJars, c.Dir, "Java", "compat/java/Backlog.java", args...)
 		},
 		"librdkafka": func(args ...string) (a *runningApp, err error) {
 			a = &runningApp{name: "librdkafka", said: harness.NewLines()}

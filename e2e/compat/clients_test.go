@@ -4,8 +4,6 @@ package compat
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -71,7 +69,7 @@ func javaClients(ctx context.Context, t *testing.T, dir string) ([]*compatClient
 		return nil, fmt.Errorf("read %s: no kafka.version in it", pom)
 	}
 	older := &harness.KafkaDist{Version: string(m[1]), Java: current.Java}
-	libs, err := cached("java-"+older.Version, b, func(into string) error {
+	libs, err := harness.Cached("java-"+older.Version, b, func(into string) error {
 		older.Libs = into
 		return older.FetchJars(pom)
 	})
@@ -147,7 +145,7 @@ func virtualEnv(ctx context.Context, name, requirements string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	venv, err := cached(name, append([]byte(version), wanted...), func(into string) error {
+	venv, err := harness.Cached(name, append([]byte(version), wanted...), func(into string) error {
 		if _, err := harness.RunTool(ctx, python, "-m", "venv", into); err != nil {
 			return fmt.Errorf("%w: %s", err, missing)
 		}
@@ -206,7 +204,7 @@ func nodeClients(ctx context.Context, _ *testing.T, _ string) ([]*compatClient, 
 	if m == nil {
 		return nil, errors.New("package-lock.json names no version of kafkajs")
 	}
-	modules, err := cached("node", lock, func(into string) error {
+	modules, err := harness.Cached("node", lock, func(into string) error {
 		if err := os.MkdirAll(into, 0o755); err != nil {
 			return err
 		}
@@ -229,34 +227,4 @@ func nodeClients(ctx context.Context, _ *testing.T, _ string) ([]*compatClient, 
 		name: "kafkajs", version: string(m[1]), command: []string{"node", "compat/node/client.js"},
 		env: []string{"NODE_PATH=" + filepath.Join(modules, "node_modules"), "KAFKAJS_NO_PARTITIONER_WARNING=1"}, grouped: true, repeats: true,
 	}}, nil
-}
-
-// cached returns a folder of .cache/compat that fill has filled once for this
-// key. The marker beside it says that it is complete, and a lock file makes two
-// runs at the same time safe.
-func cached(name string, key []byte, fill func(into string) error) (string, error) {
-	sum := sha256.Sum256(key)
-	root, err := filepath.Abs("../.cache/compat")
-	if err != nil {
-		return "", err
-	}
-	into := filepath.Join(root, name+"-"+hex.EncodeToString(sum[:4]))
-	if err := os.MkdirAll(root, 0o755); err != nil {
-		return "", err
-	}
-	unlock, err := harness.LockFile(into + ".lock")
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	if _, err := os.Stat(into + ".complete"); err == nil {
-		return into, nil
-	}
-	if err := os.RemoveAll(into); err != nil {
-		return "", err
-	}
-	if err := fill(into); err != nil {
-		return "", err
-	}
-	return into, os.WriteFile(into+".complete", nil, 0o644)
 }

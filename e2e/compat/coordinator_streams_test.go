@@ -43,7 +43,7 @@ func (s *lossStreams) String() string {
 
 func startLossStreams(ctx context.Context, t *testing.T, k *harness.Contestant) *lossStreams {
 	t.Helper()
-	d, err := appJars()
+	d, err := harness.AppJars()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ type exchangeRun struct {
 // newExchangeRun starts the first broker. It returns nil outside the test's own network.
 func newExchangeRun(t *testing.T, version, settings string) *exchangeRun {
 	guide, page, dist := guideSteps(t), pageSteps(t, exchangePage), withZooKeeper(t, version)
-	_, err := appJars()
+	_, err := harness.AppJars()
 	check(t, err)
 	if os.Geteuid() != 0 {
 		t.Fatal("the machines have users and mounts of their own, which needs root: sudo make exchange")

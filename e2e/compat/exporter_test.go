@@ -34,7 +34,7 @@ var exporterProgram = sync.OnceValues(func() (string, error) {
 		}
 		key = append(key, text...)
 	}
-	into, err := cached("exporter", key, func(into string) error {
+	into, err := harness.Cached("exporter", key, func(into string) error {
 		ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 		defer cancel()
 		_, err := harness.RunTool(ctx, "go", "build", "-C", exporterModule, "-o", filepath.Join(into, "exporter"), ".")

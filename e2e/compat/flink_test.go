@@ -14,9 +14,11 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
 )
 
-var flinkJars = jarsOf("flink", "compat/apps/flink/pom.xml", "connector.version")
+var flinkJars = harness.JarsOf("flink", "compat/apps/flink/pom.xml", "connector.version")
 
 const (
 	flinkApp        = "flink"

@@ -42,7 +42,7 @@ func TestFromOneToThree(t *testing.T) {
 	steps := guideSteps(t)
 	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	check(t, err)
-	_, err = appJars()
+	_, err = harness.AppJars()
 	check(t, err)
 	if os.Geteuid() != 0 {
 		t.Fatal("the machines have users and mounts of their own, which needs root: sudo make one-to-three")
@@ -192,7 +192,7 @@ func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 			if m.login != nil {
 				args = []string{m.login[0], name, m.login[1]}
 			}
-			o.runningApp, err = startWith(appJars, dir, name, "compat/java/Ordinary.java", args...)
+			o.runningApp, err = startWith(harness.AppJars, dir, name, "compat/java/Ordinary.java", args...)
 		case "librdkafka":
 			o.proc, err = harness.StartProcess(name, harness.CommandTo(o.said, python, "-B", "compat/python/ordinary.py", m.seeds[0], name))
 		case "franz-go", "sarama", "sarama-patient":

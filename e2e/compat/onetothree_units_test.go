@@ -91,7 +91,7 @@ func withZooKeeper(t *testing.T, version string) *harness.KafkaDist {
 	pom, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
 	check(t, err)
 	d := &harness.KafkaDist{Version: version, Java: harness.Kafka(t).Java, Conf: filepath.Join(dir, "log4j.properties")}
-	d.Libs, err = cached("zookeeper-kafka-"+version, pom, func(into string) error {
+	d.Libs, err = harness.Cached("zookeeper-kafka-"+version, pom, func(into string) error {
 		d.Libs = into
 		return d.FetchJars(filepath.Join(dir, "pom.xml"))
 	})

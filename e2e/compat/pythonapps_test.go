@@ -25,7 +25,7 @@ var appVenv = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return cached("python-apps", text, func(into string) error {
+	return harness.Cached("python-apps", text, func(into string) error {
 		ctx, cancel := context.WithTimeout(context.Background(), appTime*5)
 		defer cancel()
 		if _, err := harness.RunTool(ctx, "python3", "-m", "venv", into); err != nil {

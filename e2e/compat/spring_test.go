@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"lockstep/e2e/harness"
 )
 
-var springJars = jarsOf("spring", "compat/apps/spring/pom.xml", "spring-kafka.version")
+var springJars = harness.JarsOf("spring", "compat/apps/spring/pom.xml", "spring-kafka.version")
 
 // springTransactions has a listener copy a topic, and roll every tenth record back once.
 func springTransactions(ctx context.Context, r *compatRun) error {

@@ -65,7 +65,7 @@ func (c *cStranger) setUp(ctx context.Context, _ *testing.T) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	into, err := cached("strangers-librdkafka", manifest, func(into string) error { return buildLibrdkafka(ctx, into, manifest) })
+	into, err := harness.Cached("strangers-librdkafka", manifest, func(into string) error { return buildLibrdkafka(ctx, into, manifest) })
 	if err != nil {
 		return nil, err
 	}

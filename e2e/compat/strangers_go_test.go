@@ -72,7 +72,7 @@ func (g *goStranger) setUp(ctx context.Context, t *testing.T) ([]string, error) 
 		return nil, err
 	}
 	dir := filepath.Join(strings.TrimSpace(root), g.pkg)
-	into, err := cached("strangers-"+filepath.Base(g.module), []byte(dir+g.tags+runtime.Version()), func(into string) error {
+	into, err := harness.Cached("strangers-"+filepath.Base(g.module), []byte(dir+g.tags+runtime.Version()), func(into string) error {
 		_, err := harness.RunTool(ctx, "go", "test", "-C", dir, "-c", "-tags", g.tags, "-o", filepath.Join(into, "suite.test"), ".")
 		return err
 	})

@@ -52,7 +52,7 @@ func (p *pythonStranger) setUp(ctx context.Context, _ *testing.T) ([]string, err
 	if p.python, err = virtualEnv(ctx, "strangers-python", file); err != nil {
 		return nil, err
 	}
-	into, err := cached("strangers-kafka-python", []byte(library), func(into string) error {
+	into, err := harness.Cached("strangers-kafka-python", []byte(library), func(into string) error {
 		if _, err := harness.RunTool(ctx, p.python, "-m", "pip", "download", "-q", "--disable-pip-version-check", "--no-deps", "--no-binary", ":all:", "-d", into, library); err != nil {
 			return err
 		}

@@ -75,5 +75,5 @@ func (m *moveRun) startStreams(name, dir string) (*runningApp, error) {
 	if name == "streams-group" {
 		args = append(args, "group.protocol=streams")
 	}
-	return startWith(appJars, dir, name, "compat/apps/StreamsApp.java", args...)
+	return startWith(harness.AppJars, dir, name, "compat/apps/StreamsApp.java", args...)
 }

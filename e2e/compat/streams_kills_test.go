@@ -92,7 +92,7 @@ func (s *killedStreams) start(i int) {
 	dir := filepath.Join(s.c.Dir, "instance"+strconv.Itoa(i))
 	s.must(os.MkdirAll(dir, 0o755))
 	s.t.Setenv("ROCKSDB_SHAREDLIB_DIR", dir) // a killed instance leaves that library behind
-	a, err := startWith(appJars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java",
+	a, err := startWith(harness.AppJars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java",
 		append([]string{strings.Join(s.c.Bootstrap(), ","), killedApp, "exactly_once_v2", dir}, s.configs(i)...)...)
 	s.must(err)
 	s.t.Cleanup(func() {

@@ -49,6 +49,11 @@ func ResidentBytes(pid int) int64 {
 	return int64(procField(pid, "status", "VmRSS:")) << 10
 }
 
+// PeakResidentBytes is the highest VmRSS that a process has had, 0 if it is gone.
+func PeakResidentBytes(pid int) int64 {
+	return int64(procField(pid, "status", "VmHWM:")) << 10
+}
+
 func Median(d []time.Duration) time.Duration {
 	s := slices.Sorted(slices.Values(d))
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2

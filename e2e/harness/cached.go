@@ -1,0 +1,74 @@
+//go:build e2e
+
+package harness
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"sync"
+)
+
+// Cached returns a folder of .cache/compat that fill has filled once for this
+// key. The marker beside it says that it is complete, and a lock file makes two
+// runs at the same time safe.
+func Cached(name string, key []byte, fill func(into string) error) (string, error) {
+	sum := sha256.Sum256(key)
+	root, err := filepath.Abs("../.cache/compat")
+	if err != nil {
+		return "", err
+	}
+	into := filepath.Join(root, name+"-"+hex.EncodeToString(sum[:4]))
+	if err := os.MkdirAll(root, 0o755); err != nil {
+		return "", err
+	}
+	unlock, err := LockFile(into + ".lock")
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	if _, err := os.Stat(into + ".complete"); err == nil {
+		return into, nil
+	}
+	if err := os.RemoveAll(into); err != nil {
+		return "", err
+	}
+	if err := fill(into); err != nil {
+		return "", err
+	}
+	return into, os.WriteFile(into+".complete", nil, 0o644)
+}
+
+// JarsOf fetches the jars that a pom names, once. Their version is a property of it.
+func JarsOf(name, file, property string) func() (*KafkaDist, error) {
+	return sync.OnceValues(func() (*KafkaDist, error) {
+		brokers, err := SharedDist()
+		if err != nil {
+			return nil, err
+		}
+		pom, err := filepath.Abs(file)
+		if err != nil {
+			return nil, err
+		}
+		text, err := os.ReadFile(pom)
+		if err != nil {
+			return nil, err
+		}
+		m := regexp.MustCompile(`<` + property + `>([^<]+)<`).FindSubmatch(text)
+		if m == nil {
+			return nil, fmt.Errorf("read %s: no %s in it", pom, property)
+		}
+		d := &KafkaDist{Version: string(m[1]), Java: brokers.Java, Conf: brokers.Conf}
+		d.Libs, err = Cached(name, text, func(into string) error {
+			d.Libs = into
+			return d.FetchJars(pom)
+		})
+		return d, err
+	})
+}
+
+// AppJars are those of Kafka Streams, Kafka Connect and MirrorMaker 2.
+var AppJars = JarsOf("apps", "compat/apps/pom.xml", "kafka.version")
