@@ -22,7 +22,7 @@ type caller struct {
 	cancel context.CancelCauseFunc
 	sem    chan struct{} // one token; its holder owns the fields below
 	conn   *conn
-	usedAt time.Time
+	usedAt time.Time // of the last response
 }
 
 func newCaller(cfg *Config) *caller {
@@ -46,17 +46,21 @@ func (o once) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 }
 
 func (c *caller) call(ctx context.Context, repeatable bool, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
-	defer cancel()
 	ctx, cancelCause := context.WithCancelCause(ctx)
 	defer cancelCause(nil)
 	defer context.AfterFunc(c.ctx, func() { cancelCause(ErrClosed) })()
+
+	// The wait needs no timer: the requests ahead have earlier deadlines.
+	asked := time.Now()
 	select {
 	case c.sem <- struct{}{}:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("wait for the broker connection: %w", context.Cause(ctx))
 	}
 	defer func() { <-c.sem }()
+
+	ctx, cancel := context.WithDeadline(ctx, c.deadline(asked))
+	defer cancel()
 	if c.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
@@ -69,6 +73,15 @@ func (c *caller) call(ctx context.Context, repeatable bool, req kmsg.Request) (k
 		resp, err = c.try(ctx, req)
 	}
 	return resp, err
+}
+
+// deadline gives a request its whole time after the broker's last response. Otherwise each request of a long queue would
+// expire just after it was sent, and take the connection with it. The token of c.sem is held.
+func (c *caller) deadline(asked time.Time) time.Time {
+	if c.usedAt.After(asked) {
+		asked = c.usedAt
+	}
+	return asked.Add(c.cfg.RequestTimeout)
 }
 
 // try sends a request in the highest version that the broker has. If the connection fails, c.conn is nil afterwards. The token

@@ -27,12 +27,17 @@ const (
 type Reader struct {
 	cfg    Config
 	caller *caller
+
+	starts, ends, stable *offsetQueue
 }
 
 // NewReader returns a Reader. The first call connects.
 func NewReader(cfg Config) *Reader {
 	r := &Reader{cfg: cfg.WithDefaults()}
 	r.caller = newCaller(&r.cfg)
+	r.starts = newOffsetQueue(r.caller, earliestTimestamp, listUncommitted)
+	r.ends = newOffsetQueue(r.caller, latestTimestamp, listUncommitted)
+	r.stable = newOffsetQueue(r.caller, latestTimestamp, listCommitted)
 	return r
 }
 
@@ -49,8 +54,8 @@ func (r *Reader) Close() error {
 func (r *Reader) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
 	// Both offsets only grow, so start <= end holds if start is read first. Kafka refuses
 	// a request for both as a duplicate partition.
-	if start, err = r.OffsetAt(ctx, topic, partition, earliestTimestamp); err == nil {
-		end, err = r.OffsetAt(ctx, topic, partition, latestTimestamp)
+	if start, err = r.starts.offset(ctx, topic, partition); err == nil {
+		end, err = r.ends.offset(ctx, topic, partition)
 	}
 	if err != nil {
 		return 0, 0, fmt.Errorf("read log end of %s/%d: %w", topic, partition, err)
@@ -74,51 +79,6 @@ func (r *Reader) LogEnds(ctx context.Context, topic string, partitions int32) (s
 func (r *Reader) OffsetAt(ctx context.Context, topic string, partition int32, timestamp int64) (int64, error) {
 	offsets, err := listOffsets(ctx, r.caller, topic, []int32{partition}, timestamp)
 	return offsets[partition], err
-}
-
-// listOffsets returns the offset at a timestamp for several partitions of a topic. If one
-// partition has an error, listOffsets returns it.
-func listOffsets(ctx context.Context, c *caller, topic string, partitions []int32, timestamp int64) (map[int32]int64, error) {
-	return listOffsetsIn(ctx, c, topic, partitions, timestamp, listUncommitted)
-}
-
-// listOffsetsIn is listOffsets with an isolation level.
-func listOffsetsIn(ctx context.Context, c *caller, topic string, partitions []int32, timestamp int64, isolation int8) (map[int32]int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = -1, isolation
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = topic
-	for _, partition := range partitions {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, timestamp
-		t.Partitions = append(t.Partitions, p)
-	}
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	offsets := make(map[int32]int64, len(partitions))
-	for _, t := range resp.Topics {
-		if t.Topic != topic {
-			continue
-		}
-		for _, p := range t.Partitions {
-			if err := codeError(p.ErrorCode, nil); err != nil {
-				return nil, err
-			}
-			if p.Offset < 0 {
-				return nil, fmt.Errorf("%w: ListOffsets gave offset %d", ErrMalformed, p.Offset)
-			}
-			offsets[p.Partition] = p.Offset
-		}
-	}
-	for _, partition := range partitions {
-		if _, ok := offsets[partition]; !ok {
-			return nil, fmt.Errorf("%w: ListOffsets without partition %d", ErrMalformed, partition)
-		}
-	}
-	return offsets, nil
 }
 
 // LastBatch returns the batch that holds offset end-1, where end is the log end offset.

@@ -14,9 +14,9 @@ const (
 // StableOffset returns the offset up to which a consumer with read_committed may read: the first one of the oldest open
 // transaction, or else the log end offset. Kafka never reports one below its log start. The errors are those of LogEnd.
 func (r *Reader) StableOffset(ctx context.Context, topic string, partition int32) (int64, error) {
-	offsets, err := listOffsetsIn(ctx, r.caller, topic, []int32{partition}, latestTimestamp, listCommitted)
+	offset, err := r.stable.offset(ctx, topic, partition)
 	if err != nil {
 		return 0, fmt.Errorf("read the stable offset of %s/%d: %w", topic, partition, err)
 	}
-	return offsets[partition], nil
+	return offset, nil
 }
