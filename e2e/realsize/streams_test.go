@@ -21,7 +21,7 @@ import (
 
 const (
 	words            = 17
-	repartitionTopic = "words-KSTREAM-AGGREGATE-STATE-STORE-0000000003-repartition"
+	repartitionTopic = "words-KSTREAM-AGGREGATE-STATE-STORE-0000000004-repartition"
 )
 
 // wordCount is Kafka Streams' word count with exactly-once, and a producer of lines of one word each.
