@@ -36,7 +36,7 @@ MORE     ?=
 PROFILE  ?=
 KEEP     ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestRealSize|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole. SKIP leaves some out.
 SKIP     ?=
@@ -62,7 +62,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips aged core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips aged real-size core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -85,6 +85,9 @@ slips: ## whole nodes in simulated time, with an operator who makes mistakes: ma
 aged: ## years in minutes: work and memory at N and at 10 N: make aged ONLY=churn BROKER=embedded OLD=COMMIT
 	AGED_OLD='$(OLD)' AGED_BROKER='$(if $(filter file,$(origin BROKER)),kafka,$(BROKER))' \
 	  $(GO) test -tags e2e -count=1 -v -parallel 2 -timeout 1h -run '^TestAged$$/$(ONLY)' ./e2e/aged
+
+real-size: ## every repair with 10 GiB in 1,000 partitions; needs 60 GiB of disk: make real-size MIB=1024 ONLY=rebuild
+	REAL_MIB='$(MIB)' REAL_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestRealSize$$' ./e2e/realsize
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...

@@ -77,7 +77,7 @@ func requireDisk(t *testing.T, size int64) {
 
 	free, need := int64(disk.Bavail)*disk.Bsize, 6*size
 	if free < need {
-		t.Fatalf("%s has %d MiB free, and the run needs %d: set E2E_DIR to a larger disk, or pass a smaller MIB", dir, free/mib, need/mib)
+		t.Fatalf("%s has %d MiB free, and the run needs %d: set TMPDIR or E2E_DIR to a larger disk, or pass a smaller MIB", dir, free/mib, need/mib)
 	}
 }
 

@@ -89,13 +89,21 @@ func (r *runner) turns(ctx context.Context) error {
 
 var errChanged = errors.New("a release is a commit, and the tree differs from it: commit or remove what git status shows")
 
+// limitOf is the time after which a step has failed. The run at real size is one cluster's life, and cannot be split.
+func (r *runner) limitOf(s step) time.Duration {
+	if s.name == realSize {
+		return 2 * s.guess
+	}
+	return r.limit
+}
+
 // takes is the time that a step is given credit for: what it took with a quarter to spare, or
 // else the table's guess.
 func (r *runner) takes(s step) time.Duration {
 	if took := r.record[s.name].Takes; took > 0 {
-		return min(took+took/4, r.limit)
+		return min(took+took/4, r.limitOf(s))
 	}
-	return min(s.guess, r.limit)
+	return min(s.guess, r.limitOf(s))
 }
 
 // turn runs one step for at most the time that is left, and records it.
@@ -142,7 +150,7 @@ var skipped = regexp.MustCompile(`(?m)^\s+\w+\.go:\d+: cannot run: (.*)`)
 func (r *runner) attempt(ctx context.Context, s step, left time.Duration) (_ outcome, reason string) {
 	line := "SEED=" + r.seed + "; " + s.command
 	fmt.Fprintf(r.out, "=== %s: %s\n", s.name, line)
-	bounded, cancel := context.WithTimeout(ctx, min(left, r.limit))
+	bounded, cancel := context.WithTimeout(ctx, min(left, r.limitOf(s)))
 	defer cancel()
 	log := r.logOf(s, ".log")
 	err := execute(bounded, r.root, line, log, r.grace)
@@ -150,10 +158,10 @@ func (r *runner) attempt(ctx context.Context, s step, left time.Duration) (_ out
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return stopped, "by a signal"
-	case errors.Is(err, context.DeadlineExceeded) && left < r.limit:
+	case errors.Is(err, context.DeadlineExceeded) && left < r.limitOf(s):
 		return stopped, "by the budget"
 	case errors.Is(err, context.DeadlineExceeded):
-		err = fmt.Errorf("it did not end in %s", r.limit)
+		err = fmt.Errorf("it did not end in %s", r.limitOf(s))
 	}
 	if err = errors.Join(err, readErr); err != nil {
 		// Under another name, so that a later pass does not replace it.

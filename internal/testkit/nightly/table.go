@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// step is one check. It must end within stepLimit on two cores.
+// step is one check. It must end within its limit on two cores.
 type step struct {
 	name    string
 	guess   time.Duration // its time, until the record knows better
@@ -31,6 +31,9 @@ const (
 	clients = kafka + " kcat python3 node npm"
 )
 
+// realSize names the one step that may take longer than stepLimit.
+const realSize = "real-size"
+
 // table returns all steps. Those that never ran run in this order, so what is shipped comes first.
 func table(root fs.FS) ([]step, error) {
 	t, err := readTree(root)
@@ -41,6 +44,7 @@ func table(root fs.FS) ([]step, error) {
 		t.shippedSteps(),
 		[]step{
 			{"aged", 8 * minute, kafka, "make aged"},
+			{realSize, 45 * minute, kafka, "make real-size"},
 			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
 			{"chaos/long-witness", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
 		},
@@ -144,7 +148,7 @@ var both = []string{"embedded", "kafka"}
 // Each other test is a step by itself.
 var ownSteps = []string{
 	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins",
-	"TestAged", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
+	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 
