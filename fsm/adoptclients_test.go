@@ -26,7 +26,7 @@ func TestAdoptedProducerMayRepeatItsBatches(t *testing.T) {
 	}})
 	m.entry(0, adopt, adopt)
 	m.Group = reload(t, m.Group)
-	if n := len(m.Partitions[testTP].producers); n != 1 {
+	if n := m.Partitions[testTP].producers.len(); n != 1 {
 		t.Errorf("%d producers", n)
 	}
 	for seq, want := range map[int32][2]int32{40: {2, 90}, 42: {3, 95}} {

@@ -34,7 +34,7 @@ func (g *Group) adoptProducers(a *AdoptProducers) Result {
 	if !ok {
 		return g.notOpen(a.TP)
 	}
-	if p.NextOffset == a.End && len(p.producers) == 0 {
+	if p.NextOffset == a.End && p.producers.len() == 0 {
 		p.remember(a.Batches, g.ClockMs)
 	}
 	return Result{TP: a.TP}

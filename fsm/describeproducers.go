@@ -18,9 +18,8 @@ func (p *Partition) Producers() []ProducerState {
 			first[t.client] = t.first
 		}
 	}
-	all := make([]ProducerState, 0, p.recent.Len())
-	for e := p.recent.Front(); e != nil; e = e.Next() {
-		pr := e.Value.(*producer)
+	all := make([]ProducerState, 0, p.producers.len())
+	for pr := range p.producers.newestFirst() {
 		s := ProducerState{txnids.ProducerEpoch{Producer: pr.id, Epoch: pr.epoch}, pr.lastSeq, pr.usedMs, -1}
 		if offset, open := first[pr.id]; open {
 			s.FirstOffset = offset
@@ -31,4 +30,4 @@ func (p *Partition) Producers() []ProducerState {
 }
 
 // KnowsProducer reports whether the partition has a producer's sequence.
-func (p *Partition) KnowsProducer(id int64) bool { return p.producers[id] != nil }
+func (p *Partition) KnowsProducer(id int64) bool { return p.producers.get(id) != nil }

@@ -109,6 +109,12 @@ type Group struct {
 
 	KeepsSpans bool // partitions track their size and age for retention; see KeepSpans
 
+	// ProtectsProducers says that no producer is evicted within ProducerProtectionMs; see EvictProducers.
+	ProtectsProducers bool
+
+	// Growth is a high estimate of what the last entry has added to Memory. It is not replicated.
+	Growth int
+
 	Partitions      map[TP]*Partition
 	Topics          map[uint64]*Open           // the newest Open of each topic that has partitions here; never modified
 	SharePartitions sharestate.SharePartitions // not in Partitions, which the applier clones
@@ -131,7 +137,7 @@ func NewGroup(id uint32) *Group {
 // partition. It ignores the catalog's commands.
 func (g *Group) OnlyPartition(tp TP) *Group {
 	c := &Group{ID: g.ID, Index: g.Index, ClockMs: g.ClockMs, CatalogIndex: g.CatalogIndex, Recovery: g.Recovery, KeepsSpans: g.KeepsSpans,
-		Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), onlyPartition: &tp}
+		Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), ProtectsProducers: g.ProtectsProducers, onlyPartition: &tp}
 	if p, ok := g.Partitions[tp]; ok {
 		c.Partitions[tp] = p.clone()
 		c.Topics[tp.Topic] = g.Topics[tp.Topic]
@@ -163,6 +169,8 @@ type gains struct {
 func (g gains) append(p *Partition, it partlog.Item) {
 	before := p.End()
 	p.append(it)
+	g.group.Growth += ProducerMemory * p.producers.added
+	p.producers.added = 0
 	if g.items != nil {
 		*g.items = append(*g.items, Item{Item: it, TP: p.TP, Command: g.at, HashBefore: before.Hash, NextBefore: before.Next, StableAfter: p.StableOffset()})
 	}
@@ -185,7 +193,7 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 			return nil, fmt.Errorf("group %d index %d command %d: %w", g.ID, index, i, err)
 		}
 	}
-	g.Index = index
+	g.Index, g.Growth = index, 0
 	g.ClockMs += int64(min(elapsed, MaxElapsedMs))
 	if g.Catalog != nil {
 		g.Catalog.entry = entry{term, g.StateEpoch()}
@@ -196,6 +204,9 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 		r := g.apply(term, decoded[i], gains{g, at, items})
 		r.At, r.Kind = at, c.Kind
 		results = append(results, r)
+		if !c.Kind.OfPartition() {
+			g.Growth += memoryPerCommandByte*len(c.Body) + partitionMemory*len(r.Partitions)
+		}
 	}
 	return results, nil
 }
@@ -224,6 +235,8 @@ func (g *Group) apply(term uint64, args any, log gains) Result {
 		return g.config(a)
 	case *ExpireProducers:
 		return g.expireProducers()
+	case *EvictProducers:
+		return g.evictProducers(a)
 	case *KeepSpans:
 		return g.keepSpans()
 	case *AdoptProducers:
@@ -290,6 +303,7 @@ func (g *Group) open(a *Open) Result {
 		}
 		if _, ok := g.Partitions[tp]; !ok {
 			g.Partitions[tp] = openPartition(a, tp, g.Recovery)
+			g.Partitions[tp].producers.protected = g.ProtectsProducers
 			if log := a.Adopted.partition(n); log != nil {
 				g.Partitions[tp].remember(log.Senders, g.ClockMs)
 			}

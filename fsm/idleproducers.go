@@ -1,10 +1,5 @@
 package fsm
 
-import (
-	"container/list"
-	"maps"
-)
-
 // IdentityLevel is the feature level with SCRAM users and ExpireProducers. From it on every node
 // enforces ACLs that name a host.
 const IdentityLevel = 4
@@ -17,7 +12,7 @@ type ExpireProducers struct{}
 // HasProducers reports whether a partition remembers a producer.
 func (g *Group) HasProducers() bool {
 	for _, p := range g.Partitions {
-		if len(p.producers) > 0 {
+		if p.producers.len() > 0 {
 			return true
 		}
 	}
@@ -26,27 +21,32 @@ func (g *Group) HasProducers() bool {
 
 func (g *Group) expireProducers() Result {
 	for _, p := range g.Partitions {
-		p.expireProducers(g.ClockMs)
+		p.dropProducers(g.ClockMs - ProducerExpiryMs)
 	}
 	return Result{}
 }
 
-func (p *Partition) expireProducers(nowMs int64) {
-	before := len(p.producers)
-	for e := p.recent.Back(); e != nil && nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs; e = p.recent.Back() {
-		id := e.Value.(*producer).id
-		if p.inTransaction(id) { // newer idle producers expire once this transaction has ended
+// dropProducers drops the producers that were last used before a time, and have no open transaction.
+func (p *Partition) dropProducers(usedBeforeMs int64) {
+	var idle []int64
+	needed := p.producersInTransactions()
+	for pr := range p.producers.oldestFirst() {
+		if pr.usedMs >= usedBeforeMs || needed[pr.id] && !p.producers.protected { // older builds stop at a transaction
 			break
 		}
-		p.recent.Remove(e)
-		delete(p.producers, id)
+		if !needed[pr.id] {
+			idle = append(idle, pr.id)
+		}
+	}
+	if len(idle) == 0 {
+		return
+	}
+
+	for _, id := range idle {
+		p.producers.remove(id)
 		p.expiredBelow = max(p.expiredBelow, uint64(id)+1)
 	}
-	if len(p.producers) < before/2 { // a Go map does not shrink
-		kept := make(map[int64]*list.Element, len(p.producers))
-		maps.Copy(kept, p.producers)
-		p.producers = kept
-	}
+	p.producers.shrink()
 }
 
 // mayHaveForgotten reports whether a producer that the partition does not know may have written to

@@ -33,7 +33,7 @@ func TestShortLivedProducersLeaveNothing(t *testing.T) {
 			m.entry(MaxElapsedMs, cmds...)
 		}
 		for _, p := range m.Partitions {
-			producers += len(p.producers)
+			producers += p.producers.len()
 		}
 		return m, producers
 	}
@@ -69,7 +69,7 @@ func TestAfterProducersExpired(t *testing.T) {
 	}
 	before := m.Encode()
 	m.Group = reload(t, m.Group)
-	if n := len(m.Partitions[testTP].producers); n != 1 || before[len(stateMagic)] != identityStateVersion {
+	if n := m.Partitions[testTP].producers.len(); n != 1 || before[len(stateMagic)] != identityStateVersion {
 		t.Fatalf("%d producers, state version %d", n, before[len(stateMagic)])
 	}
 	if r := m.send(batchSpec{pid: busy}); r.Verdict != Duplicate {

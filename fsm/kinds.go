@@ -35,6 +35,7 @@ const (
 	KindOpenSharePartition   Kind = 94 // create a share-partition
 	KindUpdateSharePartition Kind = 95 // a share group has acknowledged or released records
 	KindDropSharePartition   Kind = 96 // delete a share-partition
+	KindEvictProducers       Kind = 97 // drop idle producers early, to free memory
 )
 
 // The commands of the catalog, in group 0 only.
@@ -134,6 +135,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindRefusedBatch:      decodeJSON[RefusedBatch],
 	KindOpenAdopted:       decodeJSON[Open],
 	KindExpireProducers:   decodeJSON[ExpireProducers],
+	KindEvictProducers:    decodeJSON[EvictProducers],
 	KindKeepSpans:         decodeJSON[KeepSpans],
 	KindForgetLostBatches: decodeJSON[ForgetLostBatches],
 	KindAdoptProducers:    decodeJSON[AdoptProducers],

@@ -148,10 +148,9 @@ func (l *Lookback) replay(entries Entries) error {
 func (l *Lookback) markUncertain() (found bool) {
 	for tp, replayed := range l.replayed.Partitions {
 		known := l.known.Partitions[tp]
-		for id, e := range replayed.producers {
-			agrees := known.mayHaveForgotten(id)
-			if k := known.producers[id]; k != nil {
-				got, want := e.Value.(*producer), k.Value.(*producer)
+		for got := range replayed.producers.newestFirst() {
+			agrees := known.mayHaveForgotten(got.id)
+			if want := known.producers.get(got.id); want != nil {
 				agrees = got.epoch == want.epoch && got.lastSeq == want.lastSeq
 			}
 			if !agrees {
@@ -184,10 +183,10 @@ func (l *Lookback) Apply(index uint64, data []byte) (items []Item, err error) {
 // expect lets a new producer begin with its earliest batch. An uncertain partition takes every batch.
 func (p *lookbackPartition) expect(replayed *Partition, senders []kafkawire.Sender) {
 	for _, s := range senders {
-		switch e := replayed.producers[s.ID]; {
-		case p.uncertain && e != nil:
-			replayed.forgetProducer(e)
-		case !p.uncertain && e == nil:
+		switch known := replayed.KnowsProducer(s.ID); {
+		case p.uncertain && known:
+			replayed.forgetProducer(s.ID)
+		case !p.uncertain && !known:
 			before := p.earliest[s.ID]
 			before.Sequence, before.Count = addSequence(before.Sequence, -1), 1
 			replayed.judge(before, 0, 0)

@@ -166,8 +166,8 @@ func TestMergedEqualsItsParts(t *testing.T) {
 }
 
 func producersOf(m *machine) (out []string) {
-	for e := m.Partitions[testTP].recent.Front(); e != nil; e = e.Next() {
-		out = append(out, fmt.Sprintf("%+v", *e.Value.(*producer)))
+	for pr := range m.Partitions[testTP].producers.newestFirst() {
+		out = append(out, fmt.Sprintf("%+v", *pr))
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"container/list"
 	"math"
 	"slices"
 
@@ -11,17 +10,13 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxProducers is the most idempotent producers that a partition remembers. The least recently used one is evicted
-// first, the same one on every node.
+// MaxProducers is the number of idempotent producers from which a partition evicts one for each new one: see
+// makeRoomForProducer.
 const MaxProducers = 10_000
 
 // ProducerExpiryMs is how long a partition remembers an idle producer, on the replicated
 // clock (in Kafka producer.id.expiration.ms).
 const ProducerExpiryMs = 24 * 60 * 60 * 1000
-
-// keptBatches is how many batches of a producer a partition remembers, to detect duplicates (in Kafka
-// ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
-const keptBatches = 5
 
 // ClientProducerBase is the lowest producer id of clients. The ids with which nodes write to brokers are far above it.
 const ClientProducerBase = int64(1) << 40
@@ -46,32 +41,16 @@ type Partition struct {
 
 	truncateIndex uint64 // Raft index of the last truncation: a Truncate for an earlier entry is rejected
 
-	producers       map[int64]*list.Element // of *producer
-	recent          *list.List              // most recently used first
-	forgotProducers bool                    // producers were evicted, so an unknown one may have written before
-	expiredBelow    uint64                  // an unknown producer with a lower id may have expired: see ExpireProducers
-	lateStarts      []lateStart             // oldest first: see RefusedBatch
+	producers       producerTable
+	forgotProducers bool        // any unknown producer may have written before, until EvictProducers names an id
+	expiredBelow    uint64      // an unknown producer with a lower id may have expired: see ExpireProducers
+	lateStarts      []lateStart // oldest first: see RefusedBatch
 
 	transactions partitionTransactions
 }
 
-type producer struct {
-	id         int64
-	epoch      int16
-	lastSeq    int32
-	usedMs     int64
-	maxDropped int64       // highest offset of this epoch's batches that no longer fit in kept; −1 if all do
-	kept       []keptBatch // oldest first, at most keptBatches, without gaps between their sequences
-}
-
-type keptBatch struct {
-	first, last int32
-	offset      int64
-	count       int32
-}
-
 func newPartition(tp TP, name string, epoch int16) *Partition {
-	return &Partition{TP: tp, Name: name, Epoch: epoch, producers: make(map[int64]*list.Element), recent: list.New()}
+	return &Partition{TP: tp, Name: name, Epoch: epoch}
 }
 
 // clone returns a deep copy.
@@ -79,13 +58,7 @@ func (p *Partition) clone() *Partition {
 	c := *p
 	c.HashPoints, c.Spans = slices.Clone(p.HashPoints), slices.Clone(p.Spans)
 	c.lateStarts, c.transactions = slices.Clone(p.lateStarts), p.transactions.clone()
-	c.producers = make(map[int64]*list.Element, len(p.producers))
-	c.recent = list.New()
-	for e := p.recent.Front(); e != nil; e = e.Next() {
-		cp := *e.Value.(*producer)
-		cp.kept = append([]keptBatch(nil), cp.kept...)
-		c.producers[cp.id] = c.recent.PushBack(&cp)
-	}
+	c.producers = p.producers.clone()
 	return &c
 }
 
@@ -121,29 +94,29 @@ func (p *Partition) judge(s kafkawire.Sender, offset, nowMs int64) PartResult {
 	if s.Sequence < 0 || s.Epoch < 0 {
 		return PartResult{Verdict: Rejected, Code: kerr.InvalidRecord.Code}
 	}
-	e := p.producers[s.ID]
+
+	t := &p.producers
+	n := t.byID[s.ID]
 	switch {
-	case e == nil:
-		if !p.admitsUnknown(s) {
-			return PartResult{Verdict: Rejected, Code: kerr.OutOfOrderSequenceNumber.Code}
-		}
-	case nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs && !p.inTransaction(s.ID):
-		p.forgetProducer(e)
-		e = nil
+	case n == 0 && !p.admitsUnknown(s):
+		return PartResult{Verdict: Rejected, Code: kerr.OutOfOrderSequenceNumber.Code}
+	case n == 0:
+		n = p.addProducer(s, offset, nowMs)
+	case nowMs-t.row(n).usedMs > ProducerExpiryMs && !p.inTransaction(s.ID):
+		p.forgetProducer(s.ID)
+		n = p.addProducer(s, offset, nowMs)
 	default:
-		kept, code := e.Value.(*producer).check(s)
-		if code != 0 {
-			return PartResult{Verdict: Rejected, Code: code}
+		r := t.row(n).check(s, offset)
+		if r.Verdict == Duplicate && t.protected { // it has had no response, and may retry again
+			t.use(n, nowMs)
 		}
-		if kept != nil {
-			return PartResult{Verdict: Duplicate, BaseOffset: kept.offset}
+		if r.Verdict != Appended {
+			return r
 		}
 	}
-	if e == nil {
-		e = p.addProducer(s, offset)
-	}
-	p.recent.MoveToFront(e)
-	e.Value.(*producer).note(s, offset, nowMs)
+
+	t.use(n, nowMs)
+	t.row(n).note(s, offset)
 	return PartResult{Verdict: Appended, BaseOffset: offset}
 }
 
@@ -180,82 +153,18 @@ func (p *Partition) admitsUnknown(s kafkawire.Sender) bool {
 	return p.mayBegin(s.ID, s.Epoch, s.Sequence) || p.mayHaveForgotten(s.ID)
 }
 
-// check follows Kafka's ProducerAppendInfo.checkSequence and
-// ProducerStateEntry.findDuplicateBatch.
-func (pr *producer) check(s kafkawire.Sender) (dup *keptBatch, code int16) {
-	switch {
-	case s.Epoch < pr.epoch:
-		return nil, kerr.InvalidProducerEpoch.Code
-	case s.Epoch > pr.epoch:
-		if s.Sequence != 0 {
-			return nil, kerr.OutOfOrderSequenceNumber.Code
-		}
-		return nil, 0
-	}
-	last := addSequence(s.Sequence, s.Count-1)
-	for i := range pr.kept {
-		if k := &pr.kept[i]; k.first == s.Sequence && k.last == last {
-			return k, 0
-		}
-	}
-	if s.Sequence != addSequence(pr.lastSeq, 1) {
-		return nil, kerr.OutOfOrderSequenceNumber.Code
-	}
-	return nil, 0
-}
-
-func (p *Partition) forgetProducer(e *list.Element) {
-	p.recent.Remove(e)
-	delete(p.producers, e.Value.(*producer).id)
-	p.forgotProducers = true
-}
-
-// producerToEvict returns the least recently used producer without an open transaction.
-func (p *Partition) producerToEvict() *list.Element {
-	needed := make(map[int64]bool, len(p.transactions.open))
-	for _, t := range p.transactions.open {
-		needed[t.client] = true
-	}
-	e := p.recent.Back()
-	for needed[e.Value.(*producer).id] && e.Prev() != nil {
-		e = e.Prev()
-	}
-	return e
-}
-
 // addProducer adds a producer whose first batch here is about to be appended at offset.
-func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element {
-	if p.recent.Len() >= MaxProducers {
-		p.forgetProducer(p.producerToEvict())
-	}
-	mem := &struct { // one allocation, because every batch reads both
-		producer
-		room [keptBatches]keptBatch
-	}{}
-	mem.producer = producer{id: s.ID, epoch: s.Epoch, maxDropped: -1, kept: mem.room[:0]}
-	pr := &mem.producer
+func (p *Partition) addProducer(s kafkawire.Sender, offset, nowMs int64) rowNumber {
+	p.makeRoomForProducer(nowMs)
+	p.dropLateStart(s.ID)
+
+	pr := producer{id: s.ID, epoch: s.Epoch, maxDropped: -1}
 	if s.Sequence != 0 {
 		// The producer wrote here before it was evicted, at unknown offsets.
 		pr.maxDropped = offset - 1
 	}
-	e := p.recent.PushFront(pr)
-	p.producers[pr.id] = e
-	p.dropLateStart(pr.id)
-	return e
-}
-
-// note records a batch that is about to be appended at offset, for deduplication.
-func (pr *producer) note(s kafkawire.Sender, offset, nowMs int64) {
-	if s.Epoch != pr.epoch {
-		pr.epoch, pr.kept, pr.maxDropped = s.Epoch, nil, -1
-	}
-	last := addSequence(s.Sequence, s.Count-1)
-	if len(pr.kept) == keptBatches {
-		pr.maxDropped = pr.kept[0].offset
-		pr.kept = append(pr.kept[:0], pr.kept[1:]...)
-	}
-	pr.kept = append(pr.kept, keptBatch{first: s.Sequence, last: last, offset: offset, count: s.Count})
-	pr.lastSeq, pr.usedMs = last, nowMs
+	p.producers.added++
+	return p.producers.addOldest(pr)
 }
 
 // addSequence adds n to a client's sequence number modulo 2^31

@@ -165,7 +165,7 @@ func TestLeastRecentProducerIsForgotten(t *testing.T) {
 	m.send(batchSpec{pid: 1001, seq: 7})        // refused: does not count as a use
 	m.send(batchSpec{pid: 1001, seq: 0})        // a repeat: does not count either
 	m.send(batchSpec{pid: 1000 + MaxProducers}) // 1001 is forgotten
-	if n := len(m.Partitions[testTP].producers); n != MaxProducers {
+	if n := m.Partitions[testTP].producers.len(); n != MaxProducers {
 		t.Fatalf("%d producers are remembered, want %d", n, MaxProducers)
 	}
 	if r := m.send(batchSpec{pid: 1000, seq: 1}); r.Verdict != Duplicate {
@@ -228,12 +228,11 @@ func dump(g *Group) string {
 
 func dumpPartition(p *Partition) string {
 	var s strings.Builder
-	fmt.Fprintf(&s, "%s %s next %d seq %d hash %x known %d forgot %v\n", p.TP, p.Name, p.NextOffset, p.Sequence, p.Hash, len(p.producers), p.forgotProducers)
+	fmt.Fprintf(&s, "%s %s next %d seq %d hash %x known %d forgot %v\n", p.TP, p.Name, p.NextOffset, p.Sequence, p.Hash, p.producers.len(), p.forgotProducers)
 	fmt.Fprintf(&s, "  start %d epoch %d from %d last %+v checkpoints %+v %+v cut %d\n", p.LogStart, p.Epoch, p.EpochStart, p.LastBatch, p.HashPoints, p.spacing, p.truncateIndex)
 	fmt.Fprintf(&s, "  spans %+v\n", p.Spans)
-	for e := p.recent.Front(); e != nil; e = e.Next() {
-		pr := e.Value.(*producer)
-		if p.producers[pr.id] != e {
+	for pr := range p.producers.newestFirst() {
+		if p.producers.get(pr.id) != pr {
 			s.WriteString("LOST ")
 		}
 		fmt.Fprintf(&s, "  %+v\n", *pr)

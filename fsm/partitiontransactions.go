@@ -178,14 +178,13 @@ func (p *Partition) truncateTransactions(offset int64) {
 
 // recordsFrom counts a producer's records from offset on, if all its batches there are remembered.
 func (p *Partition) recordsFrom(client, offset int64) (records int32, known bool) {
-	e := p.producers[client]
-	if e == nil {
+	pr := p.producers.get(client)
+	if pr == nil {
 		return 0, false
 	}
-	pr := e.Value.(*producer)
-	for _, k := range pr.kept {
-		if k.offset >= offset {
-			records = addSequence(records, k.count)
+	for i := range pr.kept {
+		if pr.offsets[i] >= offset {
+			records = addSequence(records, pr.counts[i])
 		}
 	}
 	return records, pr.maxDropped < offset
@@ -209,6 +208,16 @@ func (p *Partition) StableOffset() int64 {
 // HadTransactions reports whether the log ever had a transactional batch. If so, the sequence of the applier (which writes
 // committed batches to the broker) can no longer be computed from offsets.
 func (p *Partition) HadTransactions() bool { return p.transactions.written }
+
+// NoTransactionsFrom reports whether all transactions are sure to have ended below a position of the log. Their batches
+// and markers take offsets but none of the applier's sequences, so there is none if both have advanced alike.
+func (p *Partition) NoTransactionsFrom(at partlog.Position) bool {
+	offsets := p.NextOffset - at.Offset
+	if at.Flat || !at.Next.Known || at.Next.Epoch != p.Epoch || offsets < 0 || offsets > math.MaxInt32 {
+		return false
+	}
+	return len(p.transactions.open) == 0 && addSequence(at.Next.Sequence, int32(offsets)) == p.Sequence
+}
 
 // HasEnded reports whether the partition has applied a transaction's outcome.
 func (p *Partition) HasEnded(t partlog.Transaction) bool { return p.transactions.hasEnded(t) }

@@ -49,7 +49,7 @@ func (g *Group) refusedBatch(a *RefusedBatch) Result {
 
 // AwaitsFirstBatch reports whether a producer has surely written nothing to the partition.
 func (p *Partition) AwaitsFirstBatch(id int64) bool {
-	return p.producers[id] == nil && !p.mayHaveForgotten(id)
+	return !p.KnowsProducer(id) && !p.mayHaveForgotten(id)
 }
 
 // mayBegin reports whether the first batch of a producer may have a sequence.

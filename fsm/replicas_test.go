@@ -305,8 +305,8 @@ func (g *generator) batch(tp TP) batchSpec {
 		return s
 	}
 	s.pid = 100 + int64(g.rnd.Intn(40)/39)
-	if p := g.state.Partitions[tp]; p != nil && p.producers[s.pid] != nil {
-		pr := p.producers[s.pid].Value.(*producer)
+	if p := g.state.Partitions[tp]; p != nil && p.KnowsProducer(s.pid) {
+		pr := p.producers.get(s.pid)
 		s.epoch, s.seq = pr.epoch, addSequence(pr.lastSeq, 1)
 	}
 	switch g.rnd.Intn(14) {

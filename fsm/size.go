@@ -17,7 +17,7 @@ func (g *Group) Size() (all, consumerGroups int) {
 		consumerGroups = c.Consumers.Size()
 	}
 	for _, p := range g.Partitions {
-		all += 128 + 16*len(p.HashPoints) + 24*len(p.Spans) + 48*len(p.producers)
+		all += 128 + 16*len(p.HashPoints) + 24*len(p.Spans) + 48*p.producers.len()
 	}
 	return all + consumerGroups, consumerGroups
 }

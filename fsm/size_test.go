@@ -41,11 +41,11 @@ func producersState(t testing.TB, partitions int32) *Group {
 func TestStateIsSmall(t *testing.T) {
 	g := producersState(t, 1)
 	p := g.Partitions[TP{Topic: 7, Partition: 0}]
-	if len(p.producers) != MaxProducers || len(p.HashPoints) != MaxHashPoints {
-		t.Fatalf("%d producers, %d checkpoints", len(p.producers), len(p.HashPoints))
+	if p.producers.len() != MaxProducers || len(p.HashPoints) != MaxHashPoints {
+		t.Fatalf("%d producers, %d checkpoints", p.producers.len(), len(p.HashPoints))
 	}
-	for _, e := range p.producers {
-		if n := len(e.Value.(*producer).kept); n != keptBatches {
+	for pr := range p.producers.newestFirst() {
+		if n := pr.kept; n != keptBatches {
 			t.Fatalf("a producer with %d batches", n)
 		}
 	}

@@ -19,9 +19,10 @@ import (
 //
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
 //	          feature level if the catalog has one; at least 8 if producers have expired,
-//	          9 if the group keeps spans, 11 if a partition knows transactions, and 13 with share-partitions
+//	          9 if the group keeps spans, 11 if a partition knows transactions, 13 with share-partitions,
+//	          and 15 if it protects producers
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
-//	byte      1 if the group keeps spans (from version 9 on)
+//	byte      1 if the group keeps spans (from version 9 on), plus 2 if it protects producers (from version 15 on)
 //	count     topics, sorted by id: the newest Open as JSON
 //	count     partitions, sorted: see statepartition.go; each followed by its spans: see spans.go
 //	byte      1 if the catalog follows (group 0): the catalog as JSON, then
@@ -76,7 +77,7 @@ func (g *Group) Encode() []byte {
 	b = binary.AppendUvarint(b, g.PartitionsVersion)
 	b = binary.AppendUvarint(b, uint64(g.Recovery))
 	if version >= spansStateVersion {
-		b = append(b, codec.Flag(g.KeepsSpans))
+		b = append(b, codec.Flag(g.KeepsSpans)|codec.Flag(g.ProtectsProducers)<<1)
 	}
 	b = binary.AppendUvarint(b, uint64(len(g.Topics)))
 	for _, id := range slices.Sorted(maps.Keys(g.Topics)) {
@@ -100,7 +101,8 @@ func (g *Group) Encode() []byte {
 		}
 	}
 	b = g.appendShares(b)
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return bytes.Clone(b) // checkpoints are kept, and the estimate may be three times too high
 }
 
 // stateVersion returns the oldest format version that has everything in this group, so that
@@ -108,6 +110,8 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < EvictionLevel) && g.ProtectsProducers:
+		return evictionStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < ShareLevel) && g.hasShares():
 		return sharesStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < TransactionLevel) && g.knowsTransactions():
@@ -154,7 +158,7 @@ func decodeGroup(data []byte) (*Group, error) {
 	g.CatalogIndex = r.Number("level", 1<<64-1)
 	g.PartitionsVersion = r.Number("shape", 1<<64-1)
 	g.Recovery = int16(r.Number("recovery number", 1<<15-1))
-	g.KeepsSpans = version >= spansStateVersion && r.Number("keeps spans", 1) == 1
+	g.decodeFlags(r, version)
 	g.decodeTopics(r)
 	g.decodePartitions(r)
 	g.decodeCatalog(r, version)
@@ -163,6 +167,17 @@ func decodeGroup(data []byte) (*Group, error) {
 		return nil, err
 	}
 	return g, nil
+}
+
+func (g *Group) decodeFlags(r *stateReader, version byte) {
+	var flags uint64
+	switch {
+	case version >= evictionStateVersion:
+		flags = r.Number("flags", 3)
+	case version >= spansStateVersion:
+		flags = r.Number("keeps spans", 1)
+	}
+	g.KeepsSpans, g.ProtectsProducers = flags&1 != 0, flags&2 != 0
 }
 
 func (g *Group) decodeTopics(r *stateReader) {
@@ -182,7 +197,7 @@ func (g *Group) decodePartitions(r *stateReader) {
 	var last *Partition
 	withPartitions := make(map[uint64]struct{})
 	for range r.Each("partitions", minPartitionSize) {
-		p := r.partition(g.ClockMs)
+		p := r.partition(g.ClockMs, g.ProtectsProducers)
 		if g.KeepsSpans {
 			r.spans(p, g.ClockMs)
 		}

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"container/list"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -202,7 +201,7 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 				p.NextOffset = i + 1
 				p.HashPoints = append(p.HashPoints, partlog.HashPoint{Offset: i})
 			}
-			p.LastBatch, p.producers, p.recent = partlog.Header{}, nil, list.New()
+			p.LastBatch, p.producers = partlog.Header{}, producerTable{}
 		},
 		"two hash points at one offset": func(_ *Group, p *Partition) {
 			p.HashPoints = append(p.HashPoints, p.HashPoints[len(p.HashPoints)-1])
@@ -210,14 +209,14 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 		"hash point after the log end": func(_ *Group, p *Partition) { p.HashPoints[0].Offset = p.NextOffset + 1 },
 		"too many producers": func(_ *Group, p *Partition) {
 			for i := range int64(MaxProducers) {
-				p.recent.PushBack(&producer{id: 1000 + i, maxDropped: -1})
+				p.producers.addOldest(producer{id: 1000 + i, maxDropped: -1})
 			}
 		},
-		"a producer twice":               func(_ *Group, p *Partition) { p.recent.PushBack(p.recent.Front().Value) },
-		"producer used in the future":    func(g *Group, p *Partition) { p.recent.Front().Value.(*producer).usedMs = g.ClockMs + 1 },
-		"an empty kept batch":            func(_ *Group, p *Partition) { p.recent.Front().Value.(*producer).kept[0].count = 0 },
-		"kept below dropped":             func(_ *Group, p *Partition) { p.recent.Front().Value.(*producer).maxDropped = p.NextOffset - 1 },
-		"six kept batches":               func(_ *Group, p *Partition) { p.recent.Front().Value.(*producer).kept = make([]keptBatch, 6) },
+		"a producer twice":               func(_ *Group, p *Partition) { p.producers.addOldest(p.producers.rows[0].producer) },
+		"producer used in the future":    func(g *Group, p *Partition) { p.producers.row(p.producers.newest).usedMs = g.ClockMs + 1 },
+		"an empty kept batch":            func(_ *Group, p *Partition) { p.producers.row(p.producers.newest).counts[0] = 0 },
+		"kept below dropped":             func(_ *Group, p *Partition) { p.producers.row(p.producers.newest).maxDropped = p.NextOffset - 1 },
+		"too many kept batches":          func(_ *Group, p *Partition) { p.producers.row(p.producers.newest).kept = -1 },
 		"catalog outside group 0":        func(g *Group, _ *Partition) { g.ID = 1 },
 		"no catalog":                     func(g *Group, _ *Partition) { g.Catalog = nil },
 		"feature level without a seed":   func(g *Group, _ *Partition) { g.Catalog.FeatureLevel = 1 },

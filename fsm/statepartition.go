@@ -60,25 +60,24 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 		b = binary.AppendUvarint(b, p.expiredBelow)
 	}
 	b = p.appendTransactions(p.appendLateStarts(b))
-	b = codec.AppendNumbers(b, int64(p.recent.Len()))
-	for e := p.recent.Front(); e != nil; e = e.Next() {
-		b = e.Value.(*producer).appendTo(b, p.NextOffset, nowMs)
+	b = codec.AppendNumbers(b, int64(p.producers.len()))
+	for pr := range p.producers.newestFirst() {
+		b = pr.appendTo(b, p.NextOffset, nowMs)
 	}
 	return b
 }
 
 func (pr *producer) appendTo(b []byte, end, nowMs int64) []byte {
-	b = codec.AppendNumbers(b, pr.id, int64(pr.epoch), int64(pr.lastSeq), nowMs-pr.usedMs, pr.maxDropped+1, int64(len(pr.kept)))
-	for i := len(pr.kept) - 1; i >= 0; i-- {
-		k := &pr.kept[i]
-		b = codec.AppendNumbers(b, end-k.offset-int64(k.count), int64(k.count))
-		end = k.offset
+	b = codec.AppendNumbers(b, pr.id, int64(pr.epoch), int64(pr.lastSeq), nowMs-pr.usedMs, pr.maxDropped+1, int64(pr.kept))
+	for i := pr.kept - 1; i >= 0; i-- {
+		b = codec.AppendNumbers(b, end-pr.offsets[i]-int64(pr.counts[i]), int64(pr.counts[i]))
+		end = pr.offsets[i]
 	}
 	return b
 }
 
 // partition reads what Partition.appendTo wrote.
-func (r *stateReader) partition(nowMs int64) *Partition {
+func (r *stateReader) partition(nowMs int64, protectsProducers bool) *Partition {
 	tp := TP{Topic: r.Number("topic id", math.MaxUint64), Partition: int32(uint32(r.Number("partition", math.MaxUint32)))}
 	p := newPartition(tp, r.String("topic name"), 0)
 	p.NextOffset = r.Int62("next offset")
@@ -106,6 +105,7 @@ func (r *stateReader) partition(nowMs int64) *Partition {
 		}
 		p.HashPoints = append(p.HashPoints, c)
 	}
+	p.producers.protected = protectsProducers
 	r.producers(p, nowMs)
 	return p
 }
@@ -138,19 +138,20 @@ func (r *stateReader) producers(p *Partition, nowMs int64) {
 		r.transactions(p)
 	}
 	n := r.Count("producers", minProducerSize)
-	if n > MaxProducers {
+	if n > MaxProducers && !p.producers.protected {
 		r.Fail("%s has %d producers", p.TP, n)
 	}
+	p.producers.rows = make([]producerRow, 0, min(n, MaxProducers))
 	for i := 0; i < n && r.Err == nil; i++ {
-		pr := &producer{id: r.Int63("producer id"), epoch: r.Int15("producer epoch"), lastSeq: r.Int31("last sequence")}
+		pr := producer{id: r.Int63("producer id"), epoch: r.Int15("producer epoch"), lastSeq: r.Int31("last sequence")}
 		pr.usedMs = nowMs - int64(r.Number("age of a producer", uint64(nowMs)))
 		pr.maxDropped = int64(r.Number("batches of a producer", uint64(p.NextOffset))) - 1
-		r.kept(pr, p.NextOffset)
-		if _, ok := p.producers[pr.id]; ok {
+		r.kept(&pr, p.NextOffset)
+		if p.KnowsProducer(pr.id) {
 			r.Fail("%s has producer %d twice", p.TP, pr.id)
 			return
 		}
-		p.producers[pr.id] = p.recent.PushBack(pr)
+		p.producers.addOldest(pr)
 	}
 }
 
@@ -160,20 +161,16 @@ func (r *stateReader) kept(pr *producer, end int64) {
 	if n == 0 || r.Err != nil {
 		return
 	}
-	pr.kept = make([]keptBatch, n)
-	last := pr.lastSeq
+	pr.kept = int8(n)
 	for i := n - 1; i >= 0; i-- {
-		k := &pr.kept[i]
 		end -= int64(r.Number("place of a kept batch", uint64(end)))
-		k.count = int32(r.Number("size of a kept batch", min(uint64(end), math.MaxInt32)))
-		if k.count == 0 {
+		pr.counts[i] = int32(r.Number("size of a kept batch", min(uint64(end), math.MaxInt32)))
+		if pr.counts[i] == 0 {
 			r.Fail("a kept batch of producer %d is empty", pr.id)
 			return
 		}
-		end -= int64(k.count)
-		k.offset, k.last = end, last
-		k.first = addSequence(last, 1-k.count)
-		last = addSequence(k.first, -1)
+		end -= int64(pr.counts[i])
+		pr.offsets[i] = end
 	}
 	if pr.maxDropped >= end {
 		r.Fail("producer %d has kept batches below %d", pr.id, pr.maxDropped)

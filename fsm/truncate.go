@@ -159,9 +159,9 @@ func (p *Partition) isBatchBoundary(offset int64) bool {
 	if l := &p.LastBatch; l.Count > 0 && offset > l.Base {
 		return false
 	}
-	for e := p.recent.Front(); e != nil; e = e.Next() {
-		for _, k := range e.Value.(*producer).kept {
-			if k.offset < offset && offset < k.offset+int64(k.count) {
+	for pr := range p.producers.newestFirst() {
+		for i := range pr.kept {
+			if pr.offsets[i] < offset && offset < pr.offsets[i]+int64(pr.counts[i]) {
 				return false
 			}
 		}
@@ -208,25 +208,14 @@ func (p *Partition) truncate(a *Truncate, index uint64) {
 
 // truncateProducers forgets the batches from offset on.
 func (p *Partition) truncateProducers(offset int64) {
-	for e := p.recent.Front(); e != nil; {
-		next := e.Next()
-		if !e.Value.(*producer).truncate(offset) {
-			p.forgetProducer(e)
+	var unknown []int64
+	for pr := range p.producers.newestFirst() {
+		if !pr.truncate(offset) {
+			unknown = append(unknown, pr.id)
 		}
-		e = next
 	}
-}
 
-// truncate removes the producer's batches from offset on. It returns false if the
-// producer's next sequence is unknown then.
-func (pr *producer) truncate(offset int64) bool {
-	n := len(pr.kept)
-	for n > 0 && pr.kept[n-1].offset >= offset {
-		n--
+	for _, id := range unknown {
+		p.forgetProducer(id)
 	}
-	if n < len(pr.kept) {
-		pr.lastSeq = addSequence(pr.kept[n].first, -1)
-		pr.kept = pr.kept[:n]
-	}
-	return n > 0 || pr.maxDropped < offset
 }

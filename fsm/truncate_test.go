@@ -300,10 +300,10 @@ func truncateAndResend(t *testing.T, rnd *rand.Rand) {
 		p.Epoch != q.Epoch || p.EpochStart != q.EpochStart || p.LogStart != q.LogStart || p.forgotProducers != q.forgotProducers {
 		t.Errorf("after a cut:\n%s\nnever there:\n%s", dumpPartition(p), dumpPartition(q))
 	}
-	for pid, e := range q.producers {
-		x, y := *p.producers[pid].Value.(*producer), *e.Value.(*producer)
-		if x.epoch != y.epoch || x.lastSeq != y.lastSeq || !slices.Equal(x.kept, y.kept) {
-			t.Errorf("producer %d: after a cut %+v, never there %+v", pid, x, y)
+	for pr := range q.producers.newestFirst() {
+		x, y := *p.producers.get(pr.id), *pr
+		if x.epoch != y.epoch || x.lastSeq != y.lastSeq || x.offsets != y.offsets || x.counts != y.counts {
+			t.Errorf("producer %d: after a cut %+v, never there %+v", pr.id, x, y)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) er
 
 // serve runs a node until a signal stops it or it cannot continue.
 func serve(cfg configs.Config, queue *logqueue.Queue) error {
-	limitMemory(cfg.Limits.MemoryBudget)
+	followState := limitMemory(cfg.Limits.MemoryBudget)
 	log, output := processLog(cfg.Log, queue)
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
@@ -107,6 +107,7 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	if err != nil {
 		return err
 	}
+	n.OnStateMemory(followState)
 	if err := n.Open(); err != nil {
 		return errors.Join(err, n.Close())
 	}

@@ -124,6 +124,18 @@ func (s *State) Size() (n int) {
 	return n
 }
 
+// Memory estimates the bytes on the heap. It visits every committed offset.
+func (s *State) Memory() int {
+	n := s.Size()
+	for _, g := range s.Groups {
+		n += (offsetMemory - offsetBytes) * len(g.Offsets)
+	}
+	return n
+}
+
+// An offset without its metadata: encoded, and in a map that is partly empty.
+const offsetBytes, offsetMemory = 48, 110
+
 // Group is a consumer group that has committed offsets or had members. It is
 // modified in place: readers copy what they need.
 type Group struct {
@@ -154,7 +166,7 @@ func (g *Group) size() int {
 		n += 32 * (1 + len(t.Starts))
 	}
 	for _, o := range g.Offsets {
-		n += 48 + len(o.Metadata)
+		n += offsetBytes + len(o.Metadata)
 	}
 	if g.Generation != nil {
 		n += len(g.Generation.roster) + len(g.Generation.assignments)

@@ -32,6 +32,15 @@ func (qs SharePartitions) All() iter.Seq2[Key, *SharePartition] {
 	}
 }
 
+// Memory estimates the bytes on the heap.
+func (qs SharePartitions) Memory() int {
+	n := 256 * len(qs) // a partition's map
+	for k, q := range qs.All() {
+		n += 110 + len(k.Group) + 24*cap(q.Runs)
+	}
+	return n
+}
+
 func (qs SharePartitions) put(k Key, q *SharePartition) {
 	if qs[k.TP] == nil {
 		qs[k.TP] = make(map[string]*SharePartition)

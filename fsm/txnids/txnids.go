@@ -132,6 +132,9 @@ func (ts *Transactions) Size() int {
 	return n
 }
 
+// Memory estimates the bytes on the heap.
+func (ts *Transactions) Memory() int { return ts.Size() + 236*len(ts.byName) }
+
 // Named returns a transactional id, nil if it is not known.
 func (ts *Transactions) Named(id string) *TransactionalID { return ts.byName[id] }
 

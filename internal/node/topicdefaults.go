@@ -60,7 +60,7 @@ func (c catalogDefaults) Replace(ctx context.Context, d fsm.Defaults) error {
 }
 
 func (n *Node) topicFindings() (problems, warnings []string) {
-	return nil, append(n.topics.Warnings(), n.applier.TopicWarnings()...)
+	return nil, n.topics.Warnings()
 }
 
 // exchangeDefaults creates a topicdefaults.Defaults, and connects it to its peers on the other nodes.

@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/groups/coordinator"
@@ -32,6 +33,7 @@ type Process interface {
 	Addrs() []net.Addr
 	Failed() (raft, applier <-chan struct{})
 	Err() error
+	OnStateMemory(func(bytes int))
 }
 
 // NewProcess creates a witness if node.witness is set, and otherwise a Node.
@@ -92,6 +94,7 @@ func (w *witness) partsConfig(groups uint32, output LogOutput) parts.Config {
 	cfg, self, largest := w.cfg, w.cfg.Node.ID, int(w.cfg.Raft.MaxEntryBytes)
 	noBroker := func() monitor.BrokerReport { return monitor.BrokerReport{Witness: true} }
 	return parts.Config{
+		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.version, Settings: cfg.Shared(),
 			Broker: noBroker, BrokerChanged: func() <-chan struct{} { return nil },
 			Recovery: func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },

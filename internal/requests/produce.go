@@ -99,6 +99,7 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
+	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	g := c.view.GroupOf(topic.ID, partition)
 	switch size := len(batch.Batch); {
 	case g == nil:
@@ -107,6 +108,9 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	case size > c.cfg.MaxBatchBytes:
 		refuse(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", size, c.cfg.MaxBatchBytes))
 		return
+	case !c.cfg.StateSize.AdmitsBatch(g, tp, batch.Batch.Sender()) && g.Leading.Get() != nil:
+		refuse(kerr.NotEnoughReplicas.Code, "the cluster has no memory for another producer until idle ones are evicted; see lockstep status")
+		return
 	case batch.Merges() && !c.mayMerge(batch.Batch):
 		batch = kafkawire.Part{Batch: batch.Batch}
 	}
@@ -114,7 +118,6 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	now := time.Now()
 	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
-	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	if mutant.On(mutant.AckBeforeCommit) {
 		c.ackUncommitted(g, tp, batch.Batch, a)
 	}

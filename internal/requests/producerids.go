@@ -14,8 +14,8 @@ import (
 const producerBlock = 1000
 
 // blockLifetime is how long a node hands out ids of one block. The limit ensures that a new producer has a higher id than every
-// expired producer, so that partitions can tell the two apart.
-const blockLifetime = time.Hour
+// expired or evicted producer, so that partitions can tell the two apart.
+const blockLifetime = fsm.ProducerProtectionMs * time.Millisecond / 3
 
 // producerIDs hands out the ids of a reserved block.
 type producerIDs struct {

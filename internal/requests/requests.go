@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/security/aclsync"
@@ -26,7 +27,8 @@ type Config struct {
 	Self   int32
 	Groups uint32
 
-	MaxBatchBytes int // a larger batch is refused before it is proposed
+	MaxBatchBytes int              // a larger batch is refused before it is proposed
+	StateSize     *statesize.Meter // refuses new producers while the replicated state is at its limit
 
 	// GroupSettings returns the local broker's settings for consumer groups.
 	GroupSettings func() coordinator.Settings

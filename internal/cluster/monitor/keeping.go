@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -8,8 +9,9 @@ import (
 
 // Keeping holds a node's retention settings for consumer offsets and transactional ids. The catalog's leader applies them.
 type Keeping struct {
-	Offsets          time.Duration `json:"offsets"`           // groups.offsets_retention
-	TransactionalIDs int32         `json:"transactional_ids"` // transactions.max_ids
+	Offsets          time.Duration `json:"offsets"`                // groups.offsets_retention
+	TransactionalIDs int32         `json:"transactional_ids"`      // transactions.max_ids
+	StateMemory      int           `json:"state_memory,omitempty"` // above it producers are evicted; 0: unknown
 }
 
 // keepEverything is assumed for a node whose settings are unknown. The duration is halved so that sums do not overflow.
@@ -20,6 +22,7 @@ var keepEverything = Keeping{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.
 func (c *Monitor) Keeping() Keeping {
 	announced := c.Announcements()
 	offsets, ids := []time.Duration{}, []int32{}
+	var memory []int
 	for _, id := range c.node.Catalog().Voters() {
 		k := keepEverything
 		if a := announced[id]; id == c.cfg.Self {
@@ -28,12 +31,19 @@ func (c *Monitor) Keeping() Keeping {
 			k = a.Keeping
 		}
 		offsets, ids = append(offsets, k.Offsets), append(ids, k.TransactionalIDs)
+		memory = append(memory, cmp.Or(k.StateMemory, math.MaxInt))
 	}
 	if len(ids) == 0 {
 		return keepEverything
 	}
 	slices.Sort(offsets)
 	slices.Sort(ids)
-	majority := len(ids) / 2
-	return Keeping{max(offsets[majority], c.cfg.Keeping.Offsets), max(ids[majority], c.cfg.Keeping.TransactionalIDs)}
+	slices.Sort(memory)
+
+	majority, own := len(ids)/2, c.cfg.Keeping
+	agreed := Keeping{Offsets: max(offsets[majority], own.Offsets), TransactionalIDs: max(ids[majority], own.TransactionalIDs)}
+	if memory[majority] < math.MaxInt {
+		agreed.StateMemory = max(memory[majority], own.StateMemory)
+	}
+	return agreed
 }

@@ -1,12 +1,15 @@
-// Package statesize measures the replicated state, and warns when it nears its limits. A Raft group whose state no longer fits
-// into a snapshot can neither trim its log nor add a node.
+// Package statesize measures the replicated state, and keeps it within its limits. All nodes hold the same state, so they
+// would run out of memory together. And a Raft group whose state no longer fits into a snapshot can neither trim its log nor
+// add a node.
 package statesize
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,86 +18,162 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Limits are in bytes. The status warns from half of each.
+// Limits are in bytes. The status warns from half of each. Zero stands for the default.
 type Limits struct {
 	State          int // of one Raft group
 	ConsumerGroups int // at this size the coordinator rejects new groups
+	Memory         int // of all Raft groups, on the heap
 }
 
 // Default allows the state half of a snapshot's 1 GiB, because a snapshot also holds a checkpoint (an older state).
-var Default = Limits{State: 512 << 20, ConsumerGroups: 384 << 20}
+var Default = Limits{State: 512 << 20, ConsumerGroups: 384 << 20, Memory: 512 << 20}
 
 // Group is a Raft group's state machine.
 type Group interface{ Read(func(*fsm.Group)) }
 
 // Meter caches the last measured sizes. It is safe for concurrent use.
 type Meter struct {
+	// Set before Open.
+	AgreedLimit func() int      // the memory limit that a majority of the nodes does not exceed; 0: unknown
+	OnMeasured  func(bytes int) // gets the state's memory
+
 	limits Limits
 	read   func(func(*fsm.Group)) // visits the Raft groups in order
 	stop   func()
 
+	untilDue      atomic.Int64  // the growth that is left until the next measurement
+	due           chan struct{} // capacity 1
+	producersFull atomic.Bool
+	refused       refusals
+
 	mu             sync.Mutex // guards what follows
 	states         []int      // by Raft group
 	consumerGroups int
+	memory         usage
+	agreed         bool // memory has the AgreedLimit
 }
 
 // New returns a meter that has measured nothing yet.
 func New[G Group](limits Limits, groups func() []G) *Meter {
-	return &Meter{limits: limits, stop: func() {}, read: func(f func(*fsm.Group)) {
+	limits.State = cmp.Or(limits.State, Default.State)
+	limits.ConsumerGroups = cmp.Or(limits.ConsumerGroups, Default.ConsumerGroups)
+	limits.Memory = cmp.Or(limits.Memory, Default.Memory)
+
+	m := &Meter{AgreedLimit: func() int { return 0 }, OnMeasured: func(int) {}, limits: limits, stop: func() {},
+		due: make(chan struct{}, 1), memory: usage{limit: limits.Memory}}
+	m.read = func(f func(*fsm.Group)) {
 		for _, g := range groups() {
 			g.Read(f)
 		}
-	}}
+	}
+	return m
 }
 
-// Open measures the groups every second, until Close. A state machine waits while it is measured, so a
-// large one is measured less often.
-func (m *Meter) Open() {
+// MemoryLimit returns this node's own limit.
+func (m *Meter) MemoryLimit() int { return m.limits.Memory }
+
+// Open measures the groups, and runs the tasks, until Close.
+func (m *Meter) Open(tasks ...func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	m.stop = func() { cancel(); running.Wait() }
-	running.Go(func() {
-		for took := time.Duration(0); watch.Pause(ctx, min(max(time.Second, 200*took), time.Minute)); { // 0.5 % of the time
-			began := time.Now()
-			m.measure()
-			took = time.Since(began)
+
+	running.Go(func() { m.run(ctx) })
+	for _, task := range tasks {
+		running.Go(func() { task(ctx) })
+	}
+}
+
+// run measures every second, and when the state may have reached a limit. A state machine waits while it is measured, so
+// that takes 0.5 % of the time, and at most 10 % in a burst.
+func (m *Meter) run(ctx context.Context) {
+	for took := time.Duration(0); watch.Pause(ctx, min(9*took, time.Second)); {
+		select {
+		case <-time.After(min(max(time.Second, 200*took), time.Minute)):
+		case <-m.due:
+		case <-ctx.Done():
+			return
 		}
-	})
+
+		began := time.Now()
+		m.measure()
+		took = time.Since(began)
+		m.refused.expire()
+	}
+}
+
+// NoteGrowth notes that the state may have grown by so many bytes. It does not block.
+func (m *Meter) NoteGrowth(bytes int) {
+	if m.untilDue.Add(-int64(bytes)) <= 0 {
+		watch.Signal(m.due)
+	}
 }
 
 // Close stops the measuring.
 func (m *Meter) Close() { m.stop() }
 
 func (m *Meter) measure() {
+	left := m.untilDue.Load()
+	memory := usage{limit: m.limits.Memory}
 	var states []int
 	consumerGroups := 0
 	m.read(func(s *fsm.Group) {
 		all, consumers := s.Size()
 		states, consumerGroups = append(states, all), consumerGroups+consumers
+		memory.Add(s)
 	})
+
+	agreed := 0
+	if 2*memory.Total() >= memory.limit {
+		agreed = m.AgreedLimit()
+		memory.limit = max(memory.limit, agreed)
+	}
+
+	m.mu.Lock()
+	m.states, m.consumerGroups = states, consumerGroups
+	m.memory, m.agreed = memory, agreed > 0
+	m.mu.Unlock()
+
+	m.producersFull.Store(memory.roomForProducers() <= 0)
+	m.untilDue.Add(int64(memory.nextMeasurement()) - left) // growth during the measurement still counts
+	m.OnMeasured(memory.Total())
+}
+
+// excessProducers returns how many producers to evict. An eviction cannot be undone, so one node's budget never causes it.
+func (m *Meter) excessProducers() int {
+	producers := 0
+	m.read(func(s *fsm.Group) { producers += s.ProducerCount() })
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.states, m.consumerGroups = states, consumerGroups
+	if !m.agreed {
+		return 0
+	}
+
+	now := m.memory
+	now.Producers = producers * fsm.ProducerMemory // another node may have evicted since the measurement
+	return now.excessProducers()
 }
 
 // ConsumerGroupsFull says whether consumer groups have reached their limit.
 func (m *Meter) ConsumerGroupsFull() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.consumerGroups >= m.limits.ConsumerGroups
+	return m.consumerGroups >= m.limits.ConsumerGroups || m.memory.roomForGroups() <= 0
 }
 
 // CatalogFull says whether the state of the catalog's Raft group has reached its limit.
 func (m *Meter) CatalogFull() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.states) > 0 && m.states[fsm.CatalogGroup] >= m.limits.State
+	return len(m.states) > 0 && m.states[fsm.CatalogGroup] >= m.limits.State || m.memory.roomInCatalog() <= 0
 }
 
 // Findings returns status messages: a warning from half of a limit, a problem from the limit on.
 func (m *Meter) Findings() (problems, warnings []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	problems, warnings = m.memory.findings(m.limits.Memory)
 	judge := func(what string, size, limit int, atLimit, next string) {
 		if 2*size < limit {
 			return
@@ -119,16 +198,27 @@ func (m *Meter) Findings() (problems, warnings []string) {
 	return problems, warnings
 }
 
-var stateDesc = prometheus.NewDesc("lockstep_state_bytes", "The estimated size of a Raft group's replicated state.", []string{"group"}, nil)
+var (
+	stateDesc  = prometheus.NewDesc("lockstep_state_bytes", "The estimated size of a Raft group's replicated state.", []string{"group"}, nil)
+	memoryDesc = prometheus.NewDesc("lockstep_state_memory_bytes", "The estimated memory of the replicated state.", nil, nil)
+	limitDesc  = prometheus.NewDesc("lockstep_state_memory_limit_bytes", "The part of limits.memory_budget that the replicated state may take.", nil, nil)
+)
 
 // Describe implements prometheus.Collector.
-func (m *Meter) Describe(ch chan<- *prometheus.Desc) { ch <- stateDesc }
+func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
+	ch <- stateDesc
+	ch <- memoryDesc
+	ch <- limitDesc
+}
 
 // Collect implements prometheus.Collector.
 func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
-	states := m.states
+	states, memory := m.states, m.memory.Total()
 	m.mu.Unlock()
+
+	ch <- prometheus.MustNewConstMetric(memoryDesc, prometheus.GaugeValue, float64(memory))
+	ch <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(m.limits.Memory))
 	for group, size := range states {
 		ch <- prometheus.MustNewConstMetric(stateDesc, prometheus.GaugeValue, float64(size), strconv.Itoa(group))
 	}

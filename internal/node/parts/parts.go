@@ -2,7 +2,6 @@
 package parts
 
 import (
-	"cmp"
 	"slices"
 
 	"lockstep/internal/adopt"
@@ -28,6 +27,8 @@ type Parts struct {
 	Transactions    *transactions.Transactions
 	SharePartitions *sharepartition.Manager
 	StateSize       *statesize.Meter
+
+	evictor *statesize.Evictor
 }
 
 // Config has the settings of each part.
@@ -39,7 +40,7 @@ type Config struct {
 
 	Transactions    transactions.Config
 	SharePartitions sharepartition.Config // without Self and Logger
-	StateLimits     statesize.Limits      // lower in tests; zero: statesize.Default
+	StateLimits     statesize.Limits
 }
 
 // Applier is the component that writes committed Raft entries to the local broker.
@@ -52,14 +53,15 @@ type Applier interface {
 // Connect creates the components for a Raft node that is not open yet. foreign lists the broker's topics that Lockstep does not
 // manage; nil means there are none.
 func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
-	p := &Parts{StateSize: statesize.New(cmp.Or(cfg.StateLimits, statesize.Default), n.Groups)}
+	p := &Parts{StateSize: statesize.New(cfg.StateLimits, n.Groups)}
 	ofBroker := cfg.Requests.GroupSettings
 	cfg.Requests.GroupSettings = func() coordinator.Settings {
 		s := ofBroker()
 		s.Full, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
 		return s
 	}
-	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
+	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
+		StateMemory: p.StateSize.MemoryLimit()}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
 		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings,
 		func() (problems, warnings []string) { return p.LogAgeFindings() },
@@ -74,6 +76,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.ListsTopics = foreign != nil
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
+	p.limitState(&cfg.Requests, n)
 	var brokers *adopt.BrokerTopics
 	var topics requests.TopicChecker
 	if foreign != nil {
@@ -91,6 +94,16 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	return p
 }
 
+// limitState connects what keeps the replicated state within its memory.
+func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
+	for _, g := range n.Groups() {
+		g.OnGrowth(p.StateSize.NoteGrowth)
+	}
+	cfg.StateSize = p.StateSize
+	p.StateSize.AgreedLimit = func() int { return p.Monitor.Keeping().StateMemory }
+	p.evictor = &statesize.Evictor{Meter: p.StateSize, Node: n, Away: p.Monitor.Away, Logger: cfg.Logger}
+}
+
 func (p *Parts) coordinatorFindings() (problems, warnings []string) {
 	if c := p.Requests.GroupCoordinator(); c != nil {
 		return c.Findings()
@@ -106,7 +119,7 @@ func (p *Parts) Open() {
 	p.SharePartitions.Open()
 	p.Controller.Open()
 	p.Adopter.Open()
-	p.StateSize.Open()
+	p.StateSize.Open(p.evictor.Run)
 }
 
 // Close stops all parts.

@@ -94,6 +94,7 @@ func (m *machine) Checkpoint() (*fsm.Group, error) {
 		return nil, fmt.Errorf("read the checkpoint: %w", err)
 	}
 	g.Index = max(g.Index, index)
+	g.DropCoordinatorState()
 	return g, nil
 }
 

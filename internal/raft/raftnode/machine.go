@@ -54,6 +54,8 @@ type changes struct {
 	partitions watch.Index  // fsm.Group.PartitionsVersion
 	catalog    watch.Index  // fsm.Catalog.Version
 	atMs       atomic.Int64 // this node's time; set with machine.mu held
+
+	onGrowth atomic.Pointer[func(bytes int)]
 }
 
 func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machine {
@@ -75,6 +77,7 @@ func (m *machine) Apply(l *raft.Log) any {
 		return nil
 	}
 	m.noteMerges(results)
+	m.changes.noteGrowth(m.state.Growth)
 	m.outcomes.NoteApplied(l.Index, l.Term, results)
 	m.publish(l.Index)
 	m.onProgress(len(l.Data) + logsize.EntryOverhead)

@@ -25,9 +25,6 @@ func (a *Applier) IsBound(info broker.TopicInfo) bool { return a.topics.IsBound(
 // HadTopic reports whether a topic of the catalog has or had that name on this node.
 func (a *Applier) HadTopic(name string) bool { return a.topics.HadName(name) }
 
-// TopicWarnings returns the warnings about bindings (catalog topic to broker topic) for lockstep status. Call after Open.
-func (a *Applier) TopicWarnings() []string { return a.topics.Warnings() }
-
 // Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers (placeholder batches).
 func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic) }
 

@@ -10,7 +10,7 @@ import (
 
 // gap fills any missing offsets below a position with fillers: batches that take up offsets, and that no client sees.
 func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
-	if to.Offset > s.at.Offset && !s.at.Flat && s.r.hasTransactions() {
+	if to.Offset > s.at.Offset && !s.at.Flat && s.mayMissMarkers() {
 		return errGap
 	}
 	if err := s.checkGap(to.Offset); err != nil {

@@ -16,7 +16,8 @@ import (
 // marker would keep a transaction open, or end it with the next one's outcome. So a replay never passes missing data:
 // offsets below the peer's log start, an offset gap, or anything that its log cleaner has changed.
 //
-// Only the beginning of a copy, its flat part, may have gaps. There the copy producer (a reserved producer id) writes what a
+// Gaps may follow the last transaction, and lie in the beginning of a copy, its flat part.
+// There the copy producer (a reserved producer id) writes what a
 // read_committed consumer gets as non-transactional records, and fillers (placeholder batches) for all other offsets. If the log
 // has a committed hash, that part ends at the peer's log start. Otherwise it ends at the first batch whose transaction is still
 // open at the peer. The peer's cleaner has not got that far.
@@ -31,6 +32,13 @@ func (r *copyRun) outdated() error {
 
 // hasTransactions reports whether the target log has had transactions. Producer sequences in its gaps are then unknown.
 func (r *copyRun) hasTransactions() bool { return r.want.HadTransactions() || r.p.Unhashed() > 0 }
+
+// mayMissMarkers reports whether the rest of the copy may have a part of a transaction. If not, it is copied like a log that
+// never had one.
+func (s *peerCopy) mayMissMarkers() bool {
+	past := s.at.Offset > s.r.p.Unhashed() && s.r.want.NoTransactionsFrom(s.at.Position)
+	return s.r.hasTransactions() && !past
+}
 
 // beginFlat lets a new copy begin with a flat part. The peer's log may have one even if the target state predates the first
 // transaction.
@@ -69,7 +77,7 @@ func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus brok
 		return s.flatten(ctx, it, txnStatus)
 	case adopted, compacted && it.ByCopyProducer():
 		return errGap
-	case compacted && s.r.hasTransactions():
+	case compacted && s.mayMissMarkers():
 		return s.replay(ctx, it)
 	case compacted:
 		return s.takeSurvivors(ctx, it)

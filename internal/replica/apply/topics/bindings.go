@@ -16,6 +16,8 @@ type Binding struct {
 	Name string   `json:"name"`
 	UUID [16]byte `json:"uuid"` // the broker's topic id, zero if it has none
 	Gone bool     `json:"gone"` // the topic was deleted and must not be created again
+	// Deletion numbers the Gone bindings in the order of their deletion. See pruned.go.
+	Deletion uint64 `json:"deletion,omitempty"`
 	// Former are the ids that the topic had on this broker before a rebuild or a loss, oldest first. A backup may bring
 	// one back, and so may undoing a broker replacement. Zero is a broker without topic ids.
 	Former [][16]byte `json:"former,omitempty"`
@@ -42,6 +44,7 @@ type Binding struct {
 type storedBindings struct {
 	*store.Table[uint64, Binding]
 	notesOf func(topic uint64, b Binding) map[int32]ReplicaNotes // Config.Notes
+	pruned  prunedBindings
 }
 
 // maxFormer bounds Binding.Former.
@@ -70,8 +73,11 @@ func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get
 
 // bind stores the binding of a topic. The name is locked.
 func (k *Keeper) bind(id uint64, b Binding) error {
-	old, bound := k.bound.Get(id)
+	old, bound := k.bound.Table.Get(id)
 	b = b.withFormer(old)
+	if b.Gone {
+		b.Deletion = k.bound.pruned.lastDeletion.Add(1)
+	}
 	b.FormerNotes = k.formerNotes(id, old, b)
 	if err := k.bound.Put(id, b); err != nil {
 		return fmt.Errorf("store the binding of topic %s: %w", b.Name, err)
@@ -107,6 +113,10 @@ func (k *Keeper) unindex(id uint64, b Binding) {
 			delete(k.uuids, uuid)
 		}
 	}
+	if b.Gone {
+		return
+	}
+
 	o := k.names[b.Name]
 	o.live = slices.DeleteFunc(o.live, func(other uint64) bool { return other == id })
 	delete(k.live, id)
@@ -151,22 +161,4 @@ func (k *Keeper) HadName(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.names[name] != nil
-}
-
-// warnAtGone is the number of bindings of deleted topics at which status warns. They then take about 50 MB.
-const warnAtGone = 100_000
-
-// Warnings returns the warnings for lockstep status.
-func (k *Keeper) Warnings() []string { return k.warnings(warnAtGone) }
-
-func (k *Keeper) warnings(limit int) []string {
-	all := k.bound.Len()
-	k.mu.Lock()
-	gone := all - len(k.live)
-	k.mu.Unlock()
-	if gone < limit {
-		return nil
-	}
-	return []string{fmt.Sprintf("it remembers %d deleted topics, with about 0.5 kB of memory for each: "+
-		"to free that, replace the node with `lockstep members replace`, if the cluster has another broker", gone)}
 }

@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -46,7 +47,7 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 	expectOne("when the logs are read again")
 }
 
-// The table has every topic that ever was. It is taken away here, so that nothing can walk it.
+// The table has thousands of deleted topics. It is taken away here, so that nothing can walk it.
 func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
 	running, cfg := churned(t)
 	restarted, err := Open(t.Context(), cfg)
@@ -94,9 +95,32 @@ func TestIsBoundFollowsTheBinding(t *testing.T) {
 	}
 }
 
-func TestWarningOfDeletedTopics(t *testing.T) {
-	k, _ := churned(t)
-	if at, below := k.warnings(2), k.warnings(3); len(at) != 1 || len(below) != 0 {
-		t.Errorf("with two deleted topics: %q, and below the limit %q", at, below)
+func TestOldestDeletedTopicsArePruned(t *testing.T) {
+	running, _, cfg := newKeeper(t)
+	running.bound.pruned.keep = 2
+	running.CreateCatalogTopics(catalogWith(1, 2, 3, 5, 6, 7))
+	running.Wait()
+	for _, deleted := range []uint64{2, 3, 5, 6, 7, 1} {
+		running.RemoveDeleted(func(id uint64) bool { return id == deleted })
+		running.Wait()
+	}
+	restarted, err := Open(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, k := range []*Keeper{running, restarted} {
+		ranges, _ := k.bound.pruned.ranges.Get(0)
+		if got := []int{k.bound.Len(), len(k.names), len(k.uuids), len(ranges)}; slices.Max(got) != 2 || !k.HadName("t1") {
+			t.Errorf("%v entries; the last deleted name is known: %t", got, k.HadName("t1"))
+		}
+		if _, bound := k.Binding(4); bound {
+			t.Error("a topic that this node has not seen counts as deleted")
+		}
+
+		k.NoteOpened(&fsm.Open{Topic: 3, Name: "t3", Total: 1})
+		if _, err := k.Ensure(t.Context(), fsm.TP{Topic: 3}); !errors.Is(err, ErrDeleted) {
+			t.Errorf("a replay of a pruned topic: %v", err)
+		}
 	}
 }

@@ -28,6 +28,7 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 		try := func() error { return k.delete(k.ctx, c.Name, c.Topic) }
 		if k.retry(try, "cannot delete a topic on the broker yet", "topic", c.Name) {
 			done()
+			k.prune()
 		}
 	})
 	return true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -22,6 +23,7 @@ type nameOwner struct {
 	busy   chan struct{} // capacity 1: has a token while a goroutine works
 	newest uint64        // newest topic that ever had the name
 	live   []uint64      // topics of that name in Keeper.live; guarded by Keeper.mu
+	users  atomic.Int32  // goroutines that hold or await the lock
 }
 
 // owner returns the lock of a name, and records that topic id has or had it. k.mu is held, or no other goroutine knows k yet.
@@ -39,16 +41,21 @@ func (k *Keeper) owner(name string, id uint64) *nameOwner {
 func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, error) {
 	k.mu.Lock()
 	o := k.owner(name, id)
+	o.users.Add(1)
 	k.mu.Unlock()
 	select {
 	case o.busy <- struct{}{}:
 		return o, nil
 	case <-ctx.Done():
+		o.users.Add(-1)
 		return nil, context.Cause(ctx)
 	}
 }
 
-func (o *nameOwner) unlock() { <-o.busy }
+func (o *nameOwner) unlock() {
+	<-o.busy
+	o.users.Add(-1)
+}
 
 // Locked is a topic whose name is locked until Release.
 type Locked struct {

@@ -73,7 +73,7 @@ type Keeper struct {
 	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
 	names     map[string]*nameOwner
 	permits   map[uint64]*topicPermits
-	live      map[uint64]Binding // the bindings that are not Gone; the table keeps the others for ever
+	live      map[uint64]Binding // the bindings that are not Gone
 	uuids     map[[16]byte]int   // number of bindings per broker topic id, including Gone ones
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
@@ -96,7 +96,13 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	if k.gaps.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
 		return nil, err
 	}
+	pruned := &k.bound.pruned
+	pruned.keep = keptGone
+	if pruned.ranges, err = store.OpenTable[uint64](cfg.File, "pruned", store.JSON[idRanges]()); err != nil {
+		return nil, err
+	}
 	for id, b := range k.bound.All() {
+		pruned.lastDeletion.Store(max(pruned.lastDeletion.Load(), b.Deletion))
 		k.index(id, b)
 	}
 	for tp, compacted := range k.gaps.stored.All() {
@@ -106,6 +112,8 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		k.compacted[tp.Topic] = new(atomic.Bool)
 		k.compacted[tp.Topic].Store(true)
 	}
+	k.prune()
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, b := range k.live {

@@ -1,0 +1,91 @@
+package statesize
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/kafkawire"
+)
+
+// AdmitsBatch reports whether a leader may propose a batch. While producers have no room, only those that the partition
+// knows may write. This is decided before the proposal, so the state machines need not agree on a limit.
+func (m *Meter) AdmitsBatch(g Group, tp fsm.TP, s kafkawire.Sender) bool {
+	full := m.producersFull.Load()
+	if s.ID < 0 || !full && !m.refused.any.Load() {
+		return true
+	}
+
+	known := false
+	g.Read(func(state *fsm.Group) {
+		p := state.Partitions[tp]
+		known = p == nil || p.KnowsProducer(s.ID)
+	})
+	return known || m.refused.admits(tp, s, full)
+}
+
+const (
+	// refusalsKept is the time in which the batches arrive that a client sent before it learned of a refusal.
+	refusalsKept = 10 * time.Second
+	// maxRefusals bounds one generation of refusals.
+	maxRefusals = 1 << 16
+)
+
+// refusals keeps a producer's batches in order when room returns between two of them. The state machine cannot: it takes
+// any sequence from a producer that it may have forgotten.
+type refusals struct {
+	any atomic.Bool
+
+	mu           sync.Mutex       // guards what follows
+	newer, older map[writer]int32 // the first refused sequence
+	rotated      time.Time
+}
+
+type writer struct {
+	tp    fsm.TP
+	id    int64
+	epoch int16
+}
+
+func (r *refusals) admits(tp fsm.TP, s kafkawire.Sender, full bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	w := writer{tp, s.ID, s.Epoch}
+	first, refused := r.newer[w]
+	if !refused {
+		first, refused = r.older[w]
+	}
+	if ahead := (s.Sequence - first) & math.MaxInt32; refused && ahead > 0 && ahead < math.MaxInt32/2 {
+		return false
+	}
+
+	if !full {
+		delete(r.newer, w)
+		delete(r.older, w)
+		return true
+	}
+
+	if r.newer == nil || len(r.newer) >= maxRefusals {
+		r.rotate()
+	}
+	r.newer[w] = s.Sequence
+	r.any.Store(true)
+	return false
+}
+
+func (r *refusals) rotate() {
+	r.newer, r.older, r.rotated = make(map[writer]int32), r.newer, time.Now()
+}
+
+func (r *refusals) expire() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if time.Since(r.rotated) >= refusalsKept {
+		r.rotate()
+		r.any.Store(len(r.older) > 0)
+	}
+}

@@ -1,0 +1,113 @@
+package statesize
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	evictEvery    = 30 * time.Second
+	submitTimeout = 5 * time.Second
+)
+
+// Evictor proposes fsm.EvictProducers.
+type Evictor struct {
+	Meter  *Meter
+	Node   *raftnode.Node
+	Away   func(*raftnode.Group) bool // the node does not host the group
+	Logger hclog.Logger
+
+	dayBegan     time.Time
+	catalogIndex uint64 // at dayBegan
+}
+
+// Run works until ctx ends.
+func (e *Evictor) Run(ctx context.Context) {
+	var evicted time.Time
+	for watch.Pause(ctx, time.Second) {
+		if e.Node.FeatureLevel() < fsm.EvictionLevel {
+			continue
+		}
+
+		e.submitAsLeader(ctx, fsm.EvictProducers{}, func(s *fsm.Group) bool { return !s.ProtectsProducers && s.HasProducers() })
+		e.checkSequencesAgain(ctx)
+		if time.Since(evicted) >= evictEvery {
+			evicted = time.Now()
+			e.evict(ctx)
+		}
+	}
+}
+
+// checkSequencesAgain lets partitions check the first sequence of new producers again, a day or two after an adoption or
+// a topic's recreation. Until then producers of another cluster, whose ids may be any, continue with any sequence.
+func (e *Evictor) checkSequencesAgain(ctx context.Context) {
+	if time.Since(e.dayBegan) < fsm.ProducerExpiryMs*time.Millisecond {
+		return
+	}
+
+	cmd := fsm.EvictProducers{CatalogIndex: e.catalogIndex}
+	e.dayBegan = time.Now()
+	e.Node.Catalog().Read(func(s *fsm.Group) { cmd.NextProducer, e.catalogIndex = s.Catalog.NextProducer(), s.Index })
+	if cmd.CatalogIndex > 0 {
+		e.submitAsLeader(ctx, cmd, (*fsm.Group).AdmitsAnySequence)
+	}
+}
+
+// evict evicts the longest idle producers of the hosted groups. Followers do so too: with placements, a group's leader may
+// have room. The command of a node that lags names an earlier time, and so evicts nobody too early.
+func (e *Evictor) evict(ctx context.Context) {
+	excess := e.Meter.excessProducers()
+	if excess == 0 {
+		return
+	}
+
+	var idle fsm.IdleProducers
+	clocks := make(map[uint32]int64)
+	for _, g := range e.Node.Groups() {
+		if e.Away(g) {
+			continue
+		}
+		g.Read(func(s *fsm.Group) {
+			idle.Add(s)
+			clocks[g.ID] = s.ClockMs
+		})
+	}
+
+	cutoff := idle.Cutoff(excess)
+	if cutoff == 0 {
+		return
+	}
+
+	e.Logger.Info("evicting idle producers to free memory", "idle-for", time.Duration(cutoff)*time.Millisecond,
+		"next", "to keep them for a day, raise limits.memory_budget on all nodes")
+	for group, clock := range clocks {
+		e.submit(ctx, group, fsm.EvictProducers{UsedBeforeMs: clock - cutoff})
+	}
+}
+
+func (e *Evictor) submitAsLeader(ctx context.Context, cmd fsm.EvictProducers, needs func(*fsm.Group) bool) {
+	for _, g := range e.Node.Groups() {
+		due := false
+		if g.Leading.Get() != nil {
+			g.Read(func(s *fsm.Group) { due = needs(s) })
+		}
+		if due {
+			e.submit(ctx, g.ID, cmd)
+		}
+	}
+}
+
+func (e *Evictor) submit(ctx context.Context, group uint32, cmd fsm.EvictProducers) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+
+	if _, err := e.Node.Submit(ctx, group, fsm.Control(fsm.KindEvictProducers, cmd)); err != nil {
+		e.Logger.Debug("cannot evict idle producers now", "group", group, "error", err)
+	}
+}

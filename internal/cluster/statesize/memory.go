@@ -1,0 +1,80 @@
+package statesize
+
+import (
+	"fmt"
+
+	"lockstep/fsm"
+)
+
+// usage compares the state's memory with a limit. Each room is the growth in bytes after which something is refused. A
+// part is refused only if it is large itself, so that a burst of producers fails no consumer, and the reverse.
+type usage struct {
+	fsm.Memory
+	limit int
+}
+
+func (u usage) others() int { return u.Total() - u.Producers }
+
+func (u usage) roomForProducers() int { return max(u.limit-u.Total(), u.limit/4-u.Producers) }
+
+func (u usage) roomForGroups() int { return max(u.limit-u.Total(), u.limit/2-u.others()) }
+
+// roomInCatalog ends last, because that also stops applications that are running.
+func (u usage) roomInCatalog() int { return max(u.limit/4*5-u.Total(), u.limit/2-u.others()) }
+
+// nextMeasurement returns the growth after which the state must be measured again.
+func (u usage) nextMeasurement() int {
+	least := u.limit / 4
+	for _, room := range []int{u.roomForProducers(), u.roomForGroups(), u.roomInCatalog()} {
+		if room > 0 {
+			least = min(least, room)
+		}
+	}
+	return max(least, u.limit/64)
+}
+
+// excessProducers returns how many producers should be evicted.
+func (u usage) excessProducers() int {
+	return max(0, min(u.Total()-u.limit/4*3, u.Producers-u.limit/8)) / fsm.ProducerMemory
+}
+
+// findings warns by the node's own limit, which may be below the one that it enforces.
+func (u usage) findings(ownLimit int) (problems, warnings []string) {
+	if 2*u.Total() < ownLimit {
+		return nil, nil
+	}
+
+	next := "delete unused topics and consumer groups"
+	if u.Producers > u.others() {
+		next = "let applications reuse their producers"
+	}
+	text := fmt.Sprintf("the replicated state takes %d MiB of memory (producers %d, groups %d, transactions %d, topics %d), "+
+		"and the limit is %d MiB; %s: raise limits.memory_budget on all nodes, or %s",
+		u.Total()>>20, u.Producers>>20, u.Groups>>20, u.Transactions>>20, u.Topics>>20, ownLimit>>20, u.consequence(ownLimit), next)
+
+	if u.Total() >= u.limit {
+		return []string{text}, nil
+	}
+	return nil, []string{text}
+}
+
+func (u usage) consequence(ownLimit int) string {
+	var refused string
+	switch {
+	case u.roomInCatalog() <= 0:
+		refused = "new topics, members, offsets and transactions are refused"
+	case u.roomForGroups() <= 0:
+		refused = "new consumer groups are refused"
+	case u.roomForProducers() <= 0:
+		return "new producers must wait"
+	case u.limit > ownLimit:
+		return fmt.Sprintf("the other nodes allow %d MiB", u.limit>>20)
+	default:
+		return "idle producers are evicted from three quarters of it, and new producers or groups are refused at the limit"
+	}
+
+	if u.roomForProducers() <= 0 {
+		refused += ", and new producers must wait"
+	}
+	return refused
+}

@@ -1,0 +1,11 @@
+package raftnode
+
+// OnGrowth has f called after each entry that may have made the state larger, with an estimate of the bytes; see
+// fsm.Group.Growth. f must not block.
+func (g *Group) OnGrowth(f func(bytes int)) { g.machine.changes.onGrowth.Store(&f) }
+
+func (c *changes) noteGrowth(bytes int) {
+	if f := c.onGrowth.Load(); f != nil && bytes > 0 {
+		(*f)(bytes)
+	}
+}
