@@ -79,12 +79,12 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, safetyMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics), name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, safetyAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
@@ -93,6 +93,12 @@ func TestMetrics(t *testing.T) {
 const (
 	watched           = "watched"
 	watchedPartitions = 3
+)
+
+// The limit is a setting, and its alert needs 400,000 producers. lockstep.rules_test.yml fires it.
+var (
+	stateMetrics = []string{"lockstep_state_memory_limit_bytes"}
+	stateAlerts  = []string{"LockstepStateMemoryHigh"}
 )
 
 // logDirs is where a node finds its broker's log directory: by a link that can

@@ -174,6 +174,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows of a generation of the backup with a lost or damaged object"
           description: "A new full copy replaces it, but earlier points have gaps. lockstep status names the object: find out who changed it."
+      - alert: LockstepStateMemoryHigh
+        expr: lockstep_state_memory_bytes / lockstep_state_memory_limit_bytes >= 0.5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the replicated state on {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory limit"
+          description: "At the limit, new producers or consumer groups are refused. lockstep status names the parts. Raise limits.memory_budget on all nodes."
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

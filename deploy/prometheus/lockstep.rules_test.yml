@@ -125,3 +125,11 @@ tests:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 4m, exp_samples: [{labels: '{}', value: 0}]}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="LockstepShareRecordsDropped"}', value: 1}]}
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 20m, exp_samples: [{labels: '{}', value: 0}]}
+  - interval: 15s
+    name: the state passes half of its memory limit after five minutes
+    input_series:
+      - {series: 'lockstep_state_memory_bytes{instance="a"}', values: '49x20 51x20'}
+      - {series: 'lockstep_state_memory_limit_bytes{instance="a"}', values: '100x41'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 4m, exp_samples: [{labels: '{}', value: 0}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{alertname="LockstepStateMemoryHigh"}', value: 1}]}
