@@ -70,7 +70,17 @@ type AdoptedPartition struct {
 // depends on that id.
 type ReserveTopic struct {
 	Name string `json:"name"`
+	// Topic is the id under which the logs were hashed before the cluster began. If it cannot be had, the next one is
+	// reserved. From ChosenTopicLevel on.
+	Topic uint64 `json:"topic,omitempty"`
 }
+
+const (
+	// ChosenTopicLevel is the feature level from which a takeover chooses its topics' ids.
+	ChosenTopicLevel = 11
+	// MaxChosenTopic is the highest id that it may choose.
+	MaxChosenTopic = 1 << 30
+)
 
 // reservations are by topic id.
 type reservations struct {
@@ -141,9 +151,20 @@ func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
 	}
 	c.unreserve(a.Name)
 	id := c.counters.nextTopic
-	c.counters.nextTopic++
+	if c.mayChoose(a.Topic) {
+		id = a.Topic
+	}
+	c.counters.nextTopic = max(c.counters.nextTopic, id+1)
 	c.names.reserved.names[id] = a.Name
 	return Result{Topic: id}
+}
+
+// mayChoose reports whether no topic has or had an id. Only a new cluster knows that, because it has deleted none.
+func (c *Catalog) mayChoose(id uint64) bool {
+	if id == 0 || id > MaxChosenTopic || c.FeatureLevel < ChosenTopicLevel {
+		return false
+	}
+	return c.Topics[id] == nil && c.names.reserved.names[id] == "" && c.BrokersUnasked()
 }
 
 // Reserved reports whether an id is reserved for a name.

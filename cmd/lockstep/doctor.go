@@ -37,7 +37,8 @@ nodes, and warns if one of them is on the same machine or in the same rack.
 
 With topics.adopt: all, the broker may still run at the port that the node is to take. The doctor
 finds it there, reads every topic, and names what stands in the way of the move and how long
-clients will wait.`
+clients will wait. It saves how far it has read in before-move.gz in data_dir, so that the next
+run and the node read only what is new. Run it again just before the broker's restart.`
 
 func doctorCommand() *cobra.Command {
 	var output string

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/configs"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/kubemove"
 )
@@ -46,6 +50,7 @@ func takeoverCommand() *cobra.Command {
 			defer cancel()
 			switch args[0] {
 			case "move":
+				t.StorePrescan = prescanSender(t.Node)
 				return failed(kubemove.New(t).Move(ctx))
 			case "settings":
 				return failed(kubemove.New(t).CheckSettings(ctx))
@@ -65,6 +70,26 @@ func takeoverCommand() *cobra.Command {
 	cmd.Flags().StringArrayVar(&t.Values.Changed, "changed", nil, "setting that may differ from the old broker's (may be repeated)")
 	cmd.Flags().BoolVar(&checkOnly, "only", false, "fail after the check, so that Helm installs nothing")
 	return cmd
+}
+
+// prescanSender reaches the admin port of the only node. The Job mounts the CA and the token where the node has them.
+func prescanSender(first configs.Config) func(context.Context, []byte) error {
+	return func(ctx context.Context, encoded []byte) error {
+		secure, err := admin.ClientTLS(first.Raft.TLS.CAFile, "", "")
+		if err != nil {
+			return err
+		}
+		client := admin.NewClient(secure)
+		defer client.Close()
+		if client.Token, err = admin.ReadToken(first.Admin.TokenFile); err != nil {
+			return err
+		}
+
+		// The configuration is valid.
+		host, _, _ := net.SplitHostPort(first.Raft.Peers[0].Address)
+		_, port, _ := net.SplitHostPort(first.Admin.Listen)
+		return client.StorePrescan(ctx, net.JoinHostPort(host, port), encoded)
+	}
 }
 
 // readBrokers loads the brokers' settings into v, and the environment, which the Job shares with the nodes.

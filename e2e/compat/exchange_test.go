@@ -124,6 +124,8 @@ func TestExchangeWithLogins(t *testing.T) {
 			r.guide[0].lines[i] += " --command-config client.properties"
 		}
 	}
+	restart := r.guide[1].lines
+	restart[0] = strings.Replace(restart[0], " doctor ", " doctor --command-config client.properties ", 1)
 	r.afterRestart = func() {
 		r.refused("begin", "no other member has a broker")
 		r.setPassword("shop")

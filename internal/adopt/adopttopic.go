@@ -25,7 +25,8 @@ type AdoptRequest struct {
 	// AbortOpen aborts the transactions that are open in the copies that are adopted.
 	AbortOpen bool
 
-	automatic bool // no operator has named the topic
+	automatic bool                   // no operator has named the topic
+	prescan   *foreigntopics.Prescan // set in a takeover
 }
 
 // AdoptResult is the outcome of an AdoptRequest.
@@ -52,7 +53,11 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 	if c.brokers == nil {
 		return nil, ErrNothingForeign
 	}
-	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
+	timeout := foreignTimeout
+	if o.prescan != nil {
+		timeout = lookupTimeout
+	}
+	ask, cancel := context.WithTimeout(ctx, timeout)
 	byNode, silent := c.brokers.byNode(ask, o.Topic)
 	cancel()
 	if why := restoreOf(byNode); why != "" {

@@ -31,6 +31,10 @@ type TakeOver struct {
 	// Access enters the broker's ACLs and quotas in the catalog.
 	Access func(ctx context.Context) error
 
+	// Prescan is what the broker's scans continue, and PrescanFile fills it. Both may be nil.
+	Prescan     *foreigntopics.Prescan
+	PrescanFile PrescanFile
+
 	MaxIDs int // transactions.max_ids
 }
 
@@ -50,6 +54,8 @@ const (
 	topicAttempts = 5
 	// idsAtOnce bounds the transactional ids in one entry.
 	idsAtOnce = 200
+	// lookupTimeout bounds the lookup of one topic. It queues behind the requests of all partitions that open meanwhile.
+	lookupTimeout = 5 * time.Minute
 	// leadersTimeout bounds the wait for the partitions' leaders. Clients without one try again.
 	leadersTimeout = 5 * time.Second
 )
@@ -88,6 +94,7 @@ func (c *Adopter) takeOver(ctx context.Context) {
 		if err == nil && c.mustTakeOver() {
 			if began.IsZero() {
 				began = time.Now()
+				c.loadPrescan()
 			}
 			if err = c.takeEverything(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
 				logged = err.Error()
@@ -102,9 +109,10 @@ func (c *Adopter) takeOver(ctx context.Context) {
 		}
 	}
 	if !began.IsZero() {
+		read := c.dropPrescan()
 		c.awaitLeaders(ctx)
 		c.rejoinUntil.Set(time.Now().Add(rejoinWithin))
-		c.log.Info("took over from the broker; clients are served", "took", time.Since(began).Round(time.Millisecond).String())
+		c.log.Info("took over from the broker; clients are served", "took", time.Since(began).Round(time.Millisecond).String(), "read-bytes", read)
 	}
 }
 
@@ -119,6 +127,10 @@ func (c *Adopter) mayTakeOver(ctx context.Context) error {
 }
 
 func (c *Adopter) takeEverything(ctx context.Context) error {
+	logging, stop := context.WithCancel(ctx)
+	defer stop()
+	c.wg.Go(func() { c.logProgress(logging) })
+
 	c.progress.Set("it reads ACLs, quotas and transactions")
 	// First, because a default quota would throttle the node's reads until it has its own quota.
 	access, cancel := context.WithTimeout(ctx, foreignTimeout)
@@ -185,6 +197,10 @@ func (c *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
 	if err != nil {
 		return fmt.Errorf("list the broker's topics: %w", err)
 	}
+	if p := c.cfg.TakeOver.Prescan; p != nil {
+		p.Begin(ctx, topics)
+	}
+
 	var all errgroup.Group
 	var adopted atomic.Int32
 	all.SetLimit(topicsAtOnce)
@@ -201,7 +217,7 @@ func (c *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
 
 func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
 	for attempt := 1; c.node.TopicNamed(name) == nil; attempt++ {
-		_, err := c.Adopt(ctx, AdoptRequest{Topic: name, From: c.cfg.Self, AbortOpen: true})
+		_, err := c.Adopt(ctx, AdoptRequest{Topic: name, From: c.cfg.Self, AbortOpen: true, prescan: c.cfg.TakeOver.Prescan})
 		switch {
 		case err == nil:
 			whole.Store(name, true)

@@ -151,7 +151,7 @@ func (c *Adopter) Findings() (problems, warnings []string) {
 	unfinished := c.unfinished.Get()
 	switch known, awaited := topicListing(c.node); {
 	case awaited && c.cfg.TakeOver != nil:
-		return []string{"clients wait until it has taken over from its broker: " + c.progress.Get()}, nil
+		return []string{"clients wait until it has taken over from its broker: " + c.takeOverProgress()}, nil
 	case awaited:
 		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unlisted.Get(), ": ")}, nil
 	case len(unfinished) > 0 && len(known.Waiting) > 0:

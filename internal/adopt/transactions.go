@@ -15,8 +15,8 @@ const maxReservations = 8
 
 // readCopies reserves a topic id, and compares the brokers' copies. It retries if an earlier cluster wrote them under that id.
 func (c *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
-	for range maxReservations {
-		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: p.request.Topic})
+	for try := range maxReservations {
+		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, c.reservation(p, try > 0))
 		if err != nil {
 			return 0, err
 		}

@@ -7,6 +7,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/adopt"
 	"lockstep/internal/node/parts"
+	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/replica/foreigntopics"
 )
 
@@ -21,8 +22,9 @@ func (b scannedBroker) Batches(ctx context.Context, topic string, partition int3
 }
 
 func (n *Node) connectParts(cfg parts.Config) {
-	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
-	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.handBackSettings
+	prescan := foreigntopics.NewPrescan(n.broker.space)
+	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker}).Continuing(prescan)
+	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own, prescan), n.handBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
 	// The proxy is created after the monitor.
 	cfg.Monitor.Limits = append(cfg.Monitor.Limits, func() (problems, warnings []string) { return n.proxy.LimitsReached() })
@@ -37,10 +39,11 @@ func (n *Node) handBackSettings(ctx context.Context) (busy []string, err error) 
 }
 
 // takeOver configures the automatic adoption of the broker's topics, offsets and ACLs. It is nil unless topics.adopt is all.
-func (n *Node) takeOver(own *foreigntopics.Scanner) *adopt.TakeOver {
+func (n *Node) takeOver(own *foreigntopics.Scanner, prescan *foreigntopics.Prescan) *adopt.TakeOver {
 	if n.cfg.Topics.Adopt != configs.AdoptAll {
 		return nil
 	}
 	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.Handover{Scanner: own, Coordinators: n.broker},
+		Prescan: prescan, PrescanFile: prescanfile.Of(n.cfg),
 		Access: func(ctx context.Context) error { return n.access.Adopt(ctx, n.parts.Requests) }, MaxIDs: n.cfg.Transactions.MaxIDs}
 }

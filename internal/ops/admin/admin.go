@@ -129,6 +129,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /reach", s.reach)
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
 	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
+	mux.HandleFunc("POST /before-move", s.needsBroker(s.storePrescan))
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
 	mux.HandleFunc("POST /exchange", s.needsBroker(handleLong(s.exchange)))
 	s.handleBackups(mux)

@@ -176,9 +176,14 @@ func (c *Client) URL(addr string) url.URL {
 
 // do returns a response with status 200. The caller closes its body.
 func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values) (*http.Response, error) {
+	return c.send(ctx, method, addr, path, q, nil)
+}
+
+// send is do for a request with content.
+func (c *Client) send(ctx context.Context, method, addr, path string, q url.Values, content io.Reader) (*http.Response, error) {
 	u := c.URL(addr)
 	u.Path, u.RawQuery = path, q.Encode()
-	req, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), content)
 	if err != nil {
 		return nil, err
 	}

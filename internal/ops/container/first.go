@@ -25,6 +25,8 @@ type Move struct {
 	// Host paths: Relay is the lockstep binary, Copies the directory that receives log directories which are on no volume, and
 	// Starter the patched start script that First may return.
 	Relay, Copies, Starter string
+	// DoctorFlags are those with which lockstep doctor reaches the broker.
+	DoctorFlags []string
 }
 
 // relayProgram is where Move.Relay is mounted in the broker's container.

@@ -80,12 +80,14 @@ func (b *Broker) begin(purpose string) *script {
 
 // MoveScript returns the commands that put the node in front of the broker.
 func (b *Broker) MoveScript(m Move) []byte {
-	w := b.begin("Puts the node in front of the broker. Clients pause while the broker restarts.")
+	w := b.begin("Puts the node in front of the broker. Clients pause while the broker restarts. Its arguments go to lockstep doctor.")
 	w.line(`inspect() { docker inspect --format "$1" "$old"; }`)
 	w.line(`run() { inspect '` + runMark + `{{.Id}} {{.State.StartedAt}}'; }`)
+	w.line(`root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }`)
 	w.line("\nif [ ! -e \"$file\" ]; then")
 	b.checks(w, m)
 	b.checkRecords(w, m)
+	w.doctor(m)
 	b.replace(w, m)
 	w.line("else # a second run only starts the containers")
 	w.line(`grep -q '^ *` + movedMark + `:' "$file" || fail "$file exists, so nothing is changed: run lockstep init again"`)
@@ -111,7 +113,7 @@ func (b *Broker) MoveScript(m Move) []byte {
 		w.line(`grep -Fqsx -e %[1]s .env || printf '\n%%s\n' %[1]s >>.env`, consts.ComposeFilePath+"="+value)
 	}
 	w.line("\ncompose up --detach --no-deps --timeout 120 %s "+NodeService, b.Service)
-	w.line(`compose exec -T ` + NodeService + ` lockstep status --wait 1h </dev/null ||`)
+	w.line(`compose exec -T ` + NodeService + ` lockstep status --wait 24h </dev/null ||`)
 	w.line(`  fail "the node does not serve yet: read the logs of both containers, and docs/reference/containers.md"`)
 	return []byte(w.String())
 }
@@ -162,12 +164,20 @@ func (b *Broker) checkRecords(w *script, m Move) {
 	}
 }
 
+// doctor writes commands that read the topics while clients are still served, so that the node reads only what is new.
+func (w *script) doctor(m Move) {
+	command := Command(append([]string{"lockstep", "doctor", "--config", m.Config}, m.DoctorFlags...)...)
+	w.line("\n" + `if [ "${1-}" != --without-doctor ]; then`)
+	fmt.Fprintf(w, "  (cd \"$OLDPWD\" && root %s \"$@\") ||\n", command)
+	w.line(`    fail "lockstep doctor has failed, so nothing is changed: follow its advice, or run this with --without-doctor"`)
+	w.line("fi")
+}
+
 // replace writes commands that stop the broker and create the new containers, and restart the old one on failure.
 func (b *Broker) replace(w *script, m Move) {
 	copies := m.Records.copied != nil
 	if copies {
 		w.line("\n# The records are on no volume. Only root can keep their owner.")
-		w.line(`root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }`)
 		w.line("copies=%s", m.Copies)
 		w.line(`[ ! -e "$copies" ] || fail "$copies exists, so nothing is changed: move it away"`)
 		w.line(`root rm -rf "$copies.part"`)

@@ -36,7 +36,7 @@ const withoutVolume = "services: {bus: {image: apache/kafka, environment: {KAFKA
 
 func newScripted(t *testing.T, text string) *scripted {
 	file := writeFiles(t, "it's $here/compose.yaml", text)
-	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "sudo", "#!/bin/sh\nexec \"$@\"",
+	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "lockstep", fakeDocker, "sudo", "#!/bin/sh\nexec \"$@\"",
 		"logs/0.log", "records", "logs/meta.properties", "", "started", "at noon"))}
 	s.m = moveOf(t, s.b)
 	s.m.Config, s.m.Copies = file, filepath.Join(t.TempDir(), "the copies")
@@ -50,7 +50,7 @@ func newScripted(t *testing.T, text string) *scripted {
 			t.Fatal(err)
 		}
 	}
-	for _, name := range []string{"docker", "sudo"} {
+	for _, name := range []string{"docker", "lockstep", "sudo"} {
 		if err := os.Chmod(filepath.Join(s.home, name), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func (s *scripted) run(script, fail string, succeeds bool) (asked, installed str
 
 func TestMoveReplacesTheContainerOnlyAfterAWholeCopy(t *testing.T) {
 	s := newScripted(t, withoutVolume)
-	for fail, restarted := range map[string]bool{" ps ": false, ".Path": false, "meta.properties": false, " config ": false, " cp bus:": true, "--no-start": true} {
+	for fail, restarted := range map[string]bool{" ps ": false, ".Path": false, "meta.properties": false, "doctor --config": false, " config ": false, " cp bus:": true, "--no-start": true} {
 		asked, installed := s.run(MoveScript, fail, false)
 		left, _ := os.ReadDir(s.b.Project.Dir)
 		if installed != "" || len(left) != 1 || strings.Contains(asked, " up --detach") || strings.Contains(asked, "stop ") != restarted || strings.Contains(asked, "start c1") != restarted {

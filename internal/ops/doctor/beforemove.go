@@ -9,21 +9,16 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/errgroup"
 
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/node"
+	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/ops/kafkaconf"
-	"lockstep/internal/replica/foreigntopics"
-	"lockstep/internal/sys/progress"
 )
 
 // RunningBroker says how to reach a broker before the move, while it still serves clients on the port that its node will take.
@@ -112,11 +107,18 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 		checks = append(checks, keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
 	}
 	first := Finding{Check: "broker", Severity: OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
-	moved, err := movedChecks(ctx, cfg, bc, own, examined, bars)
+	var file *prescanfile.File
+	if cfg.Topics.Adopt == configs.AdoptAll && cfg.FoundsAlone() {
+		file = new(prescanfile.Of(cfg))
+	}
+	var moved []Check
+	m := newMove(cfg, own, examined)
+	err = m.readAndSave(ctx, bc, own, file, bars)
 	if err != nil {
 		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
 		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
 	} else {
+		moved = moveChecks(m)
 		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(examined))
 		if cfg.Broker.AuthorizerHasACLs {
 			checks = append(checks, hostACLCheck(own.Admin, true))
@@ -129,64 +131,13 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 	return slices.Concat([]Finding{first}, found, runChecks(ctx, append(moved, checks...))), nil
 }
 
-// readAtOnce is how many logs the doctor reads at the same time, as the node will.
-const readAtOnce = 4
-
-// inspected is a broker on which Lockstep manages no topic yet.
-type inspected struct {
-	brokerLists
-	readers *broker.Readers
-}
-
-func (inspected) IsBound(broker.TopicInfo) bool { return false }
-func (inspected) HadTopic(string) bool          { return false }
-
-func (b inspected) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
-	return b.readers.Batches(ctx, topic, partition, from, to, fn)
-}
-
-// movedChecks scans every topic up front, because that can exceed the timeout of a check, and returns checks of the result.
-func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, profile func(context.Context) (*broker.Profile, error), bars io.Writer) ([]Check, error) {
-	infos, err := own.Topics(ctx)
-	if err != nil {
-		return nil, err
-	}
-	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
-	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
+// newMove returns a Move without topics. They are read before the checks run, because that can exceed the timeout of a check.
+func newMove(cfg configs.Config, own brokerLists, profile func(context.Context) (*broker.Profile, error)) *Move {
+	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, MaxPartitions: fsm.MaxPartitions,
 		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled, CopyRate: int64(cfg.Recovery.CopyBytesPerSecond),
 		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1, Profile: profile}
 	if file, exists := cfg.NewClusterFile(); !exists {
 		m.NewClusterFile = file
 	}
-	b := inspected{own, broker.NewReaders(bc, readAtOnce)}
-	scanner, began, bar := foreigntopics.New(cfg.Node.ID, b, b), time.Now(), progress.Start(bars, "doctor")
-	var all errgroup.Group
-	var done atomic.Int64
-	all.SetLimit(readAtOnce)
-	for i, info := range infos {
-		all.Go(func() error {
-			bar.Set(done.Load(), int64(len(infos)), "reading "+info.Name)
-			m.Topics[i] = inspect(ctx, scanner, info)
-			done.Add(1)
-			return ctx.Err()
-		})
-	}
-	err = all.Wait()
-	m.Reading = time.Since(began)
-	bar.Done()
-	return moveChecks(m), errors.Join(err, b.readers.Close())
-}
-
-func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInfo) MovedTopic {
-	t := MovedTopic{Name: info.Name, Partitions: int(info.Partitions)}
-	content, err := s.Inspect(ctx, info.Name)
-	if errors.Is(err, broker.ErrNoBatch) { // records were deleted meanwhile
-		content, err = s.Inspect(ctx, info.Name)
-	}
-	if t.Err = err; err == nil {
-		t.Bytes, t.Config, t.Problem, t.Transactions, t.Open = content.Bytes, content.Config, content.Problem, content.Transactions, content.Open != ""
-		t.Batches, t.Fillers = content.Batches, content.Fillers
-		_, t.Dropped = topicsettings.Adoptable(content.Config)
-	}
-	return t
+	return m
 }

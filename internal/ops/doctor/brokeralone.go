@@ -13,7 +13,7 @@ import (
 
 // ExamineBroker runs only the broker checks, before a Kubernetes broker is put behind a node. It does not run on the node's
 // machine, so it skips the machine checks. users are skipped too, because the migration sets their SCRAM passwords again.
-func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, users []string) (found []Finding, err error) {
+func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, users []string, bars io.Writer) (found []Finding, err error) {
 	own := newBrokerLists(bc)
 	defer func() { err = errors.Join(err, own.close()) }()
 	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
@@ -23,12 +23,12 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 	profile, unexamined := brokerProfile(examining, cfg, bc, own.Admin)
 	cancel()
 	examined := func(context.Context) (*broker.Profile, error) { return profile, unexamined }
-	checks, err := movedChecks(ctx, cfg, bc, own, examined, io.Discard)
-	if err != nil {
+	m := newMove(cfg, own, examined)
+	if err := m.readAndSave(ctx, bc, own, nil, bars); err != nil {
 		return nil, err
 	}
 	left := &Move{Broker: withoutUsers{own.Admin, users}, KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username}
-	checks = append(slices.DeleteFunc(checks, func(c Check) bool { return c.Name == "SCRAM users" }),
+	checks := append(slices.DeleteFunc(moveChecks(m), func(c Check) bool { return c.Name == "SCRAM users" }),
 		Check{"other SCRAM users", left.users},
 		Check{"broker's settings", func(ctx context.Context) []Finding {
 			return brokerSettings(ctx, own.Admin, int64(cfg.Raft.MaxEntryBytes))

@@ -21,7 +21,8 @@ type Move struct {
 	ClusterID string // cluster.id
 
 	Topics  []MovedTopic
-	Reading time.Duration // time taken to read all topics
+	Reading time.Duration // of the last pass over all topics, which read what was new
+	Unsaved error         // why the node will not know what was read
 
 	CopyRate      int64 // recovery.copy_bytes_per_second
 	MaxPartitions int
@@ -80,18 +81,38 @@ func moveChecks(m *Move) []Check {
 }
 
 func (m *Move) topics() (out []Finding) {
-	var bytes int64
 	for i := range m.Topics {
-		bytes += m.Topics[i].Bytes
 		out = append(out, m.obstacles(&m.Topics[i])...)
 	}
-	pause := Finding{Severity: OK, What: fmt.Sprintf("%s with %d MiB, read in %s: clients wait about that much longer than the broker's restart",
-		topics(len(m.Topics)), bytes>>20, m.Reading.Round(100*time.Millisecond))}
-	if m.Reading > longPause {
-		pause.Severity, pause.Why = Warning, "the node reads every record once before it serves; producers fail what is not sent within delivery.timeout.ms"
-		pause.Next = "delete records that nobody needs, or raise the clients' timeouts, or choose a quiet hour"
+	return append(out, m.pause())
+}
+
+// assumedOpening is how long a node is assumed to need for each partition, apart from reading it.
+const assumedOpening = 5 * time.Millisecond
+
+// pause forecasts how much longer than the broker's restart clients wait.
+func (m *Move) pause() Finding {
+	var bytes int64
+	wait := m.Reading
+	for _, t := range m.Topics {
+		bytes += t.Bytes
+		wait += time.Duration(t.Partitions) * assumedOpening
 	}
-	return append(out, pause)
+
+	read := fmt.Sprintf("%s with %d MiB", topics(len(m.Topics)), bytes>>20)
+	if m.Unsaved != nil {
+		return Finding{Severity: Warning, What: fmt.Sprintf("%s, read but not saved for the node: %v", read, m.Unsaved),
+			Why: "the node would read every record again while clients wait", Next: "remove that cause, and run doctor again, as root or as the node's user"}
+	}
+
+	f := Finding{Severity: OK, What: fmt.Sprintf("%s, read in advance: if the broker restarts now, clients wait about %s longer than that takes; "+
+		"if it restarts later, run doctor again just before, which reads only what is new", read, max(time.Second, wait.Round(time.Second)))}
+	if wait > longPause {
+		f.Severity = Warning
+		f.Why = "the node reads what is new, and opens each partition, before it serves; producers fail what is not sent within delivery.timeout.ms"
+		f.Next = "choose a quiet hour, or delete topics that nobody needs, or raise the clients' timeouts"
+	}
+	return f
 }
 
 func (m *Move) obstacles(t *MovedTopic) (out []Finding) {

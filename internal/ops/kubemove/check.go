@@ -33,6 +33,8 @@ type Takeover struct {
 	Passwords     map[string]string
 	RequirePolicy bool
 	Log           hclog.Logger
+	// StorePrescan gives node 1 what was read of the broker.
+	StorePrescan func(ctx context.Context, encoded []byte) error
 
 	// Tests replace these.
 	every  time.Duration // between two polls
@@ -67,7 +69,7 @@ func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
 	if err := errors.Join(t.checkPasswords(ctx, p), t.tryPolicy(ctx, p)); err != nil {
 		return nil, err
 	}
-	return doctor.ExamineBroker(ctx, t.Node, bc, slices.Collect(maps.Keys(t.Passwords)))
+	return doctor.ExamineBroker(ctx, t.Node, bc, slices.Collect(maps.Keys(t.Passwords)), t.Log.StandardWriter(&hclog.StandardLoggerOptions{}))
 }
 
 // CheckSettings compares the chart's values with the old broker's settings, before each upgrade until that broker is replaced.

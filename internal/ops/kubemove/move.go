@@ -29,6 +29,14 @@ func (t *Takeover) Move(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !begun {
+		if err := t.prescan(ctx, p); err != nil {
+			return err
+		}
+		if p, begun, err = t.prepare(ctx); err != nil { // hours may have passed
+			return err
+		}
+	}
 	if len(private.Spec.Selector) == 0 || !begun {
 		if err := t.cutOff(ctx, p, begun, &nodes, &private); err != nil {
 			return err

@@ -9,13 +9,14 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
 
 // Files of a folder for containers. They have the same names in /etc/lockstep.
 const (
-	containersFile = "containers.json"
+	containersFile = prescanfile.ContainersFile
 	jaasFile       = "broker/jaas.conf"
 	secretsFile    = "broker/secrets.properties"
 	starterFile    = "broker/kafka-server-start.sh"
@@ -78,7 +79,8 @@ func (p *Plan) brokerStores(n Node) []string {
 func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
 	c, n := p.Containers, p.Nodes[0]
 	m := container.Move{Node: node, Records: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
-		Relay: p.path(n, "usr/local/lib/lockstep/relay"), Copies: p.path(n, "var/lib/lockstep-records"), Starter: p.installed(n, starterFile)}
+		Relay: p.path(n, "usr/local/lib/lockstep/relay"), Copies: p.path(n, "var/lib/lockstep-records"), Starter: p.installed(n, starterFile),
+		DoctorFlags: c.source.scriptFlags()}
 	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
 		if conflicts(key, c.settings, lines) {
 			m.Unset = append(m.Unset, key)
@@ -106,6 +108,17 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 	t[container.MoveScript], t[container.ExchangeScript] = c.Broker.MoveScript(m), c.Broker.ExchangeScript(m)
 	t[container.ExchangeFile], err = c.Broker.Exchange(m)
 	return err
+}
+
+// scriptFlags is flags for a script, which may run in another directory.
+func (s Source) scriptFlags() (flags []string) {
+	if s.Address != "" {
+		flags = append(flags, "--broker", s.Address)
+	}
+	if file, err := filepath.Abs(s.CommandConfig); err == nil && s.CommandConfig != "" {
+		flags = append(flags, "--command-config", file)
+	}
+	return flags
 }
 
 // moveSecrets replaces the secrets in lines with FileConfigProvider references, and returns that file's content, or nil.

@@ -29,6 +29,7 @@ type Containers struct {
 	records   container.Records
 	settings  kafkaconf.Properties
 	clusterID string
+	source    Source
 }
 
 // readContainer reads the broker from a Compose file, or from the output of docker inspect.
@@ -83,7 +84,8 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 		return nil, fmt.Errorf("the broker is of the kind %s, and init does not know how to change the address in its image %s: see docs/start/by-hand.md", b.Kind, c.Image)
 	}
 	p.Version = newestVersion
-	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings, clusterID: b.ClusterID}
+	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings, clusterID: b.ClusterID,
+		source: o.Source}
 	if o.BrokerImage != "" && o.BrokerImage == c.Image {
 		p.Containers.BrokerImage = ""
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/whereis"
@@ -116,7 +117,7 @@ func (in *installer) inService() bool {
 // hasRun reports whether the node has been started here, so that it has a broker already.
 func (in *installer) hasRun() bool {
 	files, _ := os.ReadDir(in.cfg.DataDir) // it only chooses the printed steps
-	return len(files) > 0
+	return slices.ContainsFunc(files, func(f fs.DirEntry) bool { return !strings.HasPrefix(f.Name(), prescanfile.Name) })
 }
 
 // installed reports whether this folder was installed earlier, even if its settings or certificates have changed since.

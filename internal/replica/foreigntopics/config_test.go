@@ -20,6 +20,10 @@ func (b configured) TopicConfig(context.Context, string) (map[string]string, err
 	return b.own, nil
 }
 
+func (configured) LogEnds(context.Context, string, int32) (starts, ends map[int32]int64, err error) {
+	return nil, nil, nil
+}
+
 func TestTopicOfAnEarlierKafkaKeepsItsLimitOfTimestamps(t *testing.T) {
 	b := configured{own: map[string]string{"message.timestamp.difference.max.ms": "7", "message.timestamp.before.max.ms": "5"}}
 	got, err := New(1, nil, b).readTopic(t.Context(), broker.TopicInfo{Name: "t"}, 1)

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
@@ -39,17 +37,19 @@ type Content struct {
 
 	KnownAs      fsm.KnownAs `json:"known_as,omitzero"`
 	LastProducer int64       `json:"last_producer,omitempty"` // the highest producer id of a client
-	// Senders are the last batches of each partition's idempotent producers, and Bytes the size read. They are not sent to other
+	// Senders are the last batches of each partition's idempotent producers, and Bytes the logs' size. They are not sent to other
 	// nodes.
 	Senders [][]fsm.AdoptedBatch `json:"-"`
 	Bytes   int64                `json:"-"`
-	// Batches counts the batches read, and Fillers the offsets without a record. They are not sent either.
+	// Batches counts their batches, and Fillers the offsets without a record. They are not sent either.
 	Batches int64 `json:"-"`
 	Fillers int64 `json:"-"`
+
+	sameID bool // an earlier cluster has written under this topic id, so IDTaken may become true as the logs grow
 }
 
 // Scan reads a whole topic, as it would be adopted under a topic id of the catalog. Scans
-// under the same id have comparable hashes.
+// under the same id have comparable hashes, unless one continues a Prescan.
 func (s *Scanner) Scan(ctx context.Context, name string, topic uint64) (*Content, error) {
 	for try := 1; ; try++ {
 		out, err := s.scanOnce(ctx, name, topic)
@@ -113,11 +113,15 @@ func (s *Scanner) Inspect(ctx context.Context, name string) (*Content, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)
 	}
-	return s.readTopic(ctx, info, 0)
-}
 
-// partitionsAtOnce is how many partitions of a topic are read at the same time.
-const partitionsAtOnce = 4
+	for try := 1; ; try++ {
+		out, err := s.readTopic(ctx, info, s.prescan.TopicID(name))
+		if err != nil || !out.sameID && !out.IDTaken || try == maxScans {
+			return out, err
+		}
+		s.prescan.Forget(name)
+	}
+}
 
 func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic uint64) (out *Content, err error) {
 	out = &Content{KnownAs: fsm.KnownAs{ID: info.UUID, Epochs: info.Epochs}}
@@ -133,21 +137,19 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	if compacted {
 		out.Config[kafkaconfig.CleanupPolicy] = all[kafkaconfig.CleanupPolicy]
 	}
-	read := make([]*partitionScan, info.Partitions)
-	readers, reading := errgroup.WithContext(ctx)
-	readers.SetLimit(partitionsAtOnce)
-	for n := range info.Partitions {
-		readers.Go(func() (err error) {
-			read[n], err = s.read(reading, info.Name, topic, n, compacted)
-			return err
-		})
-	}
-	if err := readers.Wait(); err != nil {
+
+	read, err := (&topicRead{s: s, info: info, topic: topic, compacted: compacted}).all(ctx)
+	defer s.prescan.keep(info, topic, read)
+	if err != nil {
 		return nil, err
 	}
+
 	for n, r := range read {
-		out.Partitions, out.LogAppendTime, out.Bytes = append(out.Partitions, r.p), out.LogAppendTime || r.logAppendTime, out.Bytes+r.total
-		out.Batches, out.Fillers = out.Batches+r.batches, out.Fillers+r.p.End-r.records
+		out.Partitions = append(out.Partitions, r.p)
+		out.Bytes += r.unexpired(r.total)
+		out.Batches += r.unexpired(r.batches)
+		out.Fillers += r.p.End - r.unexpired(r.records)
+		out.LogAppendTime, out.sameID = out.LogAppendTime || r.logAppendTime, out.sameID || r.sameID
 		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
 		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
 			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
@@ -179,32 +181,6 @@ func (s *Scanner) addOffsets(ctx context.Context, out *Content, name string, par
 	return nil
 }
 
-func (s *Scanner) read(ctx context.Context, name string, topic uint64, n int32, compacted bool) (*partitionScan, error) {
-	start, end, err := s.b.LogEnd(ctx, name, n)
-	if err != nil {
-		return nil, fmt.Errorf("read the log end offset: %w", err)
-	}
-	r := &partitionScan{topic: topic, compacted: compacted, p: fsm.AdoptedPartition{Start: start, End: end}, pos: start}
-	if start < end {
-		err = s.b.Batches(ctx, name, n, start, end, func(raw []byte) error {
-			if r.problem == "" {
-				r.problem = r.take(raw)
-			}
-			return ctx.Err()
-		})
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read partition %d: %w", n, err)
-	}
-	if !compacted && r.problem == "" {
-		if r.pos != end {
-			r.problem = fmt.Sprintf("has nothing between offsets %d and %d", r.pos, end)
-		}
-		r.addHashPoint()
-	}
-	return r, nil
-}
-
 // partitionScan is the read of one partition. It belongs to one goroutine.
 type partitionScan struct {
 	topic            uint64
@@ -219,7 +195,9 @@ type partitionScan struct {
 	senders          senders
 	problem          string
 
-	transactions, idTaken bool // as in Content
+	trail trail
+
+	transactions, idTaken, sameID bool // as in Content
 }
 
 // maxAdoptedBatch is the largest batch that can be copied (configs.MaxEntryBytesCeiling).
@@ -248,13 +226,10 @@ func (r *partitionScan) take(raw []byte) string {
 			r.addHashPoint()
 		}
 	}
+	r.addMark(b)
 	r.total, r.batches, r.records = r.total+int64(len(b)), r.batches+1, r.records+min(int64(b.Count()), partlog.LastOffset(b)+1-r.p.Start)
 	r.senders.note(b)
-	r.transactions = r.transactions || partlog.NeedsFlatCopy(b) || !r.compacted && (b.IsFiller() || emptiedFiller(b))
-	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
-		r.idTaken = sender.InTheWay(r.topic, r.p.End) // the last one counts
-	}
-	r.logAppendTime = r.logAppendTime || b.TimestampTypeAppend()
+	r.noteKind(b)
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
 	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a copy re-batches transactional records
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
@@ -270,6 +245,20 @@ func (r *partitionScan) take(raw []byte) string {
 		r.addHashPoint()
 	}
 	return ""
+}
+
+// noteKind notes what a batch means for the adoption of its whole topic.
+func (r *partitionScan) noteKind(b kafkawire.Batch) {
+	end := partlog.LastOffset(b) + 1
+	if partlog.NeedsFlatCopy(b) || !r.compacted && (b.IsFiller() || emptiedFiller(b)) {
+		r.transactions, r.trail.TransactionsEnd = true, end
+	}
+	if b.TimestampTypeAppend() {
+		r.logAppendTime, r.trail.AppendTimeEnd = true, end
+	}
+	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
+		r.sameID, r.idTaken = true, sender.InTheWay(r.topic, r.p.End) // the last one counts
+	}
 }
 
 // emptiedFiller reports whether the batch is a filler whose records lockstep leave removed.

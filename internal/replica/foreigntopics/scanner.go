@@ -47,12 +47,19 @@ type Scanner struct {
 	owner Owner
 	b     Broker
 
+	prescan *Prescan
+
 	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.AbortAndReadOffsets
 }
 
 // New returns the scanner of a node's broker.
 func New(self int32, owner Owner, b Broker) *Scanner {
-	return &Scanner{self: self, owner: owner, b: b}
+	return &Scanner{self: self, owner: owner, b: b, prescan: NewPrescan(nil)}
+}
+
+// Continuing returns a scanner whose scans continue those in p, if they use its topic ids.
+func (s *Scanner) Continuing(p *Prescan) *Scanner {
+	return &Scanner{self: s.self, owner: s.owner, b: s.b, prescan: p}
 }
 
 // ForeignTopic is a topic on a broker that is not Lockstep's.

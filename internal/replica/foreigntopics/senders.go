@@ -38,7 +38,11 @@ func (s *senders) note(b kafkawire.Batch) {
 	if b.IsTransactional() || sender.Sequence < 0 {
 		return
 	}
-	next := fsm.AdoptedBatch{Producer: id, Epoch: sender.Epoch, Sequence: sender.Sequence, Count: b.LastOffsetDelta() + 1, Offset: b.BaseOffset()}
+	s.add(fsm.AdoptedBatch{Producer: id, Epoch: sender.Epoch, Sequence: sender.Sequence, Count: b.LastOffsetDelta() + 1, Offset: b.BaseOffset()})
+}
+
+func (s *senders) add(next fsm.AdoptedBatch) {
+	id := next.Producer
 	kept := s.last[id]
 	switch n := len(kept); {
 	case n > 0 && !kept[n-1].Precedes(next):
@@ -51,6 +55,26 @@ func (s *senders) note(b kafkawire.Batch) {
 	if s.last[id] = append(kept, next); len(s.last) > 2*maxSenders {
 		s.trim()
 	}
+}
+
+// all returns the batches in the order in which add takes them.
+func (s *senders) all() (all []fsm.AdoptedBatch) {
+	for _, kept := range s.last {
+		all = append(all, kept...)
+	}
+	slices.SortFunc(all, byOffset)
+	return all
+}
+
+// keepOnly forgets the producers that the broker has forgotten, so that a Prescan does not grow with a log's history.
+func (s *senders) keepOnly(remembered []broker.Producer) {
+	last := make(map[int64][]fsm.AdoptedBatch)
+	for _, p := range remembered {
+		if kept := s.last[p.ID]; kept != nil {
+			last[p.ID] = kept
+		}
+	}
+	s.last = last
 }
 
 // trim keeps the producers that wrote last.

@@ -21,11 +21,16 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 	if err != nil && out.Transactions {
 		return err
 	}
+	byPartition := make(map[int32][]broker.Producer)
+	for _, p := range producers {
+		byPartition[p.Partition] = append(byPartition[p.Partition], p)
+	}
 	for n, r := range read {
-		remembered := producers
+		remembered := byPartition[int32(n)]
 		if unsupported { // without producer state, a retried batch would be appended twice
 			remembered = r.senders.producersFromLog(int32(n))
 		}
+		r.senders.keepOnly(remembered)
 		out.Senders = append(out.Senders, r.senders.batches(int32(n), remembered))
 	}
 	for _, p := range producers {

@@ -126,6 +126,10 @@ spec:
                     - {path: lockstep.yaml, fieldRef: {fieldPath: "metadata.annotations['lockstep/node-1']"}}
                     - {path: nodes.yaml, fieldRef: {fieldPath: "metadata.annotations['lockstep/nodes']"}}
                     - {path: brokers.json, fieldRef: {fieldPath: "metadata.annotations['lockstep/brokers']"}}
+              {{- if not $check }}
+              - secret: {name: {{ include "lockstep.tlsSecret" $ }}, items: [{key: ca.crt, path: ca.crt}]}
+              - secret: {name: {{ include "lockstep.keysSecret" $ }}, items: [{key: admin.token, path: admin.token}]}
+              {{- end }}
               {{- if $t.login.username }}
               - {{ include "lockstep.oldPassword" $ }}
               {{- end }}

@@ -1,0 +1,100 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
+)
+
+// PrescanFile holds what was read of the broker's logs before its restart (prescanfile.File).
+type PrescanFile interface {
+	Load(into *foreigntopics.Prescan) error
+	Save(encoded []byte) error
+	Remove() error
+}
+
+// progressEvery is how often a takeover logs how far it has read.
+const progressEvery = 5 * time.Second
+
+// StorePrescan keeps what another machine has read of the broker's logs, for the takeover. Any goroutine.
+func (c *Adopter) StorePrescan(encoded []byte) error {
+	t := c.cfg.TakeOver
+	if t == nil || t.Prescan == nil {
+		return errors.New("this node takes over no broker: topics.adopt is not all")
+	}
+	if err := foreigntopics.NewPrescan(nil).Decode(encoded); err != nil {
+		return fmt.Errorf("this is not what lockstep doctor of this release writes: %w", err)
+	}
+	return t.PrescanFile.Save(encoded)
+}
+
+// loadPrescan never fails: the file only saves time.
+func (c *Adopter) loadPrescan() {
+	t := c.cfg.TakeOver
+	if t.Prescan == nil {
+		return
+	}
+
+	switch err := t.PrescanFile.Load(t.Prescan); {
+	case errors.Is(err, fs.ErrNotExist):
+		c.log.Info("lockstep doctor has not read the topics before the restart; clients wait while every record is read")
+	case err != nil:
+		c.log.Warn("cannot use what lockstep doctor has read; clients wait while every record is read", "error", err)
+	}
+}
+
+// dropPrescan returns how many bytes the takeover has read.
+func (c *Adopter) dropPrescan() int64 {
+	t := c.cfg.TakeOver
+	if t.Prescan == nil {
+		return 0
+	}
+
+	t.Prescan.Clear()
+	if err := t.PrescanFile.Remove(); err != nil { // a container mounts it read-only
+		c.log.Debug("what lockstep doctor has read is not removed", "error", err)
+	}
+	return t.Prescan.BytesRead()
+}
+
+// reservation asks for the topic id under which a takeover continues to read a topic. again says that this id was in the way.
+func (c *Adopter) reservation(p *adoptPlan, again bool) fsm.ReserveTopic {
+	r, prescan := fsm.ReserveTopic{Name: p.request.Topic}, p.request.prescan
+	if prescan == nil || c.node.FeatureLevel() < fsm.ChosenTopicLevel {
+		return r
+	}
+
+	if again || len(p.copies) > 1 { // hashes of two brokers are comparable only from the same log start
+		prescan.Forget(r.Name)
+	}
+	r.Topic = prescan.TopicID(r.Name)
+	return r
+}
+
+// logProgress returns when ctx ends.
+func (c *Adopter) logProgress(ctx context.Context) {
+	for watch.Pause(ctx, progressEvery) {
+		c.log.Info("taking over from the broker; clients wait", "progress", c.takeOverProgress())
+	}
+}
+
+// takeOverProgress says what the takeover does, and how long it will still read.
+func (c *Adopter) takeOverProgress() string {
+	step, prescan := c.progress.Get(), c.cfg.TakeOver.Prescan
+	if prescan == nil {
+		return step
+	}
+
+	p := prescan.Progress()
+	if p.Left() == 0 {
+		return step
+	}
+	return fmt.Sprintf("%s (%s of %s, about %s left)", step, progress.Bytes(p.Read), progress.Bytes(p.Expected), p.Left().Round(time.Second))
+}

@@ -1,0 +1,125 @@
+package foreigntopics
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// scannedLog is what a Prescan keeps of a partition. It is never modified.
+type scannedLog struct {
+	trail
+	Compacted    bool                `json:"compacted,omitempty"`
+	LeaderEpoch  int32               `json:"leader_epoch"` // when the scan began
+	HashPoints   []partlog.HashPoint `json:"hash_points,omitempty"`
+	Spacing      int64               `json:"spacing"`
+	Senders      []fsm.AdoptedBatch  `json:"senders,omitempty"` // by ascending offset
+	LastProducer int64               `json:"last_producer,omitempty"`
+}
+
+// trail is what a scan notes only for the scan that continues it.
+type trail struct {
+	From  int64  `json:"from"`  // the log start at the first scan, where the hash and the counts begin
+	Marks []mark `json:"marks"` // the last one is at the last batch
+	// The ends of the last batches that count for Content.Transactions and Content.LogAppendTime. They may expire.
+	TransactionsEnd int64 `json:"transactions_end,omitempty"`
+	AppendTimeEnd   int64 `json:"append_time_end,omitempty"`
+	// SizeFits says that the size on disk, as the broker reported it, covered the batches.
+	SizeFits bool `json:"size_fits,omitempty"`
+}
+
+// mark identifies a batch at which a scan can continue.
+type mark struct {
+	Base  int64  `json:"base"`
+	Last  int64  `json:"last"`
+	CRC   uint32 `json:"crc"`
+	Epoch int32  `json:"epoch"`
+
+	// The scan's state before the batch.
+	Hash       uint64 `json:"hash"`
+	SincePoint int64  `json:"since_point"`
+	Bytes      int64  `json:"bytes"`
+	Batches    int64  `json:"batches"`
+	Records    int64  `json:"records"`
+}
+
+func (m mark) is(b kafkawire.Batch) bool {
+	return b.BaseOffset() == m.Base && b.CRC() == m.CRC && epochOf(b) == m.Epoch
+}
+
+// epochOf returns the leader epoch in which a batch was appended. It follows the base offset and the length.
+func epochOf(b kafkawire.Batch) int32 { return int32(binary.BigEndian.Uint32(b[12:])) }
+
+// markBytes is the least distance between marks, but for the last one.
+const markBytes = 256 << 10
+
+// addMark marks the batch that is taken next. Marks thin out with their distance from the end. So they are few, and after a
+// truncation about as much is read again as was lost.
+func (r *partitionScan) addMark(b kafkawire.Batch) {
+	marks := r.trail.Marks
+	if n := len(marks); n > 1 && marks[n-1].Bytes-marks[n-2].Bytes < markBytes {
+		marks = marks[:n-1]
+	} else {
+		for i := n - 2; i > 0; i-- {
+			if marks[i+1].Bytes-marks[i-1].Bytes <= r.total-marks[i+1].Bytes {
+				marks = slices.Delete(marks, i, i+1)
+			}
+		}
+	}
+
+	r.trail.Marks = append(marks, mark{Base: b.BaseOffset(), Last: partlog.LastOffset(b), CRC: b.CRC(), Epoch: epochOf(b),
+		Hash: r.p.Hash, SincePoint: r.bytes, Bytes: r.total, Batches: r.batches, Records: r.records})
+}
+
+// scanned returns what is kept of a scan that has ended.
+func (r *partitionScan) scanned(epoch int32) *scannedLog {
+	return &scannedLog{trail: r.trail, Compacted: r.compacted, LeaderEpoch: epoch, HashPoints: r.p.HashPoints, Spacing: r.spacing,
+		Senders: r.senders.all(), LastProducer: r.senders.highest}
+}
+
+// rewindTo puts a new scan into the state that an earlier one had before its mark i. If the log start has moved, the hash still
+// begins at the old one, as in any partition after retention.
+func (r *partitionScan) rewindTo(l *scannedLog, i int) {
+	m := l.Marks[i]
+	r.trail = l.trail
+	r.trail.Marks = slices.Clone(l.Marks[:i])
+	r.pos, r.p.Hash = m.Base, m.Hash
+	r.bytes, r.spacing = m.SincePoint, l.Spacing
+	r.total, r.batches, r.records = m.Bytes, m.Batches, m.Records
+	r.transactions = min(l.TransactionsEnd, m.Base) > r.p.Start
+	r.logAppendTime = min(l.AppendTimeEnd, m.Base) > r.p.Start
+
+	for _, h := range l.HashPoints {
+		if h.Offset >= r.p.Start && h.Offset <= m.Base {
+			r.p.HashPoints = append(r.p.HashPoints, h)
+		}
+	}
+
+	r.senders.highest = l.LastProducer
+	for _, b := range l.Senders {
+		if b.Offset < m.Base {
+			r.senders.add(b)
+		}
+	}
+}
+
+// leastSize returns how many bytes the log must have on disk, unless it is compacted.
+func (r *partitionScan) leastSize() int64 {
+	for _, m := range r.trail.Marks {
+		if m.Last >= r.p.Start {
+			return r.total - m.Bytes
+		}
+	}
+	return 0
+}
+
+// unexpired estimates how much of a count is of batches that the log still has.
+func (r *partitionScan) unexpired(count int64) int64 {
+	if r.trail.From >= r.p.Start {
+		return count
+	}
+	return int64(float64(count) * float64(r.p.End-r.p.Start) / float64(r.p.End-r.trail.From))
+}
