@@ -42,7 +42,7 @@ type Log struct {
 	filer *filer
 	meta  types.MetaStore
 
-	storing sync.Mutex // held by StoreLogs; guards filer.incoming
+	storing sync.Mutex // held by StoreLogs and DeleteRange; guards filer.incoming
 }
 
 // Open opens or creates a log.
@@ -94,6 +94,22 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	l.filer.incoming = es
 	defer func() { l.filer.incoming = nil }()
 	return l.filer.rotation.cause(l.WAL.StoreLogs(pointers))
+}
+
+// DeleteRange implements raft.LogStore. raft-wal 0.4.0 does not wait for the goroutine that begins the next segment, which would
+// then seal the wrong one. Only an append waits for it. So one goes first, with an index that raft-wal refuses.
+func (l *Log) DeleteRange(from, to uint64) error {
+	l.storing.Lock()
+	defer l.storing.Unlock()
+
+	last, err := l.LastIndex()
+	if err != nil {
+		return err
+	}
+	if last > 0 {
+		_ = l.WAL.StoreLogs([]*raft.Log{{Index: last}})
+	}
+	return l.WAL.DeleteRange(from, to)
 }
 
 // GetLog implements raft.LogStore. raft-wal 0.4.0 still returns entries before its first index if

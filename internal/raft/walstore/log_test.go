@@ -67,6 +67,18 @@ func (es *entries) add(sizes ...int) []*raft.Log {
 	return (*es)[from:]
 }
 
+func TestTruncationRightAfterASegmentIsSealed(t *testing.T) {
+	l := openOurs(t, t.TempDir(), 16<<10, nil)
+	defer l.Close()
+	var es entries
+	for range 5 {
+		must(t, l.StoreLogs(es.add(100, 20_000)))
+		must(t, l.DeleteRange(uint64(len(es)), uint64(len(es))))
+		es = es[:len(es)-1]
+	}
+	es.check(t, l)
+}
+
 func (es entries) check(t testing.TB, l raft.LogStore) {
 	t.Helper()
 	if last, err := l.LastIndex(); err != nil || last != uint64(len(es)) {
