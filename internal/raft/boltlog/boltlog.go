@@ -28,6 +28,7 @@ const eraseAtOnce = 8 << 20
 type Log struct {
 	path   string
 	store  *boltstore.BoltStore
+	db     *bbolt.DB   // the store's
 	erased atomic.Bool // nothing was deleted since the last Erase
 
 	// Every transaction holds a read lock on pages: a writer may take a free page, and a reader may still see one.
@@ -46,7 +47,7 @@ func Open(path string) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Log{path: path, store: store}, nil
+	return &Log{path: path, store: store, db: databaseOf(store)}, nil
 }
 
 // Close closes the log. A running Erase writes nothing afterwards.

@@ -36,6 +36,7 @@ type guardedLog struct {
 	raft.LogStore
 	guard    *diskguard.Guard
 	log      hclog.Logger
+	parts    partReader // for the applier, which checks what it reads
 	marks    logMarks
 	rules    trimRules
 	floor    floor.Keeper

@@ -45,6 +45,7 @@ const (
 type stores struct {
 	logs    *logcache.Log // disk with a cache
 	disk    *guardedLog
+	parts   partReader // the store below disk
 	stable  raft.StableStore
 	snaps   *snapstore.Store // nil before openSnapshots
 	guard   *diskguard.Guard
@@ -121,6 +122,7 @@ func openStores(c storeConfig) (*stores, error) {
 		cached = witnessCacheBytes
 	}
 	s.logs = logcache.New(s.disk, cached)
+	s.disk.parts = s
 	return s, nil
 }
 
@@ -172,7 +174,7 @@ func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 			return nil, err
 		}
 		s.closers, s.fileOf = append(s.closers, b.Close), func(uint64) string { return path }
-		s.erase = b.Erase
+		s.erase, s.parts = b.Erase, b
 		return b, nil
 	}
 	w, err := walstore.Open(walstore.Config{Dir: filepath.Join(c.dir, "wal"), SegmentBytes: c.segmentBytes, SegmentAge: c.segmentAge,
@@ -181,6 +183,7 @@ func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 		return nil, err
 	}
 	s.closers, s.fileOf = append(s.closers, w.Close), w.FileOf
+	s.parts = w
 	return w, nil
 }
 

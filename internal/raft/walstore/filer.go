@@ -22,6 +22,7 @@ type filer struct {
 	list     segmentList
 	buffer   writeBuffer
 	rotation rotation
+	opened   openSegments
 	incoming []*raft.Log // what Log.StoreLogs is storing
 }
 
@@ -30,6 +31,7 @@ func (f *filer) List() (map[uint64]uint64, error) { return walsegment.NewFiler(f
 
 // Delete implements types.SegmentFiler.
 func (f *filer) Delete(baseIndex, id uint64) error {
+	f.opened.remove(id)
 	return f.files.Delete(f.dir, walsegment.FileName(types.SegmentInfo{BaseIndex: baseIndex, ID: id}))
 }
 
@@ -45,7 +47,10 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	if err != nil {
 		return nil, f.rotation.remember(errors.Join(err, file.Close()))
 	}
-	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer, maxAge: f.maxAge, incoming: &f.incoming}, nil
+
+	s := &segmentFile{info: info, file: file}
+	f.opened.add(s)
+	return &appender{segmentFile: s, buffer: &f.buffer, maxAge: f.maxAge, incoming: &f.incoming}, nil
 }
 
 // RecoverTail implements types.SegmentFiler. It accepts only the damage that a crash can cause. Then it syncs the segment,
@@ -114,9 +119,12 @@ func (f *filer) open(info types.SegmentInfo, load func(s *segmentFile, path stri
 	if err != nil {
 		return err
 	}
-	if err := load(&segmentFile{info: info, file: file}, filepath.Join(f.dir, name)); err != nil {
+
+	s := &segmentFile{info: info, file: file}
+	if err := load(s, filepath.Join(f.dir, name)); err != nil {
 		return errors.Join(fmt.Errorf("segment %s: %w", name, err), file.Close())
 	}
+	f.opened.add(s)
 	return nil
 }
 

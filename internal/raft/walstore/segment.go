@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// firstRead is how much is read before an entry's length is known.
-	firstRead = 4 << 10
+	// firstRead is how much is read before an entry's length is known. More would read a log of small entries many times.
+	firstRead = 128
 	// prefetchStep is how far a reader of a growing segment gets between two prefetches.
 	prefetchStep = 128 << 10
 )

@@ -13,6 +13,7 @@ import (
 // it.
 type batchSource struct {
 	following bool               // the lane takes the feeder's batches
+	entry     uint64             // the newest entry of which it took some
 	resume    *resume            // where the next catch-up begins; nil: none is due
 	gen       uint64             // number of the newest catch-up; only that one may push
 	cancel    context.CancelFunc // ends the running catch-up; nil if there was none
@@ -41,9 +42,24 @@ type resume struct {
 	from      *fsm.Group
 	adopted   *fsm.Partition // the adopted state, if from is older than the partition; nil: it begins empty
 	truncated *fsm.Partition // that state after later truncations; nil: there are none
+	read      *readPosition  // how far the lane has the Raft log after from; nil: not at all
 	pos       int64
 	last      kafkawire.Batch // the broker's batch that ends at pos, not compared yet; nil: none
 	lostFrom  *int64          // where the log of a broker that has lost batches ends; nil: it only lags
+}
+
+// readPosition is a Raft entry, and the partition's log end offset after it.
+type readPosition struct {
+	index  uint64
+	offset int64
+}
+
+// reached returns how far the catch-up has come in the Raft log.
+func (r *resume) reached(tp fsm.TP) readPosition {
+	if r.read != nil {
+		return *r.read
+	}
+	return readPosition{r.from.Index, r.end(tp)}
 }
 
 // state returns the partition's state at index r.from.Index, nil if it begins empty. The caller must not modify it.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
@@ -71,9 +70,10 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 		}
 		f.skipIfAhead(l, newest.Index)
 		r.truncated = nil
-		pos := r.end(l.tp)
+		reached := r.reached(l.tp)
+		pos := reached.offset
 		l.mu.Lock()
-		if l.history.truncations.Below(pos, r.from.Index) { // batches that were pushed are truncated
+		if l.history.truncations.Below(pos, reached.index) { // batches that were pushed are truncated
 			l.mu.Unlock()
 			l.restartAtCheckpoint(errReconnect)
 			return errSuperseded
@@ -98,45 +98,6 @@ var errSuperseded = errors.New("superseded")
 
 var errGone = errors.New("the entry is not in the log any more")
 
-// readOn reads the Raft log from the state in r until it reaches the feeder's position.
-func (c catchUp) readOn(ctx context.Context, r *resume) error {
-	l, f, from := c.l, c.l.f, r.from
-	for index := from.Index + 1; ; index++ {
-		rejoined, err := c.rejoin(index)
-		if rejoined || err != nil {
-			return err
-		}
-		data, err := f.log.Entry(index)
-		if err != nil {
-			err = fmt.Errorf("read entry %d again: %w", index, err)
-			if f.log.Gone(err) {
-				err = fmt.Errorf("%w: %w", errGone, err)
-			}
-			return err
-		}
-		if data == nil {
-			continue
-		}
-		applied, err := from.Apply(index, data)
-		if err != nil {
-			return err
-		}
-		for _, item := range applied.Items {
-			if item.TP != l.tp || truncatedInEntry(applied.Results[item.Command.Nth+1:], &item) {
-				continue
-			}
-			it := backlog.Committed(&item)
-			it.HoldIn(len(data), false)
-			if err := c.throttleRefill(ctx, r, &it); err != nil {
-				return err
-			}
-			if err := c.push(ctx, it); err != nil {
-				return err
-			}
-		}
-	}
-}
-
 // throttleRefill throttles the refill of a broker that lost data, while another node leads the Raft group. A leader's
 // broker is not throttled, because clients wait for it, nor is a broker that only lags.
 func (c catchUp) throttleRefill(ctx context.Context, r *resume, it *backlog.Item) error {
@@ -145,40 +106,6 @@ func (c catchUp) throttleRefill(ctx context.Context, r *resume, it *backlog.Item
 	}
 	c.l.a.flusher.noteHealed(it.Length)
 	return c.l.a.cfg.Refills.Take(ctx, throttle.Cost(it.Length, int64(it.Count)))
-}
-
-// truncatedInEntry reports whether a later command of the same entry truncated the batch.
-func truncatedInEntry(rest []fsm.Result, it *fsm.Item) bool {
-	for i := range rest {
-		if c := &rest[i]; c.Kind == fsm.KindTruncate && c.Verdict == fsm.Done && c.TP == it.TP && c.BaseOffset <= it.Base {
-			return true
-		}
-	}
-	return false
-}
-
-// rejoin switches the lane back to the feeder, if next is the entry that the feeder reads next.
-func (c catchUp) rejoin(next uint64) (bool, error) {
-	l, f := c.l, c.l.f
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch {
-	case next <= f.cursor:
-		return false, nil
-	case next > f.cursor+1: // a leader's snapshot was installed, and the feeder will restart this lane
-		return false, errSuperseded
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.source.gen != c.gen {
-		return false, errSuperseded
-	}
-	l.source.following = true
-	if len(l.queue.Waiting) == 0 && l.queue.Load.Bytes == 0 {
-		l.progress.oldest = 0
-		l.unblock()
-	}
-	return true, nil
 }
 
 // copyUp copies from a peer, from r.pos up to the log end offset of the state in r. After an error it pauses and

@@ -98,6 +98,7 @@ func (f *feeder) loadCheckpoint() error {
 	}
 	old := f.machine
 	f.machine, f.cursor = state, index
+	f.index.Reset(index)
 	f.cache.raiseCheckpointIndex(index)
 	if old != nil {
 		f.closeMissing(old, state)

@@ -3,12 +3,14 @@ package apply
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/logindex"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
@@ -24,6 +26,9 @@ type feeder struct {
 	load   backlog.GroupLoad // of this group's lanes
 	linger groupLinger
 
+	index *logindex.Index // of the entries up to cursor, for the lanes that are behind
+	reads *backlog.Reads
+
 	// leaderApplied is the newest applied index that a leader reported. A lane needs it if the broker's log is longer
 	// than what this node has read.
 	leaderApplied watch.Value[leaderReport]
@@ -38,9 +43,8 @@ type feeder struct {
 	machine          *fsm.Group // nil until the first checkpoint is loaded
 	cursor           uint64     // newest dispatched entry
 	lanes            map[fsm.TP]laneInput
-	overfull         map[laneInput]struct{} // lanes that may be over their memory limit
-	callbacks        []func()               // to be called after mu is released
-	closedPartitions []fsm.TP               // their rows in bindings.db are deleted after mu is released
+	callbacks        []func() // to be called after mu is released
+	closedPartitions []fsm.TP // their rows in bindings.db are deleted after mu is released
 }
 
 // leaderReport is a leader's applied index; n counts the reports.
@@ -48,7 +52,7 @@ type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	return &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
-		lanes: make(map[fsm.TP]laneInput), overfull: make(map[laneInput]struct{})}
+		lanes: make(map[fsm.TP]laneInput), index: logindex.New(a.cfg.DataDir), reads: backlog.NewReads(a.brokerUp)}
 }
 
 func (f *feeder) noteLeaderApplied(index uint64) {
@@ -140,6 +144,7 @@ func (f *feeder) stopLanes() {
 	for _, l := range f.lanes {
 		l.cancel(ErrClosed)
 	}
+	f.index.Reset(math.MaxUint64)
 }
 
 // dispatchEntry applies the entry at index and hands its items to the lanes. Only this method
@@ -152,13 +157,13 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	}
 	f.mu.Lock()
 	if data != nil {
-		f.dropOverfull()
 		applied, err := f.machine.Apply(index, data)
 		if err != nil {
 			f.mu.Unlock()
 			return err
 		}
 		f.dispatch(applied, len(data))
+		f.index.Add(data, applied)
 	}
 	f.cursor = index
 	f.unlock()
@@ -167,6 +172,7 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	if index%lingerEntries == 0 && f.linger.allowed.Load() {
 		f.linger.hurry()
 	}
+	f.boundIndex()
 	if data != nil && f.checkpoints.addBytes(len(data)) {
 		f.addPending()
 	}
@@ -177,6 +183,9 @@ func (f *feeder) dispatchEntry(index uint64) error {
 func (f *feeder) unlock() {
 	due, closed := f.callbacks, f.closedPartitions
 	f.callbacks, f.closedPartitions = nil, nil
+	for _, tp := range closed {
+		f.index.Remove(tp)
+	}
 	f.mu.Unlock()
 	for _, fn := range due {
 		fn()
@@ -191,22 +200,11 @@ func (f *feeder) unlock() {
 	}
 }
 
-// dropOverfull stops feeding lanes that are over their memory limit. They will read the Raft log themselves, from the
-// next entry on. f.mu is held.
-func (f *feeder) dropOverfull() {
-	for l := range f.overfull {
-		delete(f.overfull, l)
-		if l.queuedBytes() > f.a.cfg.LaneBytes { // it may have drained meanwhile
-			l.fallBehind(f.machine)
-		}
-	}
-	if f.load.Memory() <= f.a.cfg.GroupBytes {
-		return
-	}
-	for _, l := range f.lanes {
-		if l.queuedBytes() > crowdedLaneBytes {
-			l.fallBehind(f.machine)
-		}
+// boundIndex keeps the index as short as the Raft log, and within its memory.
+func (f *feeder) boundIndex() {
+	f.index.Trim(f.log.First())
+	if err := f.index.Spill(); err != nil {
+		f.a.log.Error("cannot write the index of the raft log, which stays in memory: check the disk of data_dir", "group", f.id, "error", err)
 	}
 }
 
@@ -218,9 +216,7 @@ func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 		r := &a.Results[i]
 		f.dispatchCommand(r.At.Index, r)
 		for ; len(items) > 0 && items[0].Command == r.At; items = items[1:] {
-			if l := f.lanes[items[0].TP]; l.push(backlog.Committed(&items[0]), entryBytes) {
-				f.overfull[l] = struct{}{}
-			}
+			f.lanes[items[0].TP].push(backlog.Committed(&items[0]), entryBytes)
 		}
 	}
 }
@@ -259,7 +255,6 @@ func (f *feeder) addLane(l *lane, inCheckpoint bool) {
 }
 
 func (f *feeder) removeLane(tp fsm.TP) {
-	delete(f.overfull, f.lanes[tp])
 	delete(f.lanes, tp)
 	f.a.dropLane(tp)
 	f.a.flusher.nudge()

@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"cmp"
+
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
@@ -12,42 +14,46 @@ import (
 // the feeder uses it, with the feeder's mu held.
 type laneInput struct{ *lane }
 
-// push queues a batch from the feeder. It reports whether the lane is now over its memory limit.
-func (l laneInput) push(it backlog.Item, entryBytes int) (over bool) {
+// push queues a batch from the feeder. A lane without room falls behind instead, but only between two entries.
+func (l laneInput) push(it backlog.Item, entryBytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if it.Kind == partlog.Transactional {
 		l.history.transactions = true
 	}
-	if !l.source.following || l.shown.state.inactive() {
-		return false
-	}
-	if l.history.truncations.Removed(&it) {
-		return false
-	}
-	it.HoldIn(entryBytes, l.serves() && l.queue.MayShare(entryBytes, l.a.cfg.GroupBytes))
-	l.enqueue(it)
-	return l.queue.Load.Bytes > l.a.cfg.LaneBytes
-}
-
-func (l laneInput) queuedBytes() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.queue.Load.Bytes
-}
-
-// fallBehind detaches the lane from the feeder. A catch-up will read the Raft log from the state that machine has now. The
-// feeder calls it between two entries.
-func (l laneInput) fallBehind(machine *fsm.Group) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.source.following || l.shown.state.inactive() {
+	if !l.source.following || l.shown.state.inactive() || l.history.truncations.Removed(&it) {
 		return
 	}
+	if it.Index != l.source.entry && !l.hasRoomFor(&it) {
+		l.fallBehind(&it)
+		return
+	}
+
+	l.source.entry = it.Index
+	it.HoldIn(entryBytes, l.serves() && l.queue.MayShare(entryBytes, l.a.cfg.GroupBytes))
+	l.enqueue(it)
+}
+
+// hasRoomFor applies the memory limits. A lane always has its even share, whatever the others hold. l.mu is held.
+func (l laneInput) hasRoomFor(it *backlog.Item) bool {
+	queued, all, limit := l.queue.Load.Bytes, l.f.load.Memory(), l.a.cfg.GroupBytes
+	switch {
+	case queued > l.a.cfg.LaneBytes:
+		return false
+	case all <= limit:
+		return true
+	case queued > crowdedLaneBytes:
+		return false
+	}
+	return l.serves() && (all <= 2*limit || queued+it.Size() <= limit/int64(len(l.f.lanes)))
+}
+
+// fallBehind detaches the lane from the feeder. A catch-up will read the Raft log from next on. l.mu is held.
+func (l laneInput) fallBehind(next *backlog.Item) {
+	before := readPosition{index: next.Index - 1, offset: next.Base}
 	l.source.following = false
-	r := &resume{from: machine.OnlyPartition(l.tp)}
-	r.pos = r.end(l.tp)
-	l.source.resume = r
+	l.source.resume = &resume{from: &fsm.Group{Index: before.index}, read: &before, pos: before.offset}
+	l.progress.oldest = cmp.Or(l.progress.oldest, next.Index)
 	l.hurry()
 	watch.Signal(l.requests.wake)
 }

@@ -45,6 +45,11 @@ type Broker interface {
 type Log interface {
 	// Entry returns the commands of an applied entry, nil if it has none (Raft's own entries).
 	Entry(index uint64) ([]byte, error)
+	// EntryPart fills into with what Entry would return from a position on, without reading or checking the rest. If it returns
+	// false, Entry tells why.
+	EntryPart(index uint64, at int, into []byte) bool
+	// First returns the index of the oldest entry that the log has, 0 if it is empty.
+	First() uint64
 	// Applied is the applied index of the group's state machine.
 	Applied() *watch.Index
 	// Checkpoint returns the newest checkpoint (state snapshot), which the caller owns. Reading resumes after its index.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"lockstep/fsm"
@@ -17,6 +18,7 @@ type memLog struct {
 	group   uint32
 	applied watch.Index
 	rebased watch.Index
+	read    atomic.Int64 // bytes
 
 	mu      sync.Mutex
 	entries [][]byte // of index 1 on; nil is one of Raft's own
@@ -84,7 +86,28 @@ func (l *memLog) Bytes() (held, limit int64) {
 	return held, l.limit
 }
 
+func (l *memLog) First() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.first
+}
+
 func (l *memLog) Entry(index uint64) ([]byte, error) {
+	data, err := l.entry(index)
+	l.read.Add(int64(len(data)))
+	return data, err
+}
+
+func (l *memLog) EntryPart(index uint64, at int, into []byte) bool {
+	data, err := l.entry(index)
+	if err != nil {
+		return false
+	}
+	l.read.Add(int64(copy(into, data[at:])))
+	return true
+}
+
+func (l *memLog) entry(index uint64) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {

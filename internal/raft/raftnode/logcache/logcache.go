@@ -24,15 +24,22 @@ func New(inner raft.LogStore, limit int) *Log {
 	return &Log{LogStore: inner, limit: limit}
 }
 
+// Cached returns an entry if it is in memory, else nil.
+func (c *Log) Cached(index uint64) *raft.Log {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if len(c.logs) > 0 && index >= c.logs[0].Index && index-c.logs[0].Index < uint64(len(c.logs)) {
+		return c.logs[index-c.logs[0].Index]
+	}
+	return nil
+}
+
 // GetLog implements raft.LogStore.
 func (c *Log) GetLog(index uint64, log *raft.Log) error {
-	c.mu.RLock()
-	if len(c.logs) > 0 && index >= c.logs[0].Index && index-c.logs[0].Index < uint64(len(c.logs)) {
-		*log = *c.logs[index-c.logs[0].Index]
-		c.mu.RUnlock()
+	if cached := c.Cached(index); cached != nil {
+		*log = *cached
 		return nil
 	}
-	c.mu.RUnlock()
 	return c.LogStore.GetLog(index, log)
 }
 
