@@ -273,12 +273,12 @@ func brokerIndex(m *status.Replica) string {
 	return strconv.FormatUint(m.Broker, 10)
 }
 
-// behind returns how far a broker is behind, in time and bytes.
+// behind returns how far a broker is behind, in time and bytes, and when it will have caught up.
 func behind(m *status.Replica) string {
-	if m.LagSeconds == 0 && m.LagBytes == 0 {
+	if m.LagSeconds == 0 && m.LagBytes == 0 && m.CatchUpSeconds == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%.1fs %s", m.LagSeconds, mib(m.LagBytes))
+	return fmt.Sprintf("%.1fs %s%s", m.LagSeconds, mib(m.LagBytes), m.TimeLeft())
 }
 
 // printRecovery prints the size of each node's log and the progress of its copies.

@@ -94,7 +94,8 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	st := c.applier.Status(g.ID)
 	// Not the checkpoint's index: a leader's snapshot moves that beyond what the broker has.
 	rep.BrokerIndex, rep.DurableIndex = st.BrokerApplied, st.DurableIndex
-	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
+	rep.LagReport = LagReport{LagBytes: g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), LagSeconds: c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex),
+		QueuedBytes: st.QueuedBytes, QueuedBatches: st.QueuedBatches}
 	rep.addOffline(st.Offline, c.cfg.Broker())
 	rep.WrittenOff = c.countWrittenOff(g, st.Offline)
 	l := g.Leading.Get()

@@ -95,6 +95,8 @@ type LagReport struct {
 	// QueuedBytes and QueuedBatches wait in memory for the broker.
 	QueuedBytes   int64 `json:"queued_bytes"`
 	QueuedBatches int64 `json:"queued_batches"`
+	// CatchUpSeconds is the time until the broker has caught up with the leader. It is 0 unless the broker is behind and gains.
+	CatchUpSeconds float64 `json:"catch_up_seconds_left,omitempty"`
 }
 
 // maxOffline bounds the offline partitions that an announcement lists: it is sent four times a second.

@@ -72,6 +72,7 @@ func (rep *GroupReport) OfflineCapped() bool { return len(rep.Offline) >= maxOff
 // fitness.MaxCompleteLag ago. The local applied index would hide entries that have not arrived. announceLoop owns it.
 type dueIndex struct {
 	marks commitMarks
+	pace  catchUpPace
 	heard time.Time // when a leader was last heard
 	floor uint64    // the leader's index after the last silence; entries up to it are of unknown age, so they are due at once
 
@@ -144,6 +145,7 @@ func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStat
 		due = min(due, rep.AppliedIndex)
 	}
 	due = max(due, index.adoptedAt)
+	rep.CatchUpSeconds = index.pace.secondsLeft(now, st.BrokerApplied, due)
 	if len(st.Offline) == 0 && st.BrokerApplied >= due { // the usual case needs no second pass over the partitions
 		return &MissingReport{}
 	}

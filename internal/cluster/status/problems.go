@@ -84,7 +84,7 @@ func (m *Replica) lagProblem(group uint32) string {
 	case m.Slow:
 		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
 	case m.overdue:
-		return fmt.Sprintf("the broker of node %d lags in Raft group %d", m.Node, group)
+		return fmt.Sprintf("the broker of node %d lags in Raft group %d%s", m.Node, group, m.TimeLeft())
 	}
 	return ""
 }

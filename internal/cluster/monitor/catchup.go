@@ -1,0 +1,53 @@
+package monitor
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// A catch-up's rate is that of the last catchUpWindow. It is not known before catchUpKnown.
+	catchUpWindow = 30 * time.Second
+	catchUpKnown  = 2 * time.Second
+)
+
+// catchUpPace estimates when a replica will be complete, from how fast its lag shrinks. So it allows for what producers write
+// meanwhile, and for entries that have not reached the node yet. announceLoop owns it.
+type catchUpPace struct{ samples []lagSample }
+
+type lagSample struct {
+	at      time.Time
+	entries uint64
+}
+
+// secondsLeft notes that the broker has the entries up to one index, and should have those up to due. It returns 0 unless the
+// broker is behind and gains.
+func (p *catchUpPace) secondsLeft(now time.Time, onBroker, due uint64) float64 {
+	if onBroker >= due {
+		p.samples = nil
+		return 0
+	}
+
+	// The rate counts from the highest lag: before that, the broker was down or lost ground.
+	lag := due - onBroker
+	for len(p.samples) > 0 && (p.samples[0].entries <= lag || now.Sub(p.samples[0].at) > catchUpWindow) {
+		p.samples = p.samples[1:]
+	}
+	if n := len(p.samples); n == 0 || now.Sub(p.samples[n-1].at) >= time.Second {
+		p.samples = append(p.samples, lagSample{now, lag})
+	}
+
+	first := p.samples[0]
+	if now.Sub(first.at) < catchUpKnown {
+		return 0
+	}
+	return math.Ceil(float64(lag) * now.Sub(first.at).Seconds() / float64(first.entries-lag))
+}
+
+// TimeLeft returns CatchUpSeconds as the end of a sentence, empty if it is not known.
+func (r LagReport) TimeLeft() string {
+	if r.CatchUpSeconds <= 0 {
+		return ""
+	}
+	return ", " + (time.Duration(r.CatchUpSeconds) * time.Second).String() + " left"
+}

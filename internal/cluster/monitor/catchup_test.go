@@ -1,0 +1,25 @@
+package monitor
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTimeLeftOfACatchUp(t *testing.T) {
+	var pace catchUpPace
+	now, onBroker, due := time.Now(), uint64(0), uint64(0)
+	for _, step := range []struct {
+		seconds int
+		rate    uint64 // of the broker; producers write 100 entries a second
+		want    string
+	}{{100, 0, ""}, {40, 200, ", 1m0s left"}, {40, 100, ""}, {10, 400, ", 10s left"}, {10, 400, ""}} {
+		var rep LagReport
+		for range step.seconds {
+			now, onBroker, due = now.Add(time.Second), onBroker+step.rate, due+100
+			rep.CatchUpSeconds = pace.secondsLeft(now, onBroker, due)
+		}
+		if got := rep.TimeLeft(); got != step.want {
+			t.Errorf("%+v: got %q", step, got)
+		}
+	}
+}
