@@ -38,6 +38,7 @@ type Config struct {
 	Log                 Log          `yaml:"log"`
 
 	writtenDataDir string // the relative data_dir from the file, if anchorDataDir made it absolute
+	fillsAppends   bool   // raft.max_append_entries was not set
 }
 
 type Node struct {
@@ -290,8 +291,18 @@ func (c Config) Resolve() Config {
 	c.fitLimits()
 	if c.Raft.MaxAppendEntries == 0 {
 		c.Raft.MaxAppendEntries = c.maxFittingAppendEntries()
+		c.fillsAppends = true
 	}
 	return c
+}
+
+// FillAppendBytes returns the memory that the budget has for one AppendEntries. Smaller entries may fill it, whatever their
+// number. It returns 0 if raft.max_append_entries was set.
+func (c Config) FillAppendBytes() int {
+	if !c.fillsAppends {
+		return 0
+	}
+	return c.Raft.MaxAppendEntries * int(c.Raft.MaxEntryBytes)
 }
 
 // ownPeer returns this node's entry in raft.peers.

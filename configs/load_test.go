@@ -59,6 +59,14 @@ func TestLoadFillsWhatFollows(t *testing.T) {
 	}
 }
 
+func TestOnlyASetNumberOfAppendEntriesIsALimit(t *testing.T) {
+	for set, want := range map[string]int{"raft.max_append_entries=0": 64 << 20, "raft.max_append_entries=8": 0} {
+		if got := mustLoad(t, minimal, []string{set}, nil).FillAppendBytes(); got != want {
+			t.Errorf("%s: requests are filled up to %d bytes, want %d", set, got, want)
+		}
+	}
+}
+
 // The later source wins, and keeps what only an earlier one set.
 func TestLoadPrecedence(t *testing.T) {
 	text := minimal + "log: {level: debug, format: json}\ntopics: {num_partitions: 2}\n"
@@ -74,7 +82,7 @@ func TestLoadPrecedence(t *testing.T) {
 func TestLoadValues(t *testing.T) {
 	want := mustLoad(t, minimal, nil, nil)
 	want.Raft.Groups = 8
-	want.Raft.MaxAppendEntries = 1
+	want.Raft.MaxAppendEntries, want.fillsAppends = 1, false
 	want.Raft.HeartbeatTimeout = 400 * time.Millisecond
 	want.Raft.ElectionTimeout = 1500 * time.Millisecond
 	want.Raft.BatchBytes = 128 * KiB

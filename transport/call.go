@@ -104,6 +104,7 @@ type callConn struct {
 	peer Hello
 	w    *writer
 	ping *time.Ticker
+	idle idleCalls
 	done chan struct{} // closed when the connection ended; err is set before that
 	err  error
 
@@ -116,6 +117,7 @@ func newCallConn(t *Transport, c *conn, peer Hello) *callConn {
 	cc := &callConn{t: t, c: c, peer: peer, done: make(chan struct{}), pending: make(map[uint64]chan message)}
 	cc.ping = time.NewTicker(t.limits.ping)
 	cc.w = newWriter(c, t.limits.write, cc.ping.C, cc.done)
+	cc.w.onPart = cc.idle.notePart
 	return cc
 }
 
@@ -145,7 +147,8 @@ func (cc *callConn) run() {
 
 // read delivers responses to the waiting calls.
 func (cc *callConn) read() error {
-	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.responseLimit(cc.t.cfg.Self)}
+	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.responseLimit(cc.t.cfg.Self),
+		onPart: cc.idle.notePart}
 	for {
 		m, err := fr.next()
 		if err != nil {
@@ -180,6 +183,11 @@ func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]b
 		delete(cc.pending, id)
 		cc.mu.Unlock()
 	}()
+
+	if idle, ok := ctx.Value(idleKey{}).(*idleContext); ok {
+		cc.idle.add(id, idle)
+		defer cc.idle.remove(id)
+	}
 
 	o := &outgoing{message: message{id: id, kind: frameRequest, method: method, payload: payload}}
 	select {

@@ -57,6 +57,8 @@ type frameReader struct {
 	max  int      // bytes of the largest payload
 	part *message // the incomplete payload, or nil
 	last int      // bytes of the last payload that came in parts
+
+	onPart func() // called for each part of a payload but the last; may be nil
 }
 
 // next returns the next complete message. It allocates the payload as the bytes arrive, so a
@@ -110,6 +112,9 @@ func (f *frameReader) frame() (message, bool, error) {
 	switch {
 	case more:
 		f.part = &m
+		if f.onPart != nil {
+			f.onPart()
+		}
 		return message{}, false, nil
 	case continues:
 		f.part, f.last = nil, len(m.payload)

@@ -64,6 +64,8 @@ type Hello struct {
 	Recovery int16 `json:"recovery,omitempty"`
 	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
 	LargeResponses bool `json:"large_answers,omitempty"`
+	// RaftProgress says that the node reads reports of progress before a Raft response. See raftprogress.go.
+	RaftProgress bool `json:"raft_progress,omitempty"`
 
 	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not report it.
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout,omitempty"`

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	raftTimeout = 10 * time.Second // of one Raft request with its response
+	raftTimeout = 10 * time.Second // how long a Raft request may make no progress
 	raftMaxPool = 3                // idle connections to one peer
 )
 

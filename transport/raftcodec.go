@@ -27,8 +27,9 @@ const (
 	raftInstallSnapshot = 4
 	raftTimeoutNow      = 5
 
-	raftResponseOK    = 0
-	raftResponseError = 1
+	raftResponseOK       = 0
+	raftResponseError    = 1
+	raftResponseProgress = 2 // without a head; the response is still to come
 
 	raftPrefix     = 5
 	maxRaftHead    = 4 << 20  // enough for 10,000 servers or 100,000 entries
@@ -359,6 +360,9 @@ func readRaftResponse(r *bufio.Reader, resp any) error {
 	status, head, err := readRaftHead(r)
 	if err != nil {
 		return err
+	}
+	if status == raftResponseProgress && len(head) == 0 {
+		return errStillReceiving
 	}
 	if status == raftResponseError {
 		return &RemoteError{Node: noNode, Message: string(head)}

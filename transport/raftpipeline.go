@@ -40,18 +40,12 @@ type appendStream struct {
 // Send implements pipeline.Stream.
 func (s appendStream) Send(req *raft.AppendEntriesRequest) error {
 	s.g.awaitMainLoop()
-	if err := s.SetWriteDeadline(time.Now().Add(raftTimeout)); err != nil {
-		return err
-	}
 	return s.write(req)
 }
 
 // Receive implements pipeline.Stream.
 func (s appendStream) Receive(req *raft.AppendEntriesRequest, asked time.Time, resp *raft.AppendEntriesResponse) error {
-	if err := s.SetReadDeadline(time.Now().Add(raftTimeout)); err != nil {
-		return err
-	}
-	if err := readRaftResponse(s.r, resp); err != nil {
+	if err := s.read(resp, raftTimeout); err != nil {
 		return err
 	}
 	s.g.confirmed.note(s.target.node, asked, s.lease, req, resp)

@@ -3,6 +3,7 @@ package transport
 import (
 	"bufio"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -71,6 +72,7 @@ type writer struct {
 	pong         chan struct{}    // full while a ping awaits its pong
 	ping         <-chan time.Time // nil on the accepting side
 	stop         <-chan struct{}  // closed when the connection ended
+	onPart       func()           // called for each part of a large message but the last; may be nil
 
 	out *bufio.Writer
 	buf []byte
@@ -160,6 +162,9 @@ func (w *writer) drain() error {
 func (w *writer) put(o *outgoing) (more bool, err error) {
 	b, more := o.take(w.buf)
 	_, err = w.out.Write(b)
+	if more && w.onPart != nil {
+		w.onPart()
+	}
 	return more, err
 }
 
@@ -169,17 +174,25 @@ func (w *writer) putBare(kind uint8) error {
 	return err
 }
 
-// deadlineWriter sets a deadline for every write.
+// deadlineWriter sets a deadline for every write, and for every writeStep of a large one.
 type deadlineWriter struct {
 	c       net.Conn
 	timeout time.Duration
 }
 
-func (w deadlineWriter) Write(b []byte) (int, error) {
-	if err := w.c.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
-		return 0, err
+func (w deadlineWriter) Write(b []byte) (written int, err error) {
+	for step := range slices.Chunk(b, writeStep) {
+		if err := w.c.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
+			return written, err
+		}
+
+		n, err := w.c.Write(step)
+		written += n
+		if err != nil {
+			return written, err
+		}
 	}
-	return w.c.Write(b)
+	return written, nil
 }
 
 // idleReader fails if nothing arrives for timeout.

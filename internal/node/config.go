@@ -46,7 +46,8 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 		ClusterID: cfg.Cluster.ID, NodeID: cfg.Node.ID, DataDir: cfg.DataDir, Version: version,
 		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join, Founders: cfg.Raft.Founders,
 		Groups: uint32(cfg.Raft.Groups), LogStore: cfg.Raft.LogStore,
-		MaxAppendEntries: cfg.Raft.MaxAppendEntries, EntryBytes: int(min(cfg.Raft.BatchBytes, cfg.Raft.MaxEntryBytes)),
+		Appends:            raftnode.AppendLimits{Entries: cfg.Raft.MaxAppendEntries, FillBytes: cfg.FillAppendBytes()},
+		EntryBytes:         int(min(cfg.Raft.BatchBytes, cfg.Raft.MaxEntryBytes)),
 		MaxInFlightEntries: cfg.Raft.MaxInflightEntries, SegmentBytes: int(cfg.Raft.Log.SegmentBytes),
 		Timing: raftnode.Timing{
 			HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,

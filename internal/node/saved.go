@@ -159,7 +159,7 @@ func (p savedProducer) produceAtLeader(ctx context.Context, b savedBatch) (saved
 		return p.produceHere(ctx, b)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, savedAttempt)
+	ctx, cancel := transport.WithIdleTimeout(ctx, savedAttempt)
 	defer cancel()
 	got, err := peercall.Ask[savedOutcome](ctx, p.n.raft, leader, transport.MethodProduceSaved, b)
 	if err != nil {

@@ -16,8 +16,12 @@ import (
 
 // Config is what the pipelines of one Raft group share.
 type Config struct {
-	// MaxEntries is Raft's MaxAppendEntries. It limits each request, and at most three times as many are sent ahead of Raft.
+	// MaxEntries is Raft's MaxAppendEntries. At most three times as many are sent ahead of Raft.
 	MaxEntries int
+	// FillBytes is the size up to which a request may have more entries than that. MaxBytes holds too.
+	FillBytes int
+	// Entry returns an entry that the leader has on disk, or nil. It is needed only with FillBytes.
+	Entry func(index uint64) *raft.Log
 	// Term returns Raft's current term.
 	Term func() uint64
 }
@@ -26,12 +30,15 @@ type Config struct {
 type Leader struct {
 	cfg Config
 
-	mu   sync.Mutex // guards the pipelines too
-	open []*Pipeline
+	mu       sync.Mutex // guards the pipelines too
+	open     []*Pipeline
+	accepted map[int32]logEnd // by follower, if its last request outside a pipeline succeeded
 }
 
 // NewLeader returns a Leader without pipelines.
-func NewLeader(cfg Config) *Leader { return &Leader{cfg: cfg} }
+func NewLeader(cfg Config) *Leader {
+	return &Leader{cfg: cfg, accepted: make(map[int32]logEnd)}
+}
 
 // Open starts a pipeline to a node. It owns the stream from now on.
 func (l *Leader) Open(node int32, s Stream) *Pipeline {

@@ -81,6 +81,7 @@ func lastIndex(req *raft.AppendEntriesRequest) uint64 {
 // AppendEntries implements raft.AppendPipeline. One goroutine calls it, with requests of one term that
 // follow each other. Raft never gets the future of an empty request that is not sent.
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.leader.fill(req)
 	f := &future{start: time.Now(), req: req, resp: resp, done: make(chan struct{})}
 	// Block for a configuration change, because Raft may close the pipeline right after removing the follower. Block for an empty
 	// request too, which Raft repeats in a tight loop during a leadership transfer.
@@ -209,12 +210,10 @@ func (p *Pipeline) take() (r request, ok bool) {
 	if len(p.next.Entries) == 0 && !p.due {
 		return r, false
 	}
-	req, n := p.next, min(len(p.next.Entries), p.leader.cfg.MaxEntries)
-	req.Entries, p.next.Entries = req.Entries[:n], slices.Clone(req.Entries[n:])
-	// A hashicorp/raft follower commits whatever it has up to this index; beyond this request that may be another leader's.
-	req.LeaderCommitIndex = min(req.LeaderCommitIndex, lastIndex(&req))
+	req := p.leader.cut(&p.next, p.reported+p.leader.commitAhead())
+	p.next.Entries = slices.Clone(p.next.Entries)
 	for _, e := range req.Entries {
-		p.next.PrevLogEntry, p.next.PrevLogTerm, p.queuedBytes = e.Index, e.Term, p.queuedBytes-len(e.Data)
+		p.queuedBytes -= len(e.Data)
 	}
 	p.due = p.due && len(p.next.Entries) > 0
 	p.taken, p.sentCommit = p.taken+1, req.LeaderCommitIndex

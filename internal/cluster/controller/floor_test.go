@@ -33,7 +33,7 @@ func newFloorRig(t *testing.T, edit func(*clustertest.Config)) *floorRig {
 	r := &floorRig{Rig: clustertest.NewRig(t, edit)}
 	r.Witness = 3
 	r.EditNode = func(c *raftnode.Config) {
-		c.MaxAppendEntries, c.EntryBytes = 2, floorBatch
+		c.Appends.Entries, c.EntryBytes = 2, floorBatch
 		c.Retention = raftnode.Retention{SnapshotBytes: 128 << 10, LogRetainBytes: 1}
 		if c.NodeID == r.Witness {
 			c.Retention.LogLimitBytes = floorLimit * clustertest.Groups

@@ -27,7 +27,7 @@ type expiryRig struct{ *clustertest.Rig }
 func newExpiryRig(t *testing.T, store string, witness bool, maxAge time.Duration) expiryRig {
 	r := expiryRig{clustertest.NewRig(t, nil)}
 	r.EditNode = func(c *raftnode.Config) {
-		c.LogStore, c.MaxAppendEntries, c.Retention.LogMaxAge = store, 2, maxAge
+		c.LogStore, c.Appends.Entries, c.Retention.LogMaxAge = store, 2, maxAge
 	}
 	if witness {
 		r.Witness = 3
@@ -138,7 +138,7 @@ func TestRecordsLeaveAWitnessByItsOwnSettings(t *testing.T) {
 
 		r.Stop(3)
 		r.EditNode = func(c *raftnode.Config) {
-			c.LogStore, c.MaxAppendEntries, c.Retention.LogMaxAge = raftnode.StoreWAL, 4, logMaxAge
+			c.LogStore, c.Appends.Entries, c.Retention.LogMaxAge = raftnode.StoreWAL, 4, logMaxAge
 		}
 		r.Start(3)
 

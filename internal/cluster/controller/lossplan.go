@@ -91,7 +91,7 @@ func (c *Controller) mayHave(a *monitor.Announcement, tp fsm.TP) bool {
 
 // askSalvages returns what a node has of the partitions without a complete replica.
 func (c *Controller) askSalvages(ctx context.Context, a *monitor.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	ctx, cancel := transport.WithIdleTimeout(ctx, submitTimeout)
 	defer cancel()
 
 	all, err := peercall.Ask[[]monitor.LastReplica](ctx, c.node, a.Node, transport.MethodLastReplicas, q)

@@ -53,7 +53,7 @@ func (c *testCluster) dataDir(id int32) string {
 func (c *testCluster) config(id int32) Config {
 	cfg := Config{ClusterID: "test", NodeID: id, DataDir: c.dataDir(id), Version: "test",
 		Listen: c.peers[id], Peers: maps.Clone(c.peers), Groups: 2, LogStore: StoreWAL,
-		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
+		Appends: AppendLimits{Entries: 16, FillBytes: 1 << 20}, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
 			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,
 			StoreTimeout: 20 * time.Second, JoinGrace: 300 * time.Millisecond},

@@ -33,7 +33,7 @@ type Config struct {
 	Groups   uint32
 	LogStore string // StoreWAL or StoreBoltDB
 
-	MaxAppendEntries   int // in one AppendEntries
+	Appends            AppendLimits
 	EntryBytes         int // largest size of an entry, unless one command is larger
 	MaxInFlightEntries int
 	SegmentBytes       int // of raft-wal
@@ -48,6 +48,12 @@ type Config struct {
 	Broker LocalBroker
 
 	Logger hclog.Logger
+}
+
+// AppendLimits bound one AppendEntries.
+type AppendLimits struct {
+	Entries   int // that Raft asks for at once
+	FillBytes int // a request up to this size may have more entries (default 0)
 }
 
 // LocalBroker is the node's Kafka broker. Its records show whether data_dir is stale or lost.

@@ -100,7 +100,7 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	c.LocalID = g.n.serverID()
 	c.HeartbeatTimeout, c.ElectionTimeout = cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout
 	c.LeaderLeaseTimeout, c.CommitTimeout = cfg.Timing.LeaseTimeout, cfg.Timing.CommitTimeout
-	c.MaxAppendEntries = cfg.MaxAppendEntries
+	c.MaxAppendEntries = cfg.Appends.Entries
 	c.ShutdownOnRemove = false
 	c.NotifyCh = notify
 	c.Logger = g.raftLog
@@ -133,7 +133,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	g.limiter.connect(g.machine, s)
 	trans.ReportStored(g.noteStored)
 	notify := make(chan bool, 16)
-	trans.UsePipelines(pipeline.Config{MaxEntries: g.n.cfg.MaxAppendEntries, Term: g.term})
+	trans.UsePipelines(pipeline.Config{MaxEntries: g.n.cfg.Appends.Entries, FillBytes: g.n.cfg.Appends.FillBytes, Entry: g.storedEntry, Term: g.term})
 	var hooked raftTransport = trans
 	if hook := g.n.hooks.trans; hook != nil {
 		hooked = hook(g.ID, trans)
@@ -181,6 +181,15 @@ func (g *Group) sendAhead(trans raftTransport) func([]*raft.Log) {
 			trans.SendAhead(entries, g.Raft().CommitIndex())
 		}
 	}
+}
+
+// storedEntry returns an entry that Raft has written, nil if there is none.
+func (g *Group) storedEntry(index uint64) *raft.Log {
+	i, e := g.running.Load(), new(raft.Log)
+	if i == nil || index > i.raft.LastIndex() || i.stores.logs.GetLog(index, e) != nil {
+		return nil
+	}
+	return e
 }
 
 // term is 0 before Raft runs.

@@ -17,7 +17,7 @@ func (g *Group) openStores(fatal func(error)) (*stores, error) {
 	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
 		segmentAge: segmentSteps * cfg.Retention.ageStep(),
 		timeout:    cfg.Timing.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
-		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.MaxAppendEntries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
+		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.Appends.Entries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
 }
 
 // open opens and checks the stores of a member.

@@ -105,7 +105,7 @@ func (n *Node) Init() error {
 
 func (n *Node) transportConfig(id *identity) transport.Config {
 	cfg := transport.Config{
-		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeResponses: true,
+		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeResponses: true, RaftProgress: true,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery,
 			HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout, ReadLease: n.cfg.Timing.readLease()},
 		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),

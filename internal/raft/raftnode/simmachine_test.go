@@ -79,7 +79,7 @@ func (m *simMachine) config() Config {
 		peers[m.id] = "localhost:7400"
 	}
 	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simnet.Address(m.id), Peers: peers,
-		Groups: 2, LogStore: p.Store, MaxAppendEntries: 16, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
+		Groups: 2, LogStore: p.Store, Appends: AppendLimits{Entries: 16, FillBytes: 64 << 10}, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
 			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 3 * time.Second, JoinGrace: 2 * time.Second},
 		Retention: Retention{SnapshotBytes: 64 << 10, LogRetainBytes: 32 << 10, LogLimitBytes: 64 << 20},

@@ -39,7 +39,7 @@ func hear(n *Node, others ...*Node) {
 func newWitnessCluster(t *testing.T) *testCluster {
 	return newTestCluster(t, 3, func(cfg *Config) {
 		smallLogs(StoreWAL)(cfg)
-		cfg.MaxAppendEntries, cfg.Self.Witness = 2, cfg.NodeID == 3
+		cfg.Appends.Entries, cfg.Self.Witness = 2, cfg.NodeID == 3
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
+	"lockstep/transport"
 )
 
 // Users, ACLs and quotas that were set directly on a broker are not replicated. So the nodes exchange lists of them, and each
@@ -96,7 +97,7 @@ func parseHoldings(raw []byte) (*Holdings, error) {
 
 // askPeers returns the Holdings of the other nodes that respond. An older build does not.
 func (a *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := transport.WithIdleTimeout(ctx, peerTimeout)
 	defer cancel()
 	last := a.peers.Get()
 	all := watch.Gather(a.cfg.Peers(), func(node int32) *Holdings {

@@ -127,7 +127,7 @@ func (r *Rig) NewNode(id int32) *raftnode.Node {
 	r.T.Helper()
 	cfg := raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
 		Listen: r.Peers[id], Peers: r.peersOf(id), Groups: Groups, LogStore: raftnode.StoreWAL,
-		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
+		Appends: raftnode.AppendLimits{Entries: 16, FillBytes: 1 << 20}, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
 		Timing: raftnode.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
 			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,
 			StoreTimeout: 20 * time.Second, JoinGrace: 500 * time.Millisecond},

@@ -1,0 +1,103 @@
+package pipeline
+
+import (
+	"github.com/hashicorp/raft"
+)
+
+// hashicorp/raft bounds a request by its entries alone, and each may be of the largest size. So it asks for a few at a time,
+// however small they are. It looks at a request's entries only after the transport has returned, which can therefore add some.
+
+const (
+	// MaxBytes bounds the entries of a request, unless it has only one.
+	MaxBytes = 4 << 20
+	// entryOverhead is added to each entry's size. It covers the entry's memory, and bounds their number.
+	entryOverhead = 256
+)
+
+func sizeOf(e *raft.Log) int { return len(e.Data) + len(e.Extensions) + entryOverhead }
+
+// fitting returns how many of the entries make one request.
+func (l *Leader) fitting(entries []*raft.Log) int {
+	bytes := 0
+	for n, e := range entries {
+		bytes += sizeOf(e)
+		if n > 0 && bytes > MaxBytes || n >= l.cfg.MaxEntries && bytes > l.cfg.FillBytes {
+			return n
+		}
+	}
+	return len(entries)
+}
+
+// fill adds the following entries to a request that Raft has cut at MaxEntries.
+func (l *Leader) fill(req *raft.AppendEntriesRequest) {
+	if len(req.Entries) != l.cfg.MaxEntries {
+		return
+	}
+
+	entries, room := req.Entries, min(l.cfg.FillBytes, MaxBytes)
+	for _, e := range entries {
+		room -= sizeOf(e)
+	}
+	for index := lastIndex(req) + 1; room > 0; index++ {
+		e := l.cfg.Entry(index)
+		if e == nil || sizeOf(e) > room {
+			break
+		}
+		entries = append(entries, e)
+		room -= sizeOf(e)
+	}
+
+	// The term rises before the log changes. So if it is still the same, these are not a later leader's entries.
+	if l.cfg.Term() == req.Term {
+		req.Entries = entries
+	}
+}
+
+// logEnd is the end of what a follower has accepted from the leader of a term.
+type logEnd struct{ term, index uint64 }
+
+// Replicate sends a request of Raft outside a pipeline, as Raft does until a follower has caught up. It may add entries to req,
+// and may split it. call sends one request, and reads its response into resp.
+func (l *Leader) Replicate(node int32, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, call func(*raft.AppendEntriesRequest) error) error {
+	if len(req.Entries) == 0 {
+		return call(req)
+	}
+
+	commit := min(req.LeaderCommitIndex, lastIndex(req)) // see commitAhead
+	if l.swapAccepted(node, logEnd{}) == (logEnd{req.Term, req.PrevLogEntry}) {
+		l.fill(req) // not while the follower is down, or Raft searches for the end of its log
+	}
+
+	for rest := *req; len(rest.Entries) > 0; {
+		part := l.cut(&rest, commit)
+		if err := call(&part); err != nil || !resp.Success {
+			return err
+		}
+	}
+	l.swapAccepted(node, logEnd{req.Term, lastIndex(req)})
+	return nil
+}
+
+func (l *Leader) swapAccepted(node int32, end logEnd) (before logEnd) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before, l.accepted[node] = l.accepted[node], end
+	return before
+}
+
+// commitAhead is how far a follower may commit beyond what Raft knows it to have. If a response is lost, Raft sends those
+// entries again, and a cluster with a witness keeps only a few entries before what the brokers have.
+func (l *Leader) commitAhead() uint64 { return 3 * uint64(l.cfg.MaxEntries) }
+
+// cut takes one request from the front of rest. Its commit index is at most commit.
+func (l *Leader) cut(rest *raft.AppendEntriesRequest, commit uint64) raft.AppendEntriesRequest {
+	req, n := *rest, l.fitting(rest.Entries)
+	req.Entries, rest.Entries = req.Entries[:n], req.Entries[n:]
+	if n > 0 {
+		rest.PrevLogEntry, rest.PrevLogTerm = req.Entries[n-1].Index, req.Entries[n-1].Term
+	}
+
+	// A hashicorp/raft follower commits whatever it has up to this index; beyond this request that may be another leader's.
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, commit, lastIndex(&req))
+	return req
+}

@@ -1,0 +1,104 @@
+package transport
+
+import (
+	"bufio"
+	"errors"
+	"net"
+	"time"
+)
+
+// A Raft request has no time limit as a whole. It fails when none of its bytes have moved for raftTimeout.
+//
+// The sender sees that only until its last write. Buffers and tunnels may then still hold megabytes, so the receiver reports
+// that bytes arrive.
+
+const (
+	// writeStep is how much is written under one deadline.
+	writeStep = 512 << 10
+	// progressEvery is the least time between two reports. A request that arrives sooner has none.
+	progressEvery = time.Second
+)
+
+// errStillReceiving is what readRaftResponse returns for a report of progress.
+var errStillReceiving = errors.New("the peer still receives the request")
+
+// writeVectored writes pieces without copying them. It changes pieces.
+func writeVectored(c net.Conn, pieces net.Buffers) error {
+	for len(pieces) > 0 {
+		n, room := 0, writeStep
+		for n < len(pieces) && len(pieces[n]) <= room {
+			room -= len(pieces[n])
+			n++
+		}
+
+		step := pieces[:n:n]
+		pieces = pieces[n:]
+		if len(pieces) > 0 {
+			step = append(step, pieces[0][:room])
+			pieces[0] = pieces[0][room:]
+		}
+
+		if err := c.SetWriteDeadline(time.Now().Add(raftTimeout)); err != nil {
+			return err
+		}
+		if _, err := step.WriteTo(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// read reads a response. It fails if the peer is silent for timeout.
+func (p *raftPeer) read(resp any, timeout time.Duration) error {
+	for {
+		if err := p.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+			return err
+		}
+		if err := readRaftResponse(p.r, resp); !errors.Is(err, errStillReceiving) {
+			return err
+		}
+	}
+}
+
+// requestReader reads an accepted Raft stream. Inside a request it reports progress, and fails if the bytes stop: Raft's main
+// loop reads a snapshot itself, and cannot vote meanwhile.
+type requestReader struct {
+	c        net.Conn
+	reports  bool      // the sender has Hello.RaftProgress
+	reported time.Time // or when the request began; zero between requests
+	limited  bool      // c has a read deadline
+	failed   error     // sticky, because Raft reads on after an error
+}
+
+// next waits for a request without a time limit, and reads it. buffered reads from r.
+func (r *requestReader) next(buffered *bufio.Reader) (any, error) {
+	if r.limited {
+		if err := r.c.SetReadDeadline(time.Time{}); err != nil {
+			return nil, err
+		}
+	}
+	r.reported, r.limited = time.Time{}, false
+	if _, err := buffered.Peek(1); err != nil {
+		return nil, err
+	}
+
+	r.reported = time.Now()
+	return readRaftRequest(buffered)
+}
+
+func (r *requestReader) Read(b []byte) (n int, err error) {
+	if r.failed != nil {
+		return 0, r.failed
+	}
+	if r.reported.IsZero() {
+		return r.c.Read(b)
+	}
+
+	r.limited = true
+	n, r.failed = idleReader{r.c, raftTimeout}.Read(b)
+	if r.failed == nil && r.reports && time.Since(r.reported) >= progressEvery {
+		r.reported = time.Now()
+		_, r.failed = deadlineWriter{r.c, raftTimeout}.Write([]byte{raftResponseProgress, 0, 0, 0, 0})
+	}
+	return n, r.failed
+}

@@ -1,0 +1,212 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// narrowNetwork delivers so many bytes a second on each connection. Up to 1 MiB waits in its buffer.
+type narrowNetwork struct {
+	Network
+	rate int
+}
+
+type narrowListener struct {
+	net.Listener
+	rate int
+}
+
+type narrowConn struct {
+	net.Conn
+	rate int
+}
+
+func (n narrowNetwork) Listen(ctx context.Context, address string) (net.Listener, error) {
+	l, err := n.Network.Listen(ctx, address)
+	return narrowListener{l, n.rate}, err
+}
+
+func (n narrowNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, address)
+	return narrowConn{c, n.rate}, err
+}
+
+func (l narrowListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return narrowConn{c, l.rate}, err
+}
+
+func (c narrowConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b[:min(len(b), 16<<10)])
+	<-time.After(time.Duration(n) * time.Second / time.Duration(c.rate))
+	return n, err
+}
+
+func narrowPair(t *testing.T, rate int, progress bool) (a, b *testNode) {
+	return pair(t, inMemory(), func(c *Config) { c.Network, c.Self.RaftProgress = narrowNetwork{c.Network, rate}, progress })
+}
+
+func openGroup(t *testing.T, n *testNode) *GroupTransport {
+	g, err := n.RaftTransport(0, n.log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.UsePipelines(pipelineConfig(func() uint64 { return 1 }))
+	return g
+}
+
+func largeEntry() *raft.AppendEntriesRequest {
+	req := entryAfter(1)
+	req.Entries[0].Data = make([]byte, 6<<20)
+	return req
+}
+
+// largeRequests each send 6 MiB to node 2.
+var largeRequests = map[string]func(*GroupTransport) error{
+	"entries": func(g *GroupTransport) error {
+		return g.AppendEntries("2", "", largeEntry(), new(raft.AppendEntriesResponse))
+	},
+	"pipeline": func(g *GroupTransport) error {
+		p, err := g.AppendEntriesPipeline("2", "")
+		if err != nil {
+			return err
+		}
+		defer p.Close()
+
+		f, err := p.AppendEntries(largeEntry(), new(raft.AppendEntriesResponse))
+		if err != nil {
+			return err
+		}
+		return f.Error()
+	},
+	"snapshot": func(g *GroupTransport) error {
+		return g.InstallSnapshot("2", "", &raft.InstallSnapshotRequest{Size: 6 << 20}, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, 6<<20)))
+	},
+}
+
+// acceptOne plays Raft for one request.
+func acceptOne(g *GroupTransport) {
+	select {
+	case rpc := <-g.Consumer():
+		if rpc.Reader == nil {
+			rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+			return
+		}
+		_, err := io.Copy(io.Discard, rpc.Reader)
+		rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, err)
+	case <-g.ctx.Done():
+	}
+}
+
+func TestRaftRequestLivesWhileBytesFlow(t *testing.T) {
+	// At the lower rate, the buffer alone outlasts raftTimeout.
+	for peer, rate := range map[string]int{"reporting": 64 << 10, "older": 256 << 10} {
+		for name, send := range largeRequests {
+			t.Run(name+" to "+peer, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					a, b := narrowPair(t, rate, peer == "reporting")
+					serveAll(t, a, b)
+					go acceptOne(openGroup(t, b))
+					if err := send(openGroup(t, a)); err != nil {
+						t.Error(err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRaftRequestEndsWhenBytesStop(t *testing.T) {
+	for name, send := range largeRequests {
+		synctest.Test(t, func(t *testing.T) {
+			a := newNode(t, helloOf(1), admitAll, inMemory())
+			addr, _ := fakePeer(t, a.cfg.Network, helloOf(2))
+			a.SetPeer(2, addr)
+
+			began := time.Now()
+			err := send(openGroup(t, a))
+			if took := time.Since(began).Truncate(time.Second); err == nil || took != raftTimeout {
+				t.Errorf("%s: %v after %s", name, err, took)
+			}
+		})
+	}
+}
+
+// The sender is of an older release, which must get no report of progress.
+func TestStalledSnapshotReleasesRaft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t, inMemory())
+		serveAll(t, a, b)
+		g := openGroup(t, b)
+		c := dialAs(t, b, helloOf(1), kindRaft, 0)
+		<-time.After(3 * raftTimeout) // an idle stream stays open
+
+		var head raftEncoder
+		if err := head.request(&raft.InstallSnapshotRequest{Size: 100}); err != nil {
+			t.Fatal(err)
+		}
+		mustWrite(t, c, head)
+		rpc := within(t, g.Consumer(), "the snapshot")
+		<-time.After(2 * progressEvery)
+		mustWrite(t, c, []byte("some"))
+
+		_, err := io.Copy(io.Discard, rpc.Reader)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("Raft got %v", err)
+		}
+		rpc.Respond(nil, err)
+		if got, err := io.ReadAll(c); len(got) > 0 || err != nil {
+			t.Errorf("the sender got %x, %v", got, err)
+		}
+	})
+}
+
+func TestVectoredWriteLivesWhileBytesFlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		want := make([]byte, 5*writeStep)
+		rand.NewChaCha8([32]byte{}).Read(want)
+		from, to := net.Pipe()
+		go func() {
+			defer from.Close()
+			if err := writeVectored(from, net.Buffers{want[:9], nil, want[9:writeStep], want[writeStep : 4*writeStep+1], want[4*writeStep+1:], nil}); err != nil {
+				t.Error(err)
+			}
+		}()
+
+		if got, err := io.ReadAll(narrowConn{to, 64 << 10}); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%d bytes arrived, which differ: %v", len(got), err)
+		}
+	})
+}
+
+func TestCallLivesWhileBytesFlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := narrowPair(t, 1<<20, true)
+		b.Handle(1, func(ctx context.Context, _ Hello, payload []byte) ([]byte, error) {
+			if len(payload) == 0 {
+				<-ctx.Done()
+			}
+			return payload, nil
+		})
+		serveAll(t, a, b)
+
+		for size, want := range map[int]error{6 << 20: nil, 0: context.DeadlineExceeded} {
+			ctx, cancel := WithIdleTimeout(t.Context(), 4*time.Second)
+			got, err := a.Call(ctx, 2, 1, make([]byte, size))
+			cancel()
+			if !errors.Is(err, want) || len(got) != size {
+				t.Errorf("%d of %d bytes came back: %v", len(got), size, err)
+			}
+		}
+	})
+}
