@@ -35,6 +35,10 @@ func TestTakeover(t *testing.T) {
 	if rules := r["Role/kafka-takeover-check"].at("rules").String(); strings.Contains(rules, "patch") {
 		t.Errorf("the check may change Services: %s", rules)
 	}
+	for _, file := range []string{"ca.crt", "admin.token"} { // a hook runs before their Secrets exist
+		mounts := func(job string) bool { return strings.Contains(r[job].String(), `"path":"`+file+`"`) }
+		equal(t, "who has "+file, []bool{mounts("Job/kafka-takeover-check"), mounts("Job/kafka-takeover-1")}, "[false true]")
+	}
 	pod := r["StatefulSet/kafka"].at("spec", "template").String()
 
 	r = render(t, after(t, r), bitnami(t), "--set=replicas=3")

@@ -24,6 +24,9 @@ type nameOwner struct {
 	newest uint64        // newest topic that ever had the name
 	live   []uint64      // topics of that name in Keeper.live; guarded by Keeper.mu
 	users  atomic.Int32  // goroutines that hold or await the lock
+
+	// A holder that has left the broker's topic as it was sets passedOn, and only the next one inherits it.
+	passedOn, inherited lookup
 }
 
 // owner returns the lock of a name, and records that topic id has or had it. k.mu is held, or no other goroutine knows k yet.
@@ -53,6 +56,7 @@ func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, 
 }
 
 func (o *nameOwner) unlock() {
+	o.inherited, o.passedOn = o.passedOn, lookup{}
 	<-o.busy
 	o.users.Add(-1)
 }

@@ -171,6 +171,7 @@ func (k *Keeper) Opened(id uint64) *fsm.Open {
 // Ensure returns when the broker has the partition, in the bound topic, with a permit to
 // append. A repair.QuarantineError means that the broker has a foreign topic of that name.
 func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
+	called := time.Now()
 	h, err := k.Hold(ctx, tp.Topic)
 	if err != nil {
 		return nil, err
@@ -180,7 +181,8 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 	if err := k.deleteOlder(ctx, want.Name, tp.Topic); err != nil {
 		return nil, err
 	}
-	info, err := k.broker.Topic(ctx, want.Name)
+	found, err := h.lookUp(ctx, called)
+	info := found.info
 	if err == nil && bound {
 		bound, err = k.matchesBinding(ctx, b, want, info, tp.Partition)
 	}
@@ -194,6 +196,9 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 	default:
 		if err = k.extend(ctx, info, want); err == nil {
 			err = k.configure(ctx, want)
+		}
+		if err == nil && info.Partitions >= want.Total {
+			h.owner.passedOn = found
 		}
 	}
 	if err != nil {
@@ -258,11 +263,9 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	if err != nil {
 		return fmt.Errorf("look the topic up: %w", err)
 	}
-	ends := make([]int64, info.Partitions)
-	for n := range info.Partitions {
-		if _, ends[n], err = k.broker.LogEnd(ctx, want.Name, n); err != nil {
-			return fmt.Errorf("read the log end offset: %w", err)
-		}
+	ends, err := k.logEnds(ctx, want.Name, info.Partitions)
+	if err != nil {
+		return err
 	}
 	b, _ := k.bound.Get(id)
 	if earlier, err := k.isEarlierReplica(ctx, b, want, info); err != nil {
