@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
@@ -138,6 +139,7 @@ func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 	control := controllerConfig(cfg, n.broker.Report, n.log)
 	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{
+		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.savedFindings, output.findings},
