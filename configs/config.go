@@ -118,6 +118,7 @@ type Replication struct {
 // Recovery configures how a broker's replicas are copied, verified (scrubbed) and rebuilt.
 type Recovery struct {
 	CopyBytesPerSecond  Size          `yaml:"copy_bytes_per_second"`
+	SpoolBytes          Size          `yaml:"spool_bytes"`
 	ScrubInterval       time.Duration `yaml:"scrub_interval"`
 	ScrubBytesPerSecond Size          `yaml:"scrub_bytes_per_second"`
 	SaveBytes           Size          `yaml:"save_bytes"`

@@ -376,6 +376,9 @@ func (c Config) validateRest(p *problems) {
 	if r.CopyBytesPerSecond != 0 {
 		between(p, "recovery.copy_bytes_per_second", r.CopyBytesPerSecond, 64*KiB, maxLogBytes)
 	}
+	if r.SpoolBytes != 0 {
+		between(p, "recovery.spool_bytes", r.SpoolBytes, MiB, maxLogBytes)
+	}
 	between(p, "recovery.scrub_bytes_per_second", r.ScrubBytesPerSecond, 64*KiB, maxLogBytes)
 	if r.ScrubInterval != 0 {
 		between(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)

@@ -112,6 +112,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"log limit below retention", []string{"raft.log_limit_bytes=256MiB"}, []string{"raft.log_limit_bytes", "at least 512MiB"}},
 		{"replication factor", []string{"replication.factor=4"}, []string{"replication.factor", "set it to 3 or 5"}},
 		{"copy", []string{"recovery.copy_bytes_per_second=1"}, []string{"recovery.copy_bytes_per_second", "at least 64KiB"}},
+		{"spool", []string{"recovery.spool_bytes=1"}, []string{"recovery.spool_bytes", "at least 1MiB"}},
 		{"scrub rate", []string{"recovery.scrub_bytes_per_second=1"}, []string{"recovery.scrub_bytes_per_second", "at least 64KiB"}},
 		{"scrub", []string{"recovery.scrub_interval=1ms"}, []string{"recovery.scrub_interval", "at least 1s"}},
 		{"replace", []string{"recovery.replace=yes"}, []string{"recovery.replace", "use one of auto, manual"}},

@@ -119,6 +119,8 @@ type Partition struct {
 	Replacing bool
 	// Full is set if at least half of the partition's running brokers are low on disk space.
 	Full bool
+	// AwaitsCopy is set if a replica that new records need is being copied, and its node has no room for more of them.
+	AwaitsCopy bool
 }
 
 // Copies counts the in-sync replicas and all replicas, a witness included.

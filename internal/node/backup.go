@@ -91,7 +91,7 @@ func (s *safeguards) announce(a *monitor.Announcement) {
 
 func (s *safeguards) setting() restore.Setting {
 	now, _ := s.live.Now()
-	return restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, LogLimit: int64(s.n.cfg.Raft.Log.LogLimitBytes),
+	return restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, Spool: s.n.spoolLimit(0),
 		OtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/throttle"
@@ -75,4 +76,23 @@ func (n *Node) throttleReports() (all []*throttle.Report) {
 		}
 	}
 	return all
+}
+
+func (n *Node) runThrottle(ctx context.Context) {
+	n.throttle.Awaited = func() bool { return n.parts.Monitor.CopyAwaited(n.topicDefaults) }
+	n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait)
+}
+
+// spoolLimit implements apply.Config.SpoolLimit. The Raft groups get equal parts of recovery.spool_bytes.
+func (n *Node) spoolLimit(held int64) int64 {
+	groups := int64(len(n.raft.Groups()))
+	if set := int64(n.cfg.Recovery.SpoolBytes); set > 0 {
+		return set / groups
+	}
+
+	limit := int64(n.cfg.Raft.Log.LogLimitBytes) / 2
+	if disk, err := diskspace.Stat(n.cfg.DataDir); err == nil {
+		limit = max(limit, (disk.Free+held)/4)
+	}
+	return limit / groups
 }

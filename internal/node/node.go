@@ -103,7 +103,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 		return nil, err
 	}
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
-		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes,
+		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The monitor depends on the applier, so it is created later. These callbacks only run once both are open.
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
@@ -298,7 +298,7 @@ func (n *Node) Open() error {
 	}
 	n.background.passing.Go(func() { n.allowed.Run(ctx) })
 	n.background.passing.Go(func() { n.gate.Run(ctx) })
-	n.background.passing.Go(func() { n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait) })
+	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.applier.TopicToSearch) })

@@ -45,7 +45,7 @@ func (n *Node) newSavedRecords() (savedRecords, error) {
 
 	n.applier.SaveTo(store, copiedBroker{n.broker})
 	n.raft.Handle(transport.MethodProduceSaved, peercall.Handler("a batch of saved records", savedProducer{n}.produceHere))
-	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft), Monitor: n.parts.Monitor, Store: store}
+	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft).WithSpool(n.applier.Spooled), Monitor: n.parts.Monitor, Store: store}
 	return savedRecords{store, n, rescuer}, nil
 }
 

@@ -166,7 +166,7 @@ func (p *produceState) rejection(topic *proxy.Topic, partition int32, may rights
 		return &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code}
 	case topic.Partitions[partition].Full:
 		return proxy.Errorf(kerr.KafkaStorageError, "the brokers' disks have reached disk.reserve; lockstep status names the largest topics")
-	case p.acks == -1:
+	case p.acks == -1 || topic.Partitions[partition].AwaitsCopy:
 		return p.r.rulesOf(topic).tooFewInSync(partition)
 	}
 	return nil

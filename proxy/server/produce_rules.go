@@ -84,8 +84,11 @@ func (r *topicRules) limitsAt(s *topicsettings.Effective, partition int32, nowMs
 }
 
 // tooFewInSync refuses a batch with acks=all if fewer replicas are in sync than min.insync.replicas, or than all
-// replicas if those are fewer. It is checked before anything is proposed.
+// replicas if those are fewer, and any batch that must wait for a copy. It is checked before anything is proposed.
 func (r *topicRules) tooFewInSync(partition int32) *proxy.KafkaError {
+	if r.topic.Partitions[partition].AwaitsCopy {
+		return proxy.Errorf(kerr.NotEnoughReplicas, "the partition is being copied to a node that has reached recovery.spool_bytes; lockstep status shows the time left")
+	}
 	if inSync, all := r.topic.Partitions[partition].Copies(); inSync < min(r.minInSync, all) {
 		return proxy.Errorf(kerr.NotEnoughReplicas, "%d of %d replicas are in sync, min.insync.replicas is %d", inSync, all, r.minInSync)
 	}

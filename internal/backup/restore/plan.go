@@ -113,7 +113,7 @@ type Setting struct {
 	Folder   string            // the cluster's own, in the store
 	Defaults map[string]string // of topics' configs
 	Now      time.Time
-	LogLimit int64 // raft.log_limit_bytes
+	Spool    int64 // a Raft group's part of recovery.spool_bytes, on this node
 
 	Room   int64 // as in Cost
 	RoomOf int32 // the node of that broker
@@ -246,8 +246,10 @@ func (p *Plan) warn(here Setting) {
 	if expired > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("retention will delete about %s at once: --topic-config retention.ms=-1 and --topic-config retention.bytes=-1 keep it", progress.Bytes(expired)))
 	}
-	if p.Bytes > here.LogLimit {
-		p.Warnings = append(p.Warnings, "while the other brokers copy this much, their Raft logs grow, and at raft.log_limit_bytes they slow all producers")
+	if p.CopySeconds > longAfter.Seconds() {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the restored records are on one broker for about %s, until the others have copied them; "+
+			"if the restored topics get more than about %s meanwhile (recovery.spool_bytes), their producers wait for the copy; other topics do not",
+			About(p.CopySeconds), progress.Bytes(here.Spool)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
 		p.Warnings = append(p.Warnings, "offsets beyond the point are given out again: restart the clients, and pass --skip-offsets if one keeps its position outside Kafka")

@@ -150,10 +150,16 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	}
 }
 
-// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log full, 0 if there is none. That
-// broker must be behind another one: if all are equally slow, excusing one gains nothing.
+// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log or its own spool full, 0 if
+// there is none. That broker must be behind another one: if all are equally slow, excusing one gains nothing.
 func nodeBlockingProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 	for g := range groups {
+		for _, id := range slices.Sorted(maps.Keys(known)) {
+			if len(monitor.HeldForSpool(uint32(g), id, known)) > 0 {
+				return id
+			}
+		}
+
 		_, leader := monitor.AnnouncedLeader(uint32(g), known)
 		if leader == nil || leader.Log.Floor == nil || !leader.Log.Floor.Full {
 			continue

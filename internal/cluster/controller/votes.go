@@ -24,15 +24,15 @@ type voteMark struct {
 }
 
 // hasCaughtUp reports whether a learner may be promoted to voter. The first call sets its voteMark.
-func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, applied uint64) bool {
+func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, l fitness.Leader) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, ok := s.marks[group]
 	if !ok || m.incarnation != incarnation {
-		m = voteMark{incarnation, applied}
+		m = voteMark{incarnation, l.Applied}
 		s.marks[group] = m
 	}
-	if !r.MayVote(m.index, applied) {
+	if !r.MayVote(m.index, l.Expects(r)) {
 		return false
 	}
 	delete(s.marks, group)
@@ -128,7 +128,7 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 	switch r := a.Replica(g.ID); {
 	case r.Incomplete > 0 || r.Offline > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
-	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, g.Log().Applied().Get()):
+	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, announced[c.cfg.Self].AsLeader(g)):
 		return nil
 	case n.Witness:
 		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)

@@ -27,7 +27,7 @@ func TestABusyBrokerGetsThere(t *testing.T) {
 		{"c", 0, 7, false}, // quiet group: a few entries from the start
 		{"c", 7, 7, true},
 	} {
-		if got := s.hasCaughtUp(1, step.incarnation, fitness.Replica{Role: "follower", Broker: step.broker}, step.applied); got != step.want {
+		if got := s.hasCaughtUp(1, step.incarnation, fitness.Replica{Role: "follower", Broker: step.broker}, fitness.Leader{Replica: fitness.Replica{Applied: step.applied}}); got != step.want {
 			t.Errorf("step %d: %+v", i, step)
 		}
 	}

@@ -87,7 +87,7 @@ func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	case Move:
 		return c.Is(Serves) && r.CaughtUp(l.Applied)
 	case MoreCompleteReplicas:
-		return c.Is(Serves) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Incomplete < l.Incomplete
+		return c.Is(Serves) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Expects(r)) && r.Incomplete < l.Incomplete
 	case RightClock, Drain:
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:
@@ -101,6 +101,15 @@ func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 		return c.Is(Leads) && r.Current(l)
 	}
 	return false
+}
+
+// Expects returns the applied index that a follower's report is measured against at the beginning and the end of a copy. A busy
+// group commits more than FarBehind entries while a report ages, so a broker that is not late need only have AppliedBefore.
+func (l Leader) Expects(r Replica) uint64 {
+	if l.AppliedBefore == 0 || r.Lag >= Late {
+		return l.Applied
+	}
+	return min(l.Applied, l.AppliedBefore+FarBehind)
 }
 
 // compare ranks two candidates by the measure that matters for the reason.

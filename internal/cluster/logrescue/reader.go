@@ -31,6 +31,7 @@ type reader struct {
 	log        raftLog
 	losses     map[fsm.TP]fsm.Loss
 	next, last uint64
+	spooled    spooled // read before the entries
 
 	state       *fsm.Group    // for the entries after the checkpoint
 	lookback    *fsm.Lookback // for those up to it
@@ -104,6 +105,12 @@ func (r *reader) findTruncations(ctx context.Context) error {
 
 // read returns what the next entry has, and errEnd after the last.
 func (r *reader) read() (all []found, err error) {
+	if it, err := r.spooled.next(); err == nil {
+		return r.appendIfLost(nil, it, it.Base, false), nil
+	} else if !errors.Is(err, errEnd) {
+		return nil, err
+	}
+
 	index := r.next
 	if index > r.last {
 		return nil, errEnd

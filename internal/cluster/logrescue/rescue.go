@@ -80,16 +80,27 @@ func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (repor
 }
 
 func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []monitor.LastReplica, report *Report) error {
-	if len(losses) == 0 {
-		return nil
-	}
-
 	q := request{Group: g.ID, Applied: g.Log().Applied().Get()}
-	source, err := r.longestLog(ctx, g, q, report)
-	if err != nil || source == 0 {
-		return err
+	bySource := make(map[int32][]monitor.LastReplica)
+	for _, l := range losses { // one by one, because a spool has only some partitions
+		source, err := r.longestLog(ctx, g, request{Group: q.Group, Applied: q.Applied, Losses: []fsm.Loss{l.Loss}}, report)
+		if err != nil {
+			return err
+		}
+		if source != 0 {
+			bySource[source] = append(bySource[source], l)
+		}
 	}
 
+	for _, source := range slices.Sorted(maps.Keys(bySource)) {
+		if err := r.saveFrom(ctx, source, q, bySource[source], report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Rescuer) saveFrom(ctx context.Context, source int32, q request, losses []monitor.LastReplica, report *Report) error {
 	collector := r.Store.Collect()
 	defer collector.Close()
 	for _, l := range losses {
@@ -98,7 +109,7 @@ func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []mon
 	}
 
 	uncertain := make(map[fsm.TP]bool)
-	err = r.fetch(ctx, source, q, func(f found) error {
+	err := r.fetch(ctx, source, q, func(f found) error {
 		uncertain[f.TP] = uncertain[f.TP] || f.Uncertain
 		return collector.Add(f.TP, f.Batch)
 	})

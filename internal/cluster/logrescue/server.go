@@ -17,7 +17,7 @@ import (
 
 const pageBytes = 1 << 20
 
-// request is that of transport.MethodLogStart, which needs no Losses, and of transport.MethodLostBatches. The responses to
+// request is that of transport.MethodLogStart, which has one of Losses at most, and of transport.MethodLostBatches. The responses to
 // the latter are the pages of one stream of found, in JSON. An empty page ends it.
 type request struct {
 	Group   uint32     `json:"group"`
@@ -37,6 +37,7 @@ type stream struct {
 type Server struct {
 	node     *raftnode.Node
 	handlers map[uint8]transport.Handler
+	spool    openSpool
 
 	mu      sync.Mutex
 	streams map[int32]*stream // by caller, between its calls
@@ -44,15 +45,24 @@ type Server struct {
 
 // Serve registers the peer calls, so the node must not be open yet.
 func Serve(n *raftnode.Node) *Server {
-	s := &Server{node: n, streams: make(map[int32]*stream)}
+	s := &Server{node: n, spool: noSpool, streams: make(map[int32]*stream)}
 	s.handlers = map[uint8]transport.Handler{
-		transport.MethodLogStart:    peercall.Handler("a request for the start of a Raft log", s.logStart),
+		transport.MethodLogStart:    peercall.Handler("a request for the start of a Raft log", s.reach),
 		transport.MethodLostBatches: peercall.HandlerFrom("a request for lost batches", s.lostBatches),
 	}
 	for method, h := range s.handlers {
 		n.Handle(method, h)
 	}
 	return s
+}
+
+// reach returns the first index from which the node has the batches of a loss, 0 if its log is empty.
+func (s *Server) reach(ctx context.Context, q request) (uint64, error) {
+	first, err := s.logStart(ctx, q)
+	if err != nil {
+		return 0, err
+	}
+	return (&spooled{open: s.spool, losses: q.Losses, first: first}).reach()
 }
 
 // logStart returns the log's first index, 0 if it is empty.
@@ -79,6 +89,8 @@ func (s *Server) lostBatches(ctx context.Context, from transport.Hello, q reques
 	defer s.mu.Unlock()
 	if len(page) > 0 && ctx.Err() == nil {
 		s.streams[from.NodeID] = st
+	} else {
+		st.reader.spooled.close()
 	}
 	return page, err
 }
@@ -106,7 +118,12 @@ func (s *Server) takeStream(ctx context.Context, caller int32, q request) (*stre
 
 	log := s.node.Group(q.Group).Log()
 	r, err := newReader(ctx, log, first, log.Applied().Get(), q.Losses)
-	return &stream{reader: r}, err
+	if err != nil {
+		return nil, err
+	}
+
+	r.spooled = spooled{open: s.spool, losses: q.Losses, first: first}
+	return &stream{reader: r}, nil
 }
 
 func (st *stream) nextPage(ctx context.Context) ([]byte, error) {

@@ -104,7 +104,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	}
 	rep.Pace = c.ownPace(&rep, l != nil)
 	rep.Missing = c.ownMissing(&rep, l != nil, &st)
-	rep.Log.Room, rep.Log.Floor = new(g.LogRoom()), c.ownFloor(g)
+	rep.Log.Room, rep.Log.Floor, rep.Log.Spool = new(g.LogRoom()), c.ownFloor(g), st.Spool
 	if l == nil {
 		return rep
 	}

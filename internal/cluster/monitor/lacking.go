@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/fsm"
@@ -8,8 +9,8 @@ import (
 )
 
 // A node's checkpoint skips a quarantined (damaged) partition, so no Raft log retains records for that replica. With only two
-// brokers or a witness (a voter without a broker), the same holds for a replica that is being copied. Such a replica is left
-// out of the ISR, and the witness does not count in its place.
+// brokers or a witness (a voter without a broker), a replica that is being copied leaves the older records with one copy.
+// Such replicas are left out of the ISR, and the witness does not count in their place.
 
 // incompleteReplica identifies one such replica.
 type incompleteReplica struct {
@@ -40,21 +41,44 @@ func (f *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 				}
 			}
 			if listed == maxOffline && rep.Incomplete > listed && len(found) > 0 {
-				found = []incompleteReplica{{node: id, group: uint32(g)}}
+				found = missingReplicas(id, rep)
 			}
 			f.lacks = append(f.lacks, found...)
 		}
 	}
+	slices.SortFunc(f.lacks, incompleteReplica.compare)
+}
+
+func (r incompleteReplica) compare(o incompleteReplica) int {
+	return cmp.Or(cmp.Compare(r.node, o.node), cmp.Compare(r.group, o.group), r.tp.Compare(o.tp))
+}
+
+// missingReplicas stands in for a capped offline list, so that the copy of a large topic takes no other topic out of sync.
+func missingReplicas(node int32, rep *GroupReport) (all []incompleteReplica) {
+	if rep.Missing == nil || rep.Missing.All {
+		return []incompleteReplica{{node: node, group: rep.Group}}
+	}
+
+	for topic, partitions := range rep.Missing.Partitions {
+		for _, n := range partitions {
+			all = append(all, incompleteReplica{node, rep.Group, fsm.TP{Topic: topic, Partition: n}})
+		}
+	}
+	return all
 }
 
 // receivingNodes filters ids to the nodes whose broker will receive the partition's next record. The leader always does.
 func (f *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
-	for _, l := range f.lacks {
-		if l.group == group && l.node != leader && (l.tp == tp || l.tp == fsm.TP{}) {
-			ids = slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == l.node })
-		}
+	lacks := func(id int32) bool {
+		_, this := slices.BinarySearchFunc(f.lacks, incompleteReplica{id, group, tp}, incompleteReplica.compare)
+		_, all := slices.BinarySearchFunc(f.lacks, incompleteReplica{node: id, group: group}, incompleteReplica.compare)
+		return id != leader && (this || all)
 	}
-	return ids
+
+	if !slices.ContainsFunc(ids, lacks) {
+		return ids
+	}
+	return slices.DeleteFunc(slices.Clone(ids), lacks)
 }
 
 // noteMembers records the full members that have a broker, and whether a node is being replaced.

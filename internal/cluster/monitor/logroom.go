@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply"
 )
 
 // GroupLogReport is a node's report on its Raft log of one group. Older builds do not send it.
@@ -13,6 +14,8 @@ type GroupLogReport struct {
 	FullFollowers []int32 `json:"held_for,omitempty"`
 	// Floor is the limit for trimming the log (see floor.go); nil unless the cluster has a witness.
 	Floor *FloorReport `json:"floor,omitempty"`
+	// Spool is nil on a witness, and on builds whose copies hold up the log.
+	Spool *apply.SpoolStatus `json:"spool,omitempty"`
 }
 
 // noteFollowers tells the groups that this node leads how much room their followers' logs have. An

@@ -64,7 +64,8 @@ type topicInputs struct {
 	members       []int32   // the full members that have a broker
 	replacing     bool      // a replacement node has not finished joining
 	lacks         []incompleteReplica
-	full          []bool // by group: see disksFull
+	full          []bool   // by group: see disksFull
+	held          []fsm.TP // see heldForSpools
 }
 
 func (f *topicInputs) same(old *topicInputs) bool {
@@ -72,7 +73,7 @@ func (f *topicInputs) same(old *topicInputs) bool {
 		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
 		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady) &&
 		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed) && slices.Equal(f.members, old.members) &&
-		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks) && slices.Equal(f.full, old.full)
+		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks) && slices.Equal(f.full, old.full) && slices.Equal(f.held, old.held)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -99,7 +100,7 @@ func (c *Monitor) buildView() *Published {
 	s := &Published{expires: expires, heard: len(c.Announcements())}
 	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1, MetadataVersion: metadataVersion(last)}
 	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
-	from := topicInputs{}
+	from := topicInputs{held: heldForSpools(announced)}
 	var nodes []*fsm.CatalogNode
 	var places map[uint32]*fsm.Placement
 	var coordinates bool
@@ -282,6 +283,7 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
 		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.receivingNodes(f.members, g, tp, p.Leader)) >= 2
 		p.Replacing, p.Full = f.replacing && t.Replicas != 1, int(g) < len(f.full) && f.full[g]
+		_, p.AwaitsCopy = slices.BinarySearchFunc(f.held, tp, fsm.TP.Compare)
 		out.Partitions[n] = p
 	}
 	return out

@@ -83,6 +83,8 @@ func (m *Replica) lagProblem(group uint32) string {
 		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", m.Node, group)
 	case m.Slow:
 		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
+	case m.overdue && m.copying != "":
+		return fmt.Sprintf("the broker of node %d lags in Raft group %d: %s", m.Node, group, m.copying)
 	case m.overdue:
 		return fmt.Sprintf("the broker of node %d lags in Raft group %d%s", m.Node, group, m.TimeLeft())
 	}
@@ -96,17 +98,21 @@ func fullLogProblem(a *monitor.Announcement, announced map[int32]*monitor.Announ
 		return ""
 	}
 	var full, leads, needed bool
+	var copying string
 	for i := range a.Groups {
 		rep := &a.Groups[i]
 		if r := a.Room(rep.Group); r == nil || r.Bytes >= 0 {
 			continue
 		}
 		_, leader := monitor.AnnouncedLeader(rep.Group, announced)
+		copying = cmp.Or(copying, copyCause(a, rep.Group))
 		full, leads = true, leads || rep.Leading
 		needed = needed || leader != nil && slices.Contains(leader.Log.FullFollowers, a.Node)
 	}
 	const cause = "its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker"
 	switch {
+	case copying != "" && (needed || leads):
+		return fmt.Sprintf("node %d slows producers: %s; %s", a.Node, cause, copying)
 	case needed:
 		return fmt.Sprintf("node %d slows producers: %s; there is no majority without it: bring back its broker, or the nodes that are away", a.Node, cause)
 	case leads:

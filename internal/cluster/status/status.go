@@ -143,6 +143,7 @@ type Replica struct {
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 
 	overdue   bool          // its broker is far behind monitor.DueIndex
+	copying   string        // see copyCause
 	stuck     string        // as in monitor.GroupReport
 	recentLag time.Duration // as in monitor.GroupReport
 }
@@ -166,6 +167,7 @@ func (c *Reporter) Status() Cluster {
 		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // else see addLogWait
 			out.Problems = append(out.Problems, p)
 		}
+		out.addSpool(announced[id], announced)
 		out.addRecovery(id, n.Recovery)
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
@@ -253,7 +255,8 @@ func groupStatus(id uint32, leader int32, announced map[int32]*monitor.Announcem
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, Replica{Node: node, Role: rep.Role, Witness: announced[node].IsWitness(), Term: rep.Term, Commit: rep.CommitIndex,
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
-			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Offline: rep.Offline, stuck: rep.Stuck})
+			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Offline: rep.Offline, stuck: rep.Stuck,
+			copying: copyCause(announced[node], id)})
 	}
 
 	due := monitor.DueIndex(id, announced)

@@ -49,6 +49,9 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	}
 	s.LogWait = w
 	next := "bring that broker up to date"
+	if cause := copyCause(announced[w.Node], w.Group); cause != "" {
+		next = cause + ": wait for that"
+	}
 	if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID != w.Node && !n.Witness && !n.Excused && n.Membership == "" }) {
 		next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", w.Node)
 	}
@@ -79,7 +82,7 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 			switch a := announced[f.WaitsFor]; {
 			case f.Full:
 				w.Seconds = 0
-			case monitor.HasBroker(a) && keepsUp(&a.Groups[g], rep):
+			case monitor.HasBroker(a) && (keepsUp(&a.Groups[g], rep) || spools(&a.Groups[g]) && w.Percent < 50):
 				continue
 			case f.SecondsLeft >= 0:
 				w.Seconds = max(f.SecondsLeft, 1)
@@ -99,6 +102,11 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 	return new(slices.MinFunc(all, func(a, b LogWait) int {
 		return cmp.Or(cmp.Compare(left(a), left(b)), cmp.Compare(b.Percent, a.Percent))
 	}))
+}
+
+// spools reports whether a node's checkpoint passes its copies, so that their lag does not fill the log.
+func spools(rep *monitor.GroupReport) bool {
+	return rep.Copies() && rep.Log.Spool != nil && rep.Log.Spool.Error == ""
 }
 
 // keepsUp compares lag in time, not in entries: the two heartbeats were sent at different times. The commit index counts too,

@@ -25,6 +25,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/brokerdisk"
+	"lockstep/internal/replica/apply/spool"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/throttle"
@@ -61,9 +62,10 @@ type Config struct {
 	// OthersDurable.
 	LagsAsFollower func(group uint32) bool
 	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness (a voter
-	// without a broker). Entries are then given up only for partitions that must be copied from a peer anyway. nil: never. It is
-	// called like OthersDurable.
+	// without a broker). Nothing is given up then. nil: never. It is called like OthersDurable.
 	Awaited func(group uint32) bool
+	// SpoolLimit returns the size limit of a Raft group's spool that holds some bytes. nil: none. It is called like OthersDurable.
+	SpoolLimit func(held int64) int64
 	// Transactions says whether the broker passed the test of transactions (package examine). nil: it is not tested.
 	Transactions *watch.Value[broker.TransactionSupport]
 
@@ -153,7 +155,12 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 		return err
 	}
 	for id, l := range logs {
-		a.feeders[id] = newFeeder(a, id, l)
+		f := newFeeder(a, id, l)
+		f.spool.Spool, err = spool.Open(filepath.Join(a.cfg.DataDir, "spool", fmt.Sprint("group-", id)))
+		if err != nil {
+			return err
+		}
+		a.feeders[id] = f
 	}
 	for _, f := range a.feeders {
 		a.wg.Go(func() { f.run(a.ctx) })
@@ -309,6 +316,7 @@ type GroupStatus struct {
 	QueuedBatches   int64
 	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on
 	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
+	Spool           *SpoolStatus
 }
 
 func (a *Applier) Status(group uint32) GroupStatus {
@@ -334,5 +342,8 @@ func (a *Applier) dropLane(tp fsm.TP) {
 	a.mu.Unlock()
 	if l != nil {
 		l.cancel(ErrClosed)
+	}
+	if a.fetcher != nil {
+		a.fetcher.ForgetLogStart(tp)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
@@ -60,8 +61,11 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 		if !errors.Is(err, errGone) {
 			return err
 		}
-		f.forgetCheckpoint() // the cached checkpoint is older than the trimmed entry
 		newest, cerr := f.checkpoint()
+		if cerr == nil && newest.Index <= r.reached(l.tp).index { // the cached one is older than the trimmed entry
+			f.forgetCheckpoint()
+			newest, cerr = f.checkpoint()
+		}
 		if cerr != nil {
 			return cerr
 		}
@@ -89,7 +93,9 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 		}
 		l.mu.Unlock()
 		f.markIncomplete()
-		l.a.countRecovery(l, PathCopy, "log-end-offset", r.pos, "copied-up-to", r.end(l.tp))
+		if r.pos < r.end(l.tp) && f.spool.BytesAbove(l.tp, r.pos) == 0 {
+			l.a.countRecovery(l, PathCopy, "log-end-offset", r.pos, "copied-up-to", r.end(l.tp))
+		}
 	}
 }
 
@@ -108,12 +114,10 @@ func (c catchUp) throttleRefill(ctx context.Context, r *resume, it *backlog.Item
 	return c.l.a.cfg.Refills.Take(ctx, throttle.Cost(it.Length, int64(it.Count)))
 }
 
-// copyUp copies from a peer, from r.pos up to the log end offset of the state in r. After an error it pauses and
-// retries.
-func (c catchUp) copyUp(ctx context.Context, r *resume) error {
+// copyFromPeers copies from r.pos up to the log end offset of want. After an error it pauses and retries.
+func (c catchUp) copyFromPeers(ctx context.Context, r *resume, want *fsm.Partition) error {
 	l := c.l
 	backoff := minBackoff
-	want := r.state(l.tp)
 	for r.pos < want.NextOffset {
 		if l.a.fetcher == nil {
 			l.setCopyError("and there is no peer's broker to copy it from: copying is not set up")

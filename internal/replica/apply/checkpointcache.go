@@ -62,7 +62,7 @@ func (f *feeder) saveCheckpoint(c *pendingCheckpoint) {
 	f.log.SetCheckpoint(c.index, c.state)
 	failpoint.Hit(failpoint.CheckpointAfter)
 	f.forgetCheckpoint()
-	f.cache.checkpointIndex.Store(c.index)
+	f.cache.raiseCheckpointIndex(c.index)
 }
 
 // loadCheckpointIfNew loads the checkpoint at startup, and after each snapshot from a leader. Only the feeder's goroutine

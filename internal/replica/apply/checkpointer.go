@@ -7,11 +7,16 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
 )
 
 // maxPending is how many states may wait to become the checkpoint. Each is as large as the Raft group's state. Beyond
 // that, every second one is dropped, and new ones are spaced further apart.
 const maxPending = 8
+
+// maxSpacing keeps the distance between pending checkpoints from overflowing in a long copy.
+const maxSpacing = 1 << 40
 
 // stateFactor times the size of a state is the minimum number of log bytes between two pending checkpoints. Otherwise encoding
 // states would cost more than applying entries.
@@ -36,6 +41,8 @@ type pendingCheckpoint struct {
 	applied       time.Time // when the broker was found to hold every entry; zero: not yet
 	invalidations uint64    // the feeder's invalidations at that time
 	flushes       uint64    // flushes begun by that time
+	// copies are the partitions whose batches must go to the spool instead, with the broker's log end at that time.
+	copies map[fsm.TP]int64
 }
 
 // checkpointer advances a Raft group's checkpoint: where the feeder resumes after a restart, and up to where the Raft
@@ -97,8 +104,11 @@ func (h *checkpointer) restart(index uint64, spacing int64) {
 func (f *feeder) markIncomplete() {
 	f.checkpoints.pendingMu.Lock()
 	f.checkpoints.durable = 0
+	itself := &pendingCheckpoint{index: f.cache.checkpointIndex.Load()}
 	if len(f.checkpoints.pending) == 0 || f.checkpoints.pending[0].state != nil {
-		f.checkpoints.pending = slices.Insert(f.checkpoints.pending, 0, &pendingCheckpoint{index: f.cache.checkpointIndex.Load()})
+		f.checkpoints.pending = slices.Insert(f.checkpoints.pending, 0, itself)
+	} else if f.checkpoints.pending[0].index < itself.index {
+		f.checkpoints.pending[0] = itself
 	}
 	f.checkpoints.pendingMu.Unlock()
 	f.a.flusher.nudge()
@@ -115,7 +125,7 @@ func (f *feeder) addPending() {
 	f.checkpoints.newBytes, f.checkpoints.newestSize = 0, int64(len(c.state))
 	if len(f.checkpoints.pending) > maxPending {
 		f.checkpoints.thin()
-		f.checkpoints.spacing *= 2
+		f.checkpoints.spacing = min(2*f.checkpoints.spacing, maxSpacing)
 	}
 	f.checkpoints.pendingMu.Unlock()
 	f.a.flusher.nudge()
@@ -141,6 +151,7 @@ func (h *checkpointer) thin() {
 
 // markApplied marks the pending checkpoints whose batches the broker has, and reports whether there are any.
 func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
+	pass := f.passesCopies()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.checkpoints.pendingMu.Lock()
@@ -149,35 +160,48 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 	some := false
 	for _, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
-			if f.blocked(c.index) {
+			copies, blocked := f.blocked(c.index, pass)
+			if blocked {
 				break
 			}
-			c.applied, c.invalidations, c.flushes = now, doubts, flushes
+			if c.state == nil && len(copies) > 0 {
+				continue // the checkpoint itself is durable only when the copies have ended
+			}
+			c.applied, c.invalidations, c.flushes, c.copies = now, doubts, flushes, copies
 		}
 		some = true
 	}
 	return some
 }
 
-// blocked reports whether the broker may lack a batch of an entry up to index. f.mu is held.
-func (f *feeder) blocked(index uint64) bool {
+// blocked reports whether the broker may lack a batch of an entry up to index. With pass, partitions that are being copied do
+// not count, and are returned as in pendingCheckpoint. f.mu is held.
+func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, blocked bool) {
 	for _, at := range f.checkpoints.deleting {
 		if at <= index {
-			return true
+			return nil, true
 		}
 	}
-	for _, l := range f.lanes {
+
+	copies = make(map[fsm.TP]int64)
+	for tp, l := range f.lanes {
 		l.mu.Lock()
 		if l.blocks(index) {
 			f.checkpoints.blockedAt.Store(index)
 			f.checkpoints.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
 			l.hurry()
-			l.mu.Unlock()
-			return true
+			copies[tp], blocked = 0, !pass || !l.belowCheckpoint()
+			if l.progress.compared { // otherwise the broker may have lost what it acknowledged
+				copies[tp] = l.progress.acked
+			}
 		}
 		l.mu.Unlock()
+
+		if blocked {
+			return nil, true
+		}
 	}
-	return false
+	return copies, false
 }
 
 // promote takes the newest applied pending checkpoint that ok accepts, and makes it the checkpoint. It returns the
@@ -188,6 +212,9 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 	n := 0
 	for i, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
+			if c.state == nil {
+				continue // later ones may pass the copies that it waits for
+			}
 			break
 		}
 		if ok(c) {
@@ -198,12 +225,20 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 	}
 	taken := slices.Clone(f.checkpoints.pending[:n])
 	f.dropPending(n)
-	if n > 0 {
+	if n > 0 && len(taken[n-1].copies) == 0 {
 		f.checkpoints.durable = taken[n-1].index
 	}
 	f.checkpoints.pendingMu.Unlock()
-	if n > 0 {
-		f.saveCheckpoint(taken[n-1])
+	if n == 0 {
+		return waits
+	}
+
+	c := taken[n-1]
+	f.releaseSpool(c)
+	if len(c.copies) > 0 {
+		f.spool.due = c
+	} else {
+		f.saveCheckpoint(c)
 	}
 	return waits
 }
@@ -222,19 +257,22 @@ func (f *feeder) overLimit() (over bool, limit int64) {
 	return limit > 0 && held > limit, limit
 }
 
+// mayGiveUp reports whether batches may be left to the other brokers. With a witness this node's disk is their second one.
+func (f *feeder) mayGiveUp() bool {
+	return f.a.cfg.OthersDurable != nil && (f.a.cfg.Awaited == nil || !f.a.cfg.Awaited(f.id))
+}
+
 // giveUpEntries moves the checkpoint past entries that the broker lacks. It does so if the Raft log cannot be trimmed
 // otherwise, and the other brokers have them on disk. This broker must then copy them from a peer.
 func (f *feeder) giveUpEntries() {
-	allowed := f.a.cfg.OthersDurable
-	if allowed == nil {
+	if !f.mayGiveUp() {
 		return
 	}
 	up := f.a.brokerUp()
 	lags := f.a.cfg.LagsAsFollower != nil && f.a.cfg.LagsAsFollower(f.id)
-	awaited := f.a.cfg.Awaited != nil && f.a.cfg.Awaited(f.id)
 	var chosen *pendingCheckpoint
-	for _, c := range f.stalledCandidates(up && !lags, awaited) {
-		if allowed(f.id, c.index) { // without a lock, because it may call this applier
+	for _, c := range f.stalledCandidates(up && !lags) {
+		if f.a.cfg.OthersDurable(f.id, c.index) { // without a lock, because it may call this applier
 			chosen = c
 			break
 		}
@@ -254,14 +292,14 @@ func (f *feeder) giveUpEntries() {
 }
 
 // stalledCandidates returns the pending checkpoints that the broker will not reach soon, newest first.
-func (f *feeder) stalledCandidates(up, awaited bool) []*pendingCheckpoint {
+func (f *feeder) stalledCandidates(up bool) []*pendingCheckpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.checkpoints.pendingMu.Lock()
 	defer f.checkpoints.pendingMu.Unlock()
 	var out []*pendingCheckpoint
 	for i := len(f.checkpoints.pending) - 1; i >= 0; i-- {
-		if c := f.checkpoints.pending[i]; c.state != nil && f.stalled(c.index, up, awaited) {
+		if c := f.checkpoints.pending[i]; c.state != nil && f.stalled(c.index, up) {
 			out = append(out, c)
 		}
 	}
@@ -278,16 +316,15 @@ func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
 }
 
 // stalled reports whether the broker will not reach an index soon: it is down, lacks batches that must be copied, or
-// does not support transactions. A slow broker is not stalled. With Config.Awaited only the need for a copy counts: for
-// the broker's other partitions, the Raft log stands in for the second replica. f.mu is held.
-func (f *feeder) stalled(index uint64, up, awaited bool) bool {
-	if !up && !awaited {
+// does not support transactions. A slow broker is not stalled. f.mu is held.
+func (f *feeder) stalled(index uint64, up bool) bool {
+	if !up {
 		return true
 	}
 	stalled := false
 	for _, l := range f.lanes {
 		l.mu.Lock()
-		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.progress.barred && !awaited
+		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.progress.barred
 		l.mu.Unlock()
 		if blocks && !forLong {
 			return false

@@ -86,6 +86,7 @@ func TestFollowersRefillFromTheLogIsThrottled(t *testing.T) {
 		w := newWorld(t, 1, func(c *Config) { c.Refills = th.Writes })
 		w.open(1, 1, "a", 0)
 		w.send(tpA, 9)
+		w.commit(1, w.appendCmd(tpA, 1, 300<<10)) // enough for a turn
 		w.settled()
 		if err := th.Writes.Take(t.Context(), 1<<50); err != nil { // nothing passes after this
 			t.Fatal(err)

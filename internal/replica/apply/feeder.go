@@ -38,6 +38,7 @@ type feeder struct {
 
 	cache       checkpointCache
 	checkpoints checkpointer
+	spool       spooler
 
 	mu               sync.Mutex // guards what follows; held while an entry is dispatched
 	machine          *fsm.Group // nil until the first checkpoint is loaded
@@ -286,6 +287,7 @@ func (f *feeder) status() GroupStatus {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
+	s.Spool = f.spoolStatus()
 	f.checkpoints.pendingMu.Lock()
 	s.DurableIndex = f.checkpoints.durable
 	f.checkpoints.pendingMu.Unlock()

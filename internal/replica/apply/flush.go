@@ -77,7 +77,13 @@ func (fl *flusher) run(ctx context.Context) {
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		timer.Stop()
-		if wait := fl.round(time.Now()); wait > 0 {
+		wait := fl.round(time.Now())
+		for _, f := range fl.a.feeders { // after the round, whose time must not be stale
+			if f.passCopies(ctx) && (wait == 0 || wait > limitCheck) {
+				wait = limitCheck
+			}
+		}
+		if wait > 0 {
 			timer.Reset(wait)
 		}
 		select {

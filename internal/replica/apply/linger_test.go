@@ -51,7 +51,7 @@ func TestLingeringBatchesLeaveWhenSomebodyCares(t *testing.T) {
 			f := w.applier.feeders[1]
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.blocked(f.cursor)
+			f.blocked(f.cursor, false)
 		},
 		"many entries": func(w *world, _, _ fsm.TP) {
 			for range lingerEntries {

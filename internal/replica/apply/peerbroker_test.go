@@ -22,6 +22,10 @@ type peerBroker struct {
 	got     []string      // requested ranges
 }
 
+func (p *peerBroker) BeginReplay(repair.CopyTarget, int64, *fsm.Partition) *repair.Replay { return nil }
+
+func (p *peerBroker) ForgetLogStart(fsm.TP) {}
+
 func (p *peerBroker) StartsAboveZero(fsm.TP) bool { return false }
 
 // Its peer has everything, so nothing is salvaged.

@@ -329,7 +329,7 @@ func TestCheckpointMovesDuringACopy(t *testing.T) {
 	close(p.gate)
 	w.settled()
 	w.based(1)
-	if got := p.ranges(); len(got) < 2 {
-		t.Errorf("copied %v, and the base moved", got)
+	if got := p.ranges(); len(got) != 1 {
+		t.Errorf("copied %v, and the spool should have had all but the first", got)
 	}
 }

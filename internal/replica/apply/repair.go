@@ -12,6 +12,8 @@ import (
 // fetcher fetches missing batches from a peer's broker. repair.Fetcher describes the methods.
 type fetcher interface {
 	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
+	BeginReplay(p repair.CopyTarget, from int64, want *fsm.Partition) *repair.Replay
+	ForgetLogStart(tp fsm.TP)
 	StartsAboveZero(tp fsm.TP) bool
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
 	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
@@ -29,6 +31,7 @@ type fetcher interface {
 
 // CopyFrom sets up copying from peers' brokers. It is called at most once, before Open.
 func (a *Applier) CopyFrom(cfg repair.CopyConfig) {
+	cfg.Spooled = a.spooledAbove
 	a.fetcher = repair.NewFetcher(a.ctx, cfg, a.log.Named("copy"))
 }
 

@@ -177,7 +177,7 @@ func TestBrokerThatCannotHoldTransactions(t *testing.T) {
 		w.await("its entries may be given up", func() bool {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			return f.stalled(f.cursor, true, false) && !f.stalled(f.cursor, true, true)
+			return f.stalled(f.cursor, true)
 		})
 		w.restart()
 	}

@@ -23,6 +23,7 @@ type copyRun struct {
 	last kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
 
 	failed map[int32]bool // nodes from which copying has failed
+	local  bool           // it is a Replay
 
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it
@@ -34,23 +35,28 @@ type copyRun struct {
 	read, committed sample
 }
 
-// throttledPush wraps push to wait for the throttle, and while the disk is low on space. While it waits, it does not block the
-// deletions that free space.
+// throttledPush wraps push to wait for admit.
 func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
-	show := func(why string) {
-		r.showPeer(r.shown.Peer, why)
-		r.p.ShowCopyError(why)
-	}
 	return func(base int64, b kafkawire.Batch) error {
-		err := r.c.cfg.Writes.Take(ctx, throttle.Cost(len(b), int64(b.Count())))
-		if err == nil && r.c.cfg.Room != nil {
-			err = r.c.cfg.Room(ctx, int64(len(b)), show)
-		}
-		if err != nil {
+		if err := r.admit(ctx, b); err != nil {
 			return err
 		}
 		return push(base, b)
 	}
+}
+
+// admit waits for the throttle, and while the disk is low on space. While it waits, it does not block the deletions that free
+// space.
+func (r *copyRun) admit(ctx context.Context, b kafkawire.Batch) error {
+	err := r.c.cfg.Writes.Take(ctx, throttle.Cost(len(b), int64(b.Count())))
+	if err != nil || r.c.cfg.Room == nil {
+		return err
+	}
+
+	return r.c.cfg.Room(ctx, int64(len(b)), func(why string) {
+		r.showPeer(r.shown.Peer, why)
+		r.p.ShowCopyError(why)
+	})
 }
 
 // logPoint is a position in a copy.

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/replica/throttle"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
+	"lockstep/transport"
 )
 
 // Peers are the other nodes, as copying needs them. Any goroutine may call the methods.
@@ -47,6 +48,8 @@ type CopyConfig struct {
 	// Room blocks until the broker's disk has room for bytes. It calls show with the reason for waiting, then with "". nil:
 	// there is always room. Any goroutine may call it.
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
+	// Spooled returns the bytes of a partition from an offset on that will be replayed after its copy. nil: none. It must not block.
+	Spooled func(tp fsm.TP, from int64) int64
 	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
 	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
@@ -81,6 +84,7 @@ type Fetcher struct {
 	log       hclog.Logger
 	limiter   *rateLimiter
 	slots     chan struct{} // one token for each partition being copied
+	longSlots chan struct{} // and one for each of those that is long
 	large     chan struct{} // one token for each copy that may get an oversized response
 	serving   chan struct{} // one token for each request that is being served
 	comparing chan struct{} // a token while keys are compared
@@ -102,7 +106,7 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	limiter := newRateLimiter(cfg.BytesPerSecond)
 	limiter.gate = cfg.Reads
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
-		slots: make(chan struct{}, cfg.lanes()), large: make(chan struct{}, largeLanes),
+		slots: make(chan struct{}, cfg.lanes()), longSlots: make(chan struct{}, cfg.longLanes()), large: make(chan struct{}, largeLanes),
 		serving: make(chan struct{}, RequestsAtOnce), comparing: make(chan struct{}, 1), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
@@ -131,7 +135,7 @@ func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last k
 	r := &copyRun{c: c, p: p, want: want, last: last, failed: make(map[int32]bool)}
 	r.push = r.throttledPush(ctx, push)
 	if from == 0 {
-		c.forgetLogStart(p.TP())
+		c.ForgetLogStart(p.TP())
 	}
 	r.register(from)
 	defer r.unregister()
@@ -195,6 +199,10 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		}
 		before := r.at.Offset
 		err := r.copyFrom(ctx, node)
+		for errors.Is(err, errLong) {
+			r.showPeer(-1, "")
+			err = r.copyFrom(ctx, node)
+		}
 		var quarantine *QuarantineError
 		var bad *badPeerLog
 		var pushed *pushError
@@ -240,12 +248,12 @@ func (e *pushError) Error() string { return e.err.Error() }
 
 // copyFrom waits for a slot, then copies from one node.
 func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
-	select {
-	case r.c.slots <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	slot, err := r.takeSlot(ctx)
+	if err != nil {
+		return err
 	}
-	defer func() { <-r.c.slots }()
+	defer slot.release()
+
 	r.c.forgetSalvage(r.p.TP())
 	r.showPeer(node, "")
 	r.p.ShowCopyError("")
@@ -253,7 +261,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 		return err
 	}
 	s := &peerCopy{r: r, node: node, at: r.at, nextAsk: r.at.Offset, open: make(openWriters)}
-	return s.run(ctx)
+	return s.run(ctx, slot)
 }
 
 // ask requests batches from a node, from an offset on. It waits as long as the rate limit
@@ -281,7 +289,7 @@ func (r *copyRun) received(ctx context.Context, response *copyResponse) error {
 
 // ask sends one request to a node. It returns an error if the node does not serve the partition.
 func (c *Fetcher) ask(ctx context.Context, node int32, req copyRequest) (copyResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, copyCallTimeout)
+	ctx, cancel := transport.WithIdleTimeout(ctx, copyCallTimeout)
 	defer cancel()
 	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req.encode())
 	if err != nil {

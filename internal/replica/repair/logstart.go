@@ -21,8 +21,8 @@ func (c *Fetcher) noteLogStart(tp fsm.TP, start int64) {
 	}
 }
 
-// forgetLogStart is called before a new copy.
-func (c *Fetcher) forgetLogStart(tp fsm.TP) {
+// ForgetLogStart is called before a new copy, and when the partition is deleted.
+func (c *Fetcher) ForgetLogStart(tp fsm.TP) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.logStarts, tp)

@@ -2,7 +2,7 @@ package repair
 
 import "testing"
 
-// Nothing drops a log start, and nearly all logs begin at 0.
+// A log start is kept as long as its partition, and nearly all logs begin at 0.
 func TestLogStartOfZeroIsNotKept(t *testing.T) {
 	c := newCopyWorld(t, true).c
 	if c.noteLogStart(copyTP, 0); len(c.logStarts) != 0 {

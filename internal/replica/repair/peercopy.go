@@ -33,11 +33,15 @@ type bufferedBatch struct {
 }
 
 // run takes batches from the peer until the copy is complete.
-func (s *peerCopy) run(ctx context.Context) error {
+func (s *peerCopy) run(ctx context.Context, slot *slot) error {
 	end := s.r.want.NextOffset
 	peer := readAhead{r: s.r, node: s.node, size: copyBytes}
 	defer peer.close()
 	for s.at.Offset < end && s.nextAsk < end {
+		if err := slot.check(); err != nil {
+			return err
+		}
+
 		response, err := peer.read(ctx, s.nextAsk)
 		if err != nil {
 			return err
@@ -66,6 +70,8 @@ func (s *peerCopy) run(ctx context.Context) error {
 			return err
 		}
 	}
+
+	peer.close() // the last fillers may take minutes
 	return s.finish(ctx)
 }
 

@@ -56,7 +56,8 @@ type request struct {
 
 // read returns the peer's batches from an offset on.
 func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) {
-	if !a.small && !a.holds {
+	a.release() // copies of large batches take turns with those that wait for their first response
+	if !a.small {
 		select {
 		case a.r.c.large <- struct{}{}:
 			a.holds = true

@@ -33,18 +33,28 @@ func committedSample(p *fsm.Partition) (s sample) {
 	return s
 }
 
+// offsetsLeft counts the offsets to copy below the log's start, and above it. The caller holds mu.
+func (r *copyRun) offsetsLeft(peerStart int64) (fillers, records float64) {
+	start := min(max(r.shown.At, r.logStart, peerStart), r.shown.To)
+	return float64(start - r.shown.At), float64(r.shown.To - start)
+}
+
+// density goes by what was read of the log, else by its committed size. The caller holds mu.
+func (r *copyRun) density() (d density, known bool) {
+	if d, known = r.read.density(); known {
+		return d, true
+	}
+	return r.committed.density()
+}
+
 // timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers
 // (placeholder batches) are written. Above it, the size per offset is estimated from what was read of this log, else from its
 // committed size, else from the other logs. The caller holds mu.
 func (c *Fetcher) timeLeft(now time.Time) time.Duration {
-	var cost, bytes float64
+	var cost, bytes, spooled float64
 	for tp, r := range c.runs {
-		start := min(max(r.shown.At, r.logStart, c.logStarts[tp]), r.shown.To)
-		fillers, records := float64(start-r.shown.At), float64(r.shown.To-start)
-		d, known := r.read.density()
-		if !known {
-			d, known = r.committed.density()
-		}
+		fillers, records := r.offsetsLeft(c.logStarts[tp])
+		d, known := r.density()
 		if !known {
 			d, known = c.read.density()
 		}
@@ -52,15 +62,20 @@ func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 			return -1
 		}
 		cost += fillers*throttle.OffsetCost + records*d.cost
-		bytes += fillers + records*d.bytes
+		if !r.local {
+			bytes += fillers + records*d.bytes
+		}
+		if c.cfg.Spooled != nil {
+			spooled += float64(c.cfg.Spooled(tp, r.shown.To))
+		}
 	}
 	rate := c.costRate.perSecond(now)
 	if rate <= 0 {
 		return -1
 	}
-	seconds := cost / rate
-	if limit := c.cfg.BytesPerSecond; limit > 0 {
-		seconds = max(seconds, bytes/float64(limit))
+	seconds := (cost + spooled) / rate
+	if limit := c.cfg.BytesPerSecond; limit > 0 { // the spool is not bound by it, so the measured rate says nothing of that
+		seconds = max(cost/rate, bytes/float64(limit))
 	}
 	return time.Duration(min(max(seconds, 0), 1e9) * float64(time.Second))
 }

@@ -11,6 +11,9 @@ import (
 const (
 	// burst is the bucket's capacity, as time at the current rate. It also makes up for timers that are late.
 	burst = 10 * time.Millisecond
+	// leastTurn is the least work for which a caller waits. If each small batch waited behind the large ones of other copies,
+	// a partition of small batches would get a thousandth of their rate.
+	leastTurn = 256 << 10
 	// longestPause is how often a waiting caller rereads the rate.
 	longestPause = 100 * time.Millisecond
 )
@@ -20,6 +23,7 @@ type Gate struct {
 	rate *atomic.Int64
 	used atomic.Int64
 	held atomic.Bool
+	owed atomic.Int64 // small pieces of work that have passed without a turn
 
 	turn chan struct{} // its token guards what follows
 	have float64       // negative after a large piece of work
@@ -36,7 +40,8 @@ func (g *Gate) Rate() int64 {
 	return g.rate.Load()
 }
 
-// Take waits until the bucket is out of debt, then subtracts cost.
+// Take waits until the bucket is out of debt, then subtracts cost. Small costs add up, and the caller that completes
+// leastTurn waits for them all.
 func (g *Gate) Take(ctx context.Context, cost int64) error {
 	if g == nil {
 		return nil
@@ -45,6 +50,13 @@ func (g *Gate) Take(ctx context.Context, cost int64) error {
 	if g.Rate() == 0 {
 		return nil
 	}
+	if cost < leastTurn {
+		if g.owed.Add(cost) < leastTurn {
+			return nil
+		}
+		cost = g.owed.Swap(0)
+	}
+
 	select {
 	case g.turn <- struct{}{}:
 		defer func() { <-g.turn }()

@@ -19,6 +19,9 @@ const (
 	// which report no latency.
 	leastRate = 32 << 20
 
+	// openRate makes nothing wait. Unlike no limit, it still says that there are clients.
+	openRate = 1 << 36
+
 	// With these the rate stays level if one step in four is slow.
 	up, down = 1.125, 0.7
 )
@@ -36,6 +39,9 @@ type Report struct {
 type Throttle struct {
 	// Reads and Writes both have the rate. The first spares the peers, the second the local broker.
 	Reads, Writes *Gate
+
+	// Awaited reports whether producers wait for a copy to this node. Slowing it would not help them. It is set before Run; nil: never.
+	Awaited func() bool
 
 	bounded bool
 	latency latency
@@ -102,6 +108,9 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 	if blind && !t.bounded {
 		rate = least
 	}
+	if rate > 0 && t.Awaited != nil && t.Awaited() {
+		rate = max(rate, openRate)
+	}
 	t.rate.Store(rate)
 	own.Healing = used > 0 && (rate == 0 || rate > least)
 
@@ -120,7 +129,7 @@ func (r *Report) add(o *Report) {
 
 // nextRate backs off from the measured throughput, because lowering a limit far above it would take many steps to act.
 func nextRate(rate, used int64, held, slow bool) int64 {
-	if rate == 0 {
+	if rate == 0 || rate >= openRate {
 		rate = used
 	}
 	switch {

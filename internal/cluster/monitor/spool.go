@@ -1,0 +1,110 @@
+package monitor
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/fsm"
+	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/replica/apply"
+	"lockstep/proxy"
+)
+
+// A node keeps the new records of a partition that its broker copies in its spool. If that is full, and the records need that
+// node's disk, the leader refuses them. The Raft group's other partitions go on.
+
+// Copies reports whether the node's broker copies a partition of the group.
+func (rep *GroupReport) Copies() bool {
+	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool { return apply.State(p.State) == apply.StateCopying })
+}
+
+// HeldForSpool returns the partitions of a group whose producers wait for a node's copies. With a witness each record needs the
+// nodes that are not excused, and otherwise a majority.
+func HeldForSpool(group uint32, node int32, announced map[int32]*Announcement) []fsm.TP {
+	full := announced[node].fullSpool(group)
+	_, leader := AnnouncedLeader(group, announced)
+	if len(full) == 0 || leader == nil || !leader.Servers[node] {
+		return nil
+	}
+
+	if floor := leader.Log.Floor; floor != nil {
+		if _, awaited := floor.Checkpoints[node]; awaited {
+			return full
+		}
+		return nil
+	}
+
+	return slices.DeleteFunc(slices.Clone(full), func(tp fsm.TP) bool {
+		voters, withRoom := 0, 0
+		for id, votes := range leader.Servers {
+			if !votes {
+				continue
+			}
+
+			voters++
+			_, isFull := slices.BinarySearchFunc(announced[id].fullSpool(group), tp, fsm.TP.Compare)
+			if !isFull && CanVote(announced[id]) {
+				withRoom++
+			}
+		}
+		return 2*withRoom > voters
+	})
+}
+
+func (a *Announcement) fullSpool(group uint32) []fsm.TP {
+	if a == nil || a.Groups[group].Log.Spool == nil {
+		return nil
+	}
+	return a.Groups[group].Log.Spool.Full
+}
+
+// heldForSpools returns all partitions whose producers wait for a copy, in order.
+func heldForSpools(announced map[int32]*Announcement) (held []fsm.TP) {
+	for id, a := range announced {
+		for g := range a.Groups {
+			held = append(held, HeldForSpool(uint32(g), id, announced)...)
+		}
+	}
+	slices.SortFunc(held, fsm.TP.Compare)
+	return slices.Compact(held)
+}
+
+// CopyAwaited reports whether producers wait for a copy to this node's broker. defaults returns those of topics' configs. Any
+// goroutine.
+func (c *Monitor) CopyAwaited(defaults func() map[string]string) bool {
+	announced := c.Announcements()
+	own := announced[c.cfg.Self]
+	if own == nil {
+		return false
+	}
+
+	copies := false
+	for i := range own.Groups {
+		rep := &own.Groups[i]
+		logFull := rep.Log.Room != nil && rep.Log.Room.Bytes < 0
+		if rep.Copies() && (rep.Leading || logFull) || len(HeldForSpool(rep.Group, own.Node, announced)) > 0 {
+			return true
+		}
+		copies = copies || rep.Copies()
+	}
+	return copies && neededInSync(c.View(), defaults()[kafkaconfig.MinInSyncReplicas])
+}
+
+// neededInSync reports whether a partition is below its min.insync.replicas while this node is not in sync.
+func neededInSync(v *proxy.View, byDefault string) bool {
+	for _, t := range v.Topics {
+		least, err := strconv.Atoi(strings.TrimSpace(cmp.Or(t.Config[kafkaconfig.MinInSyncReplicas], byDefault)))
+		if err != nil {
+			continue
+		}
+
+		for _, p := range t.Partitions {
+			if inSync, all := p.Copies(); inSync < min(least, all) && !slices.Contains(p.ISR, v.Self) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,56 @@
+package status
+
+import (
+	"fmt"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/progress"
+)
+
+// copyTimeLeft returns how long a node's copies will take, in words.
+func copyTimeLeft(a *monitor.Announcement) string {
+	if a.Recovery == nil || a.Recovery.Copy == nil {
+		return "time left unknown"
+	}
+	return a.Recovery.Copy.TimeLeft()
+}
+
+// copyCause names the copies of a node's broker in a group as the cause of its lag; empty if there are none.
+func copyCause(a *monitor.Announcement, group uint32) string {
+	if !monitor.HasBroker(a) || !a.Groups[group].Copies() {
+		return ""
+	}
+	return "it copies partitions from another broker (" + copyTimeLeft(a) + ")"
+}
+
+// addSpool reports on the records that wait in a node's data_dir for the end of a copy. a is nil if the node is silent.
+func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor.Announcement) {
+	if a == nil {
+		return
+	}
+
+	for i := range a.Groups {
+		rep := &a.Groups[i]
+		spool := rep.Log.Spool
+		if spool == nil {
+			continue
+		}
+
+		next := "wait for the copy, or raise recovery.spool_bytes"
+		if rep.Log.Floor != nil {
+			next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", a.Node)
+		}
+
+		switch held := len(monitor.HeldForSpool(rep.Group, a.Node, announced)); {
+		case spool.Error != "":
+			s.Problems = append(s.Problems, fmt.Sprintf("node %d cannot write its spool, so the log of Raft group %d grows until its copies end (%s): %s; check the disk of data_dir",
+				a.Node, rep.Group, copyTimeLeft(a), spool.Error))
+		case held > 0:
+			s.Problems = append(s.Problems, fmt.Sprintf("producers of %d partitions of Raft group %d wait until node %d has copied them (%s): their new records have filled its spool of %s; %s",
+				held, rep.Group, a.Node, copyTimeLeft(a), progress.Bytes(spool.Limit), next))
+		case spool.Limit > 0 && spool.Bytes > spool.Limit/2 && rep.Copies():
+			s.Warnings = append(s.Warnings, fmt.Sprintf("node %d copies partitions of Raft group %d (%s), whose new records take %s of its spool of %s: at recovery.spool_bytes their producers may have to wait",
+				a.Node, rep.Group, copyTimeLeft(a), progress.Bytes(spool.Bytes), progress.Bytes(spool.Limit)))
+		}
+	}
+}

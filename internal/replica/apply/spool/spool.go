@@ -1,0 +1,189 @@
+// Package spool keeps the batches that are committed to a partition while the local broker copies its older records from a
+// peer. The broker cannot take them yet, and in the Raft log they would keep every other partition's entries from being
+// trimmed. So they move to files of their own, which stand in for this node's Raft log until the broker has them on disk.
+package spool
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/durable"
+)
+
+// Spool has the files of one Raft group. One goroutine calls Save, Release and Shrink; any may call the other methods.
+type Spool struct {
+	dir string
+
+	mu    sync.Mutex           // guards what follows
+	logs  map[fsm.TP][]segment // each continues the one before it; a slice is never modified
+	bytes int64
+}
+
+// Open lists the files in a directory, which is created when it is first needed. It reads only each partition's last segment.
+func Open(dir string) (*Spool, error) {
+	files, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("open the spool: %w", err)
+	}
+
+	found := make(map[fsm.TP][]segment)
+	for _, file := range files {
+		seg, ours := parseName(dir, file.Name())
+		if !ours {
+			continue
+		}
+
+		info, err := file.Info()
+		if err != nil {
+			return nil, fmt.Errorf("open the spool: %w", err)
+		}
+		seg.size = info.Size()
+		found[seg.tp] = append(found[seg.tp], seg)
+	}
+
+	s := &Spool{dir: dir, logs: make(map[fsm.TP][]segment)}
+	for tp, log := range found {
+		log, err := findEnds(log)
+		if err != nil {
+			return nil, fmt.Errorf("open the spool: %w", err)
+		}
+		s.set(tp, log)
+	}
+	return s, nil
+}
+
+// findEnds orders a partition's segments, and sets where each ends. A crash may have torn the last.
+func findEnds(log []segment) ([]segment, error) {
+	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(a.from.offset, b.from.offset) })
+	last := len(log) - 1
+	for i := range last {
+		log[i].to = log[i+1].from
+	}
+
+	var err error
+	log[last], err = log[last].upTo(beyondEveryLog)
+	return log, err
+}
+
+func (s *Spool) get(tp fsm.TP) []segment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.logs[tp]
+}
+
+func (s *Spool) set(tp fsm.TP, log []segment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.bytes += sizeOf(log) - sizeOf(s.logs[tp])
+	if len(log) == 0 {
+		delete(s.logs, tp)
+	} else {
+		s.logs[tp] = log
+	}
+}
+
+func (s *Spool) partitions() []fsm.TP {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.logs))
+}
+
+func sizeOf(log []segment) (bytes int64) {
+	for _, seg := range log {
+		bytes += seg.size
+	}
+	return bytes
+}
+
+// above returns the segments that end above an offset.
+func above(log []segment, offset int64) []segment {
+	for len(log) > 0 && log[0].to.offset <= offset {
+		log = log[1:]
+	}
+	return log
+}
+
+// Bytes returns the size of all files.
+func (s *Spool) Bytes() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes
+}
+
+// BytesAbove returns about how much the spool has of a partition from an offset on.
+func (s *Spool) BytesAbove(tp fsm.TP, offset int64) int64 { return sizeOf(above(s.get(tp), offset)) }
+
+// Release deletes all but the listed partitions, and what those have below their offset.
+func (s *Spool) Release(keepFrom map[fsm.TP]int64) error {
+	var unwanted []segment
+	for _, tp := range s.partitions() {
+		log := s.get(tp)
+		var kept []segment
+		if offset, listed := keepFrom[tp]; listed {
+			kept = above(log, offset)
+		}
+
+		s.set(tp, kept)
+		unwanted = append(unwanted, log[:len(log)-len(kept)]...)
+	}
+	return s.remove(unwanted)
+}
+
+// Shrink deletes partitions, the largest first, until at most bytes are left.
+func (s *Spool) Shrink(bytes int64) error {
+	all := s.partitions()
+	slices.SortFunc(all, func(a, b fsm.TP) int { return cmp.Compare(sizeOf(s.get(b)), sizeOf(s.get(a))) })
+
+	var unwanted []segment
+	for _, tp := range all {
+		if s.Bytes() <= bytes {
+			break
+		}
+		unwanted = append(unwanted, s.get(tp)...)
+		s.set(tp, nil)
+	}
+	return s.remove(unwanted)
+}
+
+// remove syncs the directory, because a segment that came back after a crash would seem to be continued by a newer one.
+func (s *Spool) remove(unwanted []segment) error {
+	if len(unwanted) == 0 {
+		return nil
+	}
+
+	var failed error
+	for _, seg := range unwanted {
+		if err := os.Remove(seg.path()); !errors.Is(err, fs.ErrNotExist) {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return errors.Join(failed, durable.SyncDir(s.dir))
+}
+
+// endingAt returns the part of a partition's log that leads to a point, nil if it does not lead there. The hash tells: a
+// truncation, or entries that a leader's snapshot skipped, may have given the same offsets to other batches.
+func (s *Spool) endingAt(tp fsm.TP, end point) ([]segment, error) {
+	log := s.get(tp)
+	i := slices.IndexFunc(log, func(seg segment) bool { return seg.from.offset < end.offset && end.offset <= seg.to.offset })
+	if i < 0 {
+		return nil, nil
+	}
+
+	last := log[i]
+	if last.to != end {
+		var err error
+		last, err = last.upTo(end.offset)
+		if err != nil || last.to != end {
+			return nil, err
+		}
+	}
+	return append(slices.Clone(log[:i]), last), nil
+}

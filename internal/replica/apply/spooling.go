@@ -1,0 +1,198 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/spool"
+)
+
+// A checkpoint passes a lane (a partition's append queue) that copies from a peer, once the lane's batches up to there are
+// synced to the spool. So this node's disks have every batch at all times: in the Raft log, in the spool, or on the broker.
+
+const (
+	// Checkpoints pass copies when the Raft log holds limit/spoolShare. A short copy needs no spool.
+	spoolShare = 8
+	// spoolAgain is the pause after the spool could not be written.
+	spoolAgain = 5 * time.Second
+)
+
+// spooler is a Raft group's spool. Only the flusher uses due and failedAt.
+type spooler struct {
+	*spool.Spool
+	limit    atomic.Int64
+	problem  atomic.Pointer[string]
+	due      *pendingCheckpoint // durable but for its copies; nil: none
+	failedAt time.Time
+}
+
+func (s *spooler) full() bool {
+	limit := s.limit.Load()
+	return limit > 0 && s.Bytes() > limit
+}
+
+// SpoolStatus describes the batches of a Raft group that wait in data_dir for the end of a copy.
+type SpoolStatus struct {
+	Bytes int64 `json:"bytes"`
+	Limit int64 `json:"limit_bytes"`
+	// Full lists the partitions that are being copied, in order, while Bytes is above Limit.
+	Full  []fsm.TP `json:"full,omitempty"`
+	Error string   `json:"error,omitempty"`
+}
+
+// spoolStatus is called with f.mu held.
+func (f *feeder) spoolStatus() *SpoolStatus {
+	s := &SpoolStatus{Bytes: f.spool.Bytes(), Limit: f.spool.limit.Load()}
+	if problem := f.spool.problem.Load(); problem != nil {
+		s.Error = *problem
+	}
+	if !f.spool.full() {
+		return s
+	}
+
+	for tp, l := range f.lanes {
+		l.mu.Lock()
+		if !l.shown.state.inactive() && l.belowCheckpoint() {
+			s.Full = append(s.Full, tp)
+		}
+		l.mu.Unlock()
+	}
+	slices.SortFunc(s.Full, fsm.TP.Compare)
+	return s
+}
+
+// belowCheckpoint reports whether the broker is known to lack batches that the Raft log does not keep for it. l.mu is held.
+func (l *lane) belowCheckpoint() bool {
+	p := &l.progress
+	return !p.barred && (l.copying.target > 0 || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
+}
+
+// passesCopies reports whether checkpoints should pass the lanes that copy. They also free a full spool of finished copies.
+func (f *feeder) passesCopies() bool {
+	held, limit := f.log.Bytes()
+	return limit > 0 && held > limit/spoolShare || f.spool.full()
+}
+
+// releaseSpool deletes what the broker has on disk, now that c is durable.
+func (f *feeder) releaseSpool(c *pendingCheckpoint) {
+	if c.index < f.cache.checkpointIndex.Load() {
+		return
+	}
+	if err := f.spool.Release(c.copies); err != nil {
+		f.a.log.Warn("cannot delete files of the spool: check the disk of data_dir", "group", f.id, "error", err)
+	}
+}
+
+// passCopies saves the checkpoint that waits for the spool. It reports whether the flusher must call it again soon.
+func (f *feeder) passCopies(ctx context.Context) (again bool) {
+	s := &f.spool
+	hasRoom := f.makeSpoolRoom()
+	if s.due == nil || s.due.index <= f.cache.checkpointIndex.Load() {
+		s.due = nil
+		s.problem.Store(nil)
+		return s.full()
+	}
+	if !hasRoom || time.Since(s.failedAt) < spoolAgain {
+		f.retakeIfCopied()
+		return true
+	}
+
+	if err := f.saveToSpool(ctx, s.due); err != nil {
+		s.failedAt = time.Now()
+		if s.problem.Swap(new(err.Error())) == nil && ctx.Err() == nil {
+			f.a.log.Warn("cannot write the spool, so the raft log keeps its entries: check the disk of data_dir", "group", f.id, "error", err)
+		}
+		return true
+	}
+
+	f.saveCheckpoint(s.due)
+	f.markIncomplete()
+	return true
+}
+
+// retakeIfCopied makes the checkpoint that waits for the spool a pending one again, if the copies have ended meanwhile.
+func (f *feeder) retakeIfCopied() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c, h := f.spool.due, &f.checkpoints
+	if _, blocked := f.blocked(c.index, false); blocked || c.index <= f.cache.checkpointIndex.Load() {
+		return
+	}
+
+	h.pendingMu.Lock()
+	defer h.pendingMu.Unlock()
+	f.spool.due, c.applied = nil, time.Time{}
+	h.pending = append(h.pending, c)
+	slices.SortFunc(h.pending, func(a, b *pendingCheckpoint) int { return cmp.Compare(a.index, b.index) })
+	f.a.flusher.nudge()
+}
+
+// makeSpoolRoom reports whether the spool may grow. A full one is given up by the same rule as a full Raft log.
+func (f *feeder) makeSpoolRoom() bool {
+	cfg, held, limit := &f.a.cfg, f.spool.Bytes(), int64(math.MaxInt64)
+	if held == 0 {
+		return true
+	}
+	if cfg.SpoolLimit != nil {
+		limit = cfg.SpoolLimit(held)
+	}
+	f.spool.limit.Store(limit)
+
+	switch {
+	case held <= limit:
+		return true
+	case !f.mayGiveUp() || !cfg.OthersDurable(f.id, 1):
+		// The leader refuses further batches of these partitions. Those that it has committed must still leave the Raft log.
+		_, logLimit := f.log.Bytes()
+		return held-limit <= logLimit
+	case !cfg.OthersDurable(f.id, f.cache.checkpointIndex.Load()):
+		return false // the checkpoint stays, so their next flush passes it
+	}
+
+	err := f.spool.Shrink(limit / 2)
+	f.a.log.Warn("spool limit reached: this broker will copy the newer records from the other brokers too", "group", f.id, "error", err)
+	f.a.countPath(PathGiveUp)
+	return true
+}
+
+func (f *feeder) saveToSpool(ctx context.Context, c *pendingCheckpoint) error {
+	state, err := f.log.Checkpoint()
+	if err != nil {
+		return fmt.Errorf("read the checkpoint: %w", err)
+	}
+
+	var written []spool.Partition
+	f.mu.Lock()
+	for tp := range c.copies {
+		l, open := f.lanes[tp]
+		if !open {
+			continue
+		}
+
+		l.mu.Lock()
+		truncations := l.history.truncations
+		l.mu.Unlock()
+		r := resume{from: state, adopted: l.adopted.state}
+		r.applyTruncations(tp, truncations)
+		if f.machine.Partitions[tp].NextOffset > r.end(tp) {
+			written = append(written, spool.Partition{TP: tp, Start: r.state(tp), Truncations: truncations})
+		}
+	}
+	f.mu.Unlock()
+
+	return f.spool.Save(ctx, spool.Entries{State: state, Last: c.index, Entry: f.log.Entry}, written)
+}
+
+// spooledAbove implements repair.CopyConfig.Spooled.
+func (a *Applier) spooledAbove(tp fsm.TP, offset int64) (bytes int64) {
+	for _, f := range a.feeders {
+		bytes += f.spool.BytesAbove(tp, offset)
+	}
+	return bytes
+}

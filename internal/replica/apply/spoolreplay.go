@@ -1,0 +1,113 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/spool"
+	"lockstep/internal/replica/repair"
+)
+
+var errSpoolUnusable = errors.New("the spool does not continue the broker's log")
+
+// copyUp queues the batches from r.pos up to the log end offset of the state in r. Peers are asked only for what precedes the
+// spool, so a copy's end stays where it was when the copy began.
+func (c catchUp) copyUp(ctx context.Context, r *resume) error {
+	l, want := c.l, r.state(c.l.tp)
+	spooled, err := l.f.spool.Read(r.pos, want)
+	if err == nil {
+		err = c.copyWithSpool(ctx, r, want, spooled)
+		if !errors.Is(err, errSpoolUnusable) {
+			return err
+		}
+	}
+
+	if !errors.Is(err, spool.ErrNotSpooled) {
+		l.a.log.Warn("copying spooled batches from a peer instead", "topic", l.name, "partition", l.tp.Partition, "reason", err)
+	}
+	return c.copyFromPeers(ctx, r, want)
+}
+
+func (c catchUp) copyWithSpool(ctx context.Context, r *resume, want *fsm.Partition, spooled *spool.Reader) error {
+	defer spooled.Close()
+	l := c.l
+
+	var previous backlog.Item
+	if spooled.Start != nil {
+		previous = lastBatchOf(spooled.Start)
+		if err := c.copyFromPeers(ctx, r, spooled.Start); err != nil {
+			return err
+		}
+	}
+
+	replay := l.a.fetcher.BeginReplay(repairLane{l}, r.pos, want)
+	defer replay.End()
+	for r.pos < want.NextOffset {
+		it, err := spooled.Next()
+		switch {
+		case err != nil:
+			return fmt.Errorf("%w: %w", errSpoolUnusable, err)
+		case it.End() <= r.pos:
+			previous = it
+			continue
+		case it.Base != r.pos:
+			return fmt.Errorf("%w, which ends inside the batch at offset %d", errSpoolUnusable, it.Base)
+		}
+
+		if err := c.compareLast(r, &previous); err != nil {
+			return err
+		}
+		if err := replay.Admit(ctx, it.Item); err != nil {
+			return err
+		}
+		if err := c.push(ctx, it); err != nil {
+			return err
+		}
+		r.pos, r.last = it.End(), nil
+		l.a.flusher.noteHealed(it.Length)
+	}
+	return nil
+}
+
+// compareLast compares the broker's last batch with the committed one that ends at r.pos, unless a copy has made that batch.
+func (c catchUp) compareLast(r *resume, want *backlog.Item) error {
+	if r.last == nil || want.Count == 0 || r.pos <= c.l.adopted.unhashed || c.l.compacted.Load() {
+		return nil
+	}
+
+	got := partlog.Of(r.last)
+	if got.End() != r.pos || got.Kind == partlog.Filler || got.ByCopyProducer() || got.IsRestOf(want.Header) {
+		return nil
+	}
+	if diff := want.Differs(got, false); diff != "" {
+		return repair.CauseDivergent.Errorf("the broker's last batch %s", diff)
+	}
+	return nil
+}
+
+// Spooled returns a partition's batches below the checkpoint from about an offset on, or spool.ErrNotSpooled. Any goroutine may
+// call it after Open.
+func (a *Applier) Spooled(tp fsm.TP, from int64) (*spool.Reader, error) {
+	l := a.lane(tp)
+	if l == nil || l.f.spool.BytesAbove(tp, from) == 0 {
+		return nil, spool.ErrNotSpooled
+	}
+
+	checkpoint, err := l.f.checkpoint()
+	if err != nil {
+		return nil, err
+	}
+
+	r := resume{from: checkpoint}
+	l.mu.Lock()
+	r.applyTruncations(tp, l.history.truncations)
+	l.mu.Unlock()
+	if r.state(tp) == nil {
+		return nil, spool.ErrNotSpooled
+	}
+	return l.f.spool.Read(from, r.state(tp))
+}

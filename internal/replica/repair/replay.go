@@ -1,0 +1,44 @@
+package repair
+
+import (
+	"context"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/throttle"
+)
+
+// Replay is the last part of a copy, whose batches this node has on its own disk. It is throttled and shown like the rest, but
+// CopyConfig.BytesPerSecond does not bound it: producers may write faster than that. A nil Replay admits everything.
+type Replay struct{ run *copyRun }
+
+// BeginReplay shows a Replay until its End. One goroutine uses it.
+func (c *Fetcher) BeginReplay(p CopyTarget, from int64, want *fsm.Partition) *Replay {
+	r := &copyRun{c: c, p: p, want: want, local: true}
+	r.register(from)
+	r.showPeer(c.cfg.Self, "")
+	return &Replay{r}
+}
+
+// Admit waits until the broker may get the next item.
+func (p *Replay) Admit(ctx context.Context, it partlog.Item) error {
+	if p == nil {
+		return nil
+	}
+	if err := p.run.admit(ctx, it.Batch); err != nil {
+		return err
+	}
+
+	cost := throttle.Cost(it.Length, int64(it.Count))
+	p.run.showBytes(it.Length)
+	p.run.showSample(sample{offsets: int64(it.Count), cost: cost, bytes: int64(it.Length)})
+	p.run.showAt(it.End(), cost)
+	return nil
+}
+
+// End removes the Replay from the progress.
+func (p *Replay) End() {
+	if p != nil {
+		p.run.unregister()
+	}
+}

@@ -1,0 +1,79 @@
+package repair
+
+import (
+	"context"
+	"errors"
+
+	"lockstep/internal/replica/throttle"
+)
+
+// A copy keeps its slot until it ends, which may take hours. So long copies get only three in four of the slots.
+
+// longCopy is the throttle.Cost above which a copy is long.
+const longCopy = 32 << 20
+
+// errLong means that a copy has turned out to be long, and must wait for a slot of that kind.
+var errLong = errors.New("the copy is a long one")
+
+func (cfg *CopyConfig) longLanes() int { return cfg.lanes() * 3 / 4 }
+
+// slot is a copy's right to ask a peer.
+type slot struct {
+	r    *copyRun
+	long bool
+}
+
+func (r *copyRun) takeSlot(ctx context.Context) (*slot, error) {
+	s := &slot{r: r, long: r.isLong()}
+	if s.long {
+		select {
+		case r.c.longSlots <- struct{}{}:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+
+	select {
+	case r.c.slots <- struct{}{}:
+		return s, nil
+	case <-ctx.Done():
+		s.releaseLong()
+		return nil, context.Cause(ctx)
+	}
+}
+
+// check returns errLong if the copy must give its slot back. The size of an adopted log is unknown until some of it was read.
+func (s *slot) check() error {
+	if s.long || !s.r.isLong() {
+		return nil
+	}
+
+	select {
+	case s.r.c.longSlots <- struct{}{}:
+		s.long = true
+		return nil
+	default:
+		return errLong
+	}
+}
+
+func (s *slot) release() {
+	<-s.r.c.slots
+	s.releaseLong()
+}
+
+func (s *slot) releaseLong() {
+	if s.long {
+		<-s.r.c.longSlots
+	}
+}
+
+// isLong judges by what the copy has read, and by an estimate of what is left.
+func (r *copyRun) isLong() bool {
+	r.c.mu.Lock()
+	defer r.c.mu.Unlock()
+
+	d, _ := r.density()
+	fillers, records := r.offsetsLeft(r.c.logStarts[r.p.TP()])
+	return float64(r.read.cost)+fillers*throttle.OffsetCost+records*max(d.cost, throttle.OffsetCost) > longCopy
+}
