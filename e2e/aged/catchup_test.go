@@ -20,18 +20,19 @@ const (
 	spareRoundTrips   = 20
 )
 
-// catchUp heals from the Raft log. All partitions share one Raft group, and each batch is an entry.
+// catchUp heals from the Raft log. All partitions share one Raft group, and each batch is an entry. The load begins with each
+// repair: during the outage, it would add more to what was missed the slower the machine is.
 func catchUp(t *testing.T, opts harness.ClusterOpts) {
 	opts.Groups = 1
 	c := newCluster(t, opts, "raft.batch_bytes=1KiB", "raft.max_inflight_entries=64")
-	l := c.startLoad(c.create("load", 1, "retention.bytes", fmt.Sprint(4*MiB)))
+	c.create(busy.name, busy.partitions, "retention.bytes", fmt.Sprint(busyBytes))
 
 	// A lane holds 256 KiB before it needs the Raft log, so 1,000 of them must miss more than 250 MiB.
 	for _, outage := range []struct {
 		name           string
 		partitions     int32
 		n, recordBytes int
-		run            func(c *cluster, t topic, l *load, total, recordBytes int)
+		run            func(c *cluster, t topic, total, recordBytes int)
 	}{
 		{"node-3-large", 3, 3 * MiB, 256 * KiB, (*cluster).nodeIsAway},
 		{"broker-3", 3, 8 * MiB, 32 * KiB, (*cluster).brokerIsDown},
@@ -44,54 +45,59 @@ func catchUp(t *testing.T, opts harness.ClusterOpts) {
 			c.awaitReplicas(missed)
 
 			for _, size := range sizes {
-				outage.run(c, missed, l, size*outage.n, outage.recordBytes)
+				outage.run(c, missed, size*outage.n, outage.recordBytes)
 			}
-			c.verify()
 		})
 	}
+
+	c.startLoad(busy)
+	c.verify()
 	c.Trusted(t.Context())
 }
 
 // brokerIsDown stops a broker beside its running node, as for an upgrade of Kafka.
-func (c *cluster) brokerIsDown(t topic, l *load, total, recordBytes int) {
+func (c *cluster) brokerIsDown(t topic, total, recordBytes int) {
 	n := c.Node(3)
 	ctx, cancel := context.WithTimeout(c.T.Context(), c.patience)
 	defer cancel()
 	c.must(n.Broker.Proc.Stop(ctx))
 
-	loadBefore := l.bytes()
 	filled := c.fill(t, total, recordBytes)
 	ends := c.ends(t, c.Others(n.ID))
 	c.awaitEntries(n)
 
 	readBefore := c.bytesRead(n)
 	n.Broker.Restart(c.T)
+	l := c.startLoad(busy)
+	defer l.stop()
+
 	c.awaitRepair(t, ends, "bytes read to catch up, over bytes missed", func() (read, needed float64) {
-		return c.bytesRead(n) - readBefore, filled + l.bytes() - loadBefore
+		return c.bytesRead(n) - readBefore, filled + l.bytes()
 	})
 }
 
 // nodeIsAway stops a node for less than the Raft log reaches.
-func (c *cluster) nodeIsAway(t topic, l *load, total, recordBytes int) {
+func (c *cluster) nodeIsAway(t topic, total, recordBytes int) {
 	n, peers := c.Node(3), c.Others(3)
 	n.StopProxy(c.T)
 
-	loadBefore := l.bytes()
 	filled := c.fill(t, total, recordBytes)
-	missed := func() float64 { return filled + l.bytes() - loadBefore }
 	ends := c.ends(t, peers)
 
 	readBefore := c.bytesRead(peers...)
 	c.startNode(n)
+	l := c.startLoad(busy)
+	defer l.stop()
+	missed := func() float64 { return filled + l.bytes() }
 	c.awaitEntries(n)
 
 	// The follower stores the entries of one request at once.
 	roundTrips := c.metric(n, "raft_rpc_appendEntries_storeLogs_count")
 	c.judge(fmt.Sprintf("round trips for %.1f MiB", missed()/MiB), roundTrips, spareRoundTrips+missed()/bytesPerRoundTrip)
 
-	// The node itself reads its Raft log at every start, whatever it has missed.
-	c.awaitRepair(t, ends, "bytes read by a peer, over bytes missed", func() (read, needed float64) {
-		return (c.bytesRead(peers...) - readBefore) / float64(len(peers)), missed()
+	// The node itself reads its Raft log at every start, whatever it has missed. The peers' scrubs alone may read more than N.
+	c.awaitRepair(t, ends, "bytes read by both peers beyond 8 MiB, over bytes missed", func() (read, needed float64) {
+		return max(0, c.bytesRead(peers...)-readBefore-8*MiB), missed()
 	})
 }
 

@@ -15,14 +15,11 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// busyBytes is what the topic under load retains.
-const busyBytes = 4 * MiB
-
 // planted gives the scrub something to find, and lockstep verify something to overlook.
 func planted(t *testing.T, opts harness.ClusterOpts) {
 	opts.Groups = 1
 	c := newCluster(t, opts, "recovery.scrub_interval=5s")
-	busy := c.create("busy", 1, "retention.bytes", fmt.Sprint(busyBytes))
+	c.create(busy.name, busy.partitions, "retention.bytes", fmt.Sprint(busyBytes))
 	c.fill(busy, busyBytes, loadBatchBytes)
 	c.startLoad(busy)
 
@@ -74,11 +71,13 @@ func (c *cluster) scrubFindsAFlippedBit() {
 		}
 		return nil
 	})
-	c.judge("MiB that the scrub read before it found a flipped bit", (scrubbed()-before)/MiB, limit/MiB)
+	read := (scrubbed() - before) / MiB
 	if !found {
+		c.T.Errorf("the scrub has read %.0f MiB of a broker with %d, and has not found the flipped bit", read, busyBytes/MiB)
 		undo()
 		return
 	}
+	c.judge("MiB that the scrub read before it found a flipped bit", read, limit/MiB)
 
 	c.await("the repaired record", func(context.Context) error {
 		if len(c.filesWith(n.Broker.DataDir(), mark)) == 0 {

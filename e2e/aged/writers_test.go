@@ -97,15 +97,27 @@ const (
 	loadEvery      = 250 * time.Millisecond
 )
 
-// load writes to partition 0 of a topic until its test ends.
-type load struct{ acknowledged atomic.Int64 }
+// busy is a topic for the load, which retains busyBytes.
+var busy = topic{"busy", 1}
+
+const busyBytes = 4 * MiB
+
+// load writes to partition 0 of a topic until it is stopped, or its test ends.
+type load struct {
+	acknowledged atomic.Int64
+	stop         func()
+}
 
 func (l *load) bytes() float64 { return float64(l.acknowledged.Load()) }
 
 func (c *cluster) startLoad(t topic) *load {
-	l, ctx := new(load), c.T.Context()
+	ctx, cancel := context.WithCancel(c.T.Context())
 	var running sync.WaitGroup
-	c.T.Cleanup(running.Wait)
+	l := &load{stop: func() {
+		cancel()
+		running.Wait()
+	}}
+	c.T.Cleanup(l.stop)
 
 	running.Go(func() {
 		for next := time.Now(); harness.Pause(ctx, time.Until(next)); {
