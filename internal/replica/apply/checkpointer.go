@@ -123,7 +123,7 @@ func (f *feeder) addPending() {
 	f.checkpoints.pendingMu.Lock()
 	f.checkpoints.pending = append(f.checkpoints.pending, c)
 	f.checkpoints.newBytes, f.checkpoints.newestSize = 0, int64(len(c.state))
-	if len(f.checkpoints.pending) > maxPending {
+	if len(f.checkpoints.pending) > f.checkpoints.pendingLimit() {
 		f.checkpoints.thin()
 		f.checkpoints.spacing = min(2*f.checkpoints.spacing, maxSpacing)
 	}

@@ -95,7 +95,7 @@ func (f *feeder) run(ctx context.Context) {
 			f.a.flusher.nudge() // it requests a checkpoint and flushes at once
 		}
 		if f.checkpoints.hasNewEntries() && !armed {
-			idle.Reset(f.a.after.idle)
+			idle.Reset(f.a.after.idle * f.checkpoints.idleFactor())
 			armed = true
 		}
 		select {
