@@ -463,6 +463,7 @@ backup:
 
   # How fast a full copy is read from the brokers, and how fast the backup is read back
   # for its daily verification. 0: no limit for the copy, and 32MiB for reading back.
+  # A verification that would take over 20 hours runs faster, to keep up with the uploads.
   bytes_per_second: 32MiB
 
   s3:

@@ -23,7 +23,8 @@ type generation struct {
 	// recent are the earlier positions, to resume from if an upload in progress fails.
 	recent []position
 
-	backlog map[format.Place]int64    // log end offsets when this node began the full copy; reads below them have a rate
+	backlog map[format.Place]int64 // log end offsets when this node began the full copy; reads below them have a rate
+	trend   copyTrend
 	wrong   map[format.Place]wrongLog // partitions whose batches did not match the committed hash
 	// unreadTopics are the topics with a partition whose read failed during the last point.
 	unreadTopics map[uint64]bool

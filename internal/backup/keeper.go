@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -13,18 +12,12 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/store"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
 const (
-	// readBackEvery is a day, less the time between two listings of the store.
-	readBackEvery = 23 * time.Hour
-	// readBackRate applies if backup.bytes_per_second is 0. An object counts as at least leastBytes, to limit the request rate.
-	readBackRate = 32 << 20
-	leastBytes   = 128 << 10
-	// stepBytes are read back at once.
-	stepBytes = 16 << 20
+	// readAgainAfter is the pause of a verification after an error of the store.
+	readAgainAfter = time.Minute
 	// deletesAtOnce is how many objects are deleted at the same time.
 	deletesAtOnce = 8
 )
@@ -49,15 +42,11 @@ type ownListing struct {
 	generations []*archive.Generation
 	unfinished  []archive.Point
 	rechecked   bool // recheckDamage has run
-}
+	verified    bool // no daily pass is due
 
-// reading is a verification pass over all objects of a generation: a complete point also needs the incomplete ones before it.
-// Missing objects were already recorded as damage when the store was listed.
-type reading struct {
-	of    *archive.Generation
-	at    time.Time // of its listing
-	left  []archive.Point
-	ended time.Time // when its last step finished
+	// expiredAll says that expire has done what it can, and undeleted why that was not all.
+	expiredAll bool
+	undeleted  error
 }
 
 var errSlow = errors.New("the next one must be read back first, and that takes more than half of backup.keep: raise backup.bytes_per_second")
@@ -67,16 +56,21 @@ func (k *keeper) give(c *ownListing) { k.given.Set(c) }
 func (k *keeper) run(ctx context.Context) {
 	for {
 		c, changed := k.given.Changed()
-		if c == nil {
+		var again <-chan time.Time
+		switch {
+		case c == nil:
 			k.successor, k.daily = nil, nil
-		} else if k.step(ctx, c) && ctx.Err() == nil {
+		case k.step(ctx, c) && ctx.Err() == nil:
 			continue
-		} else {
+		case k.daily.underWay() || k.successor.underWay():
+			again = time.After(readAgainAfter)
+		default:
 			c.generations = nil // free the large listing; the next one comes within the hour
 		}
 		k.freeing.Store(false)
 		select {
 		case <-changed:
+		case <-again:
 		case <-ctx.Done():
 			return
 		}
@@ -85,18 +79,37 @@ func (k *keeper) run(ctx context.Context) {
 
 // step does the next piece of work, and reports whether more can be done.
 func (k *keeper) step(ctx context.Context, c *ownListing) bool {
-	more, undeleted := k.expire(ctx, c)
+	if !c.expiredAll || !k.daily.continues(c) {
+		more, err := k.expire(ctx, c)
+		c.expiredAll, c.undeleted = !more, err
+	}
+	k.freeing.Store(!c.expiredAll)
+
+	// Reading a successor may take most of a day, so the daily pass runs beside it.
+	var due []time.Time
+	if !c.expiredAll && k.successor.continues(c) {
+		due = append(due, k.successor.due)
+	}
+
+	var verifying bool
 	var unread error
-	if k.freeing.Store(more); !more {
+	if c.expiredAll || due != nil {
 		k.inspect(ctx)
 		k.recheckDamage(ctx, c)
-		more, unread = k.verifyNewest(ctx, c)
+		verifying, unread = k.verifyNewest(ctx, c)
 	}
+	if verifying && k.daily.underWay() {
+		due = append(due, k.daily.due)
+	}
+
 	if ctx.Err() == nil {
-		k.u.update(func(r *Report) { r.Undeleted, r.Unverified = text(undeleted), text(unread) })
+		k.u.update(func(r *Report) { r.Undeleted, r.Unverified = text(c.undeleted), text(unread) })
 		k.u.announceNotes(c.at)
 	}
-	return more
+	if due != nil {
+		watch.Pause(ctx, time.Until(slices.MinFunc(due, time.Time.Compare)))
+	}
+	return !c.expiredAll || verifying
 }
 
 func text(err error) string {
@@ -152,66 +165,16 @@ func (k *keeper) recheckDamage(ctx context.Context, c *ownListing) {
 	}
 }
 
-// verifyNewest reads the newest complete point back, once a day.
-func (k *keeper) verifyNewest(ctx context.Context, c *ownListing) (more bool, err error) {
-	n, folder := k.u.book.read()
-	var newest *archive.Generation
-	for _, g := range c.generations {
-		if _, complete := g.Newest(time.Time{}, true); complete {
-			newest = g
-		}
-	}
-	if folder != c.folder || newest == nil || n.damaged(newest.ID) ||
-		n.Verified.Generation == newest.ID && c.at.Sub(time.UnixMilli(n.Verified.AtMs)).Abs() < readBackEvery {
-		k.daily = nil
-		return false, nil
-	}
-	if k.daily == nil || k.daily.of.ID != newest.ID || len(k.daily.left) == 0 {
-		k.daily = &reading{of: newest, at: c.at, left: newest.Points}
-	}
-	err = k.read(ctx, k.daily)
-	return err == nil, err
-}
-
-// read verifies the next stepBytes, within the rate limit. It returns an error if the store does not respond.
-func (k *keeper) read(ctx context.Context, r *reading) error {
-	n, bytes := 0, int64(0)
-	for ; n < len(r.left) && bytes < stepBytes; n++ {
-		bytes += max(r.left[n].Size, leastBytes)
-	}
-	asking, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	due := time.Now().Add(time.Duration(float64(bytes) / float64(cmp.Or(k.u.cfg.BytesPerSecond, readBackRate)) * float64(time.Second)))
-	for c, err := range k.u.archive.Check(asking, r.left[:n]) {
-		if err != nil {
-			return err
-		}
-		if k.u.readBack.Add(c.Point.Size); c.Damage != nil && !mutant.On(mutant.SkipReadBack) {
-			k.u.noteDamage(r.of.Generation, r.at, c.Damage)
-			k.u.listingDue.Store(true)
-			watch.Signal(k.u.wake)
-			r.left = nil
-			return nil
-		}
-	}
-	if r.left = r.left[n:]; len(r.left) > 0 {
-		watch.Pause(ctx, time.Until(due))
-		return nil
-	}
-	k.u.book.edit(r.of.Cluster, func(n *notes) {
-		if !n.damaged(r.of.ID) && (r == k.daily || n.Verified.Generation == r.of.ID) {
-			n.Verified = verification{k.u.cfg.Store, r.of.ID, r.at.UnixMilli()}
-		}
-	})
-	return nil
-}
-
 // expire deletes the generations that no point within backup.keep needs, right after their successor was read back.
 func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err error) {
 	now, vouched := k.u.cluster.Now()
 	if _, folder := k.u.book.read(); !vouched || folder != c.folder {
 		return false, nil
 	}
+	if k.successor.continues(c) {
+		return k.readSuccessor(ctx, now)
+	}
+
 	expired, successor := k.expired(c.generations, now)
 	if r := k.successor; r != nil { // finish the pass in progress, or a slow one would restart for ever
 		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.of.ID })
@@ -225,26 +188,37 @@ func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err erro
 	}
 	// Reuse a recent verification, or a store that rejects deletions would be reread every hour.
 	if r := k.successor; r == nil || r.of.ID != successor.ID || len(r.left) == 0 && c.at.Sub(r.ended) > readBackEvery {
-		k.successor = &reading{of: successor, at: c.at, left: successor.Points}
+		k.successor = k.planSuccessor(successor, c)
 		return true, nil
 	}
-	if len(k.successor.left) > 0 {
-		k.freeing.Store(true)
-		if err = k.read(ctx, k.successor); err != nil {
-			return false, err
-		}
-		if k.successor.ended = now; now.Sub(k.successor.at) > k.u.cfg.Keep/2 {
-			return true, errSlow
-		}
-		return true, nil
+	if k.successor.underWay() {
+		k.successor.listing = c
+		return k.readSuccessor(ctx, now)
 	}
+
 	g := expired[0]
+	if k.daily != nil && k.daily.of.ID == g.ID { // it would take the deletion for damage
+		k.daily = nil
+	}
 	if err := k.delete(ctx, g.Points); err != nil {
 		return false, err
 	}
 	k.u.log.Info("deleted a generation of the backup", "generation", g.String(), "objects", len(g.Points))
 	c.generations = c.generations[1:]
 	k.u.listingDue.Store(true)
+	return true, nil
+}
+
+func (k *keeper) readSuccessor(ctx context.Context, now time.Time) (more bool, err error) {
+	k.freeing.Store(true)
+	if err := k.read(ctx, k.successor); err != nil {
+		return false, err
+	}
+
+	k.successor.ended = now
+	if now.Sub(k.successor.began()) > k.u.cfg.Keep/2 {
+		return true, errSlow
+	}
 	return true, nil
 }
 

@@ -35,6 +35,7 @@ type notes struct {
 	// first.
 	Ends     []end        `json:"ends,omitempty"`
 	Verified verification `json:"proof,omitzero"`
+	Pass     pass         `json:"pass,omitzero"`
 	Damage   []damage     `json:"damage,omitempty"`
 }
 
@@ -56,6 +57,15 @@ type verification struct {
 	Store      string `json:"store"`
 	Generation uint64 `json:"generation"`
 	AtMs       int64  `json:"at_ms"`
+	// Through is the number up to which every object was read at least once. Rereading continues with the number Next.
+	Through int64 `json:"through,omitempty"`
+	Next    int64 `json:"next,omitempty"`
+}
+
+// pass is an unfinished daily verification. It has read its objects below the number Reached.
+type pass struct {
+	Result  verification `json:"result"`
+	Reached int64        `json:"reached"`
 }
 
 type damage struct {
@@ -80,6 +90,9 @@ func (n *notes) addDamage(d damage) bool {
 	}
 	if n.Damage = with(n.Damage, d, maxDamage); n.Verified.Generation == d.Generation {
 		n.Verified = verification{}
+	}
+	if n.Pass.Result.Generation == d.Generation {
+		n.Pass = pass{}
 	}
 	return true
 }

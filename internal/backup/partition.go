@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -91,12 +90,17 @@ func (p *point) readPartition(ctx context.Context, at format.Place, lastTry bool
 			p.unfinished = true
 			return nil, nil
 		}
+		began := time.Now()
 		node, s, unread := p.readAny(ctx, at, part, lastTry)
+		answeredIn := time.Since(began)
 		if unread == nil {
 			unread = p.takeStretch(ctx, at, node, &s)
 		}
 		if unread != nil {
 			return unread, context.Cause(ctx)
+		}
+		if p.state.Partitions[at].Stored >= part.End {
+			p.extend(answeredIn)
 		}
 		if p.u.writer.Len() >= p.u.cfg.objectBytes {
 			if err := p.store(ctx); err != nil {
@@ -104,8 +108,8 @@ func (p *point) readPartition(ctx context.Context, at format.Place, lastTry bool
 			}
 		}
 		// Only the backlog has a rate. Otherwise a full copy would never catch up with faster producers.
-		if rate := p.u.cfg.BytesPerSecond; rate > 0 && part.Stored < p.g.backlog[at] {
-			watch.Pause(ctx, time.Duration(len(s.Batches))*time.Second/time.Duration(rate))
+		if p.u.cfg.BytesPerSecond > 0 && part.Stored < p.g.backlog[at] {
+			p.pace(ctx, len(s.Batches))
 		}
 	}
 	return nil, nil

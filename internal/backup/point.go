@@ -23,6 +23,8 @@ const (
 	// A broker gets a batch a moment after its commit, so a partition is tried several times.
 	passes    = 4
 	passEvery = 100 * time.Millisecond
+	// overheadFactor leaves a point three quarters of its time for records, however many partitions it visits.
+	overheadFactor = 4
 )
 
 // progress is how far the logs have been read. It takes effect once its object is stored.
@@ -52,8 +54,10 @@ type point struct {
 	progress
 	flight flight
 
-	until  time.Time      // deadline for reading, so that a large topic does not delay the others
-	silent map[int32]bool // nodes on which a read timed out
+	until    time.Time      // deadline for reading, so that a large topic does not delay the others
+	overhead time.Duration  // of the reads that finished a partition
+	paced    time.Time      // when the backlog that was read is within its rate
+	silent   map[int32]bool // nodes on which a read timed out
 	result
 }
 
@@ -105,6 +109,13 @@ func (p *point) take(ctx context.Context) error {
 	}
 	p.g.recent = nil
 	return nil
+}
+
+// extend moves the deadline for a read that has finished a partition. Each written partition costs one, however little it got.
+// With a fixed deadline, thousands of them would use up every point, and the last would never be read.
+func (p *point) extend(took time.Duration) {
+	p.overhead += took
+	p.until = p.until.Add(overheadFactor * took)
 }
 
 // begin loads the catalog and log ends into the state, and returns the partitions to read. Topics with the smallest backlog come

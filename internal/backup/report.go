@@ -44,6 +44,7 @@ func (u *Uploader) announce(o *outcome) {
 			u.log.Warn("the backup has no new complete point", "error", problem)
 		}
 		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.unstored, others
+		r.CopySeconds, r.OfSize = o.forecast.seconds, sizeWarnings(u.session, o.forecast)
 		if o.complete {
 			r.CompleteMs, r.Point, r.Incomplete = o.at.UnixMilli(), "", false
 		}
@@ -93,6 +94,7 @@ func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 			r.Unreached = ""
 		} else {
 			r.Problem, r.Undeleted, r.Unverified, r.Copying, r.OfStore, r.Others, r.Forked = "", "", "", false, nil, nil, ""
+			r.CopySeconds, r.OfSize = 0, nil
 		}
 		if other := reports[uploader]; !r.Uploading && other.CompleteMs != 0 {
 			r.CompleteMs, r.OldestMs, r.Point, r.VerifiedMs, r.Incomplete, r.Damage = other.CompleteMs, other.OldestMs, other.Point, other.VerifiedMs, other.Incomplete, other.Damage

@@ -22,6 +22,7 @@ type outcome struct {
 	point    format.Name // the complete restore point; Number is 0 if there is none
 	complete bool        // also without a point, if there are no topics
 	copying  bool        // a full copy is not finished
+	forecast forecast    // of that copy
 	failed   error       // of the store
 	result
 }
@@ -110,7 +111,7 @@ func (u *Uploader) refresh(ctx context.Context, c *clusterState, full bool, o *o
 	if l.listing, err = u.archive.List(ctx, folder); err != nil {
 		return c, err
 	}
-	l.took = time.Since(l.listedAt)
+	l.took, l.objects = time.Since(l.listedAt), countObjects(l.listing.Generations)
 	if l.c, o.unread = u.clusterState(ctx); o.unread != nil {
 		return c, nil
 	}
@@ -142,15 +143,20 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 	}
 	u.choose(s, c, full)
 	length, before := max(time.Second, min(u.cfg.Interval, longestRound)), u.uploaded.Load()
-	until := time.Now().Add(length)
+	began := time.Now()
+	until := began.Add(length)
 	for i, g := range slices.Clone(s.writing) {
 		if least := time.Now().Add(length / 4); until.Before(least) { // a full backup makes progress under any load
 			until = least
 		}
-		p := &point{u: u, g: g, c: c, until: until, silent: make(map[int32]bool), flight: flight{u: u}}
+		p := &point{u: u, g: g, c: c, until: until, paced: began, silent: make(map[int32]bool), flight: flight{u: u}}
 		if err := p.take(ctx); err != nil {
 			u.writer = nil // it has half an object
 			return fmt.Errorf("store a point: %w", err)
+		}
+		until = until.Add(p.overhead)
+		if g.complete == 0 && p.unfinished {
+			o.forecast = g.trend.note(g.remainder())
 		}
 		o.unfinished, o.copying = o.unfinished || p.unfinished, g.complete == 0
 		if o.overtaken = o.overtaken || p.overtaken; i == 0 {

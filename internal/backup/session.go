@@ -19,6 +19,7 @@ type session struct {
 	folder   string
 	listedAt time.Time
 	took     time.Duration // how long the listing took
+	objects  int           // in the listing
 	stale    bool
 	newest   int // the highest number of a generation
 	// writing are the generations that get new points, newest last. The previous one stays until the newest has a complete point.
@@ -202,6 +203,7 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 	}
 	if was, at := l.old.cachedPosition(last.Name); was != nil {
 		resumed.progress, resumed.backlog, resumed.wrong, resumed.unreadTopics = at.progress, was.backlog, was.wrong, was.unreadTopics
+		resumed.trend = was.trend
 		return resumed, nil
 	}
 	resumed.progress.state, err = l.u.archive.State(ctx, chain)

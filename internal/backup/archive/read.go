@@ -17,12 +17,16 @@ import (
 const (
 	requestsAtOnce = 32
 	bytesAhead     = 16 << 20
+	// checkedAhead lets Check use as many connections as the upload, which it must keep up with.
+	checkedAhead = 32 << 20
+	// unpackedBytes is the usual size of a frame. Check unpacks one at a time.
+	unpackedBytes = 1 << 20
 )
 
 // Objects yields the headers of points (restore points) in order, and continues after an error. For an unreadable object it
 // yields the copy of its header that the next point holds, if any.
 func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
-	return prefetch(ctx, func(yield func(request[*format.Object]) bool) {
+	return prefetch(ctx, bytesAhead, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
 			if !yield(request[*format.Object]{0, func(ctx context.Context) (*format.Object, error) { return a.open(ctx, p) }}) {
 				return
@@ -110,7 +114,7 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 				}
 			}
 		}
-		for f, err := range prefetch(ctx, requests) {
+		for f, err := range prefetch(ctx, bytesAhead, requests) {
 			if !yield(f, err) {
 				cancel() // do not wait for prefetched headers
 				return
@@ -153,10 +157,9 @@ type Checked struct {
 // Check reads points in their order, each with one request, and checks every batch. It yields an error only
 // if the store does not respond.
 func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, error] {
-	return prefetch(ctx, func(yield func(request[Checked]) bool) {
+	return prefetch(ctx, checkedAhead, func(yield func(request[Checked]) bool) {
 		for _, p := range points {
-			// Twice the size: the frames are also unpacked.
-			if !yield(request[Checked]{2 * p.Size, func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
+			if !yield(request[Checked]{p.Size + min(p.Size, unpackedBytes), func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
 				return
 			}
 		}
@@ -196,7 +199,7 @@ type request[T any] struct {
 }
 
 // prefetch runs requests concurrently, and yields their results in order. If ctx ends, it yields that error last.
-func prefetch[T any](ctx context.Context, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
+func prefetch[T any](ctx context.Context, mostBytes int64, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
 	type result struct {
 		value T
 		err   error
@@ -208,11 +211,11 @@ func prefetch[T any](ctx context.Context, requests iter.Seq[request[T]]) iter.Se
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		results, memory := make(chan *result, requestsAtOnce), semaphore.NewWeighted(bytesAhead)
+		results, memory := make(chan *result, requestsAtOnce), semaphore.NewWeighted(mostBytes)
 		wg.Go(func() {
 			defer close(results)
 			for q := range requests {
-				r := &result{bytes: min(q.bytes, bytesAhead), done: make(chan struct{})}
+				r := &result{bytes: min(q.bytes, mostBytes), done: make(chan struct{})}
 				if memory.Acquire(ctx, r.bytes) != nil {
 					return
 				}

@@ -14,7 +14,7 @@ type BackupReport struct {
 	// CompleteMs is when the store was last up to date. OldestMs is the time of the oldest complete point.
 	CompleteMs int64 `json:"complete_ms,omitempty"`
 	OldestMs   int64 `json:"oldest_ms,omitempty"`
-	Copying    bool  `json:"copying,omitempty"` // a full backup is in progress
+	BackupLoad
 	// Generation is the highest generation number that any node is known to have written.
 	Generation int `json:"generation,omitempty"`
 	// Unstored counts the offsets that were deleted before this process could back them up.
@@ -37,6 +37,13 @@ type BackupReport struct {
 	Others     []string `json:"others,omitempty"`   // generations from another history (a drill, or before a recover)
 	OfStore    []string `json:"of_store,omitempty"` // findings about the store; see store.Inspect
 	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
+}
+
+// BackupLoad is how the uploader keeps up with the cluster's size.
+type BackupLoad struct {
+	Copying     bool     `json:"copying,omitempty"`           // a full backup is in progress
+	CopySeconds float64  `json:"copy_seconds_left,omitempty"` // 0 if unknown
+	OfSize      []string `json:"of_size,omitempty"`           // warnings
 }
 
 // RestoreReport is a node's unfinished restore.

@@ -29,7 +29,9 @@ type Backup struct {
 	Oldest  time.Time `json:"oldest,omitzero"`   // the time of the oldest complete point
 	Copying bool      `json:"copying,omitempty"` // a full copy is under way
 	Problem string    `json:"problem,omitempty"`
-	// Verified is the time since the newest point was read back in full, in seconds. It is absent if that never happened, and
+	// CopySeconds is the time until the full copy has the records that existed at its start; absent if unknown.
+	CopySeconds float64 `json:"copy_seconds_left,omitempty"`
+	// Verified is the age of the newest point of which every object was read back, in seconds. It is absent if that never happened, and
 	// in an older build's response.
 	Verified *float64 `json:"proven_seconds,omitempty"`
 	// Damaged is set if the store has lost a part of the last complete point.
@@ -58,6 +60,9 @@ func (b *Backup) String() string {
 	}
 	if b.Copying {
 		text += ", making a full copy"
+	}
+	if b.CopySeconds > 0 {
+		text += ", about " + about(b.CopySeconds) + " left"
 	}
 	if b.Uploader == 0 {
 		return text + " (no node can upload)"
@@ -101,6 +106,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
 	}
 	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Incomplete
+	b.CopySeconds = newest.CopySeconds
 	if verified := age(newest.VerifiedMs); verified >= 0 {
 		b.Verified = &verified
 	}
@@ -127,7 +133,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	case r.Unverified != "":
 		all = append(all, "cannot be read back: "+r.Unverified)
 	case b.Verified != nil && *b.Verified > unverifiedAfter.Seconds():
-		all = append(all, "has not been read back for two days: raise backup.bytes_per_second, or run lockstep backup verify")
+		all = append(all, "has not been read back for two days: the store must deliver backup.bytes_per_second more than producers write; run lockstep backup verify")
 	}
 	if r.Undeleted != "" {
 		all = append(all, "cannot delete its old generations: "+r.Undeleted)
@@ -138,7 +144,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	if r.Forked != "" {
 		all = append(all, r.Forked)
 	}
-	return append(all, r.OfStore...)
+	return slices.Concat(all, r.OfStore, r.OfSize)
 }
 
 // nodeBackupWarnings returns per-node warnings. A node that cannot reach the store is named only if the uploader can (reached).

@@ -22,6 +22,9 @@ func TestBackup(t *testing.T) {
 		{func(u, _ *monitor.BackupReport) { u.Unverified = "denied" }, "complete", "cannot be read back: denied"},
 		{func(u, _ *monitor.BackupReport) { u.Incomplete, u.Damage = true, []string{"generation 1: x"} }, "its last point is damaged or gone, back", "is damaged in generation 1: x"},
 		{func(u, _ *monitor.BackupReport) { u.OfStore = []string{"is in a bucket"} }, "complete", "the backup is in a bucket"},
+		{func(u, _ *monitor.BackupReport) { u.OfSize = []string{"has many"} }, "complete", "the backup has many"},
+		{func(u, _ *monitor.BackupReport) { u.Copying, u.CopySeconds, u.OldestMs = true, 600, 0 },
+			"complete 4 s ago, verified 3 h ago, making a full copy, about 10 min left", ""},
 		{func(_, o *monitor.BackupReport) { o.Key = "b" }, "complete", "different keys (node 1 has a, node 2 has b)"},
 		{func(_, o *monitor.BackupReport) { o.Key = "" }, "complete", ""}, // an older build
 		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "out of the reach of node 2, which could not take it over: denied"},

@@ -1,0 +1,268 @@
+package backup
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+)
+
+// A hundred reads of 150 ms take as long as 5,000 of 3 ms.
+func TestPointsOfManyWrittenPartitionsAreComplete(t *testing.T) {
+	const partitions = 100
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	wide := w.create("wide", partitions, nil)
+	w.simulate(func(t *testing.T) {
+		w.meanwhile = func() { watch.Pause(t.Context(), 150*time.Millisecond) }
+		u := newUploader(a, w)
+		for round := range 3 {
+			for n := range int32(partitions) {
+				w.write(fsm.TP{Topic: wide, Partition: n}, nil)
+			}
+
+			u.fullDue.Store(round == 1)
+			if o := u.round(t.Context()); !o.complete || o.copying {
+				t.Fatalf("round %d: %+v", round, o)
+			}
+		}
+	})
+	if err := w.check(a, w.lastPoint(a)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestFullCopyReachesItsRateAndShowsTheTimeLeft(t *testing.T) {
+	const rate = 500
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	for range 1000 {
+		w.write(plain, nil)
+	}
+	w.simulate(func(t *testing.T) {
+		var atRate time.Duration
+		w.lie = func(_ int32, s *repair.Stretch) { // the broker is twice as fast as the rate
+			d := time.Duration(len(s.Batches)) * time.Second / rate
+			atRate += d
+			watch.Pause(t.Context(), d/2)
+		}
+		u, began := newUploader(a, w), time.Now()
+		u.cfg.BytesPerSecond = rate
+		for range 5 {
+			u.round(t.Context())
+		}
+
+		promised := time.Since(began) + time.Duration(u.Report().CopySeconds)*time.Second
+		for u.round(t.Context()).copying {
+		}
+		if took := time.Since(began); took != atRate || (took-promised).Abs() > took/10 {
+			t.Errorf("it took %s; the rate allows %s, and status said %s", took, atRate, promised)
+		}
+	})
+}
+
+func TestFullCopyThatFallsBehindWarns(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	w.simulate(func(t *testing.T) {
+		w.meanwhile = func() { watch.Pause(t.Context(), 4*time.Second) }
+		u := newUploader(a, w)
+		for range 15 {
+			for range 80 {
+				w.write(plain, nil)
+			}
+			w.pass(10 * time.Minute)
+			u.round(t.Context())
+		}
+		if got := u.Report().OfSize; len(got) != 1 || !strings.Contains(got[0], "no closer") {
+			t.Errorf("while producers are faster: %q", got)
+		}
+
+		w.meanwhile = nil
+		w.catchUp(u)
+		if got := u.Report().OfSize; got != nil {
+			t.Errorf("after its end: %q", got)
+		}
+	})
+}
+
+func TestManyObjectsWarn(t *testing.T) {
+	m, a := newMemory()
+	s := threePoints(newWorld(t, 1), a).session
+	if s.objects != len(m.objects) {
+		t.Errorf("it counts %d of %d objects", s.objects, len(m.objects))
+	}
+
+	s.objects += manyObjects
+	if got := sizeWarnings(s, forecast{}); len(got) != 1 || !strings.Contains(got[0], "lower backup.keep") {
+		t.Errorf("%q", got)
+	}
+}
+
+// A week of 50 MB/s follows a full copy of 1 TiB. One object stands for each minute.
+func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
+	const minutes, written = 24 * 60, 50e6
+	_, a := newMemory()
+	k := &newUploader(a, newWorld(t, 1)).keeper
+	g := &archive.Generation{Generation: &format.Generation{ID: 1}}
+	c := &ownListing{at: time.UnixMilli(1_800_000_000_000)}
+	name := format.Name{Generation: g.Generation}
+	add := func(size int64, complete bool) {
+		c.at = c.at.Add(time.Minute)
+		name = name.Next(c.at, complete)
+		g.Points = append(g.Points, archive.Point{Name: name, Size: size})
+	}
+	for range 512 {
+		add(2<<30, false)
+	}
+
+	reads := make(map[int64]int)
+	read := func(r *reading) {
+		var bytes float64
+		for _, p := range r.left {
+			reads[p.Number]++
+			bytes += float64(p.Size)
+		}
+		if hours := bytes / r.rate / 3600; hours > 21 || r.rate > readBackRate+1.25*written {
+			t.Errorf("%d of %d objects take %.0f h at %.0f MB/s", len(r.left), len(g.Points), hours, r.rate/1e6)
+		}
+	}
+
+	var n notes
+	for day := range 22 {
+		for i := 0; i < minutes && 0 < day && day <= 7; i++ {
+			add(60*written, true)
+		}
+		r := k.planDaily(g, c, &n)
+		read(r)
+		n.Verified = r.result
+		if len(reads) != len(g.Points) {
+			t.Fatalf("day %d: verified with %d of %d objects", day, len(reads), len(g.Points))
+		}
+	}
+	for number, times := range reads {
+		if times < 2 {
+			t.Fatalf("object %d never had its turn", number)
+		}
+	}
+
+	clear(reads)
+	read(k.planSuccessor(g, c))
+	for number := range int64(513) {
+		if reads[number+1] == 0 {
+			t.Fatalf("a generation expires before object %d of the next full copy is read", number+1)
+		}
+	}
+}
+
+// manyPoints stores three steps' worth of objects, and lists them.
+func (w *world) manyPoints(u *Uploader) *ownListing {
+	for range 3 * stepBytes / leastBytes {
+		w.write(plain, nil)
+		w.catchUp(u)
+	}
+	u.listingDue.Store(true)
+	w.catchUp(u)
+	return u.keeper.given.Get()
+}
+
+func TestNextUploaderContinuesTheReadBack(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	var requests, bytes int64
+	a.Store = counting{m, &requests, &bytes}
+	w.simulate(func(t *testing.T) {
+		u := newUploader(a, w)
+		first := w.manyPoints(u)
+		u.keeper.step(t.Context(), first)
+		w.catchUp(u)
+
+		u = newUploader(a, w)
+		w.catchUp(u)
+		requests = 0
+		for u.keeper.step(t.Context(), u.keeper.given.Get()) {
+		}
+		if requests != 2*stepBytes/leastBytes || u.Report().VerifiedMs != first.at.UnixMilli() {
+			t.Errorf("%d requests for %d objects: %+v", requests, len(m.objects), u.Report())
+		}
+	})
+}
+
+func TestDailyReadBackDoesNotWaitForASuccessor(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	w.simulate(func(t *testing.T) {
+		u := threePoints(w, a)
+		u.fullDue.Store(true)
+		w.manyPoints(u)
+		w.pass(2 * testKeep)
+		w.catchUp(u)
+		w.catchUp(u)
+
+		c := u.keeper.given.Get()
+		u.keeper.step(t.Context(), c)
+		u.keeper.step(t.Context(), c)
+		if !u.keeper.successor.underWay() || u.Report().VerifiedMs != c.at.UnixMilli() {
+			t.Errorf("%+v", u.Report())
+		}
+	})
+}
+
+// far is a store in which each read takes a second, and fails if it is told to.
+type far struct {
+	*memory
+	fails *atomic.Bool
+}
+
+func (f far) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if !watch.Pause(ctx, time.Second) || f.fails.Swap(false) {
+		return nil, errAway
+	}
+	return f.memory.Get(ctx, name, offset, length)
+}
+
+func TestReadBackContinuesSoonAfterAnError(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	s := far{m, new(atomic.Bool)}
+	a.Store = s
+	w.simulate(func(t *testing.T) {
+		u := newUploader(a, w)
+		w.catchUp(u)
+		w.catchUp(u)
+
+		s.fails.Store(true)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		u.keeper.run(ctx)
+		if r := u.Report(); r.VerifiedMs == 0 || r.Unverified != "" {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestReadBackHasAsManyObjectsInFlightAsTheUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, a := newMemory()
+		a.Store = far{m, new(atomic.Bool)}
+		var points []archive.Point
+		for range format.InFlight {
+			points = append(points, archive.Point{Name: format.Name{Generation: new(format.Generation)}, Size: format.ObjectBytes + 1<<20})
+		}
+
+		began := time.Now()
+		for _, err := range a.Check(t.Context(), points) {
+			if took := time.Since(began); err != nil || took > time.Second {
+				t.Fatalf("after %s: %v", took, err)
+			}
+		}
+	})
+}
