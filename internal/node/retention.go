@@ -14,7 +14,7 @@ func (n *Node) newRetention() *retention.Enforcer {
 			return s.Merged, s.Complete
 		},
 		DeleteByMs:  n.parts.Monitor.DeleteByMs,
-		Limitations: n.broker.limitations.Get, Away: n.parts.Monitor.Away, BeingCopied: n.parts.Monitor.BeingCopied,
+		Limitations: n.broker.limitations.Get, Away: n.parts.Monitor.Away, Copies: n.parts.Monitor,
 		Broker: n.broker, Applier: n.applier, Proposer: n.parts.Requests, Logger: n.log}, n.raft)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
@@ -52,6 +53,7 @@ type readings struct {
 	stale  bool    // compaction may have made them smaller since
 
 	waitingSinceMs int64 // since when retention waits for a peer to copy the log; 0: it does not
+	advancedMs     int64 // when that peer was last seen to make progress
 }
 
 type sizing struct {
@@ -76,18 +78,25 @@ type ranger interface {
 // errMore means that the budget was spent, and more may have expired.
 var errMore = errors.New("more is to be read")
 
-// maxHoldMs bounds the wait for a copy that does not end.
+// maxHoldMs bounds the wait for a copy that makes no progress, and any wait while disks are short of room.
 const maxHoldMs = 60 * 60 * 1000
 
 // waitsForCopy reports whether retention is paused because a peer is copying the log. A copy of a log with transactions cannot
 // go on once the log start has passed it, and its whole topic would be copied again.
-func (x *expiry) waitsForCopy(beingCopied func(fsm.TP) bool) bool {
-	if !x.transactions || !beingCopied(x.tp) {
+func (x *expiry) waitsForCopy(c Copies) bool {
+	if !x.transactions || !c.BeingCopied(x.tp) {
 		x.waitingSinceMs = 0
 		return false
 	}
+
 	x.waitingSinceMs = cmp.Or(x.waitingSinceMs, x.now.wallMs)
-	return x.now.wallMs-x.waitingSinceMs < maxHoldMs
+	if c.CopyAdvances(x.tp) {
+		x.advancedMs = x.now.wallMs
+	}
+	if x.now.wallMs-x.waitingSinceMs < maxHoldMs {
+		return true
+	}
+	return x.now.wallMs-x.advancedMs < maxHoldMs && c.DisksLast(maxHoldMs*time.Millisecond)
 }
 
 // newStart returns the offset below which everything has expired. It is valid with an error, too. It

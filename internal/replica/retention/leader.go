@@ -106,7 +106,7 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 // batch above that may still be truncated.
 func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
 	var serves bool
-	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start || x.waitsForCopy(l.e.cfg.BeingCopied) {
+	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start || x.waitsForCopy(l.e.cfg.Copies) {
 		return nil
 	}
 	x.compacted = l.e.cfg.Applier.Compacted(x.tp.Topic)
@@ -128,7 +128,18 @@ func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
 		return err
 	}
 	l.e.log.Debug("records have expired", "topic", x.topic, "partition", x.tp.Partition, "from", x.start, "to", start)
+	l.e.awaitDeletion(ctx, x.tp, start)
 	return readErr
+}
+
+// awaitDeletion paces retention by the local broker. A partition's appends wait for its deletion, and deletions share one
+// connection, so thousands at once would stop producers for seconds.
+func (e *Enforcer) awaitDeletion(ctx context.Context, tp fsm.TP, start int64) {
+	ctx, done := context.WithTimeout(ctx, deletionTimeout)
+	defer done()
+
+	e.cfg.Applier.WhenStarted(tp, start, func(error) { done() })
+	<-ctx.Done()
 }
 
 // currentTopic returns a topic with every change that was acknowledged before the call.

@@ -33,12 +33,20 @@ type Applier interface {
 	Served(tp fsm.TP) (end int64, serves bool)
 	Compacted(topic uint64) bool
 	StartsAhead() map[fsm.TP]int64
+	WhenStarted(tp fsm.TP, offset int64, fn func(error))
 	AcceptStart(tp fsm.TP)
 	QuarantineStart(tp fsm.TP, start int64, reason string)
 	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 	FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error
 	SetBrokerDeletes(deletes bool)
 	AwaitConfigured(ctx context.Context) error
+}
+
+// Copies is monitor.Monitor, which describes the methods.
+type Copies interface {
+	BeingCopied(tp fsm.TP) bool
+	CopyAdvances(tp fsm.TP) bool
+	DisksLast(d time.Duration) bool
 }
 
 // Proposer commits commands, and waits until this node's catalog is up to date.
@@ -60,9 +68,8 @@ type Config struct {
 	Limitations func() []broker.Limitation
 	// Away reports whether a group is placed on other nodes.
 	Away func(g *raftnode.Group) bool
-	// BeingCopied reports whether a node is copying a partition from a peer.
-	BeingCopied func(tp fsm.TP) bool
 
+	Copies   Copies
 	Broker   Broker
 	Applier  Applier
 	Proposer Proposer
@@ -74,6 +81,8 @@ const (
 	// firstCheck is the longest wait for a check after the start, as in Kafka.
 	firstCheck    = 30 * time.Second
 	submitTimeout = 5 * time.Second
+	// deletionTimeout bounds the wait for the local broker to delete one partition's records.
+	deletionTimeout = time.Second
 	// atOnce is how many partitions are handled at the same time.
 	atOnce = 8
 )

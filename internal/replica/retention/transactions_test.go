@@ -74,7 +74,7 @@ func TestRetentionWaitsForACopyForAnHour(t *testing.T) {
 	w.Topics[1].Config = retention(1, -1)
 	waits := func(copied bool, minutes int64) bool {
 		x := &expiry{partitionLog: limitedLogs(w.Group, nil)[0], readings: &w.readings, now: moment{wallMs: epochMs + minutes*60_000}}
-		return x.waitsForCopy(func(fsm.TP) bool { return copied })
+		return x.waitsForCopy(copies{copied: copied, room: true})
 	}
 	if waits(true, 0) {
 		t.Error("it waits without transactions")
