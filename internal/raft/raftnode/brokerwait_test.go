@@ -1,11 +1,14 @@
 package raftnode
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/stall"
+	"lockstep/internal/sys/watch"
 )
 
 // A node that starts before its broker still finds out that its data_dir was set back in place.
@@ -48,5 +51,33 @@ func TestNodeWaitsForItsBrokerAtStart(t *testing.T) {
 		if why := n.Problem(); why != "" {
 			t.Errorf("a problem is left: %s", why)
 		}
+	})
+}
+
+// wideBroker has more than the Raft log in the last of its many topics.
+type wideBroker struct{ slowBroker }
+
+func (wideBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
+	for range 100 {
+		if !watch.Pause(ctx, brokerTimeout/10) {
+			return "", ctx.Err()
+		}
+		stall.Progress(ctx)
+	}
+	return "the last topic is longer", nil
+}
+
+func TestManyTopicsDoNotEndTheCheckAtStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var broker LocalBroker
+		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Broker = broker })
+		c.start(1)
+		c.waitReady()
+		c.stop(1)
+
+		broker = wideBroker{}
+		c.start(1)
+		c.waitProblem(c.nodes[1], "the last topic is longer")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 )
 
@@ -21,7 +22,7 @@ import (
 // Only a node whose data_dir was copied or moved waits indefinitely for its broker. Any other node waits for at most
 // Timing.BrokerWait, because after a power cut two of three nodes must be able to start even if their brokers do not.
 
-// brokerTimeout bounds the first request to the broker.
+// brokerTimeout is how long the first check may go without a response. The whole check grows with the topics.
 const brokerTimeout = 2 * time.Second
 
 const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
@@ -66,7 +67,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
 	timeout, copied := brokerTimeout, n.dataDirMoved()
 	try := func() error {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := stall.WithTimeout(ctx, timeout)
 		defer cancel()
 		ahead, err = n.cfg.Broker.Ahead(ctx, states, copied)
 		if ctx.Err() != nil {

@@ -178,9 +178,7 @@ func (slowBroker) WaitUp(context.Context) error { return nil }
 func (slowBroker) Objection(context.Context, bool) (string, error) { return "", nil }
 
 func (slowBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
-	if end, ok := ctx.Deadline(); ok && time.Until(end) <= brokerTimeout {
-		<-ctx.Done()
-	}
+	watch.Pause(ctx, brokerTimeout+time.Second)
 	return "", ctx.Err()
 }
 

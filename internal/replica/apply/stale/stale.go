@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/stall"
 	"lockstep/kafkawire"
 )
 
@@ -63,6 +64,9 @@ func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 
 func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(int32) *fsm.Partition) (ahead []string, err error) {
 	_, ends, err := b.LogEnds(ctx, o.Name, o.Total)
+	if err == nil || errors.Is(err, broker.ErrNoTopic) {
+		stall.Progress(ctx)
+	}
 	if errors.Is(err, broker.ErrNoTopic) {
 		return nil, nil // the broker has no log that could be longer
 	}
@@ -78,6 +82,7 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 		if err != nil {
 			return nil, err
 		}
+		stall.Progress(ctx)
 		later := last != nil && writtenLater(p, last)
 		if last != nil && lacksTopicID(p.TP.Topic, last) {
 			if later, err = continuesLog(ctx, b, o, p); err != nil {
