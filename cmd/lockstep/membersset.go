@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/roster"
 	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/stall"
 )
 
 // membersSet has the flags of lockstep members set.
@@ -47,7 +48,12 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 				return err
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
-				ctx, cancel := context.WithTimeout(ctx, f.wait)
+				withTimeout := stall.WithTimeout
+				if cmd.Flags().Changed("wait") {
+					withTimeout = context.WithTimeout
+				}
+
+				ctx, cancel := withTimeout(ctx, f.wait)
 				defer cancel()
 				if f.dryRun {
 					return f.printRequests(ctx, cmd, client, goal)
@@ -59,7 +65,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 	f.add(cmd)
 	needsToken(cmd)
 	cmd.Flags().Int32Var(&f.witness, "witness", 0, "the id in the list that is the witness")
-	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time")
+	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time; if not given, it counts from the last progress")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "permanently remove the nodes that are not in the list")
 	cmd.Flags().BoolVar(&f.onlyRemove, "only-remove", false, "remove as --remove does, and add nothing")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "let all new nodes in, and do not wait until they have come")

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/stall"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -28,8 +29,11 @@ type OffsetBroker interface {
 	CommitOffsets(ctx context.Context, group string, offsets []broker.TopicOffset) (missing int, err error)
 }
 
-// leaveTimeout bounds the call on all nodes together.
+// leaveTimeout is how long a node may take for one consumer group or topic.
 const leaveTimeout = 5 * time.Minute
+
+// ownTimeoutLevel is the feature level of the builds that apply leaveTimeout to a peer's request.
+const ownTimeoutLevel = 11
 
 // LeaveReport is the outcome on one node's broker.
 type LeaveReport struct {
@@ -55,8 +59,6 @@ type LeaveReport struct {
 // Leave commits the offsets of all consumer groups to the brokers of all nodes, as the catalog
 // has them now. It may be called again. Any goroutine.
 func (c *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveReport {
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
 	if o.EndTransactions {
 		if err := c.abortAll(ctx); err != nil {
 			return map[int32]LeaveReport{c.cfg.Self: {Error: err.Error()}}
@@ -70,11 +72,14 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 		case announced[id] == nil:
 			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
-		return peercall.Ask[LeaveReport](ctx, c.node, id, transport.MethodLeave, o)
+		return c.leaveAt(ctx, id, announced[id].FeatureLevel, o)
 	})
 	for id, err := range errs {
 		reports[id] = LeaveReport{Error: err.Error()}
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
 	own := reports[c.cfg.Self]
 	var err error
 	if own.Transactions, err = c.openTransactions(ctx); err != nil {
@@ -82,6 +87,16 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 	}
 	reports[c.cfg.Self] = own
 	return reports
+}
+
+// leaveAt waits for as long as the peer is connected, unless that is too old to time out by itself.
+func (c *Adopter) leaveAt(ctx context.Context, id int32, level int, o LeaveRequest) (LeaveReport, error) {
+	if level < ownTimeoutLevel {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, leaveTimeout)
+		defer cancel()
+	}
+	return peercall.Ask[LeaveReport](ctx, c.node, id, transport.MethodLeave, o)
 }
 
 // handleLeave serves transport.MethodLeave. Builds without transactions send no request body.
@@ -94,6 +109,9 @@ func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload
 }
 
 func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
+	ctx, cancel := stall.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+
 	ended := c.handBackTransactions(ctx, o)
 	r, err := c.commitToBroker(ctx, o.Backup)
 	err = errors.Join(ended, err)
@@ -137,6 +155,7 @@ func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveRepor
 			continue
 		}
 		missing, err := b.CommitOffsets(ctx, group, all[group])
+		stall.Progress(ctx)
 		switch {
 		case errors.Is(err, broker.ErrGroupOccupied):
 			r.Occupied = append(r.Occupied, group)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +17,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -96,6 +99,36 @@ func TestLeaveDeletesTheConfigsThatAStreamsGroupHasLost(t *testing.T) {
 		r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveRequest{Backup: true})
 		if n := len(b.replaced); n != 3 || <-b.replaced != "appmap[]" {
 			t.Errorf("three brokers were given %d configs, or not an empty one for app", n)
+		}
+	})
+}
+
+// slowCommits is a broker that takes a while for each consumer group.
+type slowCommits struct {
+	clustertest.FakeGroupBroker
+	each time.Duration
+}
+
+func (b *slowCommits) CommitOffsets(ctx context.Context, _ string, _ []broker.TopicOffset) (int, error) {
+	watch.Pause(ctx, b.each)
+	return 0, context.Cause(ctx)
+}
+
+func TestLeaveTimesOutOnlyWithoutProgress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: three nodes run for five simulated minutes")
+	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		each := map[int32]time.Duration{1: 155 * time.Second, 2: 155 * time.Second, 3: time.Hour}
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = &slowCommits{each: each[c.Self]} })
+		offset := consumers.OffsetToCommit{TP: fsm.TP{Topic: r.Create(r.Members[1], "t", 1).ID}}
+		r.Commit("a", offset)
+		r.Commit("b", offset)
+
+		got := r.Members[1].Cluster.Leave(t.Context(), adopt.LeaveRequest{})
+		if got[1].Error != "" || got[2].Error != "" || got[2].Groups != 2 || !strings.Contains(got[3].Error, "no progress") {
+			t.Errorf("%+v", got)
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/stall"
 )
 
 // A share group moves between a broker and the cluster with its configs and start offsets. No Kafka request reads or
@@ -49,6 +50,8 @@ func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 	}
 	note := func(name string, failed error) {
 		switch {
+		case failed == nil:
+			stall.Progress(ctx)
 		case errors.Is(failed, broker.ErrUnsupported):
 			r.Unsupported = append(r.Unsupported, name)
 		case errors.Is(failed, broker.ErrGroupOccupied):

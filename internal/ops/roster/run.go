@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/stall"
 )
 
 // Config has the nodes that Run asks, and its callbacks.
@@ -175,9 +176,14 @@ func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
 }
 
-// copied returns the progress of the copy to a node's broker, nil if there is none.
+// copied returns the progress of the copy to a node's broker, nil if there is none. A copy to any node restarts the
+// timeout: while one leaves, the others copy.
 func copied(ctx context.Context, client *admin.Client, addr string, id int32) *monitor.CopyReport {
-	st, _, _ := client.Status(ctx, addr) // only for the bar
+	st, _, _ := client.Status(ctx, addr) // the next round asks again
+	if slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Alive && n.Recovery.CopyAdvances() }) {
+		stall.Progress(ctx)
+	}
+
 	for _, n := range st.Nodes {
 		if n.ID == id && n.Recovery != nil && n.Recovery.Copy != nil {
 			return n.Recovery.Copy

@@ -14,6 +14,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 )
 
@@ -46,6 +47,9 @@ func (k *Keeper) HandBack(ctx context.Context, b OwnSettings, idle func(topic ui
 			}
 			if errors.Is(err, ErrDeleted) || errors.Is(err, broker.ErrNoTopic) {
 				return nil
+			}
+			if err == nil {
+				stall.Progress(ctx)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 )
 
@@ -46,13 +48,19 @@ func (k *Keeper) SetBrokerDeletes(deletes bool) {
 
 // AwaitConfigured returns when the broker has the newest settings of all its topics.
 func (k *Keeper) AwaitConfigured(ctx context.Context) error {
+	fewest := math.MaxInt
 	for {
 		k.mu.Lock()
 		_, changed := k.configs.changed.Changed()
-		done := len(k.configs.sending)+len(k.freeing) == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
+		left := len(k.configs.sending) + len(k.freeing)
+		done := left == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
 		k.mu.Unlock()
 		if done {
 			return nil
+		}
+		if left < fewest {
+			fewest = left
+			stall.Progress(ctx)
 		}
 		select {
 		case <-changed:
