@@ -49,8 +49,8 @@ spec:
   {{- if and (include "lockstep.serviceAccount" $) (eq (index . 1) "node") }}
   serviceAccountName: {{ include "lockstep.serviceAccount" $ | quote }}
   {{- end }}
-  {{- /* The node takes up to 30 s to hand over. The broker is stopped after it. */}}
-  terminationGracePeriodSeconds: 90
+  {{- /* The node takes up to 30 s to hand over. The broker is stopped after it, and flushes every partition. */}}
+  terminationGracePeriodSeconds: 330
   nodeSelector: {{ toJson $placement.nodeSelector }}
   tolerations: {{ toJson $placement.tolerations }}
   {{- $members := dict "matchLabels" (include "lockstep.memberSelector" $ | fromYaml) }}
