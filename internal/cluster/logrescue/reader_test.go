@@ -38,7 +38,7 @@ func (l testLog) Checkpoint() (*fsm.Group, error) {
 }
 
 // batch has one record, whose timestamp is its sequence.
-func batch(t *testing.T, producer int64, sequence int32) kafkawire.Batch {
+func batch(t testing.TB, producer int64, sequence int32) kafkawire.Batch {
 	t.Helper()
 	b, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: int64(sequence), Payload: []byte{1, 1, 0}}}, producer, 0, sequence)
 	if err != nil {

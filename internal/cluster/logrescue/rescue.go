@@ -168,15 +168,18 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request, 
 }
 
 func (r *Rescuer) fetch(ctx context.Context, node int32, q request, visit func(found) error) error {
-	in := json.NewDecoder(&pages{next: func() ([]byte, error) {
+	return decodeFound(&pages{next: func() ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 		defer cancel()
 
 		page, err := peercall.Ask[[]byte](ctx, r, node, transport.MethodLostBatches, q)
 		q = request{Page: q.Page + 1}
 		return page, err
-	}})
+	}}, visit)
+}
 
+func decodeFound(stream io.Reader, visit func(found) error) error {
+	in := json.NewDecoder(stream)
 	for {
 		var f found
 		err := in.Decode(&f)
