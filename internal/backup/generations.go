@@ -25,6 +25,7 @@ type generation struct {
 
 	backlog map[format.Place]int64 // log end offsets when this node began the full copy; reads below them have a rate
 	trend   copyTrend
+	purges  purges
 	wrong   map[format.Place]wrongLog // partitions whose batches did not match the committed hash
 	// unreadTopics are the topics with a partition whose read failed during the last point.
 	unreadTopics map[uint64]bool

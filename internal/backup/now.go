@@ -13,6 +13,9 @@ import (
 // unreadableTimeout is how long Now waits for a partition that cannot be read. An election takes far less.
 const unreadableTimeout = 30 * time.Second
 
+// unreadableRounds is the least number of tries, because in a large cluster one may take longer than that.
+const unreadableRounds = 3
+
 // Taken is the result of lockstep backup now.
 type Taken struct {
 	Node int32 `json:"node"`
@@ -29,12 +32,13 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	}
 	u.listingDue.Store(true)
 	seen, read := u.begun.Load(), time.Now()
+	readIn := seen
 	watch.Signal(u.wake)
 	for lost := false; ; {
 		o, changed := u.outcome.Changed()
 		if o.round > seen {
 			if seen = o.round; o.unread == nil {
-				read = time.Now()
+				read, readIn = time.Now(), seen
 			}
 			switch {
 			case o.failed != nil:
@@ -48,7 +52,7 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 				lost = true // retry once: the next rounds report the loss, or start a full backup
 				u.listingDue.Store(true)
 				watch.Signal(u.wake)
-			case time.Since(read) > unreadableTimeout:
+			case time.Since(read) > unreadableTimeout && seen-readIn >= unreadableRounds:
 				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.unread)
 			}
 		}

@@ -41,6 +41,7 @@ func (p *point) beginPartition(at format.Place) int64 {
 	if part.Whole = false; !described {
 		return 0
 	}
+	p.g.purges.note(at.Topic, part, log.Start)
 	if !known || part.Stored > log.End || part.Stored == log.End && part.Hashed && part.Hash != log.Hash {
 		part.Start = log.Start
 		part = p.restart(at, part)

@@ -136,6 +136,9 @@ func (p *point) begin() (todo []format.Place) {
 			}
 		}
 	}
+	for id := range p.g.purges.recent() {
+		lacks[id] = 0
+	}
 	for id, unread := range p.g.unreadTopics {
 		if unread {
 			lacks[id] = math.MaxInt64

@@ -145,7 +145,11 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 	length, before := max(time.Second, min(u.cfg.Interval, longestRound)), u.uploaded.Load()
 	began := time.Now()
 	until := began.Add(length)
+	skipped := s.skipped()
 	for i, g := range slices.Clone(s.writing) {
+		if i < skipped {
+			continue
+		}
 		if least := time.Now().Add(length / 4); until.Before(least) { // a full backup makes progress under any load
 			until = least
 		}
@@ -154,12 +158,13 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 			u.writer = nil // it has half an object
 			return fmt.Errorf("store a point: %w", err)
 		}
+		g.purges.alone = i > skipped && p.overtaken && !p.unfinished
 		until = until.Add(p.overhead)
 		if g.complete == 0 && p.unfinished {
 			o.forecast = g.trend.note(g.remainder())
 		}
 		o.unfinished, o.copying = o.unfinished || p.unfinished, g.complete == 0
-		if o.overtaken = o.overtaken || p.overtaken; i == 0 {
+		if o.overtaken = o.overtaken || p.overtaken; i == skipped {
 			o.unstored, o.unread = p.unstored, cmp.Or(p.unread, c.missing)
 		}
 		if u.noteEnd(g) {

@@ -203,7 +203,7 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 	}
 	if was, at := l.old.cachedPosition(last.Name); was != nil {
 		resumed.progress, resumed.backlog, resumed.wrong, resumed.unreadTopics = at.progress, was.backlog, was.wrong, was.unreadTopics
-		resumed.trend = was.trend
+		resumed.trend, resumed.purges = was.trend, was.purges
 		return resumed, nil
 	}
 	resumed.progress.state, err = l.u.archive.State(ctx, chain)

@@ -266,3 +266,56 @@ func TestReadBackHasAsManyObjectsInFlightAsTheUpload(t *testing.T) {
 		}
 	})
 }
+
+// streaming is a world in which all partitions are written between two points, and one is purged during each.
+type streaming struct {
+	*world
+	repartition fsm.TP
+}
+
+func (s streaming) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
+	for _, tp := range s.partitions() {
+		s.write(tp, nil)
+	}
+	for range 20 {
+		s.write(s.repartition, nil)
+	}
+	return s.world.Logs(ctx)
+}
+
+func (s streaming) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+	if tp != s.repartition {
+		watch.Pause(ctx, 4*time.Second)
+		s.logs[s.repartition].start = s.logs[s.repartition].end.Offset
+	}
+	return s.world.Read(ctx, node, tp, from)
+}
+
+func TestBackupEndsBesideATopicThatIsPurgedInEveryPoint(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	w.create("wide", 5, nil)
+	s := streaming{w, fsm.TP{Topic: w.create("repartition", 1, nil)}}
+	w.simulate(func(t *testing.T) {
+		u := newUploader(a, s)
+		for generation, full := range []bool{false, true} {
+			ctx, cancel := context.WithCancel(t.Context())
+			var err error
+			go func() {
+				defer cancel()
+				_, err = u.Now(ctx, full)
+			}()
+
+			var o outcome
+			for synctest.Wait(); ctx.Err() == nil && o.round < 20; synctest.Wait() {
+				o = u.round(t.Context())
+			}
+			cancel()
+			synctest.Wait()
+			if err != nil || o.point.Generation.Number != generation+1 {
+				t.Fatalf("full is %v: %v, %+v", full, err, o)
+			}
+		}
+	})
+	w.checkAll(a)
+}
