@@ -330,11 +330,13 @@ recovery:
   # than usual. Incomplete partitions are not served.
   copy_bytes_per_second: 0
 
-  # The longest time for one round of the scrub, which reads the whole log of this
-  # node's broker and compares it with the committed data. 0s turns the scrub off.
+  # How often the scrub begins to read each log of this node's broker, to compare
+  # it with the committed data. A pass takes longer if scrub_bytes_per_second is
+  # too low for that. 0s turns the scrub off.
   scrub_interval: 1h
 
-  # How many bytes a second the scrub (see scrub_interval) may read.
+  # How many bytes a second the scrub (see scrub_interval) may read. Rebuilds
+  # and exchanges verify at the rate of copies instead.
   scrub_bytes_per_second: 8MiB
 
   # What happens if this node's broker has a replica that differs from what was

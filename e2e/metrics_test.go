@@ -79,12 +79,12 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics), name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
@@ -99,6 +99,12 @@ const (
 var (
 	stateMetrics = []string{"lockstep_state_memory_limit_bytes"}
 	stateAlerts  = []string{"LockstepStateMemoryHigh"}
+)
+
+// These need a week. TestAgeOfTheOldestPass simulates it, and lockstep.rules_test.yml fires the alert.
+var (
+	scrubMetrics = []string{"lockstep_scrub_overdue"}
+	scrubAlerts  = []string{"LockstepScrubOverdue"}
 )
 
 // logDirs is where a node finds its broker's log directory: by a link that can

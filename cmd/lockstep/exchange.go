@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -146,20 +147,38 @@ func (s *exchangeStep) printStatus(ctx context.Context, cmd *cobra.Command, clie
 func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *admin.Client) (*exchange.Result, error) {
 	bar := progress.Start(cmd.ErrOrStderr(), "exchange")
 	defer bar.Done()
-	bar.Set(0, 0, "the brokers verify their replicas")
+
+	var waiting watch.Value[string]
+	waiting.Set("the brokers verify their replicas")
+	bar.Set(0, 0, waiting.Get())
+
+	ctx, cancel := context.WithCancel(ctx)
+	var showing sync.WaitGroup
+	defer showing.Wait()
+	defer cancel()
+	showing.Go(func() { s.showProgress(ctx, client, bar, waiting.Get) })
+
 	for end := time.Now().Add(s.wait); ; {
 		result, err := client.Exchange(ctx, s.addr, s.name, s.leave)
 		if err != nil || result.Waiting == "" || len(result.Refusals) > 0 || !time.Now().Before(end) {
 			return result, err
 		}
-		bar.Set(0, 0, result.Waiting)
-		if st, _, err := client.Status(ctx, s.addr); err == nil {
-			if n := ownNode(&st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
-				bar.SetPercent(int64(n.Recovery.Copy.Percent), "the broker copies "+copyText(n.Recovery.Copy))
-			}
-		}
+
+		waiting.Set(result.Waiting)
 		if !watch.Pause(ctx, statusAskEvery) {
 			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// showProgress follows the status until ctx ends, because one request lasts as long as the verification.
+func (s *exchangeStep) showProgress(ctx context.Context, client *admin.Client, bar *progress.Bar, waiting func() string) {
+	for watch.Pause(ctx, statusAskEvery) {
+		st, _, err := client.Status(ctx, s.addr)
+		if percent, what := exchangeProgress(&st); err == nil && what != "" {
+			bar.SetPercent(int64(percent), what)
+		} else {
+			bar.Set(0, 0, waiting())
 		}
 	}
 }

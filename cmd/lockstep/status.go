@@ -291,7 +291,7 @@ func printRecovery(w io.Writer, st *status.Cluster) error {
 			fmt.Fprintf(t, "%d\t-\t-\t-\t-\t-\n", n.ID)
 			continue
 		}
-		verified := fmt.Sprintf("%d/%d partitions", r.Scrub.Verified, r.Scrub.Partitions)
+		verified := scrubText(r.Scrub)
 		if n.Witness {
 			verified = "-"
 		}

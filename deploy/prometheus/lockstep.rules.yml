@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: "the scrub found damage on the broker of {{ $labels.instance }}"
           description: "A replica differs from what was committed. It is quarantined; check that machine's disk and memory."
+      - alert: LockstepScrubOverdue
+        expr: lockstep_scrub_overdue == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the scrub of {{ $labels.instance }} is over a week late with a partition"
+          description: "Damage there may go unnoticed. Raise recovery.scrub_bytes_per_second."
       - alert: LockstepBrokerFlushFails
         expr: increase(lockstep_broker_flush_errors_total[15m]) > 0
         labels: {severity: warning}

@@ -25,6 +25,7 @@ tests:
       - {series: 'lockstep_copy_partitions{instance="a"}', values: '0x80'}
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '1x80'}
+      - {series: 'lockstep_scrub_overdue{instance="a"}', values: '0x80'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '2x80'}
       - {series: 'lockstep_backup_proven_age_seconds{instance="a"}', values: '90000+15x80'}
       - {series: 'lockstep_backup_damaged_generations{instance="a"}', values: '0x80'}
@@ -52,6 +53,7 @@ tests:
       - {series: 'lockstep_copy_partitions{instance="a"}', values: '7x80'}
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '0x20 1x60'}
+      - {series: 'lockstep_scrub_overdue{instance="a"}', values: '1x80'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '0x20 3x60'}
       - {series: 'lockstep_clock_offset_seconds{instance="a"}', values: '-3600x80'}
       - {series: 'lockstep_disk_seconds_left{instance="a"}', values: '18000x80'}
@@ -78,6 +80,7 @@ tests:
           - {labels: '{alertname="LockstepLeadersFlap"}', value: 1}
           - {labels: '{alertname="LockstepCopyStandsStill"}', value: 1}
           - {labels: '{alertname="LockstepScrubFoundDamage"}', value: 1}
+          - {labels: '{alertname="LockstepScrubOverdue"}', value: 1}
           - {labels: '{alertname="LockstepBrokerFlushFails"}', value: 1}
           - {labels: '{alertname="LockstepClockOff"}', value: 1}
           - {labels: '{alertname="LockstepDiskFillsSoon"}', value: 1}

@@ -14,13 +14,14 @@ import (
 
 // logConnections are the connections to the local broker. Replica copies have their own, so they never delay regular appends.
 type logConnections struct {
-	appender    *broker.Appender
-	appenders   []*broker.Appender // one per copy session, followed by appender
-	copyReaders *broker.Readers
+	appender     *broker.Appender
+	appenders    []*broker.Appender // one per copy session, followed by appender
+	copyReaders  *broker.Readers
+	scrubReaders *broker.Readers
 }
 
 func newLogConnections(cfg broker.Config) *logConnections {
-	c := &logConnections{copyReaders: broker.NewReaders(cfg, repair.RequestsAtOnce)}
+	c := &logConnections{copyReaders: broker.NewReaders(cfg, repair.RequestsAtOnce), scrubReaders: broker.NewReaders(cfg, repair.VerifiedAtOnce)}
 	for range apply.CopySessions + 1 {
 		c.appenders = append(c.appenders, broker.NewAppender(cfg))
 	}
@@ -50,7 +51,7 @@ func (c *logConnections) setAppendMode(m broker.AppendMode) {
 }
 
 func (c *logConnections) close() error {
-	err := c.copyReaders.Close()
+	err := errors.Join(c.copyReaders.Close(), c.scrubReaders.Close())
 	for _, a := range c.appenders {
 		err = errors.Join(err, a.Close())
 	}

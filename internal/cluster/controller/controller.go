@@ -68,6 +68,7 @@ type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 
 	Damaged() []apply.Damage
+	Verify(ctx context.Context, req repair.VerifyRequest) repair.VerifyResponse
 	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
 	Dispensable(ctx context.Context, topic uint64) []int32
 	Rebuild(ctx context.Context, topic uint64, o apply.RebuildOptions) error
@@ -106,7 +107,8 @@ type Controller struct {
 	*balancer
 	*rebuilder
 	*refusalResolver
-	replacer replacer
+	replacer     replacer
+	exchangeWait exchangeWait
 
 	overdueLogs atomic.Int32 // Raft logs with entries beyond raft.log_max_age
 
@@ -137,6 +139,7 @@ func (c *Controller) peerHandlers() map[uint8]transport.Handler {
 	return map[uint8]transport.Handler{
 		transport.MethodBatchStatus:  peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
 		transport.MethodVerified:     peercall.Handler("a request for a proof", c.handleVerified),
+		transport.MethodVerify:       peercall.Handler("a request to verify replicas", c.handleVerify),
 		transport.MethodLastReplicas: peercall.Handler("a request about incomplete replicas", c.handleLastReplicas),
 		transport.MethodTransfer:     peercall.Handler("a request to transfer leadership", c.handleTransfer),
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"lockstep/fsm"
@@ -21,6 +22,13 @@ import (
 
 // catchUpFor is how long the other brokers get to store what was applied when the check began.
 const catchUpFor = 3 * time.Second
+
+const (
+	// sameWaitFor is how soon an attempt must follow a failed one to keep what that has verified.
+	sameWaitFor = 10 * time.Minute
+	// A verification that took longer than confirmAfter is followed by one more, of what was written meanwhile.
+	confirmAfter = time.Minute
+)
 
 // LogEnd asks the local broker where a log starts and ends.
 type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
@@ -84,8 +92,8 @@ func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 			return errors.New(why)
 		}
 	}
-	return c.proveTopics(ctx, fit, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition) error {
-		starts, err := c.verifyOnPeers(ctx, t.ID, local)
+	return c.proveTopics(ctx, fit, byPeer, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition, copies copiesByNode) error {
+		starts, err := highestStarts(local, copies)
 		if err != nil {
 			return err
 		}
@@ -99,25 +107,20 @@ type peerStart struct {
 	offset int64
 }
 
-// verifyOnPeers has the peers verify their replicas of a topic, and returns each partition's highest log start offset.
-func (c *Controller) verifyOnPeers(ctx context.Context, topic uint64, local []localPartition) (map[int32]peerStart, error) {
-	shared := make(map[int32][]localPartition)
+// highestStarts returns each partition's highest log start offset among the peers, if all have verified their replicas.
+func highestStarts(local []localPartition, copies copiesByNode) (map[int32]peerStart, error) {
+	starts := make(map[int32]peerStart)
 	for _, p := range local {
 		if len(p.others) == 0 {
 			return nil, fmt.Errorf("no other broker has partition %d", p.number)
 		}
+
 		for _, id := range p.others {
-			shared[id] = append(shared[id], p)
-		}
-	}
-	ids := slices.Sorted(maps.Keys(shared))
-	copies := watch.Gather(ids, func(id int32) map[int32]peerCopy { return c.askProof(ctx, id, topic, shared[id]) })
-	starts := make(map[int32]peerStart)
-	for _, id := range ids {
-		for _, p := range shared[id] {
-			if got := copies[id][p.number]; got.is != copyVerified {
+			got := copies[id][p.tp()]
+			if got.is != copyVerified {
 				return nil, fmt.Errorf("node %d: %w", id, got.why)
-			} else if got.start > starts[p.number].offset {
+			}
+			if got.start > starts[p.number].offset {
 				starts[p.number] = peerStart{id, got.start}
 			}
 		}
@@ -163,10 +166,12 @@ func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 		}
 		return nil
 	}
-	return c.proveTopics(ctx, fit, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition) error {
-		proofs := proofsByPartition(c.applier.Verified(ctx, t.ID))
+	onlySelf := func(all []localPartition) map[int32][]localPartition {
+		return map[int32][]localPartition{c.cfg.Self: all}
+	}
+	return c.proveTopics(ctx, fit, onlySelf, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition, copies copiesByNode) error {
 		for _, p := range local {
-			if got := judgeProof(proofs, p); got.is != copyVerified {
+			if got := copies[c.cfg.Self][p.tp()]; got.is != copyVerified {
 				return got.why
 			}
 			if _, end, err := logEnd(ctx, t.Name, p.number); err != nil {
@@ -179,30 +184,86 @@ func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	})
 }
 
-// proveTopics calls prove with the local partitions of each topic. It polls the health check fit and aborts when that fails,
-// because a node whose broker is down never responds.
-func (c *Controller) proveTopics(ctx context.Context, fit func() error, prove func(context.Context, *fsm.CatalogTopic, []localPartition) error) error {
+type (
+	copiesByNode map[int32]map[fsm.TP]peerCopy
+	// verifiers says which node must verify which of the partitions.
+	verifiers func([]localPartition) map[int32][]localPartition
+	// topicCheck judges the results for one topic.
+	topicCheck func(context.Context, *fsm.CatalogTopic, []localPartition, copiesByNode) error
+)
+
+// exchangeWait remembers when an operator began to wait. The command repeats its request after each obstacle.
+type exchangeWait struct {
+	mu            sync.Mutex
+	since, failed time.Time
+}
+
+func (w *exchangeWait) begin() (since time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if time.Since(w.failed) > sameWaitFor {
+		w.since = time.Now()
+	}
+	return w.since
+}
+
+func (w *exchangeWait) end(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.failed = time.Time{}
+	if err != nil {
+		w.failed = time.Now()
+	}
+}
+
+// proveTopics has all local partitions verified, and checks each topic. It polls the health check fit, and aborts when that fails.
+func (c *Controller) proveTopics(ctx context.Context, fit func() error, who verifiers, check topicCheck) (err error) {
+	since := c.exchangeWait.begin()
+	defer func() { c.exchangeWait.end(err) }()
+
 	if err := fit(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	watched := make(chan struct{})
-	defer func() { cancel(nil); <-watched }()
-	go func() {
-		defer close(watched)
-		for watch.Pause(ctx, retryEvery) {
-			if err := fit(); err != nil {
-				cancel(err)
-			}
-		}
-	}()
-	for _, t := range c.openTopics() {
+	ctx, stop := whileNil(ctx, retryEvery, fit)
+	defer stop()
+
+	began := time.Now()
+	err = c.proveOnce(ctx, since, who, check)
+	if err == nil && time.Since(began) > confirmAfter {
+		err = c.proveOnce(ctx, since, who, check)
+	}
+	if err != nil {
+		return err
+	}
+	return fit()
+}
+
+// proveOnce verifies up to the present log end offsets. Each node is asked about all topics together.
+func (c *Controller) proveOnce(ctx context.Context, since time.Time, who verifiers, check topicCheck) error {
+	topics := c.openTopics()
+	byTopic := make(map[uint64][]localPartition)
+	var all []localPartition
+	for _, t := range topics {
 		local, err := c.localPartitions(t.ID)
-		if errors.Is(err, errNotHeld) {
-			continue
-		} else if err == nil {
-			err = prove(ctx, t, local)
+		if err != nil && !errors.Is(err, errNotHeld) {
+			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
+		byTopic[t.ID], all = local, append(all, local...)
+	}
+
+	asked := who(all)
+	copies := watch.Gather(slices.Collect(maps.Keys(asked)), func(id int32) map[fsm.TP]peerCopy {
+		return c.verificationBy(id, since).run(ctx, asked[id])
+	})
+
+	for _, t := range topics {
+		if len(byTopic[t.ID]) == 0 {
+			continue
+		}
+
+		err := check(ctx, t, byTopic[t.ID], copies)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -213,7 +274,7 @@ func (c *Controller) proveTopics(ctx context.Context, fit func() error, prove fu
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
 	}
-	return fit()
+	return nil
 }
 
 // openTopics returns the ids and names of the catalog's topics.

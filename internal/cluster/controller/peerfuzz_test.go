@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/transport"
 )
@@ -36,7 +37,8 @@ func FuzzPeerCalls(f *testing.F) {
 		{Group: 1, Role: "follower", Offline: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Incomplete: 1},
 		{Group: 2, Role: monitor.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
 	seed(3, map[string]fsm.TP{"only": b.TP})
-	seed(4, monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups})
+	seed(4, repair.VerifyRequest{Waited: 1, Logs: []repair.LogToVerify{{TP: b.TP, End: 7}}})
+	seed(5, monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups})
 	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
 		Listen: "127.0.0.1:1", Peers: map[int32]string{1: "127.0.0.1:1", 2: "127.0.0.1:2"}, Logger: hclog.NewNullLogger()})
 	if err := n.Init(); err != nil {

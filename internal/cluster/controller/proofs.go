@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,20 +15,17 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/watch"
-	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 // othersComplete returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
 // that the local replica may be deleted. tally defines "enough". A proof is a peer's verification result.
-func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool) error {
+func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
 	local, err := c.localPartitions(d.Topic)
 	if err != nil {
 		return err
 	}
 	t := newTally(local, d, c.applier.Dispensable(ctx, d.Topic), force)
-	c.askProofs(ctx, d.Topic, t)
+	c.askProofs(ctx, d, t, since)
 	why, stuck := t.result()
 	if stuck {
 		c.waitForOperator(d, why.Error())
@@ -36,23 +36,34 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 }
 
 // askProofs asks all peers in parallel how far they have verified the shared partitions. It cancels the remaining calls once
-// enough have responded, because a node whose broker is down never responds.
-func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
-	shared := make(map[int32][]localPartition)
-	for _, p := range t.local {
-		for _, id := range p.others {
-			shared[id] = append(shared[id], p)
-		}
-	}
+// enough have responded, because a node whose broker is down never finishes.
+func (c *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, since time.Time) {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
-	var mu sync.Mutex // guards t
+
+	var mu sync.Mutex // guards t and progress
+	progress := make(map[int32]string)
 	var wg sync.WaitGroup
-	for id, partitions := range shared {
-		wg.Go(func() {
-			copies := c.askProof(ctx, id, topic, partitions)
+	for id, partitions := range byPeer(t.local) {
+		v := c.verificationBy(id, since)
+		v.show = func(p *repair.VerifyProgress) {
 			mu.Lock()
 			defer mu.Unlock()
+
+			progress[id] = fmt.Sprintf("node %d: %s", id, p)
+			c.rebuilds.showProgress(d.Topic, strings.Join(slices.Sorted(maps.Values(progress)), "; "))
+		}
+
+		wg.Go(func() {
+			copies := make(map[int32]peerCopy)
+			for tp, got := range v.run(ctx, partitions) {
+				copies[tp.Partition] = got
+			}
+
+			mu.Lock()
+			defer mu.Unlock()
+
+			delete(progress, id)
 			t.copies[id] = copies
 			if why, _ := t.result(); why == nil {
 				enough()
@@ -60,35 +71,18 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 		})
 	}
 	wg.Wait()
+	c.rebuilds.showProgress(d.Topic, "")
 }
 
-// askProof polls a peer, with bounded retries, until each of its replicas is verified up to the log end or has failed.
-func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []localPartition) map[int32]peerCopy {
-	copies := make(map[int32]peerCopy)
-	for try := 0; ; try++ {
-		proofs, err := c.callProofs(ctx, id, topic)
-		behind := false
-		for _, p := range partitions {
-			if err != nil {
-				copies[p.number] = peerCopy{why: err}
-			} else {
-				copies[p.number] = judgeProof(proofs, p)
-				behind = behind || copies[p.number].is == copyUnknown // the peer lags behind this node
-			}
-		}
-		if !behind || try == 20 || !watch.Pause(ctx, 100*time.Millisecond) {
-			return copies
+// byPeer returns the partitions that each peer shares with this node.
+func byPeer(local []localPartition) map[int32][]localPartition {
+	shared := make(map[int32][]localPartition)
+	for _, p := range local {
+		for _, id := range p.others {
+			shared[id] = append(shared[id], p)
 		}
 	}
-}
-
-// callProofs returns what a node has verified of a topic, by partition.
-func (c *rebuilder) callProofs(ctx context.Context, id int32, topic uint64) (map[int32]repair.PartitionProof, error) {
-	proofs, err := peercall.Ask[[]repair.PartitionProof](ctx, c.node, id, transport.MethodVerified, topic)
-	if err != nil {
-		return nil, err
-	}
-	return proofsByPartition(proofs), nil
+	return shared
 }
 
 func proofsByPartition(proofs []repair.PartitionProof) map[int32]repair.PartitionProof {
@@ -106,6 +100,8 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) pee
 	switch {
 	case !has:
 		return peerCopy{why: fmt.Errorf("partition %d: it does not have it yet", want.number)}
+	case p.Pending:
+		return peerCopy{why: fmt.Errorf("partition %d: not verified: %s", want.number, p.Reason)}
 	case p.Ready && p.Verified < want.end:
 		return peerCopy{why: fmt.Errorf("partition %d: verified up to offset %d of %d", want.number, p.Verified, want.end)}
 	case p.Ready:
@@ -122,11 +118,14 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) pee
 
 // localPartition is a partition whose group this node holds.
 type localPartition struct {
+	topic  uint64
 	number int32
 	start  int64   // its committed log start
 	end    int64   // its log end offset in this node's state machine
 	others []int32 // the other voters of its group that have a broker
 }
+
+func (p localPartition) tp() fsm.TP { return fsm.TP{Topic: p.topic, Partition: p.number} }
 
 var errNotHeld = errors.New("the catalog has no partition of the topic on this node")
 
@@ -148,7 +147,7 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 		if c.view.Away(g) {
 			continue
 		}
-		h := localPartition{number: int32(n), others: raftnode.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
+		h := localPartition{topic: topic, number: int32(n), others: raftnode.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.start, h.end = p.LogStart, p.NextOffset
@@ -160,6 +159,11 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 		return nil, errNotHeld
 	}
 	return local, nil
+}
+
+// handleVerify serves transport.MethodVerify.
+func (c *rebuilder) handleVerify(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
+	return c.applier.Verify(ctx, req), nil
 }
 
 // handleVerified serves transport.MethodVerified.

@@ -28,8 +28,6 @@ import (
 const (
 	rebuildEvery = 500 * time.Millisecond
 	refillEvery  = 2 * time.Second
-	// rebuildTimeout bounds one attempt's wait for the peers' verification, which resumes at the next attempt.
-	rebuildTimeout = 10 * time.Minute
 
 	minRebuildPause = time.Second
 	maxRebuildPause = 30 * time.Second
@@ -64,9 +62,6 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.stages[topic]
-	if old.Stage == stage && old.Reason == reason {
-		return false
-	}
 	since := time.Now()
 	if old.Stage == stage {
 		since = old.Since
@@ -83,6 +78,17 @@ func (r *rebuilds) noteVerifying(topic uint64, name string) {
 	r.mu.Unlock()
 	if !frozen {
 		r.set(topic, name, monitor.StageVerifying, "")
+	}
+}
+
+// showProgress adds the progress to a stage, until the next set.
+func (r *rebuilds) showProgress(topic uint64, text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if s, known := r.stages[topic]; known {
+		s.Progress = text
+		r.stages[topic] = s
 	}
 }
 
@@ -123,68 +129,6 @@ func (c *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
 		return nil
 	}
 	return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
-}
-
-// retry is the backoff state of a topic.
-type retry struct {
-	at    time.Time
-	pause time.Duration
-}
-
-type attempt struct {
-	d   apply.Damage
-	err error
-}
-
-// rebuildLoop rebuilds one topic at a time. An attempt runs in its own goroutine, because peers may take long to verify their
-// replicas, and the loop must keep releasing locks.
-func (c *rebuilder) rebuildLoop(ctx context.Context) {
-	t := time.NewTicker(rebuildEvery)
-	defer t.Stop()
-	retries := make(map[uint64]retry)
-	done := make(chan attempt, 1)
-	var trying uint64           // the topic of the attempt under way
-	var stop context.CancelFunc // ends that attempt; nil: there is none
-	var asked bool              // a request came during that attempt, and must not wait for its pause
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for {
-		select {
-		case <-t.C:
-		case <-c.rebuilds.wake:
-			clear(retries)
-			asked = true
-		case end := <-done:
-			stop = nil
-			c.noteAttempt(end, retries)
-			if asked {
-				clear(retries)
-			}
-		case <-ctx.Done():
-			return
-		}
-		damaged := c.localDamage(c.applier.Damaged())
-		isDamaged := func(topic uint64) bool {
-			return slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == topic })
-		}
-		if stop != nil && !isDamaged(trying) {
-			stop() // no longer damaged; releaseLocks frees its lock
-		}
-		maps.DeleteFunc(retries, func(topic uint64, _ retry) bool { return !isDamaged(topic) })
-		c.releaseLocks(ctx, damaged)
-		for _, d := range damaged {
-			o, due := c.rebuildDue(d, retries)
-			if !due || stop != nil || ctx.Err() != nil {
-				continue
-			}
-			try, cancel := context.WithCancel(ctx)
-			trying, stop, asked = d.Topic, cancel, false
-			wg.Go(func() {
-				defer cancel()
-				done <- attempt{d, c.rebuild(try, d, o)}
-			})
-		}
-	}
 }
 
 // refillLoop lifts the quarantine of empty or missing replicas, so that they are copied again. That deletes nothing, so it
@@ -273,44 +217,10 @@ func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 	return c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.cfg.Self}) == nil
 }
 
-// rebuildDue says whether a damaged topic is to be tried now.
-func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (o apply.RebuildOptions, due bool) {
-	o, requested := c.rebuilds.request(d.Topic)
-	if !c.cfg.AutoRebuild && !requested && !d.Begun {
-		if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
-			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
-		}
-		return o, false
-	}
-	return o, !time.Now().Before(retries[d.Topic].at)
-}
-
-// noteAttempt stores the outcome of an attempt and the time of the next one.
-func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
-	id := end.d.Topic
-	if end.err == nil {
-		delete(retries, id)
-		c.rebuilds.mu.Lock()
-		delete(c.rebuilds.requested, id)
-		c.rebuilds.mu.Unlock()
-		c.rebuilds.set(id, end.d.Name, monitor.StageCopying, "")
-		return
-	}
-	if errors.Is(end.err, saved.ErrNeedsOperator) {
-		retries[id] = retry{at: time.Now().Add(operatorPause)}
-		return
-	}
-	r := retries[id]
-	r.pause = min(max(2*r.pause, minRebuildPause), maxRebuildPause)
-	r.at = time.Now().Add(r.pause)
-	retries[id] = r
-	c.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", r.pause)
-}
-
 // rebuild takes the lock, waits until enough other copies are verified, and rebuilds the topic.
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
-func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.RebuildOptions) error {
+func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.RebuildOptions, job *rebuildJob) error {
 	if err := c.checkRebuildAllowed(ctx, d); err != nil {
 		return err
 	}
@@ -325,17 +235,18 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 	}
 	failpoint.Hit(failpoint.RebuildLockTaken)
 	if !d.Begun {
-		c.rebuilds.noteVerifying(d.Topic, d.Name)
-		o.Confirm = func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, rebuildTimeout)
-			defer cancel()
-			return c.othersComplete(ctx, d, o.Force)
+		if job.since.IsZero() {
+			job.since = time.Now()
 		}
+		c.rebuilds.noteVerifying(d.Topic, d.Name)
+		o.Confirm = func(ctx context.Context) error { return c.othersComplete(ctx, d, o.Force, job.since) }
 		if err := o.Confirm(ctx); err != nil {
 			return errors.Join(err, c.giveUpLock(ctx, d.Topic))
 		}
 	}
+
 	c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
+	o.Unfinished, o.Searched = &job.search, c.searchProgress(d)
 	if err := c.applier.Rebuild(ctx, d.Topic, o); err != nil {
 		switch {
 		case errors.Is(err, topics.ErrNotOurs):
@@ -354,6 +265,17 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 		return err
 	}
 	return nil
+}
+
+// searchProgress returns a function that shows how far the search for records to save has come.
+func (c *rebuilder) searchProgress(d apply.Damage) func(share float64, left time.Duration) {
+	return func(share float64, left time.Duration) {
+		text := ""
+		if share < 1 {
+			text = fmt.Sprintf("after a search for records to save: %.0f%%, %s left", 100*share, left.Round(time.Second))
+		}
+		c.rebuilds.showProgress(d.Topic, text)
+	}
 }
 
 // breakLock releases the lock of an unreachable node, at an operator's request. That node may be in the middle

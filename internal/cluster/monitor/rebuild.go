@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"time"
 )
 
@@ -21,4 +22,9 @@ type RebuildStatus struct {
 	Stage   string    `json:"stage"`
 	Reason  string    `json:"reason,omitempty"`
 	Since   time.Time `json:"since"`
+	// Progress has the percent and the time left of a verification or a search that is under way.
+	Progress string `json:"progress,omitempty"`
 }
+
+// Detail returns what holds the rebuild up, or else its progress.
+func (r RebuildStatus) Detail() string { return cmp.Or(r.Reason, r.Progress) }

@@ -169,6 +169,7 @@ func (c *Reporter) Status() Cluster {
 		}
 		out.addSpool(announced[id], announced)
 		out.addRecovery(id, n.Recovery)
+		out.addScrub(id, n.Recovery)
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
@@ -201,7 +202,7 @@ func (c *Reporter) Status() Cluster {
 	out.LeaderChanges = c.node.LeaderChanges()
 	out.Rebuilds = c.rebuilds()
 	for _, r := range out.Rebuilds {
-		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.self)+": rebuild: "+StageWords(r)+" "+r.Reason)
+		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.self)+": rebuild: "+StageWords(r)+" "+r.Detail())
 	}
 	out.Healthy = len(out.Problems) == 0
 	return out

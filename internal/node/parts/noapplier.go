@@ -54,3 +54,7 @@ func (*noApplier) Refusals() []apply.Refusal                  { return nil }
 func (*noApplier) QuarantineRefused(apply.Batch, string) bool { return false }
 func (*noApplier) BatchStatus(apply.Batch, int32) string      { return apply.BatchUnknown }
 func (*noApplier) ReleaseVote(fsm.TP, int32)                  {}
+
+func (*noApplier) Verify(context.Context, repair.VerifyRequest) repair.VerifyResponse {
+	return repair.VerifyResponse{}
+}

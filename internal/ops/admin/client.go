@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -231,8 +232,14 @@ type Digest struct {
 // transaction markers and fillers (placeholder batches for offset gaps). Compacted topics need this: brokers compact
 // independently, so their batches differ.
 func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
+	return c.DigestBelow(ctx, addr, topic, partition, math.MaxInt64, records)
+}
+
+// DigestBelow is Digest for the batches below an offset. A node of an older build sends the others too.
+func (c *Client) DigestBelow(ctx context.Context, addr, topic string, partition int32, to int64, records bool) (*Digest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	query := digestQuery(topic, partition)
+	query.Set("to", fmt.Sprint(to))
 	if records {
 		query.Set("records", "true")
 	}

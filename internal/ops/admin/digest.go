@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -115,12 +116,17 @@ func hashText(h uint64) string { return fmt.Sprintf("%016x", h) }
 
 // digest writes one line for each batch of a partition on the local broker. With
 // ends=true it only writes where the log starts and ends. With records=true each batch
-// includes its records.
+// includes its records. With to= it leaves out the batches from that offset on.
 func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 	topic := r.URL.Query().Get("topic")
 	partition, err := strconv.ParseInt(r.URL.Query().Get("partition"), 10, 32)
 	if err != nil || topic == "" {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("digest needs ?topic= and ?partition="))
+		return
+	}
+	to, err := strconv.ParseInt(cmp.Or(r.URL.Query().Get("to"), fmt.Sprint(int64(math.MaxInt64))), 10, 64)
+	if err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("?to= must be an offset: %w", err))
 		return
 	}
 	ctx, log := r.Context(), s.digestedLog(topic, int32(partition))
@@ -141,6 +147,7 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 	if err := lines.Encode(head); err != nil {
 		return // the client is gone
 	}
+	head.End = min(head.End, to)
 	if head.Start < head.End && !onlyEnds {
 		err = log.batches(ctx, head, key.of(log.tp), r.URL.Query().Get("records") == "true", func(d BatchDigest) error { return lines.Encode(d) })
 	}

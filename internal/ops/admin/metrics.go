@@ -62,6 +62,8 @@ var metrics = []struct {
 	{"scrub_read_bytes_total", "Bytes that the scrub read from this node's broker.", nil},
 	{"scrub_findings_total", "Partitions in which the scrub found something wrong.", nil},
 	{"scrub_partitions_verified", "Partitions that the scrub recently verified against the committed data.", nil},
+	{"scrub_oldest_pass_age_seconds", "The longest time since the scrub last finished a served partition.", nil},
+	{"scrub_overdue", "1 if the oldest pass is a week older than recovery.scrub_interval.", nil},
 	{"broker_flushes_total", "Flushes of the broker's log directories.", nil},
 	{"broker_flush_errors_total", "Flushes that failed.", nil},
 }
@@ -204,6 +206,8 @@ func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	emit("scrub_read_bytes_total", float64(r.Scrub.Bytes))
 	emit("scrub_findings_total", float64(r.Scrub.Findings))
 	emit("scrub_partitions_verified", float64(r.Scrub.Verified))
+	emit("scrub_oldest_pass_age_seconds", float64(r.Scrub.OldestPassSeconds))
+	emit("scrub_overdue", flag(r.Scrub.Overdue))
 	emit("broker_flushes_total", float64(r.Flushes))
 	emit("broker_flush_errors_total", float64(r.FlushErrors))
 }

@@ -315,7 +315,7 @@ func (p *page) addOffline(st *status.Cluster, now time.Time) {
 			if r.Stage == monitor.StageFrozen {
 				state = bad("rebuild: " + status.StageWords(r))
 			}
-			all = append(all, pageOffline{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Reason})
+			all = append(all, pageOffline{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Detail()})
 		}
 	}
 	for _, g := range st.Groups {

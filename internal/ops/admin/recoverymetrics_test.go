@@ -52,7 +52,7 @@ func TestRecoveryMetrics(t *testing.T) {
 		Log:         monitor.LogReport{Bytes: 1, Retained: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
 		Copy:        &monitor.CopyReport{Partitions: 5, Percent: 41, Seconds: -1, Throttled: true},
 		Copied:      6,
-		Scrub:       repair.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9},
+		Scrub:       repair.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9, OldestPassSeconds: 16, Overdue: true},
 		Paths:       map[apply.Path]uint64{apply.PathCopy: 10},
 		Quarantines: map[repair.Cause]uint64{repair.CauseBaseOffset: 11},
 		Flushes:     12, FlushErrors: 13,
@@ -61,6 +61,7 @@ func TestRecoveryMetrics(t *testing.T) {
 	want := map[string]float64{"raft_log_bytes": 1, "raft_log_held_bytes": 2, "raft_log_limit_bytes": 3, "raft_disk_bytes": 4,
 		"raft_groups_throttled": 2, "copy_partitions": 5, "copy_percent": 41, "copy_throttled": 1, "copy_seconds_left": -1, "copy_received_bytes_total": 6,
 		"scrub_partitions_verified": 7, "scrub_read_bytes_total": 8, "scrub_findings_total": 9, "recoveries_total copy": 10,
+		"scrub_oldest_pass_age_seconds": 16, "scrub_overdue": 1,
 		"quarantines_total base-offset": 11, "broker_flushes_total": 12, "broker_flush_errors_total": 13, "unreplicated_records": 15}
 	for name, v := range want {
 		if got[name] != v {

@@ -10,13 +10,19 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/fsm/partlog"
 	"lockstep/internal/ops/admin"
 )
 
+// partitionsAtOnce is how many partitions are asked about, or compared, at the same time.
+const partitionsAtOnce = 4
+
 // log is one broker's log of a partition, read in parallel with the others.
 type log struct {
 	node   int32
+	addr   string
 	digest *admin.Digest
 	cur    *admin.BatchDigest // nil at the end of the log
 	next   int64              // the offset after cur
@@ -42,43 +48,83 @@ func (l *log) step(p *Partition) error {
 	return nil
 }
 
-// compare reads all replicas of a partition side by side over their common offset range (the overlap), up to the first
-// difference. It returns an error only if ctx ends.
-func (r *run) compare(ctx context.Context, p *Partition) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var logs []*log
-	defer func() {
-		for _, l := range logs {
-			l.digest.Close()
-		}
-	}()
-	unreadable := false
+// compareAll compares several partitions at a time.
+func (r *run) compareAll(ctx context.Context) error {
+	r.countTotal()
+
+	var partitions errgroup.Group
+	partitions.SetLimit(partitionsAtOnce)
+	for _, p := range r.sorted() {
+		partitions.Go(func() error { return r.compare(ctx, p) })
+	}
+	return partitions.Wait()
+}
+
+// readLogs reads all replicas of a partition side by side over their common offset range (the overlap), up to the first
+// difference. It returns the logs, closed, and why they could not be read.
+func (r *run) readLogs(ctx context.Context, p *Partition) (logs []*log, unreachable []error, err error) {
+	p.Nodes, p.Batches = []int32{}, 0
 	for _, n := range r.replicaNodes(p) {
-		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.run.byRecords())
+		d, err := r.client.DigestBelow(ctx, n.addr, p.Topic, p.Partition, p.run.lastMark(), p.run.byRecords())
 		if err != nil {
-			p.run.problem("node %d: %v", n.id, err)
-			unreadable = true
+			unreachable = append(unreachable, fmt.Errorf("node %d: %w", n.id, err))
 			continue
 		}
-		logs = append(logs, &log{node: n.id, digest: d})
+		defer d.Close()
+
+		logs = append(logs, &log{node: n.id, addr: n.addr, digest: d})
 		p.Nodes = append(p.Nodes, n.id)
 		p.run.starts[n.id], p.run.ends[n.id] = d.Start, d.End
 		p.run.heads[n.id] = d.LogDigest
 	}
-	if len(logs) > 0 {
-		compare := p.overlap
-		if p.run.byRecords() {
-			compare = p.survivors
-		}
-		if err := compare(logs); errors.Is(err, errStartInsideBatch) {
-			p.run.flat, p.Nodes = true, nil
-			return r.compare(ctx, p)
-		} else if err != nil {
-			p.run.problem("%v", err)
-			unreadable = true
-		}
+
+	switch {
+	case len(logs) == 0:
+	case !p.bound(logs):
+		p.Digest = fmt.Sprintf("%016x", 0)
+	case p.run.byRecords():
+		err = p.survivors(logs)
+	default:
+		err = p.overlap(logs)
 	}
+	return logs, unreachable, err
+}
+
+// compareLogs reports whether all logs were readable. If retention overtakes the read, it continues at the new log start.
+// That ends, because the end is fixed. checkLogStarts finds a deletion that was not committed.
+func (r *run) compareLogs(ctx context.Context, p *Partition) bool {
+	for {
+		logs, failures, err := r.readLogs(ctx, p)
+		switch {
+		case errors.Is(err, errStartInsideBatch):
+			p.run.flat = true
+			continue
+		case err != nil && r.overtaken(ctx, p, logs):
+			continue
+		case err != nil:
+			failures = append(failures, err)
+		}
+
+		for _, err := range failures {
+			p.run.problem("%v", err)
+		}
+		return len(failures) == 0
+	}
+}
+
+// overtaken reports whether a broker has deleted what was to be read next.
+func (r *run) overtaken(ctx context.Context, p *Partition, logs []*log) bool {
+	return slices.ContainsFunc(logs, func(l *log) bool {
+		now, err := r.client.LogEnds(ctx, l.addr, p.Topic, p.Partition)
+		return err == nil && now.Start > max(l.next, l.digest.Start)
+	})
+}
+
+// compare sets the result of a partition. It returns an error only if ctx ends.
+func (r *run) compare(ctx context.Context, p *Partition) error {
+	unreadable := !r.compareLogs(ctx, p)
+	p.run.reached(p.run.committed)
+
 	if len(p.run.gaps.anywhere) > 0 && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {
 		r.compareKeys(ctx, p)
 	}
@@ -97,17 +143,22 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 	return context.Cause(ctx)
 }
 
-// bound sets the overlap: from the highest log start to the lowest log end.
-func (p *Partition) bound(logs []*log) {
-	p.Start, p.End = logs[0].digest.Start, logs[0].digest.End
-	for _, l := range logs[1:] {
+// lastMark returns where the comparison ends: the highest log end of a state machine before any log was read.
+func (c *comparison) lastMark() int64 { return slices.Max(slices.Collect(maps.Keys(c.marks))) }
+
+// bound sets the overlap: from the highest log start to the lowest log end. It reports whether that has any offset.
+func (p *Partition) bound(logs []*log) bool {
+	p.Start, p.End = 0, p.run.lastMark()
+	for _, l := range logs {
 		p.Start, p.End = max(p.Start, l.digest.Start), min(p.End, l.digest.End)
 	}
+
+	p.End = max(p.Start, p.End)
+	return p.Start < p.End
 }
 
 // overlap compares the logs batch by batch.
 func (p *Partition) overlap(logs []*log) error {
-	p.bound(logs)
 	for _, l := range logs {
 		// If DeleteRecords moved the log start into a batch, the log still begins with
 		// the whole batch.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
@@ -61,9 +62,21 @@ func (r *run) compareKeys(ctx context.Context, p *Partition) {
 func (r *run) askKeys(ctx context.Context, p *Partition, n, other target) (*repair.KeyDifference, error) {
 	for {
 		d, err := r.client.CompareKeys(ctx, n.addr, p.TopicID, p.Partition, other.id)
-		if err == nil || r.waitedForKeys >= r.cfg.Wait || !watch.Pause(ctx, pollInterval) {
+		if err == nil || !r.mayWaitForKeys() || !watch.Pause(ctx, pollInterval) {
 			return d, err
 		}
-		r.waitedForKeys += pollInterval
 	}
+}
+
+// mayWaitForKeys takes one pause from the budget. Pauses that overlap count once.
+func (r *run) mayWaitForKeys() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.waitedForKeys >= r.cfg.Wait {
+		return false
+	}
+	r.waitedForKeys += min(time.Since(r.lastKeysPause), pollInterval)
+	r.lastKeysPause = time.Now()
+	return true
 }

@@ -26,7 +26,6 @@ type reading struct {
 // one. Batches cannot be compared: each broker compacts at its own time, and a replica that was copied from a peer is batched
 // differently.
 func (p *Partition) survivors(logs []*log) error {
-	p.bound(logs)
 	var all []*reading
 	for _, l := range logs {
 		r := &reading{log: l}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"lockstep/internal/ops/admin"
@@ -122,7 +123,7 @@ type key struct {
 	partition int32
 }
 
-// run is one comparison. One goroutine uses it.
+// run is one comparison. Only one goroutine at a time works on a partition.
 type run struct {
 	cfg    Config
 	client *admin.Client
@@ -132,7 +133,9 @@ type run struct {
 	report Report
 	key    string // id of the key of the newest hashes
 
-	passed, total int64 // offsets: of compared partitions, and of all
+	mu            sync.Mutex // guards what follows, and the problems in report
+	passed, total int64      // offsets: those that are compared, and all
+	lastKeysPause time.Time  // when it began
 	waitedForKeys time.Duration
 }
 
@@ -156,12 +159,8 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 	if err := r.awaitCommitted(ctx, fsms); err != nil {
 		return nil, err
 	}
-	r.countTotal()
-	for _, p := range r.sorted() {
-		if err := r.compare(ctx, p); err != nil {
-			return nil, err
-		}
-		r.passed += p.run.committed
+	if err := r.compareAll(ctx); err != nil {
+		return nil, err
 	}
 	if fsms, err = r.readPartitions(ctx); err != nil {
 		return nil, err
@@ -182,6 +181,8 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 }
 
 func (r *run) problem(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.report.Problems = append(r.report.Problems, fmt.Sprintf(format, args...))
 }
 
@@ -223,8 +224,7 @@ func (r *run) begin(fsms map[int32]state) {
 				p.run.problem = func(format string, args ...any) {
 					r.problem("%s/%d: %s", p.Topic, p.Partition, fmt.Sprintf(format, args...))
 				}
-				name := fmt.Sprintf("%s/%d", p.Topic, p.Partition) // once, and not for each record
-				p.run.reached = func(offset int64) { r.cfg.Progress(r.passed+min(offset, p.run.committed), r.total, name) }
+				p.run.reached = r.progressOf(p)
 				r.parts[k] = p
 			}
 			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
@@ -274,69 +274,6 @@ func (p *Partition) differ(offset int64, format string, args ...any) {
 		p.FirstDiff = d
 	}
 	p.run.problem("offset %d: %s", offset, d.What)
-}
-
-// awaitCommitted waits until every node's state machine and broker have what was
-// committed when the comparison began. A node that takes too long is behind.
-func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
-	deadline, tick := time.After(r.cfg.Wait), time.Tick(pollInterval)
-	for _, p := range r.parts {
-		for _, n := range r.replicaNodes(p) {
-			p.run.lateWhy[n.id] = "not asked yet"
-		}
-	}
-	for {
-		late := false
-		for k, p := range r.parts {
-			for _, n := range r.replicaNodes(p) {
-				if _, pending := p.run.lateWhy[n.id]; !pending {
-					continue
-				}
-				if why := r.late(ctx, n, p, fsms[n.id][k]); why != "" {
-					p.run.lateWhy[n.id], late = why, true
-				} else {
-					delete(p.run.lateWhy, n.id)
-				}
-			}
-		}
-		if !late {
-			return nil
-		}
-		r.progressWaiting()
-		select {
-		case <-tick:
-		case <-deadline:
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		var err error
-		if fsms, err = r.readPartitions(ctx); err != nil {
-			return err
-		}
-		r.dropDeleted(fsms)
-		r.mark(fsms)
-	}
-}
-
-// late returns why a node's replica is behind, or "" if it has caught up.
-func (r *run) late(ctx context.Context, n target, p *Partition, i admin.PartitionInfo) string {
-	if i.Topic == "" && p.run.committed > 0 {
-		return "its state machine does not have the partition yet"
-	}
-	if i.End < p.run.committed {
-		return fmt.Sprintf("its state machine ends at %d of %d", i.End, p.run.committed)
-	}
-	ends, err := r.client.LogEnds(ctx, n.addr, p.Topic, p.Partition)
-	switch {
-	case err != nil:
-		return err.Error()
-	case ends.End < p.run.committed:
-		return fmt.Sprintf("its broker's log ends at %d of %d", ends.End, p.run.committed)
-	case ends.Start < p.run.start && !i.KeepsDeleted:
-		return fmt.Sprintf("its broker still has the deleted records from offset %d to %d", ends.Start, p.run.start-1)
-	}
-	return ""
 }
 
 // dropDeleted removes partitions that no node knows any more.

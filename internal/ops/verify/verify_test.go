@@ -97,7 +97,7 @@ func TestBrokersAgainstStateMachine(t *testing.T) {
 func TestLogsThatEndEarly(t *testing.T) {
 	nodes := three(t)
 	for _, n := range nodes {
-		n.batches, n.info.End, n.info.Hash = n.batches[:3], 8, n.batches[2].Hash
+		n.batches = n.batches[:3]
 	}
 	r := check(t, nodes, nil)
 	if p := r.Partitions[0]; r.Identical || !strings.Contains(strings.Join(r.Problems, "\n"), "ends at 8, though its broker said 10") {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/failpoint"
 )
 
@@ -76,6 +77,10 @@ type RebuildOptions struct {
 
 	// Confirm checks the other replicas once more, because the search for those records may have taken hours. It may be nil.
 	Confirm func(context.Context) error
+	// Unfinished keeps the search of a failed call for the next one with the same options. It may be nil.
+	Unfinished *saved.Unfinished
+	// Searched is told the progress of the search. It may be nil.
+	Searched func(share float64, left time.Duration)
 }
 
 // Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from the other nodes' brokers. First it
@@ -88,8 +93,14 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) e
 
 	search := a.beginSearch(topic, o)
 	if search != nil {
-		defer search.Close()
+		defer o.Unfinished.Keep(search)
 		if err := a.searchUnlocked(ctx, topic, search, o); err != nil {
+			return err
+		}
+	}
+
+	if o.Confirm != nil {
+		if err := o.Confirm(ctx); err != nil {
 			return err
 		}
 	}

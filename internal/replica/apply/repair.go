@@ -75,18 +75,3 @@ func (a *Applier) Scrub() repair.ScrubStatus {
 	}
 	return a.scrubber.Status()
 }
-
-// Verified checks the local broker's replica of a topic against the committed log, unless that was done recently, and
-// reports how much of each partition is correct. It returns when everything is read or the context ends. Another call
-// continues the read. Any goroutine may call it after Open.
-func (a *Applier) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
-	var out []repair.PartitionProof
-	for _, l := range a.lanesOf(topic) {
-		if a.scrubber == nil {
-			out = append(out, repair.PartitionProof{Partition: l.tp.Partition, Reason: "the scrub is not set up"})
-		} else {
-			out = append(out, l.explain(ctx, a.scrubber.Verify(ctx, repairLane{l})))
-		}
-	}
-	return out
-}

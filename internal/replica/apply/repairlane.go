@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -80,22 +79,7 @@ func (r repairLane) Committed() *fsm.Partition {
 	}
 	p := f.machine.Partitions[r.l.tp]
 	return &fsm.Partition{TP: p.TP, NextOffset: p.NextOffset, LogStart: p.LogStart, Hash: p.Hash, LastBatch: p.LastBatch,
-		HashPoints: slices.Clone(p.HashPoints)}
-}
-
-func (r repairLane) AwaitAppends(ctx context.Context) {
-	want := r.Committed()
-	if want == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-	defer cancel()
-	done := make(chan struct{})
-	r.l.whenVisible(waiter{end: want.NextOffset, fn: func(error) { close(done) }})
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
+		HashPoints: slices.Clone(p.HashPoints), Spans: slices.Clone(p.Spans)}
 }
 
 func (r repairLane) Now() repair.Moment { return r.l.f.now() }

@@ -62,6 +62,10 @@ func (a *Applier) beginSearch(topic uint64, o RebuildOptions) *saved.Search {
 		return nil
 	}
 
+	if search := o.Unfinished.Take(); search != nil {
+		return search
+	}
+
 	t, exists := a.TopicToSearch(topic)
 	switch {
 	case !exists:
@@ -81,10 +85,8 @@ func (a *Applier) searchUnlocked(ctx context.Context, topic uint64, search *save
 	}
 	held.Release()
 
-	if err := search.Read(ctx); err != nil || o.Confirm == nil {
-		return err
-	}
-	return o.Confirm(ctx)
+	search.Progress = o.Searched
+	return search.Read(ctx)
 }
 
 // finishSearch saves what a topic has at last. Somebody may write to the broker at any time, and a record that it

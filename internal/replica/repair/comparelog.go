@@ -27,7 +27,6 @@ type logComparison struct {
 // and a QuarantineError if it does not. Appends may continue meanwhile. It retries until ctx ends.
 func (c *Fetcher) CompareLog(ctx context.Context, scrub *Scrubber, p ScrubTarget) error {
 	lc := logComparison{c: c, reader: NewScrubber(nil, scrub.cfg, c.log), log: scrubbedLog{p: p}}
-	lc.reader.limiter = c.limiter
 
 	for {
 		done, err := lc.step(ctx)
@@ -66,6 +65,9 @@ func (lc *logComparison) step(ctx context.Context) (done bool, err error) {
 	to := lc.want.NextOffset
 	f, err := lc.reader.readOn(ctx, &lc.log, lc.want, min(start, to), to, mostCopyBytes)
 	if err != nil {
+		return false, err
+	}
+	if err := lc.c.limiter.takeInBulk(ctx, lc.log.takeUnpaid()); err != nil {
 		return false, err
 	}
 	if f != nil {

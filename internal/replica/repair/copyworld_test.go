@@ -83,16 +83,15 @@ func (p *memPartition) ShowCopyError(string)    {}
 func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true
 }
-func (p *memPartition) Committed() *fsm.Partition    { return p.w.want() }
-func (p *memPartition) NoteLogStart(int64)           {}
-func (p *memPartition) NoteGap() error               { p.gaps++; return nil }
-func (p *memPartition) ServedEnd() (int64, bool)     { return p.w.local.end, true }
-func (p *memPartition) AwaitAppends(context.Context) {}
-func (p *memPartition) Now() Moment                  { return Moment{At: time.Now()} }
-func (p *memPartition) ReadUpTo(Moment) bool         { return !p.replaying }
-func (p *memPartition) WhyNotServing() string        { return "" }
-func (p *memPartition) Reconnect(string)             {}
-func (p *memPartition) Quarantine(reason string)     { p.findings = append(p.findings, reason) }
+func (p *memPartition) Committed() *fsm.Partition { return p.w.want() }
+func (p *memPartition) NoteLogStart(int64)        {}
+func (p *memPartition) NoteGap() error            { p.gaps++; return nil }
+func (p *memPartition) ServedEnd() (int64, bool)  { return p.w.local.end, true }
+func (p *memPartition) Now() Moment               { return Moment{At: time.Now()} }
+func (p *memPartition) ReadUpTo(Moment) bool      { return !p.replaying }
+func (p *memPartition) WhyNotServing() string     { return "" }
+func (p *memPartition) Reconnect(string)          {}
+func (p *memPartition) Quarantine(reason string)  { p.findings = append(p.findings, reason) }
 
 // produced is a stored batch as a producer sends it.
 func produced(b kafkawire.Batch) []byte {

@@ -87,7 +87,7 @@ type Fetcher struct {
 	longSlots chan struct{} // and one for each of those that is long
 	large     chan struct{} // one token for each copy that may get an oversized response
 	serving   chan struct{} // one token for each request that is being served
-	comparing chan struct{} // a token while keys are compared
+	comparing keyTurns
 	reading   chan struct{} // one token for each read of CompareLog
 
 	mu        sync.Mutex // guards what follows
@@ -107,7 +107,7 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	limiter.gate = cfg.Reads
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
 		slots: make(chan struct{}, cfg.lanes()), longSlots: make(chan struct{}, cfg.longLanes()), large: make(chan struct{}, largeLanes),
-		serving: make(chan struct{}, RequestsAtOnce), comparing: make(chan struct{}, 1), reading: make(chan struct{}, comparedAtOnce),
+		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyTurns(), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 

@@ -44,7 +44,7 @@ func (l localKeys) read(ctx context.Context, from int64, maxBytes int32) (batche
 		return nil, 0, 0, err
 	}
 	batches, start, end = a.committed()
-	return batches, start, end, l.limiter.take(ctx, int64(len(a.batches)))
+	return batches, start, end, l.limiter.takeInBulk(ctx, int64(len(a.batches)))
 }
 
 // peerKeys is the log of another node's broker.
@@ -61,7 +61,7 @@ func (l peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches
 		return nil, 0, 0, fmt.Errorf("node %d: %w", l.node, err)
 	}
 	batches, start, end = response.committed()
-	return batches, start, end, l.limiter.take(ctx, int64(len(response.batches)))
+	return batches, start, end, l.limiter.takeInBulk(ctx, int64(len(response.batches)))
 }
 
 // Peek returns where a partition's log starts on another node's broker, and some of its batches from an
@@ -77,15 +77,35 @@ func (c *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*Ke
 	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, newRateLimiter(0), false}, node)
 }
 
-// compareInTurn runs one comparison at a time, to bound memory. Only the scrub (the periodic replica check) bypasses it.
+// keyTurns bounds the memory of comparisons: several run at a time, but only one that remembers more than fewKeys.
+type keyTurns struct{ small, large chan struct{} }
+
+func newKeyTurns() keyTurns {
+	return keyTurns{small: make(chan struct{}, comparedAtOnce), large: make(chan struct{}, 1)}
+}
+
+// compareInTurn compares within the bounds of keyTurns. Only the scrub (the periodic replica check) bypasses them.
 func (c *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+	there := peerKeys{c, here.p.TP(), node, here.limiter}
+
+	small := newKeyComparison(here, there, fewKeys)
+	small.mustFit = true
+	d, err := small.runInTurn(ctx, c.comparing.small)
+	if !errors.Is(err, errManyKeys) {
+		return d, err
+	}
+
+	return newKeyComparison(here, there, maxKeys).runInTurn(ctx, c.comparing.large)
+}
+
+func (c *keyComparison) runInTurn(ctx context.Context, turns chan struct{}) (*KeyDifference, error) {
 	select {
-	case c.comparing <- struct{}{}:
-		defer func() { <-c.comparing }()
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	return c.compare(ctx, here, node)
+	return c.run(ctx)
 }
 
 func (c *Fetcher) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {

@@ -251,7 +251,7 @@ func TestComparingKeysTakesNothingOfTheCopyRate(t *testing.T) {
 	w.peer(2)
 	w.local.become(w.full, w.full.end)
 	w.c.limiter = newRateLimiter(1 << 20)
-	if d, err := w.c.CompareKeys(t.Context(), w.p, 2); d != nil || err != nil || w.c.limiter.have != 1<<20 {
+	if d, err := w.c.CompareKeys(t.Context(), w.p, 2); d != nil || err != nil || w.c.limiter.have != 1<<20 || w.c.limiter.owed.Load() != 0 {
 		t.Errorf("%+v, %v, and %.0f bytes are left of the rate", d, err, w.c.limiter.have)
 	}
 }

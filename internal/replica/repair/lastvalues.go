@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -19,7 +20,8 @@ import (
 //     Most keys cost no memory.
 //  2. Read both again, and note the last record of each remembered key on each side.
 //  3. Read on to where the longer log ends now, and forget the keys there. Only records up to there
-//     can have made a cleaner remove anything during the reads.
+//     can have made a cleaner remove anything during the reads. The shorter log may stand still for as long
+//     as a transaction is open, so it is waited for only if a key would differ otherwise.
 //  4. A value that one side has and the other lacks counts if it is still there. A cleaner removes a
 //     value before its tombstone, which the reads may have missed.
 //
@@ -32,6 +34,11 @@ import (
 // maxKeys bounds the remembered keys, to about 30 MiB. If more differ, the logs are read once for each slice of the key hash
 // space.
 const maxKeys = 1 << 19
+
+// fewKeys bounds the remembered keys of a comparison that runs beside others.
+const fewKeys = maxKeys / 8
+
+var errManyKeys = errors.New("too many keys differ")
 
 // keyLog is one broker's log of a partition.
 type keyLog interface {
@@ -81,14 +88,22 @@ type keyComparison struct {
 	logs       [2]keyLog // here and there
 	seed       maphash.Seed
 	limit      int                 // of keys
+	mustFit    bool                // more keys end the comparison with errManyKeys
 	mask, part uint64              // hash & mask == part
 	rest       [][2]uint64         // masks and parts that are still to compare
 	keys       map[uint64][2]int64 // offsets of the last values, −1 for none
 }
 
 // compareKeys returns a difference, nil if there is none. It prefers one that shows the log here to be outdated.
-func compareKeys(ctx context.Context, here, there keyLog, limit int) (found *KeyDifference, err error) {
-	c := &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}}
+func compareKeys(ctx context.Context, here, there keyLog, limit int) (*KeyDifference, error) {
+	return newKeyComparison(here, there, limit).run(ctx)
+}
+
+func newKeyComparison(here, there keyLog, limit int) *keyComparison {
+	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}}
+}
+
+func (c *keyComparison) run(ctx context.Context) (found *KeyDifference, err error) {
 	for len(c.rest) > 0 && (found == nil || !found.outdated()) {
 		c.mask, c.part, c.rest = c.rest[0][0], c.rest[0][1], c.rest[1:]
 		d, err := c.comparePart(ctx)
@@ -114,6 +129,12 @@ func (c *keyComparison) comparePart(ctx context.Context) (*KeyDifference, error)
 	if err := c.merge(ctx, start, end, c.noteValue); err != nil {
 		return nil, err
 	}
+
+	maps.DeleteFunc(c.keys, func(_ uint64, values [2]int64) bool { return values[0] == values[1] })
+	if err := c.forgetOverwritten(ctx, end); err != nil || len(c.keys) == 0 {
+		return nil, err
+	}
+
 	_, _, later, err := c.bounds(ctx)
 	if err == nil {
 		err = c.merge(ctx, end, later, func(r keyed, _ [2]bool) { delete(c.keys, r.key) })
@@ -125,6 +146,31 @@ func (c *keyComparison) comparePart(ctx context.Context) (*KeyDifference, error)
 		return nil, err
 	}
 	return c.confirm(ctx, start)
+}
+
+// forgetOverwritten forgets the keys that either log has from an offset on. Unlike merge it waits for neither log.
+func (c *keyComparison) forgetOverwritten(ctx context.Context, from int64) error {
+	for _, l := range c.logs {
+		if len(c.keys) == 0 {
+			return nil
+		}
+
+		_, _, end, err := l.read(ctx, beyondEveryLog, 1)
+		if err != nil {
+			return err
+		}
+
+		cursor := keyCursor{c: c, log: l, from: from, to: end, maxBytes: copyBytes}
+		for more := true; more && len(c.keys) > 0; cursor.records = nil {
+			if more, err = cursor.fill(ctx); err != nil {
+				return err
+			}
+			for _, r := range cursor.records {
+				delete(c.keys, r.key)
+			}
+		}
+	}
+	return nil
 }
 
 // bounds returns the higher log start, the lower log end and the higher one.
@@ -222,6 +268,9 @@ func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(r 
 		}
 		if next.key&c.mask == c.part {
 			visit(next, in)
+		}
+		if c.mustFit && len(c.rest) > 0 {
+			return errManyKeys
 		}
 	}
 }

@@ -2,11 +2,52 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
-	"lockstep/internal/sys/watch"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/fsm"
 )
+
+// A rebuild or an exchange waits until other nodes have verified their replicas. It asks again and again, for the same
+// offsets. Each request reads for a moment, at the rate of copies, and responds with the progress. So nothing is read
+// once nobody asks.
+
+const (
+	// VerifiedAtOnce is how many logs Verify reads at the same time.
+	VerifiedAtOnce = 4
+
+	verifyFor   = 2 * time.Second // after that a request begins no more reads
+	verifyBytes = 4 * scrubBytes  // of one step
+
+	// A pass counts if it began at most shortProofTTL before the wait did. If it has read more than cheapRead at the
+	// scrub's rate, it may be older by longProofTTL or two intervals.
+	shortProofTTL = time.Minute
+	cheapRead     = 30 * time.Second
+	longProofTTL  = 6 * time.Hour
+)
+
+// VerifyRequest asks a node to verify replicas.
+type VerifyRequest struct {
+	// Waited is the time since the first request. It is no time of day, because the nodes' clocks may differ.
+	Waited time.Duration `json:"waited"`
+	Logs   []LogToVerify `json:"logs"`
+}
+
+// LogToVerify is a partition, and the offset below which it must be verified.
+type LogToVerify struct {
+	TP  fsm.TP `json:"tp"`
+	End int64  `json:"end"`
+}
+
+// VerifyResponse is the response to a VerifyRequest.
+type VerifyResponse struct {
+	Proofs   map[uint64][]PartitionProof `json:"proofs"`             // by topic, for the partitions that the node has
+	Read     int64                       `json:"read"`               // bytes, for this request
+	Progress *VerifyProgress             `json:"progress,omitempty"` // of all that is asked of the node
+}
 
 // PartitionProof is a node's report on how much of its broker's replica of a partition is verified.
 type PartitionProof struct {
@@ -21,51 +62,182 @@ type PartitionProof struct {
 	// outdated or empty, and so safe to delete.
 	Filling     bool `json:"filling,omitempty"`
 	Dispensable bool `json:"dispensable,omitempty"`
+	// Pending means that it is not ready only because the verification has not ended.
+	Pending bool `json:"pending,omitempty"`
 }
 
-// Verify checks the local broker's log of a partition, unless that was done recently, and reports how much of it is
-// right. It returns when everything is read or the context ends. Another call continues the read. Any goroutine may
-// call it.
-func (s *Scrubber) Verify(ctx context.Context, p ScrubTarget) PartitionProof {
-	got, err := s.prove(ctx, p)
-	out := PartitionProof{Partition: p.TP().Partition, Ready: err == nil, Verified: got.to, Start: got.start}
-	if err != nil {
-		out.Reason = err.Error()
-	}
-	return out
+var errNotRead = errors.New("it is not read to its end yet")
+
+// verification is the work for one request.
+type verification struct {
+	s       *Scrubber
+	limiter *rateLimiter
+	since   time.Time // when the wait began
+	until   time.Time // no read begins after it
 }
 
-// prove verifies a log up to the current committed log end.
-func (s *Scrubber) prove(ctx context.Context, p ScrubTarget) (proof, error) {
-	sl := s.logOf(p)
-	select {
-	case sl.busy <- struct{}{}:
-	case <-ctx.Done():
-		return proof{}, context.Cause(ctx)
+// verified is the result for one log.
+type verified struct {
+	tp    fsm.TP
+	proof PartitionProof
+	read  int64 // bytes
+	rest  unread
+}
+
+// Verify continues to check the local broker's logs, and reports how much of each is right. It shares the rate limit of copies,
+// unless that is nil. find returns nil for a partition that this node lacks. Any goroutine may call it.
+func (s *Scrubber) Verify(ctx context.Context, req VerifyRequest, copies *Fetcher, find func(fsm.TP) ScrubTarget) VerifyResponse {
+	if s.cfg.Interval <= 0 {
+		s.all() // Run does not forget deleted partitions then
 	}
-	defer func() { <-sl.busy }()
-	want := p.Committed()
-	if want == nil {
-		return proof{}, errNotServed
+
+	v := verification{s: s, limiter: newRateLimiter(0), since: time.Now().Add(-max(req.Waited, 0)), until: time.Now().Add(verifyFor)}
+	if copies != nil {
+		v.limiter = copies.limiter
 	}
-	if old := s.proofOf(sl); sl.complete && !old.holds(&s.cfg) {
-		sl.read, sl.complete = nil, false
-	}
-	for {
-		if err := ctx.Err(); err != nil {
-			return proof{}, context.Cause(ctx)
+
+	var results []*verified
+	var logs errgroup.Group
+	logs.SetLimit(VerifiedAtOnce)
+	for _, want := range req.Logs {
+		p := find(want.TP)
+		if p == nil {
+			continue
 		}
+
+		out := &verified{tp: want.TP}
+		results = append(results, out)
+		logs.Go(func() error {
+			v.verify(ctx, p, want.End, out)
+			return nil
+		})
+	}
+	_ = logs.Wait() // errors are in the results
+
+	response := VerifyResponse{Proofs: make(map[uint64][]PartitionProof)}
+	for _, r := range results {
+		response.Proofs[r.tp.Topic] = append(response.Proofs[r.tp.Topic], r.proof)
+		response.Read += r.read
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waits.note(results, v.until.Add(-verifyFor))
+	response.Progress = s.waits.current()
+	return response
+}
+
+// verify reads one log while the request has time. It never waits for the log: the next request finds what the broker lacks now.
+func (v *verification) verify(ctx context.Context, p ScrubTarget, end int64, out *verified) {
+	sl := v.s.awaitedLog(p)
+	for more := true; more; {
+		before := out.read
+		out.proof = PartitionProof{Partition: out.tp.Partition}
+
+		var err error
+		more, err = v.step(ctx, sl, end, out)
 		if trouble := p.WhyNotServing(); trouble != "" {
-			return proof{}, fmt.Errorf("%w: %s", errNotServed, trouble)
+			out.proof = PartitionProof{Partition: out.tp.Partition, Reason: fmt.Sprintf("%v: %s", errNotServed, trouble)}
+			return
 		}
-		p.AwaitAppends(ctx) // so that the log can be compared up to its end
-		more, err := s.step(ctx, sl, scrubBytes)
-		if got := s.proofOf(sl); err == nil && sl.complete && got.to >= want.NextOffset {
-			got.start = sl.start
-			return got, nil
+		if err != nil {
+			out.proof.Pending, out.proof.Reason = true, err.Error()
 		}
-		if (err != nil || !more) && !watch.Pause(ctx, 20*time.Millisecond) {
-			return s.proofOf(sl), context.Cause(ctx)
+
+		if v.limiter.takeInBulk(ctx, out.read-before) != nil {
+			return
 		}
 	}
+}
+
+// step returns nil if the log is verified below end. The broker is asked for the log's bounds even if nothing is left to read.
+func (v *verification) step(ctx context.Context, sl *scrubbedLog, end int64, out *verified) (more bool, err error) {
+	if !sl.lock(ctx) {
+		return false, context.Cause(ctx)
+	}
+	defer sl.unlock()
+
+	v.choosePass(ctx, sl)
+
+	var budget int64
+	if !sl.proves(end) {
+		defer func() { out.rest = sl.unreadBelow(end) }()
+		if time.Now().After(v.until) {
+			return false, errNotRead
+		}
+		budget = verifyBytes
+	}
+
+	select {
+	case v.s.reading <- struct{}{}:
+		defer func() { <-v.s.reading }()
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+
+	more, err = v.s.step(ctx, sl, budget)
+	out.read += sl.takeUnpaid()
+	if err != nil {
+		return false, err
+	}
+	if !sl.proves(end) {
+		return more || sl.grown, errNotRead
+	}
+
+	out.proof.Ready, out.proof.Verified, out.proof.Start = true, sl.read.proved(), sl.start
+	return false, nil
+}
+
+func (sl *scrubbedLog) proves(end int64) bool {
+	return sl.complete && sl.suspicion == nil && sl.read.proved() >= end
+}
+
+// choosePass keeps the log's pass if it counts. Otherwise it continues from the background's, or else from the log start.
+func (v *verification) choosePass(ctx context.Context, sl *scrubbedLog) {
+	v.s.mu.Lock()
+	sl.mark = bookmark{} // a resumed pass would prove nothing
+	background := v.s.logs[sl.p]
+	v.s.mu.Unlock()
+
+	view, _, _ := sl.p.View()
+	if v.counts(&sl.pass, view) {
+		return
+	}
+
+	if view != sl.view {
+		v.s.reset(sl, view)
+	}
+	sl.pass = pass{view: view}
+	if background == nil || !background.lock(ctx) {
+		return
+	}
+	defer background.unlock()
+
+	if background.suspicion == nil && v.counts(&background.pass, view) {
+		sl.pass = background.pass
+		sl.read = new(*background.read)
+	}
+}
+
+// counts reports whether a pass is recent enough for another node to delete its replica.
+func (v *verification) counts(ps *pass, view View) bool {
+	if ps.read == nil || ps.resumed || ps.view != view {
+		return false
+	}
+
+	cfg, age := &v.s.cfg, v.since.Sub(ps.begun)
+	if cfg.BytesPerSecond <= 0 || ps.read.size < cfg.BytesPerSecond*int64(cheapRead/time.Second) {
+		return age < shortProofTTL
+	}
+	return age < max(longProofTTL, 2*cfg.Interval)
+}
+
+func (s *Scrubber) awaitedLog(p ScrubTarget) *scrubbedLog {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.awaited[p] == nil {
+		s.awaited[p] = newScrubbedLog(p)
+	}
+	return s.awaited[p]
 }

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstep/internal/replica/throttle"
@@ -14,6 +15,7 @@ type rateLimiter struct {
 	rate int64
 	now  func() time.Time
 	gate *throttle.Gate // an additional, adaptive limit; may be nil
+	owed atomic.Int64   // see takeInBulk
 
 	mu   sync.Mutex // guards what follows
 	have float64    // bytes; negative after a large request
@@ -30,6 +32,17 @@ func (b *rateLimiter) take(ctx context.Context, n int64) error {
 		return context.Cause(ctx)
 	}
 	return b.gate.Take(ctx, n)
+}
+
+// bulkBytes is how much small reads may take before one of them waits.
+const bulkBytes = 256 << 10
+
+// takeInBulk is take for reads that are often small. Each would otherwise queue behind the large reads of all copies.
+func (b *rateLimiter) takeInBulk(ctx context.Context, n int64) error {
+	if b.owed.Add(n) < bulkBytes {
+		return nil
+	}
+	return b.take(ctx, b.owed.Swap(0))
 }
 
 // reserve takes n bytes and returns how long the caller must wait for the refill.

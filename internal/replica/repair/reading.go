@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
@@ -37,7 +36,7 @@ func newFinding(cause Cause, offset int64, format string, args ...any) *finding 
 // reading is one pass of the scrub (the periodic replica check) over a partition's log, from its start on. Everything below its
 // position was checked.
 type reading struct {
-	began   time.Time
+	from    int64  // where it began
 	first   bool   // nothing was read yet
 	size    int64  // in bytes
 	records bool   // a batch other than a filler (a placeholder batch) was read
@@ -52,7 +51,7 @@ type reading struct {
 // newReading begins at a log's start. The hash begins with the empty log, or at the first hash point (an offset with the
 // committed hash of the log below it).
 func newReading(start, unhashed int64, want *fsm.Partition) *reading {
-	r := &reading{began: time.Now(), first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
+	r := &reading{from: start, first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
 	for _, c := range want.HashPoints {
 		if c.Offset == start {
 			r.chained, r.Hash, r.anchor = true, c.Hash, start

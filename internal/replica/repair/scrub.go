@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/sys/watch"
 )
 
@@ -52,7 +54,7 @@ type ScrubTarget interface {
 	// View returns the partition's view, the offset up to which the broker's log was compared,
 	// and whether this node serves the partition.
 	View() (v View, acked int64, serves bool)
-	// Committed returns the committed state: the log start and end, the last batch and the hash
+	// Committed returns the committed state: the log start and end, the last batch, the spans and the hash
 	// points. It is a copy, nil if this node does not hold the partition.
 	Committed() *fsm.Partition
 	// Stability returns the committed stable offset and log end.
@@ -61,8 +63,6 @@ type ScrubTarget interface {
 	FlatEnd() int64
 	// NoteLogStart notes where the broker's log starts. The applier compares it with the committed one.
 	NoteLogStart(start int64)
-	// AwaitAppends waits briefly until the broker has every committed batch.
-	AwaitAppends(ctx context.Context)
 	// Now returns the current moment, for ReadUpTo.
 	Now() Moment
 	// ReadUpTo reports whether this node has surely read every entry that was committed before
@@ -100,8 +100,9 @@ type ScrubHost interface {
 // ScrubConfig says how much the scrub reads.
 type ScrubConfig struct {
 	Broker         ScrubBroker
-	Interval       time.Duration // time to read every log once; 0: only on demand
-	BytesPerSecond int64         // 0: no limit
+	Interval       time.Duration // between the beginnings of two passes over a log; 0: only on demand
+	BytesPerSecond int64         // in the background; 0: no limit
+	DataDir        string        // where the progress is stored; empty: nowhere
 	// AwaitLost waits until this node has applied all lost ranges that the catalog had at the call. nil: no wait.
 	AwaitLost func(context.Context) error
 }
@@ -110,12 +111,9 @@ const (
 	scrubBytes    = 1 << 20 // size of one read
 	checkEndsRest = 50      // pause between two rounds of checkEnds, as a multiple of a round's duration
 
-	// A verification is valid for shortProofTTL if reading the log again takes no longer than cheapRead. Otherwise it is
-	// valid for longProofTTL or two intervals: a topic may take hours, and all its partitions must count as verified at
-	// once.
-	shortProofTTL = time.Minute
-	cheapRead     = 30 * time.Second
-	longProofTTL  = 6 * time.Hour
+	// overdueAfter is how long a pass may take before status warns. At the default rate that is enough for 2 TiB.
+	overdueAfter = 7 * 24 * time.Hour
+
 	// unreadable is how many read errors in a row make a finding.
 	unreadable = 5
 )
@@ -126,50 +124,78 @@ type Scrubber struct {
 	host    ScrubHost
 	cfg     ScrubConfig
 	log     hclog.Logger
-	limiter *rateLimiter
+	limiter *rateLimiter  // of the background
+	reading chan struct{} // one token for each read of Verify
 
-	mu    sync.Mutex // guards what follows
-	logs  map[ScrubTarget]*scrubbedLog
-	stats ScrubStatus
+	mu   sync.Mutex // guards what follows
+	logs map[ScrubTarget]*scrubbedLog
+	// awaited are the reads of Verify. They are apart from logs, so that a new pass of the background does not void them.
+	awaited map[ScrubTarget]*scrubbedLog
+	waits   verifyMeter
+	stored  map[fsm.TP]bookmark // by the last process, for logs that this one has not seen yet
+	stats   ScrubStatus
 }
 
-// scrubbedLog is one partition's log, with the progress of its scrub. The token in busy guards all fields but proof.
+// scrubbedLog is one partition's log, with the progress of its scrub. The token in busy guards its fields.
 type scrubbedLog struct {
 	p    ScrubTarget
 	busy chan struct{} // capacity 1
 
-	view       View
-	read       *reading // nil: begin again
-	saved      reading  // the newest state of read that a hash verified
-	start      int64    // the broker's log start at the last step
-	complete   bool     // read reached the log end, and continues with new batches
+	pass
+	start      int64 // the broker's log start at the last step
+	grown      bool  // at the last step the broker had batches that are not read yet
+	unpaid     int64 // bytes that were read, and not yet taken from a rate limit
 	suspicion  *finding
 	timesFound int       // how often suspicion was found in a row
 	excess     Moment    // when the log end was first found above the committed log; zero: it is not
 	lateStart  Moment    // when the log was first found to lack its beginning; zero: it does not
 	stability  Stability // the last stable offset that the broker must reach; zero: not noted yet
-	begun      time.Time // start of the newest read
-	pause      time.Time // no next read before it
+	readyAt    time.Time // for its next turn: when the last one began, or after a pause
 
-	proof proof // guarded by the scrubber's mu
+	// The scrubber's mu guards these.
+	proof proof
+	mark  bookmark
+}
+
+// pass is one read of a log, from its start to where it ended when the read began.
+type pass struct {
+	view     View
+	begun    time.Time
+	read     *reading           // nil: begin again
+	saved    reading            // the newest state of read that a hash verified
+	goal     *partlog.HashPoint // where the read ends, however fast producers write; nil: the next step sets it
+	complete bool               // read reached its goal, and continues with new batches
+	resumed  bool               // its first part was read before a restart, maybe from other files, so it proves nothing
 }
 
 // proof is the result of verifying the whole log.
 type proof struct {
-	to   int64
-	at   time.Time // when the read reached the log end
-	size int64     // in bytes
-	gap  *int64    // see reading
-
-	start int64 // only prove sets it
+	to  int64
+	at  time.Time // when the pass reached its goal
+	gap *int64    // see reading
 }
 
-// holds reports whether the verification is recent enough for another node to delete its replica.
-func (p *proof) holds(cfg *ScrubConfig) bool {
-	if cfg.BytesPerSecond <= 0 || p.size < cfg.BytesPerSecond*int64(cheapRead/time.Second) {
-		return time.Since(p.at) < shortProofTTL
+func newScrubbedLog(p ScrubTarget) *scrubbedLog {
+	return &scrubbedLog{p: p, busy: make(chan struct{}, 1)}
+}
+
+// lock reports false if ctx ends first. Nobody waits for a rate limit while holding a log.
+func (sl *scrubbedLog) lock(ctx context.Context) bool {
+	select {
+	case sl.busy <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
 	}
-	return time.Since(p.at) < max(longProofTTL, 2*cfg.Interval)
+}
+
+func (sl *scrubbedLog) unlock() { <-sl.busy }
+
+// takeUnpaid returns the bytes that were read since its last call.
+func (sl *scrubbedLog) takeUnpaid() int64 {
+	n := sl.unpaid
+	sl.unpaid = 0
+	return n
 }
 
 // NewScrubber returns a Scrubber of the host's partitions.
@@ -178,18 +204,24 @@ func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
 		cfg.AwaitLost = func(context.Context) error { return nil }
 	}
 	return &Scrubber{host: host, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
-		logs: make(map[ScrubTarget]*scrubbedLog)}
+		reading: make(chan struct{}, VerifiedAtOnce), logs: make(map[ScrubTarget]*scrubbedLog), awaited: make(map[ScrubTarget]*scrubbedLog)}
 }
 
-// Run scrubs until the context ends. It reads each log once per interval, the one that waited
-// longest first. In between it checks the ends of all logs, for new batches and foreign ones.
+// Run scrubs until the context ends. It begins a pass over each log once per interval
+// (scrubturns.go). In between it checks the ends of all logs, for new batches and foreign ones.
 // With very many logs that takes long, so the pause grows with it. It grows only after two slow
 // rounds, because one may be due to a broker that hung.
 func (s *Scrubber) Run(ctx context.Context) {
 	if s.cfg.Interval <= 0 {
 		return
 	}
+
+	started := time.Now()
+	s.loadBookmarks()
+	defer s.storeBookmarks(started)
+
 	var tookBefore time.Duration
+	storedAt := started
 	for ctx.Err() == nil {
 		begin := time.Now()
 		all := s.all()
@@ -197,13 +229,13 @@ func (s *Scrubber) Run(ctx context.Context) {
 		took := time.Since(begin)
 		next := time.Now().Add(max(s.pace(), checkEndsRest*min(took, tookBefore)))
 		tookBefore = took
-		for queue := s.due(all); len(queue) > 0 && time.Now().Before(next); {
-			sl := queue[0]
-			s.scrubPart(ctx, sl, scrubBytes)
-			if !sl.continueNow(ctx) {
-				queue = queue[1:]
-			}
+
+		s.takeTurns(ctx, all, next)
+		if time.Since(storedAt) >= storeEvery {
+			s.storeBookmarks(started)
+			storedAt = time.Now()
 		}
+
 		if !watch.Pause(ctx, time.Until(next)) {
 			return
 		}
@@ -215,23 +247,6 @@ func (s *Scrubber) pace() time.Duration {
 	return min(max(s.cfg.Interval/20, 10*time.Millisecond), 10*time.Second)
 }
 
-// scrubPart reads a part of a log, unless another goroutine reads it.
-func (s *Scrubber) scrubPart(ctx context.Context, sl *scrubbedLog, budget int64) {
-	select {
-	case sl.busy <- struct{}{}:
-	default:
-		return
-	}
-	defer func() { <-sl.busy }()
-	if budget > 0 && sl.read != nil && sl.complete && time.Since(sl.begun) >= s.cfg.Interval {
-		sl.read = nil
-	}
-	if _, err := s.step(ctx, sl, budget); err != nil {
-		sl.pause = time.Now().Add(time.Second)
-		s.log.Trace("cannot continue with a partition now", "topic", sl.p.Topic(), "partition", sl.p.TP().Partition, "reason", err)
-	}
-}
-
 // all returns the logs of all partitions, in a fixed order.
 func (s *Scrubber) all() []*scrubbedLog {
 	partitions := make(map[ScrubTarget]bool)
@@ -240,11 +255,10 @@ func (s *Scrubber) all() []*scrubbedLog {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.logs {
-		if !partitions[p] {
-			delete(s.logs, p)
-		}
-	}
+	gone := func(p ScrubTarget, _ *scrubbedLog) bool { return !partitions[p] }
+	maps.DeleteFunc(s.logs, gone)
+	maps.DeleteFunc(s.awaited, gone)
+
 	out := make([]*scrubbedLog, 0, len(partitions))
 	for p := range partitions {
 		out = append(out, s.logLocked(p))
@@ -258,7 +272,8 @@ func (s *Scrubber) all() []*scrubbedLog {
 func (s *Scrubber) logLocked(p ScrubTarget) *scrubbedLog {
 	sl := s.logs[p]
 	if sl == nil {
-		sl = &scrubbedLog{p: p, busy: make(chan struct{}, 1)}
+		sl = newScrubbedLog(p)
+		sl.mark = s.firstBookmark(p.TP())
 		s.logs[p] = sl
 	}
 	return sl
@@ -270,60 +285,12 @@ func (s *Scrubber) logOf(p ScrubTarget) *scrubbedLog {
 	return s.logLocked(p)
 }
 
-// due returns the logs to read: unfinished ones first, then those that waited longest.
-func (s *Scrubber) due(all []*scrubbedLog) []*scrubbedLog {
-	var out []*scrubbedLog
-	began := make(map[*scrubbedLog]time.Time, len(all))
-	for _, sl := range all {
-		if _, _, ok := sl.p.View(); !ok {
-			continue
-		}
-		select {
-		case sl.busy <- struct{}{}:
-		default:
-			continue // another goroutine reads it
-		}
-		at, waits, unfinished := sl.begun, time.Now().Before(sl.pause), sl.unfinished()
-		<-sl.busy
-		switch {
-		case waits:
-		case unfinished:
-			began[sl] = time.Time{}
-			out = append(out, sl)
-		case time.Since(at) >= s.cfg.Interval:
-			began[sl] = at.Add(1) // after the unfinished ones
-			out = append(out, sl)
-		}
-	}
-	slices.SortStableFunc(out, func(a, b *scrubbedLog) int { return began[a].Compare(began[b]) })
-	return out
-}
-
-// unfinished reports whether a read has not reached the log end, or a finding must be
-// confirmed. The caller owns sl.
-func (sl *scrubbedLog) unfinished() bool {
-	return sl.read != nil && !sl.complete || sl.suspicion != nil
-}
-
-// continueNow reports whether the background goroutine shall continue with a log at once.
-func (sl *scrubbedLog) continueNow(ctx context.Context) bool {
-	if _, _, ok := sl.p.View(); !ok || ctx.Err() != nil {
-		return false
-	}
-	select {
-	case sl.busy <- struct{}{}:
-	default:
-		return false // another goroutine reads it
-	}
-	defer func() { <-sl.busy }()
-	return !time.Now().Before(sl.pause) && sl.unfinished()
-}
-
-// checkEnds checks the log ends and new batches of all logs, and the ids of the broker's
+// checkEnds checks the log ends of all logs, and the ids of the broker's
 // topics.
 func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 	looked := make(map[uint64]bool)
 	fresh, ready := 0, 0
+	var oldest time.Duration
 	for _, sl := range all {
 		if ctx.Err() != nil {
 			return
@@ -340,11 +307,13 @@ func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 		if p := s.proofOf(sl); !p.at.IsZero() && time.Since(p.at) < 2*s.cfg.Interval {
 			fresh++
 		}
+		oldest = max(oldest, time.Since(s.bookmarkOf(sl).Passed))
 	}
 	s.host.ForgetDeletedTopics()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stats.Partitions, s.stats.Verified = ready, fresh
+	s.stats.OldestPassSeconds, s.stats.Overdue = int64(oldest.Seconds()), oldest > s.cfg.Interval+overdueAfter
 }
 
 // ScrubStatus is the progress of the scrub.
@@ -356,11 +325,20 @@ type ScrubStatus struct {
 	// LastFinding is empty if there was none since the start.
 	LastFinding   string    `json:"last_finding,omitempty"`
 	LastFindingAt time.Time `json:"last_finding_at"`
+
+	// OldestPassSeconds is the longest time that a served partition has gone without a finished pass; 0 if the scrub is off.
+	OldestPassSeconds int64 `json:"oldest_pass_seconds,omitempty"`
+	Overdue           bool  `json:"overdue,omitempty"` // that is a week more than the interval
+	// Awaited is nil unless a rebuild or an exchange waits for this node to verify its replicas.
+	Awaited *VerifyProgress `json:"awaited,omitempty"`
 }
 
 // Status reports on the scrub. Any goroutine may call it.
 func (s *Scrubber) Status() ScrubStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.stats
+
+	stats := s.stats
+	stats.Awaited = s.waits.current()
+	return stats
 }

@@ -1,9 +1,11 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,14 +23,14 @@ var errNotServed = errors.New("the partition is not served at the moment")
 var errMayBeDeleted = errors.New("the node has not read whether the first records were deleted")
 
 // step is one step of the scrub (see scrub.go). It checks a log's start and end offsets, and reads about budget bytes of it.
-// With budget 0 it reads only new batches of a log that was read completely. It reports whether there is more. After an error
-// nothing is known about the log.
+// It reports whether more can be read at once. After an error nothing is known about the log. The caller takes what was read
+// from a rate limit.
 func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (more bool, err error) {
 	p := sl.p
 	view, _, ok := p.View()
 	want := p.Committed()
 	if !ok || want == nil {
-		sl.read = nil
+		sl.pass = pass{}
 		return false, errNotServed
 	}
 	if view != sl.view {
@@ -55,32 +57,72 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	if err != nil {
 		return false, err
 	}
-	if f == nil && (budget > 0 || sl.complete) {
+	if f == nil && budget > 0 {
 		// A broker may have deleted records, and report its old log start after a restart.
-		f, err = s.readOn(ctx, sl, want, max(start, min(want.LogStart, to)), to, max(budget, scrubBytes))
+		f, err = s.readToGoal(ctx, sl, want, max(start, min(want.LogStart, to)), to, max(budget, scrubBytes))
 	}
 	if err != nil {
 		return false, err
 	}
 	if now, _, still := p.View(); !still || now != view {
-		sl.read = nil
+		sl.pass = pass{}
 		return false, errNotServed
 	}
 	sl.start = start
 	p.NoteLogStart(start)
-	if f != nil && f.gap { // refresh the lost ranges before the confirming read
+	if f != nil {
+		return true, s.judge(ctx, sl, f, want)
+	}
+
+	s.noteProgress(sl)
+	sl.grown = sl.read != nil && sl.read.Offset < to
+	return sl.grown && sl.goal != nil, nil
+}
+
+// judge counts a finding, unless this node may just not know its explanation yet.
+func (s *Scrubber) judge(ctx context.Context, sl *scrubbedLog, f *finding, want *fsm.Partition) error {
+	if f.gap { // refresh the lost ranges before the confirming read
 		if err := s.cfg.AwaitLost(ctx); err != nil {
-			return false, err
+			return err
 		}
 	}
-	switch {
-	case f != nil && f.lateStart && sl.mayBeDeleted(f.offset):
-		return false, errMayBeDeleted
-	case f != nil:
-		return true, s.countFinding(sl, f)
+	if f.lateStart && sl.mayBeDeleted(f.offset) {
+		return errMayBeDeleted
 	}
-	s.noteProgress(sl, to)
-	return sl.read != nil && sl.read.Offset < to, nil
+
+	sl.aimAt(want) // the confirming read relies on nothing older than this step
+	return s.countFinding(sl, f)
+}
+
+// aimAt makes the committed log end the goal.
+func (ps *pass) aimAt(want *fsm.Partition) {
+	ps.goal = &partlog.HashPoint{Offset: want.NextOffset, Hash: want.Hash}
+}
+
+// readToGoal begins or continues a pass. The broker has the batches from start up to offset to.
+func (s *Scrubber) readToGoal(ctx context.Context, sl *scrubbedLog, want *fsm.Partition, start, to, budget int64) (*finding, error) {
+	if sl.read == nil {
+		from := s.bookmarkOf(sl).resumeAt(want, start, to)
+		sl.pass = pass{view: sl.view, begun: time.Now(), resumed: from > start}
+		start = from
+	}
+	if sl.goal == nil || sl.goal.Offset > want.NextOffset {
+		sl.aimAt(want)
+	}
+
+	return s.readOn(ctx, sl, withHashPoint(want, *sl.goal), start, min(to, sl.goal.Offset), budget)
+}
+
+// withHashPoint adds an earlier log end to the hash points, so that a read which ends there has compared all of its bytes.
+func withHashPoint(want *fsm.Partition, point partlog.HashPoint) *fsm.Partition {
+	i, found := slices.BinarySearchFunc(want.HashPoints, point, func(a, b partlog.HashPoint) int { return cmp.Compare(a.Offset, b.Offset) })
+	if found || point.Offset == want.NextOffset {
+		return want
+	}
+
+	with := *want
+	with.HashPoints = slices.Insert(slices.Clone(want.HashPoints), i, point)
+	return &with
 }
 
 // mayBeDeleted reports whether the committed log may start above an offset. During Raft log replay, the broker is ahead of the
@@ -98,25 +140,42 @@ func (sl *scrubbedLog) mayBeDeleted(offset int64) bool {
 
 // reset starts over with a log whose view changed.
 func (s *Scrubber) reset(sl *scrubbedLog, view View) {
-	sl.view, sl.read, sl.suspicion, sl.excess, sl.complete, sl.begun = view, nil, nil, Moment{}, false, time.Time{}
+	sl.pass, sl.suspicion, sl.excess = pass{view: view}, nil, Moment{}
 	sl.stability, sl.lateStart = Stability{}, Moment{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sl.proof = proof{}
 }
 
-// noteProgress records the log as verified if the read has reached offset to.
-func (s *Scrubber) noteProgress(sl *scrubbedLog, to int64) {
-	if sl.read == nil || sl.read.Offset < to {
+// noteProgress moves the bookmark, and records the log as verified if the read has reached its goal.
+func (s *Scrubber) noteProgress(sl *scrubbedLog) {
+	if sl.read == nil || sl.goal == nil {
 		return
 	}
-	sl.suspicion, sl.timesFound, sl.lateStart = nil, 0, Moment{}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	if sl.read.Offset < sl.goal.Offset {
+		if !sl.complete {
+			sl.mark.Offset = sl.saved.Offset
+		}
+		return
+	}
+
+	sl.goal, sl.suspicion, sl.timesFound, sl.lateStart = nil, nil, 0, Moment{}
+	if !sl.complete {
+		sl.mark = bookmark{Passed: time.Now()}
+	}
+	if sl.resumed {
+		sl.pass = pass{view: sl.view}
+		return
+	}
+
 	if !sl.complete {
 		sl.proof.at = time.Now()
 	}
-	sl.proof.to, sl.proof.size, sl.proof.gap, sl.complete = sl.read.proved(), sl.read.size, sl.read.gap, true
+	sl.proof.to, sl.proof.gap, sl.complete = sl.read.proved(), sl.read.gap, true
 }
 
 // confirms notes a finding, and reports whether it was found often enough in a row.
@@ -159,10 +218,7 @@ func (s *Scrubber) report(p ScrubTarget, f *finding) {
 func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partition, start, to, budget int64) (*finding, error) {
 	p := sl.p
 	if sl.read == nil || sl.read.Offset < start {
-		sl.read, sl.complete = newReading(start, p.Unhashed(), want), sl.complete && sl.read != nil
-		if !sl.complete {
-			sl.begun = sl.read.began
-		}
+		sl.read = newReading(start, p.Unhashed(), want)
 		sl.saved = *sl.read
 	}
 	for r := sl.read; r.Offset < to && budget > 0; {
@@ -186,15 +242,13 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		case err != nil:
 			return nil, err
 		}
-		if err := s.limiter.take(ctx, int64(len(raw))); err != nil {
-			return nil, err
-		}
+		sl.unpaid += int64(len(raw))
 		raw = p.AsCommitted(raw)
 		budget -= int64(len(raw))
 		r.size += int64(len(raw))
 		s.countBytes(len(raw))
 		if len(raw) == 0 {
-			r.Offset = to // compaction removed everything
+			r.Offset, r.chained = to, false // compaction removed everything
 		}
 		for gaps := p.Gaps(); len(raw) > 0; {
 			b, rest, err := kafkawire.ParseBatch(raw)

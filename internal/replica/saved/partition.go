@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -20,12 +21,15 @@ type partitionSearch struct {
 	comparison
 	search *Search
 
-	next       int64 // the offset to read
-	unreadable bool  // a part of the log was passed over
+	next       int64           // the offset to read
+	end        int64           // where this Read ends
+	last       *partlog.Header // of the newest batch that was read; nil: none
+	unreadable bool            // a part of the log was passed over
 
 	records int64
 	open    map[int64]int64 // by producer, the found records of a transaction that has not ended
 	draft   *draft          // nil while nothing is written
+	drafted int64           // its part of Store.drafted
 }
 
 func newPartitionSearch(s *Search, n int32, info broker.TopicInfo) *partitionSearch {
@@ -34,31 +38,57 @@ func newPartitionSearch(s *Search, n int32, info broker.TopicInfo) *partitionSea
 	return &partitionSearch{comparison: c, search: s, open: make(map[int64]int64)}
 }
 
-func (p *partitionSearch) read(ctx context.Context) error {
+// dropDraft deletes what was not committed.
+func (p *partitionSearch) dropDraft() {
+	if p.draft != nil {
+		_ = os.RemoveAll(p.draft.dir) // else the next start does
+	}
+
+	p.search.store.drafted.Add(-p.drafted)
+	p.draft, p.drafted = nil, 0
+}
+
+// findEnd sets the offsets to read.
+func (p *partitionSearch) findEnd(ctx context.Context) error {
 	start, end, err := p.topic.Broker.LogEnd(ctx, p.topic.Name, p.tp.Partition)
 	if err != nil {
 		return err
 	}
 	if end < p.next {
+		p.search.broken = true
 		return errReplicaChanged
 	}
 
 	p.committed, p.inCluster = p.topic.Partition(p.tp.Partition)
-	p.next = max(p.next, start, min(p.committed.Served, end))
+	if from := max(start, min(p.committed.Served, end)); from > p.next {
+		p.next, p.last = from, nil
+	}
+	p.end = end
+	return nil
+}
+
+// read reads up to the end that findEnd has set, and reports how many offsets each step has passed.
+func (p *partitionSearch) read(ctx context.Context, passed func(offsets int64)) error {
+	p.committed, p.inCluster = p.topic.Partition(p.tp.Partition)
 	defer p.forgetPeer()
 
-	for p.next < end {
-		batches, err := p.nextBatches(ctx, end)
+	for p.next < p.end {
+		before := p.clone()
+		found, err := p.examineNext(ctx)
 		if err != nil {
+			*p = before
 			return err
 		}
-		if err := p.examine(ctx, batches); err != nil {
+
+		if err := p.search.write(p, found); err != nil {
+			p.search.broken = true
 			return err
 		}
+		passed(p.next - before.next)
 	}
 
 	// Damage alone is in the committed log, which the others have. Beside signs of another writer it may hide its records.
-	if p.unreadable && p.search.mode == SaveFew && (p.records > 0 || end > p.committed.End) {
+	if p.unreadable && p.search.mode == SaveFew && (p.records > 0 || p.end > p.committed.End) {
 		return fmt.Errorf("%w, and cannot read all of partition %d: copy that partition's files; lockstep rebuild %s at this node then saves what is readable",
 			ErrNeedsOperator, p.tp.Partition, p.topic.Name)
 	}
@@ -130,18 +160,23 @@ func isDamage(err error) bool {
 	return errors.Is(err, broker.ErrMalformed)
 }
 
-// examine keeps the batches that no other broker has, and the markers that end their transactions.
-func (p *partitionSearch) examine(ctx context.Context, batches []kafkawire.Batch) error {
-	var found []byte
+// examineNext reads some batches. It returns those that no other broker has, and the markers that end their transactions.
+func (p *partitionSearch) examineNext(ctx context.Context) (found []byte, _ error) {
+	batches, err := p.nextBatches(ctx, p.end)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, b := range batches {
 		if !b.ChecksumOK() {
 			p.unreadable = true
 			continue
 		}
 
+		p.last = new(partlog.Of(b).Header)
 		unique, err := p.isUnique(ctx, b)
 		if err != nil {
-			return fmt.Errorf("compare offset %d of partition %d with another broker: %w", b.BaseOffset(), p.tp.Partition, err)
+			return nil, fmt.Errorf("compare offset %d of partition %d with another broker: %w", b.BaseOffset(), p.tp.Partition, err)
 		}
 
 		switch producer := b.ProducerID(); {
@@ -160,5 +195,5 @@ func (p *partitionSearch) examine(ctx context.Context, batches []kafkawire.Batch
 		}
 		found = append(found, b...)
 	}
-	return p.search.write(p, found)
+	return found, nil
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -67,6 +67,9 @@ const entryOverhead = 8 << 10
 
 // Search finds the records of a topic that no other broker has. One goroutine uses it.
 type Search struct {
+	// Progress is told which share of a Read is done, by offsets. It may be nil.
+	Progress func(share float64, left time.Duration)
+
 	store *Store
 	topic Topic
 	mode  Mode
@@ -74,14 +77,16 @@ type Search struct {
 	replica    string // the topic's id on the broker; empty before the first read
 	absent     bool
 	partitions []*partitionSearch
-	used       int64 // bytes in the store, with the drafts
+
+	interrupted bool // it has rested in an Unfinished
+	broken      bool // it cannot continue
 }
 
 // Search begins a search. The caller closes it.
 func (s *Store) Search(t Topic, mode Mode) *Search { return &Search{store: s, topic: t, mode: mode} }
 
 // Read reads each partition up to its present end. Another call reads what was written since. After an error the
-// search cannot continue.
+// search continues only by way of an Unfinished.
 func (s *Search) Read(ctx context.Context) error {
 	info, err := s.topic.Broker.Topic(ctx, s.topic.Name)
 	s.absent = errors.Is(err, broker.ErrNoTopic)
@@ -95,23 +100,75 @@ func (s *Search) Read(ctx context.Context) error {
 	replica := hex.EncodeToString(info.UUID[:])
 	if s.replica == "" {
 		s.replica = replica
-		for _, e := range s.store.List() {
-			s.used += e.Bytes + entryOverhead
-		}
 	}
 	if s.replica != replica {
+		s.broken = true
 		return errReplicaChanged
 	}
 
 	for n := int32(len(s.partitions)); n < info.Partitions; n++ {
 		s.partitions = append(s.partitions, newPartitionSearch(s, n, info))
 	}
+	if err := s.resume(ctx, info); err != nil {
+		return err
+	}
+	return s.readPartitions(ctx)
+}
+
+// resume begins those partitions again that have changed during an interruption.
+func (s *Search) resume(ctx context.Context, info broker.TopicInfo) error {
+	if !s.interrupted {
+		return nil
+	}
+
+	for n, p := range s.partitions {
+		valid, err := p.stillValid(ctx)
+		if err != nil {
+			return err
+		}
+		if !valid {
+			p.dropDraft()
+			s.partitions[n] = newPartitionSearch(s, int32(n), info)
+		}
+	}
+	s.interrupted = false
+	return nil
+}
+
+// readPartitions fixes all ends first, so that writers add nothing to the work.
+func (s *Search) readPartitions(ctx context.Context) error {
+	var done, total int64
 	for _, p := range s.partitions {
-		if err := p.read(ctx); err != nil {
+		if err := p.findEnd(ctx); err != nil {
+			return err
+		}
+		total += p.end - p.next
+	}
+
+	began := time.Now()
+	passed := func(offsets int64) {
+		done += offsets
+		if s.Progress != nil && done > 0 {
+			share := float64(done) / float64(total)
+			s.Progress(share, time.Duration(min(time.Since(began).Seconds()*(1-share)/share, 1e9))*time.Second)
+		}
+	}
+
+	for _, p := range s.partitions {
+		if err := p.read(ctx, passed); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// usedBytes is what Config.Limit bounds: the entries, and the drafts of all searches.
+func (s *Store) usedBytes() int64 {
+	used := s.drafted.Load()
+	for _, e := range s.List() {
+		used += e.Bytes + entryOverhead
+	}
+	return used
 }
 
 // Absent reports whether the newest Read found no such topic.
@@ -131,11 +188,14 @@ func (s *Search) write(p *partitionSearch, batches []byte) error {
 		return nil
 	}
 
-	s.used += int64(len(batches))
+	size := int64(len(batches))
 	if p.draft == nil {
-		s.used += entryOverhead
+		size += entryOverhead
 	}
-	if s.mode == SaveFew && s.used > s.store.cfg.Limit {
+	p.drafted += size
+	s.store.drafted.Add(size)
+
+	if s.mode == SaveFew && s.store.usedBytes() > s.store.cfg.Limit {
 		return fmt.Errorf("%w, more than recovery.save_bytes allows: lockstep rebuild %s at this node saves them all in data_dir, and then rebuilds the topic",
 			ErrNeedsOperator, s.topic.Name)
 	}
@@ -158,6 +218,9 @@ func (s *Search) write(p *partitionSearch, batches []byte) error {
 
 // Commit puts what was found into the store. Then the broker's topic may be deleted.
 func (s *Search) Commit() error {
+	s.broken = true
+	defer s.Close()
+
 	earlier := make(map[int32][]Entry)
 	for _, e := range s.store.List() {
 		if e.Topic == s.topic.Name && e.Replica == s.replica {
@@ -185,8 +248,6 @@ func (s *Search) Commit() error {
 // Close deletes what was not committed.
 func (s *Search) Close() {
 	for _, p := range s.partitions {
-		if p.draft != nil {
-			_ = os.RemoveAll(p.draft.dir) // else the next start does
-		}
+		p.dropDraft()
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -66,6 +67,8 @@ type Config struct {
 type Store struct {
 	cfg Config
 	dir string
+
+	drafted atomic.Int64 // bytes that searches have written and not committed
 
 	pruning  sync.Mutex // held by Prune, before deciding
 	deciding sync.Mutex // held while records are produced or discarded

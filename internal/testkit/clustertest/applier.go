@@ -47,6 +47,8 @@ type FakeReplica struct {
 	GivenUp     bool // it has records in every lost range
 	Gone        bool // ReleaseEmpty repairs the damage
 	Silent      bool // Verified does not return, as with a broker that is down
+
+	OnVerify func(context.Context, repair.VerifyRequest) repair.VerifyResponse
 }
 
 // FakeRefusals is what a FakeApplier knows of batches that its broker refuses.

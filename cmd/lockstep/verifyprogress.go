@@ -1,0 +1,41 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/repair"
+)
+
+// scrubText returns how much of a node's replicas is verified.
+func scrubText(s repair.ScrubStatus) string {
+	if s.Awaited != nil {
+		return "verifying: " + s.Awaited.String()
+	}
+
+	text := fmt.Sprintf("%d/%d partitions", s.Verified, s.Partitions)
+	if s.OldestPassSeconds > 0 {
+		text += fmt.Sprintf(", oldest pass %s ago", time.Duration(s.OldestPassSeconds)*time.Second)
+	}
+	return text
+}
+
+// exchangeProgress describes the copy or else the slowest verification. what is empty if there is neither.
+func exchangeProgress(st *status.Cluster) (percent float64, what string) {
+	if n := ownNode(st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
+		return n.Recovery.Copy.Percent, "the broker copies " + copyText(n.Recovery.Copy)
+	}
+
+	var slowest *repair.VerifyProgress
+	for _, n := range st.Nodes {
+		if n.Recovery == nil {
+			continue
+		}
+		if p := n.Recovery.Scrub.Awaited; p != nil && (slowest == nil || p.Seconds > slowest.Seconds) {
+			slowest = p
+			percent, what = p.Percent, fmt.Sprintf("node %d verifies its replicas: %s", n.ID, p)
+		}
+	}
+	return percent, what
+}

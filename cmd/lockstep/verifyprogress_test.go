@@ -1,0 +1,24 @@
+package main
+
+import (
+	"testing"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/replica/repair"
+)
+
+func TestProgressOfVerification(t *testing.T) {
+	node := func(id int32, seconds float64) status.Node {
+		awaited := &repair.VerifyProgress{Partitions: 4, Percent: 25, BytesPerSecond: 32 << 20, Seconds: seconds}
+		return status.Node{ID: id, Recovery: &monitor.RecoveryReport{Scrub: repair.ScrubStatus{Awaited: awaited}}}
+	}
+	st := status.Cluster{NodeID: 1, Nodes: []status.Node{{ID: 1}, node(2, 90), node(3, 10)}}
+	if _, got := exchangeProgress(&st); got != "node 2 verifies its replicas: 25%, 4 partitions to go, 32.0MiB/s, 1m30s left" {
+		t.Error(got)
+	}
+
+	if got := scrubText(repair.ScrubStatus{Partitions: 9, Verified: 4, OldestPassSeconds: 7200}); got != "4/9 partitions, oldest pass 2h0m0s ago" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,154 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/saved"
+)
+
+// rebuildsAtOnce bounds the attempts under way. A large topic takes hours, which the others need not wait for.
+const rebuildsAtOnce = 8
+
+// rebuildJob is what the attempts for one topic share. The attempt under way owns since and search, and the loop all else.
+type rebuildJob struct {
+	since  time.Time // when the peers were first asked to verify; zero: not yet
+	search saved.Unfinished
+
+	options apply.RebuildOptions // of the newest attempt
+	stop    context.CancelFunc   // ends the attempt under way; nil: there is none
+	asked   bool                 // a request came since the newest attempt began, and must not wait for its pause
+	retryAt time.Time
+	pause   time.Duration
+}
+
+// startOver makes the next attempt verify and search anew.
+func (j *rebuildJob) startOver() {
+	j.since = time.Time{}
+	j.search.Close()
+}
+
+type attempt struct {
+	d   apply.Damage
+	err error
+}
+
+// rebuildJobs is the state of rebuildLoop.
+type rebuildJobs struct {
+	byTopic map[uint64]*rebuildJob
+	running int
+	done    chan attempt
+}
+
+// rebuildLoop starts the attempts. Each runs in its own goroutine, because it may take long, and the loop must keep
+// releasing locks.
+func (c *rebuilder) rebuildLoop(ctx context.Context) {
+	jobs := &rebuildJobs{byTopic: make(map[uint64]*rebuildJob), done: make(chan attempt, rebuildsAtOnce)}
+	defer jobs.close()
+
+	for tick := time.Tick(rebuildEvery); ; {
+		select {
+		case <-tick:
+		case <-c.rebuilds.wake:
+			for _, j := range jobs.byTopic {
+				j.asked, j.pause = true, 0
+			}
+		case end := <-jobs.done:
+			jobs.running--
+			c.noteAttempt(end, jobs.byTopic[end.d.Topic])
+		case <-ctx.Done():
+			return
+		}
+
+		damaged := c.localDamage(c.applier.Damaged())
+		jobs.keepOnly(damaged)
+		c.releaseLocks(ctx, damaged)
+		for _, d := range damaged {
+			c.startIfDue(ctx, d, jobs)
+		}
+	}
+}
+
+// keepOnly ends the jobs of topics that are no longer damaged. releaseLocks frees their locks.
+func (jobs *rebuildJobs) keepOnly(damaged []apply.Damage) {
+	for topic, j := range jobs.byTopic {
+		switch {
+		case slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == topic }):
+		case j.stop != nil:
+			j.stop()
+		default:
+			j.search.Close()
+			delete(jobs.byTopic, topic)
+		}
+	}
+}
+
+// close waits for the attempts, whose context has ended.
+func (jobs *rebuildJobs) close() {
+	for range jobs.running {
+		<-jobs.done
+	}
+	for _, j := range jobs.byTopic {
+		j.search.Close()
+	}
+}
+
+func (c *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuildJobs) {
+	o, requested := c.rebuilds.request(d.Topic)
+	if !c.cfg.AutoRebuild && !requested && !d.Begun {
+		if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
+			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
+		}
+		return
+	}
+
+	j := jobs.byTopic[d.Topic]
+	if j == nil {
+		j = new(rebuildJob)
+		jobs.byTopic[d.Topic] = j
+	}
+	due := j.asked || !time.Now().Before(j.retryAt)
+	if !due || j.stop != nil || jobs.running == rebuildsAtOnce || ctx.Err() != nil {
+		return
+	}
+
+	// An operator may decide days later, and relies on what the replicas are then.
+	if o.Requested != j.options.Requested || o.Force != j.options.Force {
+		j.startOver()
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	j.options, j.stop, j.asked = o, cancel, false
+	jobs.running++
+	go func() {
+		defer cancel()
+		jobs.done <- attempt{d, c.rebuild(ctx, d, o, j)}
+	}()
+}
+
+// noteAttempt stores the outcome of an attempt and the time of the next one.
+func (c *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
+	j.stop = nil
+
+	switch {
+	case end.err == nil:
+		j.startOver()
+		j.retryAt, j.pause = time.Time{}, 0
+
+		c.rebuilds.mu.Lock()
+		delete(c.rebuilds.requested, end.d.Topic)
+		c.rebuilds.mu.Unlock()
+		c.rebuilds.set(end.d.Topic, end.d.Name, monitor.StageCopying, "")
+	case errors.Is(end.err, saved.ErrNeedsOperator):
+		j.startOver()
+		j.retryAt = time.Now().Add(operatorPause)
+	default:
+		j.pause = min(max(2*j.pause, minRebuildPause), maxRebuildPause)
+		j.retryAt = time.Now().Add(j.pause)
+		c.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", j.pause)
+	}
+}

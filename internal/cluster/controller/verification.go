@@ -1,0 +1,179 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// A verification has no time limit. These bound the time without progress.
+const (
+	lagPatience  = 2 * time.Second // for a node that does not know a partition or an offset yet
+	readPatience = time.Minute     // for a node that responds, and cannot read
+	callPatience = 5 * time.Minute // for a node that does not respond
+
+	minVerifyPause = 50 * time.Millisecond
+	maxVerifyPause = time.Second
+)
+
+var errNotReading = errors.New("it does not respond, and reads nothing from its broker")
+
+// verification has one node verify its replicas, up to offsets that are fixed beforehand.
+type verification struct {
+	ask   func(context.Context, repair.VerifyRequest) (repair.VerifyResponse, error)
+	since time.Time // when the wait began, maybe in an earlier attempt: what was verified since then counts
+	show  func(*repair.VerifyProgress)
+}
+
+// verificationBy returns a verification by a peer, or by this node.
+func (c *links) verificationBy(id int32, since time.Time) verification {
+	return verification{since: since, show: func(*repair.VerifyProgress) {},
+		ask: func(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
+			return c.callVerify(ctx, id, req)
+		}}
+}
+
+// run returns once each replica is verified or has failed, or the node makes no progress. Its result is from a single
+// response about all partitions, because one that was verified hours ago may be lost by now.
+func (v verification) run(ctx context.Context, all []localPartition) map[fsm.TP]peerCopy {
+	asked, fewest, progressAt := all, len(all), time.Now()
+	for {
+		response, err := v.ask(ctx, v.request(asked))
+		if err != nil {
+			return unknownCopies(all, err)
+		}
+
+		copies, open, patience := judgeResponse(response, asked)
+		if len(open) < fewest || response.Read > 0 {
+			fewest, progressAt = min(fewest, len(open)), time.Now()
+		}
+
+		idle := time.Since(progressAt)
+		over := len(open) == 0 || idle >= patience
+		switch {
+		case over && len(asked) == len(all):
+			return copies
+		case over:
+			asked = all
+			continue
+		}
+
+		asked = open
+		if response.Progress != nil {
+			v.show(response.Progress)
+		}
+		if !watch.Pause(ctx, min(max(idle, minVerifyPause), maxVerifyPause)) {
+			return unknownCopies(all, context.Cause(ctx))
+		}
+	}
+}
+
+func (v verification) request(partitions []localPartition) repair.VerifyRequest {
+	req := repair.VerifyRequest{Waited: time.Since(v.since)}
+	for _, p := range partitions {
+		req.Logs = append(req.Logs, repair.LogToVerify{TP: p.tp(), End: p.end})
+	}
+	return req
+}
+
+// judgeResponse also returns the partitions without a result, and how long they may stay so without progress.
+func judgeResponse(response repair.VerifyResponse, asked []localPartition) (copies map[fsm.TP]peerCopy, open []localPartition, patience time.Duration) {
+	proofs := make(map[uint64]map[int32]repair.PartitionProof)
+	for topic, list := range response.Proofs {
+		proofs[topic] = proofsByPartition(list)
+	}
+
+	copies, patience = make(map[fsm.TP]peerCopy), lagPatience
+	for _, p := range asked {
+		copies[p.tp()] = judgeProof(proofs[p.topic], p)
+		if copies[p.tp()].is == copyUnknown {
+			open = append(open, p)
+		}
+		if proofs[p.topic][p.number].Pending {
+			patience = readPatience
+		}
+	}
+	return copies, open, patience
+}
+
+func unknownCopies(partitions []localPartition, why error) map[fsm.TP]peerCopy {
+	copies := make(map[fsm.TP]peerCopy)
+	for _, p := range partitions {
+		copies[p.tp()] = peerCopy{why: why}
+	}
+	return copies
+}
+
+// callVerify sends one request. It waits for as long as the node announces that it reads.
+func (c *links) callVerify(ctx context.Context, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
+	read := c.scrubbedBytes(id)
+	ctx, stop := whileNil(ctx, callPatience, func() error {
+		before := read
+		read = c.scrubbedBytes(id)
+		if read == before {
+			return errNotReading
+		}
+		return nil
+	})
+	defer stop()
+
+	if id == c.cfg.Self {
+		return c.applier.Verify(ctx, req), context.Cause(ctx)
+	}
+	return askToVerify(ctx, c.node, id, req)
+}
+
+// askToVerify asks a peer. One of an older build reads a whole topic before it responds, at its scrub's rate.
+func askToVerify(ctx context.Context, peers peercall.Caller, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
+	response, err := peercall.Ask[repair.VerifyResponse](ctx, peers, id, transport.MethodVerify, req)
+	if !errors.Is(err, transport.ErrUnknownMethod) {
+		return response, err
+	}
+
+	response.Proofs = make(map[uint64][]repair.PartitionProof)
+	for _, l := range req.Logs {
+		topic := l.TP.Topic
+		if _, asked := response.Proofs[topic]; asked {
+			continue
+		}
+
+		response.Proofs[topic], err = peercall.Ask[[]repair.PartitionProof](ctx, peers, id, transport.MethodVerified, topic)
+		if err != nil {
+			return response, fmt.Errorf("it runs an older build: %w", err)
+		}
+	}
+	return response, nil
+}
+
+func (c *links) scrubbedBytes(id int32) uint64 {
+	if a := c.view.Announcements()[id]; a != nil && a.Recovery != nil {
+		return a.Recovery.Scrub.Bytes
+	}
+	return 0
+}
+
+// whileNil returns a context that ends with the first error of a periodic check. The caller calls stop.
+func whileNil(ctx context.Context, every time.Duration, check func() error) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for watch.Pause(ctx, every) {
+			if err := check(); err != nil {
+				cancel(err)
+			}
+		}
+	}()
+
+	return ctx, func() {
+		cancel(nil)
+		<-stopped
+	}
+}

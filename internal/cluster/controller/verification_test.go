@@ -1,0 +1,86 @@
+package controller
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/replica/repair"
+	"lockstep/transport"
+)
+
+func TestVerificationEndsOnlyWithoutProgress(t *testing.T) {
+	const takes = 9 * time.Hour
+	for name, c := range map[string]struct {
+		readsFor, firstLasts time.Duration
+		want                 [2]copyState
+		after                time.Duration
+	}{
+		"a slow node":                   {takes, 2 * takes, [2]copyState{copyVerified, copyVerified}, takes},
+		"it stops reading":              {time.Hour, 2 * takes, [2]copyState{copyVerified, copyUnknown}, time.Hour},
+		"it loses what it has verified": {takes, time.Hour, [2]copyState{copyWrong, copyVerified}, takes},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			v := verification{since: time.Now()}
+			v.ask = func(_ context.Context, req repair.VerifyRequest) (r repair.VerifyResponse, _ error) {
+				<-time.After(10 * time.Second)
+				r.Proofs = map[uint64][]repair.PartitionProof{7: {
+					{Partition: 0, Ready: req.Waited < c.firstLasts},
+					{Partition: 1, Ready: req.Waited >= takes, Pending: req.Waited < takes},
+				}}
+				if req.Waited < c.readsFor {
+					r.Read = 1
+				}
+				return r, nil
+			}
+
+			all := []localPartition{{topic: 7}, {topic: 7, number: 1}}
+			copies := v.run(t.Context(), all)
+			got, took := [2]copyState{copies[all[0].tp()].is, copies[all[1].tp()].is}, time.Since(v.since)
+			if got != c.want || took < c.after || took > c.after+2*readPatience {
+				t.Errorf("%s: %v after %s", name, got, took)
+			}
+		})
+	}
+}
+
+// olderPeer knows only transport.MethodVerified.
+type olderPeer struct{ asked []string }
+
+func (p *olderPeer) Call(_ context.Context, _ int32, method uint8, payload []byte) ([]byte, error) {
+	if method != transport.MethodVerified {
+		return nil, transport.ErrUnknownMethod
+	}
+	p.asked = append(p.asked, string(payload))
+	return json.Marshal([]repair.PartitionProof{{Partition: 0, Ready: true}, {Partition: 1, Ready: true}})
+}
+
+func TestVerificationByAnOlderBuild(t *testing.T) {
+	all := []localPartition{{topic: 7}, {topic: 7, number: 1}, {topic: 8}}
+	var peer olderPeer
+	response, err := askToVerify(t.Context(), &peer, 2, verification{}.request(all))
+
+	if _, open, _ := judgeResponse(response, all); err != nil || len(open) > 0 || strings.Join(peer.asked, " ") != "7 8" {
+		t.Errorf("asked for %q, %d partitions without a result: %v", peer.asked, len(open), err)
+	}
+}
+
+func TestExchangeKeepsItsWaitThroughObstacles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w exchangeWait
+		first := w.begin()
+		<-time.After(time.Hour)
+		w.end(errNoResponse)
+		if !w.begin().Equal(first) {
+			t.Error("an obstacle has voided the verification")
+		}
+
+		w.end(nil)
+		if w.begin().Equal(first) {
+			t.Error("the next exchange relies on the last one's verification")
+		}
+	})
+}
