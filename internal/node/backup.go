@@ -56,7 +56,7 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
 		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, Lacked: m.LackedBytes, Logger: n.log.Named("disk")})
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
-		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasWhole, Take: s.disk.Take, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
+		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasWhole, Take: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
 	return s, err
 }
 

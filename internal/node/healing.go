@@ -97,3 +97,9 @@ func (n *Node) spoolLimit(held int64) int64 {
 	}
 	return limit / groups
 }
+
+// admitRestored implements restore.Config.Take.
+func (n *Node) admitRestored(ctx context.Context, bytes int64, show func(why string)) error {
+	n.applier.NoteRestored(bytes)
+	return n.awaitRoom(ctx, bytes, show)
+}

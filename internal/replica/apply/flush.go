@@ -72,6 +72,9 @@ func (fl *flusher) noteHealed(bytes int) {
 	}
 }
 
+// NoteRestored counts bytes that a restore writes to the broker, which are flushed like those of a copy. Any goroutine may call it.
+func (a *Applier) NoteRestored(bytes int64) { a.flusher.noteHealed(int(bytes)) }
+
 func (fl *flusher) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
