@@ -330,6 +330,12 @@ recovery:
   # than usual. Incomplete partitions are not served.
   copy_bytes_per_second: 0
 
+  # How much of data_dir may hold the new records of partitions that the broker is
+  # still copying, for all Raft groups together. Above it, producers of those partitions
+  # may have to wait. 0: a quarter of the free space, or half of raft.log_limit_bytes
+  # if that is more.
+  spool_bytes: 0
+
   # How often the scrub begins to read each log of this node's broker, to compare
   # it with the committed data. A pass takes longer if scrub_bytes_per_second is
   # too low for that. 0s turns the scrub off.
