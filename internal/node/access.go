@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"lockstep/configs"
 	"lockstep/internal/security/aclsync"
 	"lockstep/transport"
 )
+
+// holdingsTimeout bounds the wait for a silent node's list of users, ACLs and quotas.
+const holdingsTimeout = 2 * time.Second
 
 // newAccess returns the part that syncs ACLs, quotas and users to the broker.
 func (n *Node) newAccess() (*aclsync.Enforcer, error) {
@@ -24,6 +28,8 @@ func (n *Node) newAccess() (*aclsync.Enforcer, error) {
 			return slices.DeleteFunc(n.brokerNodes(), func(id int32) bool { return id == n.cfg.Node.ID })
 		},
 		Call: func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
+			ctx, cancel := transport.WithIdleTimeout(ctx, holdingsTimeout)
+			defer cancel()
 			return n.raft.Call(ctx, node, transport.MethodHoldings, payload)
 		},
 		Current: func(ctx context.Context) error { return n.parts.Requests.AccessCurrent(ctx) }, Logger: n.log})

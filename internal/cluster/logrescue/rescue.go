@@ -169,7 +169,7 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request, 
 
 func (r *Rescuer) fetch(ctx context.Context, node int32, q request, visit func(found) error) error {
 	return decodeFound(&pages{next: func() ([]byte, error) {
-		ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+		ctx, cancel := transport.WithIdleTimeout(ctx, pageTimeout)
 		defer cancel()
 
 		page, err := peercall.Ask[[]byte](ctx, r, node, transport.MethodLostBatches, q)

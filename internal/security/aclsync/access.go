@@ -71,7 +71,7 @@ type Config struct {
 	// Keys are those of scram.key_file.
 	Keys Keys
 
-	// Peers returns the other nodes with a broker, and Call runs HandleCall on one.
+	// Peers returns the other nodes with a broker, and Call runs HandleCall on one, with a timeout.
 	Peers func() []int32
 	Call  func(ctx context.Context, node int32, payload []byte) ([]byte, error)
 

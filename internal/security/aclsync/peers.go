@@ -10,19 +10,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
-	"lockstep/transport"
 )
 
 // Users, ACLs and quotas that were set directly on a broker are not replicated. So the nodes exchange lists of them, and each
 // reports those that its own broker lacks.
-
-// peerTimeout bounds the wait for another node.
-const peerTimeout = 2 * time.Second
 
 // Holdings are a broker's unreplicated users, ACLs and quotas. They are immutable.
 type Holdings struct {
@@ -97,8 +92,6 @@ func parseHoldings(raw []byte) (*Holdings, error) {
 
 // askPeers returns the Holdings of the other nodes that respond. An older build does not.
 func (a *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
-	ctx, cancel := transport.WithIdleTimeout(ctx, peerTimeout)
-	defer cancel()
 	last := a.peers.Get()
 	all := watch.Gather(a.cfg.Peers(), func(node int32) *Holdings {
 		var known []byte

@@ -86,7 +86,7 @@ func (r *Ref) fromWholeEntry(log Log) (kafkawire.Batch, error) {
 func (r *Ref) appendTo(b []byte) []byte {
 	b = codec.AppendNumbers(b, int64(r.Command.Index), int64(r.Command.Nth), int64(r.at), int64(r.Length),
 		int64(r.Kind), int64(r.Outcome), r.Base, int64(r.Count), r.End()-r.StableAfter,
-		r.Producer, int64(r.Epoch), int64(r.Sequence), int64(r.NextBefore.Epoch), int64(r.NextBefore.Sequence^r.Sequence))
+		r.Producer, int64(r.Epoch), int64(r.Sequence), int64(r.NextBefore.Epoch), int64(r.NextBefore.Sequence))
 	b = append(b, codec.Flag(r.NextBefore.Known))
 	b = binary.LittleEndian.AppendUint32(b, r.CRC)
 	b = binary.LittleEndian.AppendUint32(b, r.headSum)
@@ -109,7 +109,7 @@ func readRef(in *codec.Reader) (r Ref) {
 	r.StableAfter = r.End() - number("unstable offsets")
 	r.Producer, r.Epoch, r.Sequence = number("producer"), int16(number("epoch")), int32(number("sequence"))
 	r.NextBefore.Epoch = int16(number("applier's epoch"))
-	r.NextBefore.Sequence = int32(number("applier's sequence")) ^ r.Sequence
+	r.NextBefore.Sequence = int32(number("applier's sequence"))
 	r.NextBefore.Known = in.Flag("applier's sequence is known")
 	r.CRC, r.headSum, r.HashBefore = in.Uint32("checksum"), in.Uint32("header's checksum"), in.Uint64("hash")
 
