@@ -233,9 +233,10 @@ raft:
   # A longer time costs less when idle.
   commit_timeout: 50ms
 
-  # How many log entries one AppendEntries has, 1 to 1024. 0 means as many as fit
-  # limits.memory_budget, at most 64. With the other defaults, that is 8 for three
-  # nodes and 3 Raft groups, and 3 for 8 Raft groups.
+  # The most log entries in one AppendEntries, 1 to 1024. With 0, only its size is
+  # limited: to 4 MiB, or one larger entry. The memory budget then counts as many
+  # entries of the largest size as fit, at most 64. With the other defaults, that is 8
+  # for three nodes and 3 Raft groups, and 3 for 8 Raft groups.
   max_append_entries: 0
 
   # How many uncommitted entries a Raft leader may have in flight, 1 to 1024.

@@ -252,7 +252,7 @@ func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
 				m.Chip = plain(s.Role)
 			}
 			if s.LagSeconds >= 1 {
-				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(s.LagBytes)
+				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(s.LagBytes) + s.TimeLeft()
 			}
 			if s.Lag > fitness.FarBehind {
 				m.Chip = warn(s.Role + ", far behind")
