@@ -397,7 +397,7 @@ limits:
   # x max_entry_bytes. Settings that do not fit are refused at start. Replication
   # needs that much only if nodes catch up on entries of the largest size.
   # Consumers' fetch sessions may take a sixteenth of this size, copies from other
-  # brokers an eighth, and the assignments of all groups a third.
+  # brokers an eighth, and the replicated state half, with a third for assignments.
   memory_budget: 1GiB
 
 topics:

@@ -1,12 +1,12 @@
 package statesize
 
 import (
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -58,7 +58,8 @@ func (r *refusals) admits(tp fsm.TP, s kafkawire.Sender, full bool) bool {
 	if !refused {
 		first, refused = r.older[w]
 	}
-	if ahead := (s.Sequence - first) & math.MaxInt32; refused && ahead > 0 && ahead < math.MaxInt32/2 {
+	awaited := partlog.Position{Next: partlog.EpochSequence{Sequence: first}}
+	if refused && s.Sequence != first && awaited.Precedes(partlog.EpochSequence{Sequence: s.Sequence}) {
 		return false
 	}
 
