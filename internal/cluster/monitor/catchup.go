@@ -3,6 +3,8 @@ package monitor
 import (
 	"math"
 	"time"
+
+	"lockstep/internal/replica/apply"
 )
 
 const (
@@ -20,16 +22,23 @@ type lagSample struct {
 	entries uint64
 }
 
-// secondsLeft notes that the broker has the entries up to one index, and should have those up to due. It returns 0 unless the
-// broker is behind and gains.
-func (p *catchUpPace) secondsLeft(now time.Time, onBroker, due uint64) float64 {
-	if onBroker >= due {
+// lagSum adds up the partitions' lag in entries, because the slowest alone shows no progress until its turn comes. It is 0 if
+// the broker has the entries up to due.
+func lagSum(st *apply.GroupStatus, applied, due uint64) uint64 {
+	if st.BrokerApplied >= due {
+		return 0
+	}
+	return st.LagSum + uint64(max(st.Partitions, 1))*(due-min(due, applied))
+}
+
+// secondsLeft notes a lagSum. It returns 0 unless the broker is behind and gains.
+func (p *catchUpPace) secondsLeft(now time.Time, lag uint64) float64 {
+	if lag == 0 {
 		p.samples = nil
 		return 0
 	}
 
 	// The rate counts from the highest lag: before that, the broker was down or lost ground.
-	lag := due - onBroker
 	for len(p.samples) > 0 && (p.samples[0].entries <= lag || now.Sub(p.samples[0].at) > catchUpWindow) {
 		p.samples = p.samples[1:]
 	}

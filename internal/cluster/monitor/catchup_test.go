@@ -3,6 +3,8 @@ package monitor
 import (
 	"testing"
 	"time"
+
+	"lockstep/internal/replica/apply"
 )
 
 func TestTimeLeftOfACatchUp(t *testing.T) {
@@ -16,7 +18,8 @@ func TestTimeLeftOfACatchUp(t *testing.T) {
 		var rep LagReport
 		for range step.seconds {
 			now, onBroker, due = now.Add(time.Second), onBroker+step.rate, due+100
-			rep.CatchUpSeconds = pace.secondsLeft(now, onBroker, due)
+			st := apply.GroupStatus{Partitions: 2, LagSum: 2 * (due - onBroker)} // BrokerApplied does not move
+			rep.CatchUpSeconds = pace.secondsLeft(now, lagSum(&st, due, due))
 		}
 		if got := rep.TimeLeft(); got != step.want {
 			t.Errorf("%+v: got %q", step, got)

@@ -145,7 +145,7 @@ func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStat
 		due = min(due, rep.AppliedIndex)
 	}
 	due = max(due, index.adoptedAt)
-	rep.CatchUpSeconds = index.pace.secondsLeft(now, st.BrokerApplied, due)
+	rep.CatchUpSeconds = index.pace.secondsLeft(now, lagSum(st, rep.AppliedIndex, due))
 	if len(st.Offline) == 0 && st.BrokerApplied >= due { // the usual case needs no second pass over the partitions
 		return &MissingReport{}
 	}

@@ -310,6 +310,7 @@ type PartitionStatus struct {
 // GroupStatus is how much of a Raft group's log the local broker has.
 type GroupStatus struct {
 	BrokerApplied   uint64            // the broker has every entry up to it, except quarantined partitions
+	LagSum          uint64            // by how many entries each partition is behind the state machine, added up
 	Partitions      int               // lanes of the group
 	Offline         []PartitionStatus // the partitions that are not ready
 	QueuedBytes     int64             // in memory on the way to the broker

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -291,8 +292,10 @@ func (f *feeder) status() GroupStatus {
 	f.checkpoints.pendingMu.Lock()
 	s.DurableIndex = f.checkpoints.durable
 	f.checkpoints.pendingMu.Unlock()
+	next := f.log.Applied().Get() + 1
 	for _, l := range f.lanes {
 		oldest, offline := l.status()
+		s.LagSum += next - min(next, cmp.Or(oldest, f.cursor+1))
 		if oldest > 0 && oldest-1 < s.BrokerApplied {
 			s.BrokerApplied = oldest - 1
 		}

@@ -153,6 +153,7 @@ func TestStuckLaneHoldsUpNoOtherCatchUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	w.await("only the stuck lane lags", func() bool { return w.applier.Status(1).LagSum == 100 })
 	if got := w.applier.Status(1).BrokerApplied; got > 1 {
 		t.Errorf("the broker counts as having entry %d", got)
 	}
