@@ -22,3 +22,16 @@ func TestProgressKeepsEndedCopies(t *testing.T) {
 		t.Errorf("the next copy would begin with %d offsets", c.ended)
 	}
 }
+
+func TestTimeLeftOfACopyThatWaitsForItsLimit(t *testing.T) {
+	c := NewFetcher(t.Context(), CopyConfig{BytesPerSecond: 1000}, nil)
+	c.runs[copyTP] = &copyRun{shown: PartitionCopy{To: 60}, read: sample{offsets: 1, cost: 1000, bytes: 1000}}
+	if left := c.Progress().Left; left >= 0 {
+		t.Errorf("nothing arrives, and %v are left", left)
+	}
+
+	c.limiter.reserve(1 << 20)
+	if left := c.Progress().Left; left.Seconds() != 60 {
+		t.Errorf("%v are left, want a minute", left)
+	}
+}

@@ -70,6 +70,9 @@ func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 		}
 	}
 	rate := c.costRate.perSecond(now)
+	if c.cfg.BytesPerSecond > 0 && c.limiter.reserve(0) > 0 { // at a low limit, batches await their hash point for minutes
+		rate = max(rate, float64(c.cfg.BytesPerSecond))
+	}
 	if rate <= 0 {
 		return -1
 	}
