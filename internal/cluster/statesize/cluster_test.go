@@ -7,9 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -30,6 +32,10 @@ func newBurst(t *testing.T, change func(*clustertest.Config)) burst {
 		c.StateLimits.Memory = room * fsm.ProducerMemory
 		change(c)
 	})
+	return withTopic(r)
+}
+
+func withTopic(r *clustertest.Rig) burst {
 	topic := r.Create(r.Members[1], "events", 1)
 	<-time.After(2 * time.Second)
 	group := clustertest.TopicGroup(topic, 0)
@@ -114,15 +120,51 @@ func TestOneSmallBudgetOnlyWarns(t *testing.T) {
 	})
 }
 
-func TestNoEvictionBesideAnOlderBuild(t *testing.T) {
+func TestLimitOnlyWarnsBesideAnOlderBuild(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBurst(t, func(c *clustertest.Config) {
 			if c.Self == 3 {
 				c.UnknownLevels = fsm.FeatureLevel - fsm.EvictionLevel + 1
 			}
 		})
-		if n, kept := b.admitted(3*room), b.idle(); n > room || kept != [3]int{n, n, n} {
+		if n, kept := b.admitted(3*room), b.idle(); n < 3*room || kept != [3]int{n, n, n} {
 			t.Errorf("%d producers are admitted, and %v kept", n, kept)
+		}
+		b.Reports(b.leader, "a warning that lets the upgrade continue", func(s status.Cluster) bool {
+			return s.Healthy && strings.Contains(fmt.Sprint(s.Warnings), "once all nodes are upgraded")
+		})
+	})
+}
+
+func TestRecreatedTopicChecksFirstSequencesAfterAWholeDay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBurst(t, func(*clustertest.Config) {})
+		var evictors []*statesize.Evictor
+		for _, m := range b.Members {
+			evictors = append(evictors, &statesize.Evictor{Node: m.Node, Logger: hclog.NewNullLogger()})
+		}
+		began := time.Now()
+		checkAfter := func(hours int) {
+			for _, e := range evictors {
+				statesize.CheckSequencesAgain(e, b.Ctx(), began.Add(time.Duration(hours)*time.Hour))
+			}
+		}
+		checkAfter(0)
+
+		b.Submit(b.leader.Node, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
+		if err := b.leader.Cluster.Requests.DeleteTopic(b.Ctx(), b.topic); err != nil {
+			t.Fatal(err)
+		}
+		b = withTopic(b.Rig)
+
+		for _, hours := range []int{23, 24, 47, 48} {
+			checkAfter(hours)
+			if a := b.send(hours, 7); (a.Code == kerr.OutOfOrderSequenceNumber.Code) != (hours == 48) {
+				t.Errorf("after %d hours a new producer begins with sequence 7: %+v", hours, a)
+			}
+		}
+		if a := b.send(0, 7); a.Code != 0 {
+			t.Errorf("a producer of the deleted topic continues: %+v", a)
 		}
 	})
 }

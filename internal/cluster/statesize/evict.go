@@ -36,7 +36,7 @@ func (e *Evictor) Run(ctx context.Context) {
 		}
 
 		e.submitAsLeader(ctx, fsm.EvictProducers{}, func(s *fsm.Group) bool { return !s.ProtectsProducers && s.HasProducers() })
-		e.checkSequencesAgain(ctx)
+		e.checkSequencesAgain(ctx, time.Now())
 		if time.Since(evicted) >= evictEvery {
 			evicted = time.Now()
 			e.evict(ctx)
@@ -46,13 +46,13 @@ func (e *Evictor) Run(ctx context.Context) {
 
 // checkSequencesAgain lets partitions check the first sequence of new producers again, a day or two after an adoption or
 // a topic's recreation. Until then producers of another cluster, whose ids may be any, continue with any sequence.
-func (e *Evictor) checkSequencesAgain(ctx context.Context) {
-	if time.Since(e.dayBegan) < fsm.ProducerExpiryMs*time.Millisecond {
+func (e *Evictor) checkSequencesAgain(ctx context.Context, now time.Time) {
+	if now.Sub(e.dayBegan) < fsm.ProducerExpiryMs*time.Millisecond {
 		return
 	}
 
 	cmd := fsm.EvictProducers{CatalogIndex: e.catalogIndex}
-	e.dayBegan = time.Now()
+	e.dayBegan = now
 	e.Node.Catalog().Read(func(s *fsm.Group) { cmd.NextProducer, e.catalogIndex = s.Catalog.NextProducer(), s.Index })
 	if cmd.CatalogIndex > 0 {
 		e.submitAsLeader(ctx, cmd, (*fsm.Group).AdmitsAnySequence)

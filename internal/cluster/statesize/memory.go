@@ -2,6 +2,7 @@ package statesize
 
 import (
 	"fmt"
+	"math"
 
 	"lockstep/fsm"
 )
@@ -11,16 +12,28 @@ import (
 type usage struct {
 	fsm.Memory
 	limit int
+
+	// upgrading suspends the limit. A state from an older release may exceed it, and nothing can be evicted yet. Besides, a
+	// rolling upgrade continues only while the cluster is healthy.
+	upgrading bool
 }
 
 func (u usage) others() int { return u.Total() - u.Producers }
 
-func (u usage) roomForProducers() int { return max(u.limit-u.Total(), u.limit/4-u.Producers) }
+// room returns the growth until the total has reached a limit and a part has used up its share.
+func (u usage) room(limit, leftOfShare int) int {
+	if u.upgrading {
+		return math.MaxInt
+	}
+	return max(limit-u.Total(), leftOfShare)
+}
 
-func (u usage) roomForGroups() int { return max(u.limit-u.Total(), u.limit/2-u.others()) }
+func (u usage) roomForProducers() int { return u.room(u.limit, u.limit/4-u.Producers) }
+
+func (u usage) roomForGroups() int { return u.room(u.limit, u.limit/2-u.others()) }
 
 // roomInCatalog ends last, because that also stops applications that are running.
-func (u usage) roomInCatalog() int { return max(u.limit/4*5-u.Total(), u.limit/2-u.others()) }
+func (u usage) roomInCatalog() int { return u.room(u.limit/4*5, u.limit/2-u.others()) }
 
 // nextMeasurement returns the growth after which the state must be measured again.
 func (u usage) nextMeasurement() int {
@@ -52,7 +65,7 @@ func (u usage) findings(ownLimit int) (problems, warnings []string) {
 		"and the limit is %d MiB; %s: raise limits.memory_budget on all nodes, or %s",
 		u.Total()>>20, u.Producers>>20, u.Groups>>20, u.Transactions>>20, u.Topics>>20, ownLimit>>20, u.consequence(ownLimit), next)
 
-	if u.Total() >= u.limit {
+	if u.Total() >= u.limit && !u.upgrading {
 		return []string{text}, nil
 	}
 	return nil, []string{text}
@@ -61,6 +74,8 @@ func (u usage) findings(ownLimit int) (problems, warnings []string) {
 func (u usage) consequence(ownLimit int) string {
 	var refused string
 	switch {
+	case u.upgrading:
+		return "it is enforced once all nodes are upgraded"
 	case u.roomInCatalog() <= 0:
 		refused = "new topics, members, offsets and transactions are refused"
 	case u.roomForGroups() <= 0:

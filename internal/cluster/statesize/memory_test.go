@@ -18,9 +18,14 @@ func TestOnlyALargePartIsRefused(t *testing.T) {
 		{Producers: 50, Topics: 50}:     {producers: true, groups: true},
 		{Transactions: 25, Groups: 100}: {groups: true, catalog: true},
 	} {
-		m := &Meter{limits: Default, memory: usage{memory, 100}}
+		m := &Meter{limits: Default, memory: usage{Memory: memory, limit: 100}}
 		if got := (refused{m.memory.roomForProducers() <= 0, m.ConsumerGroupsFull(), m.CatalogFull()}); got != want {
 			t.Errorf("%+v: %+v", memory, got)
+		}
+
+		m.memory.upgrading = true
+		if m.memory.roomForProducers() <= 0 || m.ConsumerGroupsFull() || m.CatalogFull() {
+			t.Errorf("%+v: something is refused during an upgrade", memory)
 		}
 	}
 }

@@ -35,6 +35,7 @@ type Group interface{ Read(func(*fsm.Group)) }
 type Meter struct {
 	// Set before Open.
 	AgreedLimit func() int      // the memory limit that a majority of the nodes does not exceed; 0: unknown
+	Upgrading   func() bool     // the cluster is below fsm.EvictionLevel
 	OnMeasured  func(bytes int) // gets the state's memory
 
 	limits Limits
@@ -59,8 +60,8 @@ func New[G Group](limits Limits, groups func() []G) *Meter {
 	limits.ConsumerGroups = cmp.Or(limits.ConsumerGroups, Default.ConsumerGroups)
 	limits.Memory = cmp.Or(limits.Memory, Default.Memory)
 
-	m := &Meter{AgreedLimit: func() int { return 0 }, OnMeasured: func(int) {}, limits: limits, stop: func() {},
-		due: make(chan struct{}, 1), memory: usage{limit: limits.Memory}}
+	m := &Meter{AgreedLimit: func() int { return 0 }, Upgrading: func() bool { return false }, OnMeasured: func(int) {},
+		limits: limits, stop: func() {}, due: make(chan struct{}, 1), memory: usage{limit: limits.Memory}}
 	m.read = func(f func(*fsm.Group)) {
 		for _, g := range groups() {
 			g.Read(f)
@@ -114,7 +115,7 @@ func (m *Meter) Close() { m.stop() }
 
 func (m *Meter) measure() {
 	left := m.untilDue.Load()
-	memory := usage{limit: m.limits.Memory}
+	memory := usage{limit: m.limits.Memory, upgrading: m.Upgrading()}
 	var states []int
 	consumerGroups := 0
 	m.read(func(s *fsm.Group) {

@@ -4,6 +4,7 @@ package parts
 import (
 	"slices"
 
+	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/monitor"
@@ -101,6 +102,7 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 	}
 	cfg.StateSize = p.StateSize
 	p.StateSize.AgreedLimit = func() int { return p.Monitor.Keeping().StateMemory }
+	p.StateSize.Upgrading = func() bool { return n.FeatureLevel() < fsm.EvictionLevel }
 	p.evictor = &statesize.Evictor{Meter: p.StateSize, Node: n, Away: p.Monitor.Away, Logger: cfg.Logger}
 }
 
