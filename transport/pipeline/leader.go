@@ -33,11 +33,12 @@ type Leader struct {
 	mu       sync.Mutex // guards the pipelines too
 	open     []*Pipeline
 	accepted map[int32]logEnd // by follower, if its last request outside a pipeline succeeded
+	fills    map[int32]int    // by follower, the size that its link carries in time; see adaptFill
 }
 
 // NewLeader returns a Leader without pipelines.
 func NewLeader(cfg Config) *Leader {
-	return &Leader{cfg: cfg, accepted: make(map[int32]logEnd)}
+	return &Leader{cfg: cfg, accepted: make(map[int32]logEnd), fills: make(map[int32]int)}
 }
 
 // Open starts a pipeline to a node. It owns the stream from now on.

@@ -81,7 +81,7 @@ func lastIndex(req *raft.AppendEntriesRequest) uint64 {
 // AppendEntries implements raft.AppendPipeline. One goroutine calls it, with requests of one term that
 // follow each other. Raft never gets the future of an empty request that is not sent.
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.leader.fill(req)
+	p.leader.fill(p.node, req)
 	f := &future{start: time.Now(), req: req, resp: resp, done: make(chan struct{})}
 	// Block for a configuration change, because Raft may close the pipeline right after removing the follower. Block for an empty
 	// request too, which Raft repeats in a tight loop during a leadership transfer.

@@ -1,6 +1,9 @@
 package pipeline
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -12,6 +15,10 @@ const (
 	MaxBytes = 4 << 20
 	// entryOverhead is added to each entry's size. It covers the entry's memory, and bounds their number.
 	entryOverhead = 256
+
+	leastFill    = 16 << 10
+	quickRequest = time.Second
+	slowRequest  = 5 * time.Second // below the transport's timeout
 )
 
 func sizeOf(e *raft.Log) int { return len(e.Data) + len(e.Extensions) + entryOverhead }
@@ -29,12 +36,12 @@ func (l *Leader) fitting(entries []*raft.Log) int {
 }
 
 // fill adds the following entries to a request that Raft has cut at MaxEntries.
-func (l *Leader) fill(req *raft.AppendEntriesRequest) {
+func (l *Leader) fill(node int32, req *raft.AppendEntriesRequest) {
 	if len(req.Entries) != l.cfg.MaxEntries {
 		return
 	}
 
-	entries, room := req.Entries, min(l.cfg.FillBytes, MaxBytes)
+	entries, room := req.Entries, min(l.cfg.FillBytes, l.fillFor(node))
 	for _, e := range entries {
 		room -= sizeOf(e)
 	}
@@ -53,6 +60,26 @@ func (l *Leader) fill(req *raft.AppendEntriesRequest) {
 	}
 }
 
+func (l *Leader) fillFor(node int32) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return cmp.Or(l.fills[node], MaxBytes)
+}
+
+// adaptFill learns from a request that followed a successful one. A filled request may time out while its bytes flow: on a
+// very narrow link, or if the follower is of an older release and reports no progress. The next one must then be smaller.
+func (l *Leader) adaptFill(node int32, took time.Duration, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	switch size := cmp.Or(l.fills[node], MaxBytes); {
+	case err != nil && took >= slowRequest:
+		l.fills[node] = max(size/4, leastFill)
+	case err == nil && took < quickRequest:
+		l.fills[node] = min(2*size, MaxBytes)
+	}
+}
+
 // logEnd is the end of what a follower has accepted from the leader of a term.
 type logEnd struct{ term, index uint64 }
 
@@ -64,13 +91,18 @@ func (l *Leader) Replicate(node int32, req *raft.AppendEntriesRequest, resp *raf
 	}
 
 	commit := min(req.LeaderCommitIndex, lastIndex(req)) // see commitAhead
-	if l.swapAccepted(node, logEnd{}) == (logEnd{req.Term, req.PrevLogEntry}) {
-		l.fill(req) // not while the follower is down, or Raft searches for the end of its log
+	continues := l.swapAccepted(node, logEnd{}) == logEnd{req.Term, req.PrevLogEntry}
+	if continues {
+		l.fill(node, req) // not while the follower is down, or Raft searches for the end of its log
 	}
 
 	for rest := *req; len(rest.Entries) > 0; {
-		part := l.cut(&rest, commit)
-		if err := call(&part); err != nil || !resp.Success {
+		part, began := l.cut(&rest, commit), time.Now()
+		err := call(&part)
+		if continues {
+			l.adaptFill(node, time.Since(began), err)
+		}
+		if err != nil || !resp.Success {
 			return err
 		}
 	}

@@ -1,9 +1,11 @@
 package pipeline
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -56,6 +58,43 @@ func TestRequestsAreBoundedByBytes(t *testing.T) {
 			t.Errorf("%s: %d requests, which begin %v; want %v", name, len(got), got[:min(len(got), 5)], tt.want)
 		}
 	}
+}
+
+func TestFillFollowsTheLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 10 * time.Second
+		entry := storedUpTo(1<<30, 1024-entryOverhead)
+		l := NewLeader(Config{MaxEntries: maxEntries, FillBytes: MaxBytes, Entry: entry, Term: func() uint64 { return term }})
+
+		var stored uint64
+		replicate := func(entriesPerSecond time.Duration) (timeouts, lastSize int) {
+			for range 12 {
+				req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: stored}
+				for range maxEntries {
+					req.Entries = append(req.Entries, entry(lastIndex(req)+1))
+				}
+
+				_ = l.Replicate(2, req, &raft.AppendEntriesResponse{Success: true}, func(part *raft.AppendEntriesRequest) error {
+					takes := time.Duration(len(part.Entries)) * time.Second / entriesPerSecond
+					<-time.After(min(takes, timeout))
+					if takes > timeout {
+						timeouts++
+						return os.ErrDeadlineExceeded
+					}
+					stored, lastSize = lastIndex(part), len(part.Entries)
+					return nil
+				})
+			}
+			return timeouts, lastSize
+		}
+
+		if timeouts, size := replicate(40); timeouts > 2 || size < 100 {
+			t.Errorf("on a narrow link %d requests time out, and the last good one has %d entries", timeouts, size)
+		}
+		if _, size := replicate(100_000); size != MaxBytes/1024 {
+			t.Errorf("when the link has recovered, a request has %d entries", size)
+		}
+	})
 }
 
 func TestPipelineFillsRequests(t *testing.T) {
