@@ -160,12 +160,12 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 	some := false
 	for _, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
-			copies, blocked := f.blocked(c.index, pass)
+			copies, blocked := f.blocked(c.index, pass || c.state == nil && f.spool.Bytes() > 0)
 			if blocked {
 				break
 			}
-			if c.state == nil && len(copies) > 0 {
-				continue // the checkpoint itself is durable only when the copies have ended
+			if c.state == nil && len(copies) > 0 && !f.spool.Frees(copies) {
+				continue // the checkpoint itself is durable only when the copies have ended, but frees the spool as they advance
 			}
 			c.applied, c.invalidations, c.flushes, c.copies = now, doubts, flushes, copies
 		}
@@ -207,6 +207,10 @@ func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, bloc
 // promote takes the newest applied pending checkpoint that ok accepts, and makes it the checkpoint. It returns the
 // oldest applied one that is left. Only the flusher calls it.
 func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckpoint) {
+	if f.a.ctx.Err() != nil {
+		return nil // the lanes of a node that stops are closed, and no longer say what the broker lacks
+	}
+
 	f.checkpoints.pendingMu.Lock()
 	doubts := f.checkpoints.invalidations.Load()
 	n := 0
@@ -235,11 +239,15 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 
 	c := taken[n-1]
 	f.releaseSpool(c)
-	if len(c.copies) > 0 {
-		f.spool.due = c
-	} else {
+	if len(c.copies) == 0 {
 		f.saveCheckpoint(c)
+		return waits
 	}
+
+	if c.state != nil {
+		f.spool.due = c
+	}
+	f.markIncomplete()
 	return waits
 }
 

@@ -54,7 +54,8 @@ type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	return &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
-		lanes: make(map[fsm.TP]laneInput), index: logindex.New(a.cfg.DataDir), reads: backlog.NewReads(a.brokerUp)}
+		lanes: make(map[fsm.TP]laneInput), index: logindex.New(a.cfg.DataDir), reads: backlog.NewReads(a.brokerUp),
+		spool: spooler{reads: backlog.NewReads(a.brokerUp)}}
 }
 
 func (f *feeder) noteLeaderApplied(index uint64) {

@@ -116,7 +116,7 @@ func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, err
 	return false, nil
 }
 
-// checkpointsPassLost returns an error while a new replica would get lost records from this node's Raft log.
+// checkpointsPassLost returns an error while a new replica would get lost records from this node's Raft log or spool.
 func (a *Applier) checkpointsPassLost(topic uint64) error {
 	for _, lost := range a.lost.get().OfTopic(topic) {
 		l := a.lane(lost.TP)
@@ -127,7 +127,7 @@ func (a *Applier) checkpointsPassLost(topic uint64) error {
 		if err != nil {
 			return err
 		}
-		if p := checkpoint.Partitions[lost.TP]; p == nil || p.NextOffset < lost.To {
+		if p := checkpoint.Partitions[lost.TP]; p == nil || p.NextOffset < lost.To || l.f.spool.BytesAbove(lost.TP, lost.From) > 0 {
 			return fmt.Errorf("this node's next checkpoint must first pass the lost offsets of partition %d", lost.TP.Partition)
 		}
 	}

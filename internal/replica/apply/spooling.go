@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/spool"
 )
 
@@ -26,6 +27,7 @@ const (
 // spooler is a Raft group's spool. Only the flusher uses due and failedAt.
 type spooler struct {
 	*spool.Spool
+	reads    *backlog.Reads // not the feeder's: these wait for the throttle, and other topics must not
 	limit    atomic.Int64
 	problem  atomic.Pointer[string]
 	due      *pendingCheckpoint // durable but for its copies; nil: none
@@ -73,10 +75,11 @@ func (l *lane) belowCheckpoint() bool {
 	return !p.barred && (p.acked < l.copying.target || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
 }
 
-// passesCopies reports whether checkpoints should pass the lanes that copy. They also free a full spool of finished copies.
+// passesCopies reports whether checkpoints should pass the lanes that copy. While the spool cannot be written they stay
+// pending, so that giveUpEntries finds one that the other brokers have reached.
 func (f *feeder) passesCopies() bool {
 	held, limit := f.log.Bytes()
-	return limit > 0 && held > limit/spoolShare || f.spool.full()
+	return limit > 0 && held > limit/spoolShare && f.spool.problem.Load() == nil || f.spool.full()
 }
 
 // releaseSpool deletes what the broker has on disk, now that c is durable.
@@ -96,7 +99,7 @@ func (f *feeder) passCopies(ctx context.Context) (again bool) {
 	if s.due == nil || s.due.index <= f.cache.checkpointIndex.Load() {
 		s.due = nil
 		s.problem.Store(nil)
-		return s.full()
+		return s.Bytes() > 0
 	}
 	if !hasRoom || time.Since(s.failedAt) < spoolAgain {
 		f.retakeIfCopied()

@@ -15,18 +15,21 @@ import (
 var errSpoolUnusable = errors.New("the spool does not continue the broker's log")
 
 // copyUp queues the batches from r.pos up to the log end offset of the state in r. Peers are asked only for what precedes the
-// spool, so a copy's end stays where it was when the copy began.
+// spool, so a copy's end stays where it was when the copy began, and for what a damaged file had.
 func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 	l, want := c.l, r.state(c.l.tp)
-	spooled, err := l.f.spool.Read(r.pos, want)
-	if err == nil {
-		err = c.copyWithSpool(ctx, r, want, spooled)
-		if !errors.Is(err, errSpoolUnusable) {
-			return err
+	for from := r.pos; from < want.NextOffset; from = l.f.spool.NextFile(l.tp, max(from, r.pos)) {
+		spooled, err := l.f.spool.Read(from, want)
+		if errors.Is(err, spool.ErrNotSpooled) {
+			break
 		}
-	}
 
-	if !errors.Is(err, spool.ErrNotSpooled) {
+		if err == nil {
+			err = c.copyWithSpool(ctx, r, want, spooled)
+			if !errors.Is(err, errSpoolUnusable) {
+				return err
+			}
+		}
 		l.a.log.Warn("copying spooled batches from a peer instead", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 	}
 	return c.copyFromPeers(ctx, r, want)
@@ -47,28 +50,52 @@ func (c catchUp) copyWithSpool(ctx context.Context, r *resume, want *fsm.Partiti
 	replay := l.a.fetcher.BeginReplay(repairLane{l}, r.pos, want)
 	defer replay.End()
 	for r.pos < want.NextOffset {
-		it, err := spooled.Next()
-		switch {
-		case err != nil:
-			return fmt.Errorf("%w: %w", errSpoolUnusable, err)
-		case it.End() <= r.pos:
-			previous = it
-			continue
-		case it.Base != r.pos:
-			return fmt.Errorf("%w, which ends inside the batch at offset %d", errSpoolUnusable, it.Base)
+		if err := c.replaySpooled(ctx, r, spooled, replay, &previous); err != nil {
+			return err
 		}
+	}
+	return nil
+}
 
-		if err := c.compareLast(r, &previous); err != nil {
-			return err
-		}
-		if err := replay.Admit(ctx, it.Item); err != nil {
-			return err
-		}
-		if err := c.push(ctx, it); err != nil {
-			return err
-		}
-		r.pos, r.last = it.End(), nil
-		l.a.flusher.noteHealed(it.Length)
+// replaySpooled queues the spool's next item, or makes it previous if the broker has it. Lanes take turns, or each would keep a
+// batch in memory while it waits for the throttle.
+func (c catchUp) replaySpooled(ctx context.Context, r *resume, spooled *spool.Reader, replay *repair.Replay, previous *backlog.Item) error {
+	f := c.l.f
+	if err := c.awaitRoom(ctx); err != nil {
+		return err
+	}
+
+	end, err := f.spool.reads.Begin(ctx, spooled.NextBytes())
+	if err != nil {
+		return err
+	}
+	defer end()
+
+	it, err := spooled.Next()
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", errSpoolUnusable, err)
+	case it.End() <= r.pos:
+		*previous = *it.WithoutBytes()
+		return nil
+	case it.Base != r.pos:
+		return fmt.Errorf("%w, which ends inside the batch at offset %d", errSpoolUnusable, it.Base)
+	}
+
+	if err := c.compareLast(r, previous); err != nil {
+		return err
+	}
+	if err := replay.Admit(ctx, it.Item); err != nil {
+		return err
+	}
+	if err := c.push(ctx, it); err != nil {
+		return err
+	}
+	r.pos, r.last = it.End(), nil
+	f.a.flusher.noteHealed(it.Length)
+
+	if f.load.Memory() > f.a.cfg.GroupBytes {
+		return c.awaitRoom(ctx)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -48,25 +49,50 @@ func (s *Spool) Read(from int64, want *fsm.Partition) (*Reader, error) {
 	return &Reader{Start: state.Partitions[want.TP], rest: log}, nil
 }
 
+// NextBytes returns about how much memory Next will take.
+func (r *Reader) NextBytes() int {
+	if r.advance() != nil {
+		return 0 // Next reports it
+	}
+
+	head, err := r.sc.in.Peek(frameHeadBytes)
+	if err != nil {
+		return 0
+	}
+	return int(binary.BigEndian.Uint32(head))
+}
+
 // Next returns io.EOF after the last batch.
 func (r *Reader) Next() (it backlog.Item, err error) {
-	if r.sc.at == r.sc.seg.to {
-		r.sc.close()
-		if len(r.rest) == 0 {
-			return it, io.EOF
-		}
-
-		r.sc, r.rest = scanner{seg: r.rest[0]}, r.rest[1:]
-		_, err = r.sc.begin()
+	if err := r.advance(); err != nil {
+		return it, err
 	}
 
-	if err == nil {
-		it, err = r.sc.next()
-	}
+	it, err = r.sc.next()
 	if err != nil {
 		return it, fmt.Errorf("read %s: %w", r.sc.seg.path(), err)
 	}
 	return it, nil
+}
+
+// advance opens the next file at the end of one. After an error it may be called again.
+func (r *Reader) advance() error {
+	if r.sc.at != r.sc.seg.to {
+		return nil
+	}
+
+	r.sc.close()
+	if len(r.rest) == 0 {
+		return io.EOF
+	}
+
+	next := scanner{seg: r.rest[0]}
+	if _, err := next.begin(); err != nil {
+		next.close()
+		return fmt.Errorf("read %s: %w", next.seg.path(), err)
+	}
+	r.sc, r.rest = next, r.rest[1:]
+	return nil
 }
 
 // Close may be called more than once.

@@ -58,12 +58,13 @@ func (s *Spool) Save(ctx context.Context, entries Entries, partitions []Partitio
 		all[p.TP] = w
 	}
 
-	if err := all.addEntries(ctx, entries); err != nil {
-		return err
+	err := all.addEntries(ctx, entries)
+	if err == nil {
+		parent := filepath.Dir(s.dir) // both may be new
+		err = errors.Join(all.sync(), durable.SyncDir(s.dir), durable.SyncDir(parent), durable.SyncDir(filepath.Dir(parent)))
 	}
-
-	parent := filepath.Dir(s.dir) // both may be new
-	if err := errors.Join(all.sync(), durable.SyncDir(s.dir), durable.SyncDir(parent), durable.SyncDir(filepath.Dir(parent))); err != nil {
+	if err != nil {
+		all.undo()
 		return err
 	}
 
@@ -89,8 +90,8 @@ func (s *Spool) continueAt(p Partition, state *fsm.Group) (*writer, error) {
 	}
 
 	w := &writer{spool: s, truncations: p.Truncations}
-	if last := len(log) - 1; last >= 0 && log[last].size < segmentBytes {
-		w.earlier, w.seg = log[:last], log[last]
+	if last := len(log) - 1; last >= 0 && log[last].size < segmentBytes && log[last].onDisk() {
+		w.earlier, w.seg, w.sizeBefore = log[:last], log[last], log[last].size
 		return w, nil
 	}
 
@@ -105,6 +106,7 @@ type writer struct {
 	truncations backlog.Truncations
 	earlier     []segment
 	seg         segment
+	sizeBefore  int64 // of seg, before this Save
 	buffer      []byte
 	added       bool
 }
@@ -146,6 +148,15 @@ func (w *writer) write(final bool) error {
 }
 
 type writers map[fsm.TP]*writer
+
+// undo frees the space of a Save that failed. It may have filled the disk, which the Raft log needs too.
+func (all writers) undo() {
+	for _, w := range all {
+		if w.added {
+			_ = os.Truncate(w.seg.path(), w.sizeBefore) // bytes that stay are never read
+		}
+	}
+}
 
 func (all writers) addEntries(ctx context.Context, entries Entries) error {
 	buffered := 0

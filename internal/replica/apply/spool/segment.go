@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -63,6 +64,12 @@ func (seg segment) path() string {
 	return filepath.Join(seg.dir, fmt.Sprintf(nameFormat, seg.tp.Topic, seg.tp.Partition, seg.from.offset, seg.from.hash))
 }
 
+// onDisk reports whether the file still has its size. Batches appended to one that was deleted or cut could not be read.
+func (seg segment) onDisk() bool {
+	info, err := os.Stat(seg.path())
+	return err == nil && info.Size() >= seg.size
+}
+
 func parseName(dir, name string) (seg segment, ours bool) {
 	seg.dir = dir
 	_, err := fmt.Sscanf(name, nameFormat, &seg.tp.Topic, &seg.tp.Partition, &seg.from.offset, &seg.from.hash)
@@ -84,7 +91,7 @@ func (seg segment) upTo(offset int64) (segment, error) {
 		_, err = sc.next()
 	}
 
-	if errors.Is(err, errDamaged) {
+	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
 		return seg, nil
 	}
 	return seg, err

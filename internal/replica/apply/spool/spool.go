@@ -121,6 +121,27 @@ func (s *Spool) Bytes() int64 {
 // BytesAbove returns about how much the spool has of a partition from an offset on.
 func (s *Spool) BytesAbove(tp fsm.TP, offset int64) int64 { return sizeOf(above(s.get(tp), offset)) }
 
+// NextFile returns the offset at which a partition goes on after the file that a Read from an offset begins with.
+func (s *Spool) NextFile(tp fsm.TP, from int64) int64 {
+	if log := above(s.get(tp), from); len(log) > 0 {
+		return log[0].to.offset
+	}
+	return beyondEveryLog
+}
+
+// Frees reports whether Release would delete a file.
+func (s *Spool) Frees(keepFrom map[fsm.TP]int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for tp, log := range s.logs {
+		if offset, listed := keepFrom[tp]; !listed || log[0].to.offset <= offset {
+			return true
+		}
+	}
+	return false
+}
+
 // Release deletes all but the listed partitions, and what those have below their offset.
 func (s *Spool) Release(keepFrom map[fsm.TP]int64) error {
 	var unwanted []segment

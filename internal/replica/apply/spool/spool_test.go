@@ -204,6 +204,41 @@ func TestSpaceIsFreedBySegments(t *testing.T) {
 	}
 }
 
+func TestFailedSaveGivesItsSpaceBack(t *testing.T) {
+	w := newWorld(t)
+	w.send(1, 10)
+	w.send(2, bufferBytes/2)
+	w.save(1, 2)
+
+	g, _ := w.at(2)
+	entries := Entries{State: g, Last: 5, Entry: func(index uint64) ([]byte, error) {
+		if index == 5 {
+			return nil, io.ErrUnexpectedEOF
+		}
+		return w.entries[index-1], nil
+	}}
+	if w.Save(t.Context(), entries, []Partition{{TP: orders, Start: g.Partitions[orders]}}) == nil {
+		t.Fatal("an unreadable entry was saved")
+	}
+
+	info, err := os.Stat(w.get(orders)[0].path())
+	w.must(err)
+	if info.Size() != w.Bytes() {
+		t.Errorf("the file has %d bytes, of which %d are counted", info.Size(), w.Bytes())
+	}
+	w.has(1, 2)
+}
+
+func TestSaveGoesOnFromInsideADeletedFile(t *testing.T) {
+	w := newWorld(t)
+	w.send(5, 10)
+	w.save(1, 4)
+	w.must(os.RemoveAll(w.dir))
+
+	w.save(3, 6)
+	w.has(3, 6)
+}
+
 func FuzzDecodeItem(f *testing.F) {
 	seed, _ := appendItem(nil, &backlog.Item{Item: partlog.Item{Header: partlog.Header{Count: 1}, Batch: make([]byte, 70)}})
 	f.Add(seed[frameHeadBytes:])
