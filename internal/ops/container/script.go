@@ -64,6 +64,8 @@ func (b *Broker) begin(purpose string) *script {
 	w, p := new(script), b.Project
 	w.line("#!/bin/sh\n# " + purpose + "\n# Written by lockstep init. Run it as you run docker compose.")
 	w.line("set -eu")
+	// lockstep would print its help and succeed, and the script would go on to stop the broker.
+	w.line(`for word in "$@"; do case $word in -h | --help) echo %s && exit ;; esac; done`, purpose)
 	w.line("trap 'exit 1' HUP INT TERM")
 	w.line(`fail() { printf '%%s\n' "${0##*/}: $*" >&2; exit 1; }`)
 	w.line(`folder=$(cd -- "$(dirname -- "$0")" && pwd)`)

@@ -59,10 +59,10 @@ func newScripted(t *testing.T, text string) *scripted {
 }
 
 // run returns what the script has asked of docker, and the installed Compose file.
-func (s *scripted) run(script, fail string, succeeds bool) (asked, installed string) {
+func (s *scripted) run(script, fail string, succeeds bool, args ...string) (asked, installed string) {
 	s.Helper()
 	_ = os.Remove(filepath.Join(s.home, "asked"))
-	cmd := exec.CommandContext(s.Context(), "sh", filepath.Join(s.home, script))
+	cmd := exec.CommandContext(s.Context(), "sh", append([]string{filepath.Join(s.home, script)}, args...)...)
 	cmd.Env = []string{"PATH=" + s.home + ":" + os.Getenv("PATH"), "RECORDS=" + s.home, "FAIL=" + fail}
 	if out, err := cmd.CombinedOutput(); (err == nil) != succeeds {
 		s.Fatalf("%s, where %s fails: %v\n%s", script, fail, err, out)
@@ -114,4 +114,22 @@ func TestRefusedExchangeStopsNothing(t *testing.T) {
 	if asked, installed := s.run(ExchangeScript, "nothing", true); strings.Count(installed, exchangeMark) != 1 || !strings.HasPrefix(installed, before) || strings.Contains(asked, "begin") {
 		t.Errorf("%s\n%s", asked, installed)
 	}
+}
+
+func TestAskingAScriptForHelpStopsNothing(t *testing.T) {
+	s := newScripted(t, withoutVolume)
+	for _, script := range []string{MoveScript, ExchangeScript} {
+		for _, flag := range []string{"-h", "--help"} {
+			if asked, _ := s.run(script, "nothing", true, flag); asked != "" {
+				t.Errorf("%s %s asks\n%s", script, flag, asked)
+			}
+		}
+		s.run(script, "nothing", true)
+	}
+}
+
+func TestMoveScriptPassesItsArgumentsToTheDoctor(t *testing.T) {
+	s := newScripted(t, withoutVolume)
+	s.run(MoveScript, "--command-config admin.properties", false, "--command-config", "admin.properties")
+	s.run(MoveScript, "doctor --config", true, "--without-doctor")
 }
