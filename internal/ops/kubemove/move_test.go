@@ -1,6 +1,7 @@
 package kubemove
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,7 @@ type cluster struct {
 	restarts    int
 	lookups     int
 	services    map[string]string // by name, the last patch
+	pods        string            // replaces the list of pods
 }
 
 func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -60,7 +62,7 @@ func (c *cluster) object(path string) string {
 	broker := fmt.Sprintf(`{"metadata": {"name": "kafka-0", "uid": "old%s"}, "status": {"phase": "Running", "podIP": %q}}`, strings.Repeat("er", c.restarts), ip)
 	switch path {
 	case "pods":
-		return `{"items": [` + broker + `]}`
+		return cmp.Or(c.pods, `{"items": [`+broker+`]}`)
 	case "pods/kafka-0":
 		return broker
 	case "pods/lockstep-1":
