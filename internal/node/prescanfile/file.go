@@ -86,6 +86,9 @@ func makeDir(dir string) error {
 	if err := makeDir(parent); err != nil {
 		return err
 	}
+	if os.Geteuid() == 0 && othersMayWrite(parent) { // the node may be any of them, and could not start in a directory of root
+		return fmt.Errorf("%s does not exist: create it for the node's user", dir)
+	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
@@ -93,6 +96,12 @@ func makeDir(dir string) error {
 		return err
 	}
 	return durable.SyncDir(parent)
+}
+
+// othersMayWrite reports whether a directory is writable for more users than its owner.
+func othersMayWrite(dir string) bool {
+	info, err := os.Stat(dir)
+	return err == nil && info.Mode()&0o022 != 0
 }
 
 // ownLike calls chown with the owner and group of a path, if this process may give files away.

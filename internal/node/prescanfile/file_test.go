@@ -37,3 +37,18 @@ func TestNodeCanReadWhatTheDoctorSaves(t *testing.T) {
 	}
 	savedIn(dir)
 }
+
+func TestRootDoesNotGuessTheOwnerOfDataDir(t *testing.T) {
+	for _, mode := range []os.FileMode{0o770, 0o777} {
+		shared := t.TempDir()
+		if err := os.Chmod(shared, mode); err != nil {
+			t.Fatal(err)
+		}
+
+		err := Of(configs.Config{DataDir: filepath.Join(shared, "data")}).Save(nil)
+		made, _ := os.ReadDir(shared)
+		if root := os.Geteuid() == 0; (err != nil) != root || (len(made) == 0) != root {
+			t.Errorf("in a directory of mode %o: %v, and %v is made", mode, err, made)
+		}
+	}
+}

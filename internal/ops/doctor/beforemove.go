@@ -86,6 +86,8 @@ func formerListener(cfg configs.Config, protocol string) (addr, name string) {
 	return net.JoinHostPort(host, port), name
 }
 
+var errInterrupted = errors.New("interrupted while reading the topics: run doctor again to continue")
+
 // ExamineBeforeMove runs doctor's checks while the broker is still on its old port, without its new listeners.
 func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []Finding, err error) {
 	own := newBrokerLists(bc)
@@ -114,6 +116,9 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 	var moved []Check
 	m := newMove(cfg, own, examined)
 	err = m.readAndSave(ctx, bc, own, file, bars)
+	if ctx.Err() != nil {
+		return nil, errors.Join(errInterrupted, m.Unsaved)
+	}
 	if err != nil {
 		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
 		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"

@@ -87,8 +87,14 @@ func (m *Move) topics() (out []Finding) {
 	return append(out, m.pause())
 }
 
-// assumedOpening is how long a node is assumed to need for each partition, apart from reading it.
-const assumedOpening = 5 * time.Millisecond
+const (
+	// assumedOpening is how long a node is assumed to need for each partition, apart from reading it.
+	assumedOpening = 5 * time.Millisecond
+	// assumedAdopting is the same for each topic, whose configs the broker changes one after the other.
+	assumedAdopting = 50 * time.Millisecond
+	// readInLongPause is about how many bytes a node reads in longPause.
+	readInLongPause = 2 << 30
+)
 
 // pause forecasts how much longer than the broker's restart clients wait.
 func (m *Move) pause() Finding {
@@ -96,12 +102,16 @@ func (m *Move) pause() Finding {
 	wait := m.Reading
 	for _, t := range m.Topics {
 		bytes += t.Bytes
-		wait += time.Duration(t.Partitions) * assumedOpening
+		wait += assumedAdopting + time.Duration(t.Partitions)*assumedOpening
 	}
 
 	read := fmt.Sprintf("%s with %d MiB", topics(len(m.Topics)), bytes>>20)
 	if m.Unsaved != nil {
-		return Finding{Severity: Warning, What: fmt.Sprintf("%s, read but not saved for the node: %v", read, m.Unsaved),
+		severity := Warning
+		if bytes > readInLongPause { // only an error stops move.sh, and the manual's line that restarts the broker
+			severity = Error
+		}
+		return Finding{Severity: severity, What: fmt.Sprintf("%s, read but not saved for the node: %v", read, m.Unsaved),
 			Why: "the node would read every record again while clients wait", Next: "remove that cause, and run doctor again, as root or as the node's user"}
 	}
 

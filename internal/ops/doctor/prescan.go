@@ -25,6 +25,8 @@ const (
 	// shortPass is the duration of a pass after which too little is new for another.
 	shortPass = time.Second
 	showEvery = 200 * time.Millisecond
+	// maxRepeats bounds the passes that are made because a topic could not be read.
+	maxRepeats = 5
 )
 
 // inspected is a broker on which Lockstep manages no topic yet.
@@ -80,18 +82,31 @@ func (m *Move) read(ctx context.Context, bc broker.Config, own brokerLists, pres
 	b := inspected{own, broker.NewReaders(bc, readAtOnce)}
 	defer func() { err = errors.Join(err, b.readers.Close()) }()
 
+	var before time.Duration
+	repeats := 0
 	for what := "reading the topics"; ; what = "reading what was written meanwhile" {
-		before, began := m.Reading, time.Now()
+		began := time.Now()
 		stop := showProgress(ctx, bars, prescan, what)
 		m.Topics, err = readTopics(ctx, b, prescan)
 		stop()
 
 		m.Reading = time.Since(began)
-		if err != nil || !worthAnotherPass(before, m.Reading) {
+		switch {
+		case err != nil:
 			return err
+		case repeats < maxRepeats && slices.ContainsFunc(m.Topics, mayBeReadLater):
+			repeats++
+			before = 0 // the next pass reads the rest of that topic, so it may well be longer
+		case worthAnotherPass(before, m.Reading):
+			before = m.Reading
+		default:
+			return nil
 		}
 	}
 }
+
+// mayBeReadLater reports whether a topic's error may pass, as that of a busy broker or of a topic that is being created.
+func mayBeReadLater(t MovedTopic) bool { return t.Err != nil && !broker.IsPermanent(t.Err) }
 
 // worthAnotherPass takes the durations of the last two passes, 0 for none. Passes must get shorter, so they end.
 func worthAnotherPass(before, last time.Duration) bool {

@@ -144,3 +144,13 @@ func TestRenew(t *testing.T) {
 		t.Errorf("the new key has the mode %o", got)
 	}
 }
+
+func TestStepsRunTheDoctorJustBeforeTheRestart(t *testing.T) {
+	s := newSite(t, plainBroker).create()
+	installed := must(Install(InstallOptions{Folder: s.file(1, ""), BrokerFile: s.Source.File, Group: os.Getgid()}))
+	for _, steps := range []string{s.steps, installed} {
+		if !strings.Contains(steps, "lockstep doctor && systemctl restart kafka") {
+			t.Errorf("clients would wait for what is written after the first doctor:\n%s", steps)
+		}
+	}
+}

@@ -151,7 +151,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
 		w.command("%s doctor%s", p.program(first), o.Source.flags())
-		w.command("systemctl restart kafka && systemctl enable --now lockstep")
+		w.command("%s doctor%s && %s", p.program(first), o.Source.flags(), restartBroker)
 	}
 	for _, n := range others {
 		w.start(p, n)
@@ -169,6 +169,10 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place that is none of these machines. Whoever has its %s can be any node, and lockstep init add and renew need it.", shellWord(o.Dir), ownCAKey)))
 	return w.String()
 }
+
+// restartBroker puts the node in front of its broker. In a move it follows a second doctor, which reads what was written since
+// the first, so that clients need not wait for that.
+const restartBroker = "systemctl restart kafka && systemctl enable --now lockstep"
 
 // flags returns the flags with which doctor reaches the broker before its restart.
 func (s Source) flags() (text string) {
@@ -260,7 +264,11 @@ func (in *installer) steps() string {
 		if slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) {
 			w.command("%s doctor", program)
 		}
-		w.command("systemctl restart kafka && systemctl enable --now lockstep")
+		if in.inService() && !in.hasRun() {
+			w.command("%s doctor && %s", program, restartBroker)
+		} else {
+			w.command(restartBroker)
+		}
 	}
 	w.notes(in.notes)
 	return w.String()
