@@ -29,6 +29,9 @@ const groupsTimeout = 2 * time.Minute
 // shareReaders is how many partitions are read for share groups at the same time.
 const shareReaders = 4
 
+// lastBatchReaders is how many partitions read their last batch at the same time.
+const lastBatchReaders = 4
+
 // Back-off of readFeatures.
 const (
 	minFeaturesPause = time.Second
@@ -43,6 +46,7 @@ type localBroker struct {
 	cfg      broker.Config
 	scans    *broker.Readers
 	shares   *broker.Readers // for share groups, which never wait behind a copy or a scan
+	lasts    *broker.Readers // for LastBatch
 	space    *broker.Admin   // for disk usage requests, so that topic changes do not delay them
 	health   *broker.Health
 	examiner *examine.Examiner // owned by the health check's goroutine
@@ -65,6 +69,7 @@ type localBroker struct {
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
 		shares: broker.NewReaders(cfg, shareReaders), logConnections: newLogConnections(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
+	b.lasts = broker.NewReaders(cfg, lastBatchReaders)
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
@@ -88,7 +93,7 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.space.Close())
+	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.lasts.Close(), b.space.Close())
 }
 
 // watch reads the broker's features and checks its settings whenever the broker comes up. A starting Kafka responds
@@ -243,6 +248,12 @@ func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
 
 // WaitUp implements apply.Broker.
 func (b *localBroker) WaitUp(ctx context.Context) error { return b.health.WaitUp(ctx) }
+
+// LastBatch implements apply.Broker. Every partition asks when it connects, and clients wait for that. So these reads, which may
+// need the broker's disk, run side by side, and no request for an offset queues behind them.
+func (b *localBroker) LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error) {
+	return b.lasts.LastBatch(ctx, topic, partition, end)
+}
 
 // Session implements apply.Broker.
 func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
