@@ -128,7 +128,8 @@ type bound struct {
 	count, limit float64
 }
 
-// bounds allow for what varies in an idle node, such as a segment of each Raft log.
+// bounds allow for what varies in an idle node, such as a segment of each Raft log. The snapshots also grow by about 60 KiB,
+// in tables that have bounds of their own: the last 1,000 deleted topics, and the spans of the records that stay.
 func (c *cluster) bounds(now, afterN level) []bound {
 	all := []bound{
 		{"live heap in MiB", now.heap / MiB, afterN.heap/MiB + 2},
@@ -136,7 +137,7 @@ func (c *cluster) bounds(now, afterN level) []bound {
 		{"open files", now.openFiles, afterN.openFiles + 15},
 		{"files in data_dir", now.files, afterN.files + 3*churnGroups},
 		{"data_dir in MiB", now.dataDir / MiB, afterN.dataDir/MiB + 2*churnGroups},
-		{"snapshots in KiB", now.snapshots / KiB, afterN.snapshots/KiB + 64},
+		{"snapshots in KiB", now.snapshots / KiB, afterN.snapshots/KiB + 96},
 	}
 	if !c.embedded { // that broker has no expiry
 		all = append(all, bound{"the broker's producers", now.brokerProducers, afterN.brokerProducers + float64(sink.partitions)})
