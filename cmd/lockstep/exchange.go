@@ -94,7 +94,7 @@ func (s *exchangeStep) command(cmd *cobra.Command, wait time.Duration, waitUsage
 	}
 	connectToOne(cmd, &s.addr, "the node whose broker is exchanged")
 	needsToken(cmd)
-	cmd.Flags().DurationVar(&s.wait, "wait", wait, waitUsage)
+	cmd.Flags().DurationVar(&s.wait, "wait", wait, waitUsage+"; if not given, it counts from the last progress")
 	return cmd
 }
 
@@ -156,11 +156,12 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 	var showing sync.WaitGroup
 	defer showing.Wait()
 	defer cancel()
-	showing.Go(func() { s.showProgress(ctx, client, bar, waiting.Get) })
+	deadline := newWaitDeadline(s.wait, cmd.Flags().Changed("wait"))
+	showing.Go(func() { s.showProgress(ctx, client, bar, waiting.Get, deadline) })
 
-	for end := time.Now().Add(s.wait); ; {
+	for {
 		result, err := client.Exchange(ctx, s.addr, s.name, s.leave)
-		if err != nil || result.Waiting == "" || len(result.Refusals) > 0 || !time.Now().Before(end) {
+		if err != nil || result.Waiting == "" || len(result.Refusals) > 0 || deadline.passed() {
 			return result, err
 		}
 
@@ -172,11 +173,12 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 }
 
 // showProgress follows the status until ctx ends, because one request lasts as long as the verification.
-func (s *exchangeStep) showProgress(ctx context.Context, client *admin.Client, bar *progress.Bar, waiting func() string) {
+func (s *exchangeStep) showProgress(ctx context.Context, client *admin.Client, bar *progress.Bar, waiting func() string, deadline *waitDeadline) {
 	for watch.Pause(ctx, statusAskEvery) {
 		st, _, err := client.Status(ctx, s.addr)
 		if percent, what := exchangeProgress(&st); err == nil && what != "" {
 			bar.SetPercent(int64(percent), what)
+			deadline.note(percent)
 		} else {
 			bar.Set(0, 0, waiting())
 		}

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 )
 
 // scrubText returns how much of a node's replicas is verified.
@@ -39,3 +40,27 @@ func exchangeProgress(st *status.Cluster) (percent float64, what string) {
 	}
 	return percent, what
 }
+
+// waitDeadline says when an exchange stops repeating its request. Unless it is fixed, it counts from the last progress:
+// otherwise a moment's obstacle would end the command after hours of verification.
+type waitDeadline struct {
+	wait    time.Duration
+	fixed   bool
+	from    watch.Value[time.Time]
+	percent float64 // only note uses it
+}
+
+func newWaitDeadline(wait time.Duration, fixed bool) *waitDeadline {
+	d := &waitDeadline{wait: wait, fixed: fixed}
+	d.from.Set(time.Now())
+	return d
+}
+
+func (d *waitDeadline) note(percent float64) {
+	if percent > d.percent && !d.fixed {
+		d.from.Set(time.Now())
+	}
+	d.percent = percent
+}
+
+func (d *waitDeadline) passed() bool { return time.Since(d.from.Get()) >= d.wait }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
@@ -21,4 +23,19 @@ func TestProgressOfVerification(t *testing.T) {
 	if got := scrubText(repair.ScrubStatus{Partitions: 9, Verified: 4, OldestPassSeconds: 7200}); got != "4/9 partitions, oldest pass 2h0m0s ago" {
 		t.Error(got)
 	}
+}
+
+func TestExchangeWaitsFromItsLastProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, fixed := range []bool{false, true} {
+			d := newWaitDeadline(time.Minute, fixed)
+			for _, want := range []bool{fixed, true} { // the second report is no progress
+				<-time.After(time.Hour)
+				d.note(40)
+				if d.passed() != want {
+					t.Errorf("fixed %t: passed is not %t", fixed, want)
+				}
+			}
+		}
+	})
 }

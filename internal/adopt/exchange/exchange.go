@@ -136,6 +136,13 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error
 	if !a.proceed(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
 		return Result{Waiting: a.Waiting}, nil // drops the "left behind" warnings, which do not apply yet
 	}
+
+	// That may have taken hours, in which the broker got a topic of its own, or a replica was quarantined.
+	a = Result{}
+	s, err = e.cfg.Cluster.Standing(ctx)
+	if !a.proceed(err) || !a.proceed(e.checkBroker(ctx, &a, s, leave)) {
+		return a, nil
+	}
 	return a, e.drain(ctx, &a, old)
 }
 
