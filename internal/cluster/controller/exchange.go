@@ -26,6 +26,8 @@ const catchUpFor = 3 * time.Second
 const (
 	// sameWaitFor is how soon an attempt must follow a failed one to keep what that has verified.
 	sameWaitFor = 10 * time.Minute
+	// lastChecksFor is the same after a success, because one of the checks that follow it may have to be repeated.
+	lastChecksFor = time.Minute
 	// A verification that took longer than confirmAfter is followed by one more, of what was written meanwhile.
 	confirmAfter = time.Minute
 )
@@ -194,15 +196,15 @@ type (
 
 // exchangeWait remembers when an operator began to wait. The command repeats its request after each obstacle.
 type exchangeWait struct {
-	mu            sync.Mutex
-	since, failed time.Time
+	mu           sync.Mutex
+	since, until time.Time
 }
 
 func (w *exchangeWait) begin() (since time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if time.Since(w.failed) > sameWaitFor {
+	if time.Now().After(w.until) {
 		w.since = time.Now()
 	}
 	return w.since
@@ -212,9 +214,9 @@ func (w *exchangeWait) end(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.failed = time.Time{}
+	w.until = time.Now().Add(lastChecksFor)
 	if err != nil {
-		w.failed = time.Now()
+		w.until = time.Now().Add(sameWaitFor)
 	}
 }
 

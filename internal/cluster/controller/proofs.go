@@ -17,6 +17,9 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
+// staleAfter is the age from which a peer's response is asked for again before it is relied on.
+const staleAfter = 5 * time.Second
+
 // othersComplete returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
 // that the local replica may be deleted. tally defines "enough". A proof is a peer's verification result.
 func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
@@ -24,9 +27,20 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 	if err != nil {
 		return err
 	}
-	t := newTally(local, d, c.applier.Dispensable(ctx, d.Topic), force)
-	c.askProofs(ctx, d, t, since)
-	why, stuck := t.result()
+
+	ask := func() (why error, stuck bool) {
+		t := newTally(local, d, c.applier.Dispensable(ctx, d.Topic), force)
+		c.askProofs(ctx, d, t, since)
+		return t.result()
+	}
+
+	// One peer may have finished hours before another, and lost its replica since. The same offsets need no more reading.
+	began := time.Now()
+	why, stuck := ask()
+	if why == nil && time.Since(began) > staleAfter {
+		why, stuck = ask()
+	}
+
 	if stuck {
 		c.waitForOperator(d, why.Error())
 	} else if why != nil {

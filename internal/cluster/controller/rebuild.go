@@ -239,10 +239,10 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 			job.since = time.Now()
 		}
 		c.rebuilds.noteVerifying(d.Topic, d.Name)
-		o.Confirm = func(ctx context.Context) error { return c.othersComplete(ctx, d, o.Force, job.since) }
-		if err := o.Confirm(ctx); err != nil {
+		if err := c.othersComplete(ctx, d, o.Force, job.since); err != nil {
 			return errors.Join(err, c.giveUpLock(ctx, d.Topic))
 		}
+		o.Confirm = func(ctx context.Context) error { return c.othersComplete(ctx, d, o.Force, job.sinceForDeletion()) }
 	}
 
 	c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")

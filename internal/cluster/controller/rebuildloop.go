@@ -14,9 +14,13 @@ import (
 // rebuildsAtOnce bounds the attempts under way. A large topic takes hours, which the others need not wait for.
 const rebuildsAtOnce = 8
 
-// rebuildJob is what the attempts for one topic share. The attempt under way owns since and search, and the loop all else.
+// longestRest is how long all pauses between attempts may be before what the peers have verified is too old.
+const longestRest = time.Hour
+
+// rebuildJob is what the attempts for one topic share. The attempt under way owns since, rested and search, and the loop all else.
 type rebuildJob struct {
-	since  time.Time // when the peers were first asked to verify; zero: not yet
+	since  time.Time     // when the peers were first asked to verify; zero: not yet
+	rested time.Duration // in pauses since then
 	search saved.Unfinished
 
 	options apply.RebuildOptions // of the newest attempt
@@ -28,8 +32,17 @@ type rebuildJob struct {
 
 // startOver makes the next attempt verify and search anew.
 func (j *rebuildJob) startOver() {
-	j.since = time.Time{}
+	j.since, j.rested = time.Time{}, 0
 	j.search.Close()
+}
+
+// sinceForDeletion begins a new wait if the rebuild was blocked for long, as by a broker that was down for days. It does so
+// only before the deletion, so that peers do not read again and again for a rebuild that stays blocked.
+func (j *rebuildJob) sinceForDeletion() time.Time {
+	if j.rested > longestRest {
+		j.since, j.rested = time.Now(), 0
+	}
+	return j.since
 }
 
 type attempt struct {
@@ -111,6 +124,10 @@ func (c *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 		j = new(rebuildJob)
 		jobs.byTopic[d.Topic] = j
 	}
+	if j.stop != nil && o.Force && !j.options.Force && !d.Begun {
+		j.stop() // it has no time limit, and may wait for a peer that is no longer needed
+	}
+
 	due := j.asked || !time.Now().Before(j.retryAt)
 	if !due || j.stop != nil || jobs.running == rebuildsAtOnce || ctx.Err() != nil {
 		return
@@ -148,7 +165,7 @@ func (c *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 		j.retryAt = time.Now().Add(operatorPause)
 	default:
 		j.pause = min(max(2*j.pause, minRebuildPause), maxRebuildPause)
-		j.retryAt = time.Now().Add(j.pause)
+		j.retryAt, j.rested = time.Now().Add(j.pause), j.rested+j.pause
 		c.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", j.pause)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
@@ -63,5 +64,43 @@ func TestAttemptsOfARebuildAreOneWait(t *testing.T) {
 			})
 		})
 		r.Until("the rebuild", func() bool { return len(r.Members[3].Applier.Damaged()) == 0 })
+	})
+}
+
+func TestRebuildNoticesALossAtThePeerThatFinishedFirst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+			one := r.Members[1].Applier
+			verifying(r, func(_ uint64, waited time.Duration) []repair.PartitionProof {
+				if waited < 6*time.Second {
+					return []repair.PartitionProof{{Pending: true}}
+				}
+				one.Edit(func() { one.Proofs[0] = repair.PartitionProof{Reason: "quarantined corrupt"} })
+				return proofsOf(0, 0, 0)
+			})
+		})
+
+		<-time.After(8 * time.Second)
+		if _, rebuilt := rebuildCalls(r.Members[3].Applier); len(rebuilt) > 0 {
+			t.Fatal("the replica was deleted")
+		}
+		awaitStage(r, r.Members[3], monitor.StageFrozen)
+	})
+}
+
+func TestForceDoesNotWaitForASlowPeer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+			verifying(r, func(uint64, time.Duration) []repair.PartitionProof { return []repair.PartitionProof{{Pending: true}} })
+		})
+		m := r.Members[3]
+		awaitStage(r, m, monitor.StageVerifying)
+
+		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		r.Until("the rebuild", func() bool { return len(m.Applier.Damaged()) == 0 })
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/internal/replica/repair"
 	"lockstep/transport"
 )
@@ -79,8 +81,35 @@ func TestExchangeKeepsItsWaitThroughObstacles(t *testing.T) {
 		}
 
 		w.end(nil)
+		if !w.begin().Equal(first) {
+			t.Error("an obstacle after the verification has voided it")
+		}
+
+		<-time.After(2 * time.Minute)
 		if w.begin().Equal(first) {
 			t.Error("the next exchange relies on the last one's verification")
+		}
+	})
+}
+
+func TestRebuildThatWasBlockedForLongVerifiesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := rebuilder{links: links{log: hclog.NewNullLogger()}}
+		j := &rebuildJob{since: time.Now()}
+		ageAfter := func(attempts int, each time.Duration) time.Duration {
+			for range attempts {
+				<-time.After(each)
+				c.noteAttempt(attempt{err: errNoResponse}, j)
+				<-time.After(j.pause)
+			}
+			return time.Since(j.sinceForDeletion())
+		}
+
+		if age := ageAfter(1000, time.Minute); age != 0 {
+			t.Errorf("the deletion relies on what was read %s ago", age)
+		}
+		if age := ageAfter(3, 9*time.Hour); age < 27*time.Hour {
+			t.Errorf("long attempts have voided the verification: %s", age)
 		}
 	})
 }

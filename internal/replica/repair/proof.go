@@ -197,10 +197,12 @@ func (v *verification) choosePass(ctx context.Context, sl *scrubbedLog) {
 	v.s.mu.Lock()
 	sl.mark = bookmark{} // a resumed pass would prove nothing
 	background := v.s.logs[sl.p]
+	// The background may take minutes to confirm a finding. An older pass must not outweigh it meanwhile.
+	doubted := background != nil && sl.begun.Before(background.proof.suspectedAt)
 	v.s.mu.Unlock()
 
 	view, _, _ := sl.p.View()
-	if v.counts(&sl.pass, view) {
+	if !doubted && v.counts(&sl.pass, view) {
 		return
 	}
 
@@ -213,7 +215,7 @@ func (v *verification) choosePass(ctx context.Context, sl *scrubbedLog) {
 	}
 	defer background.unlock()
 
-	if background.suspicion == nil && v.counts(&background.pass, view) {
+	if background.suspicion == nil && !background.begun.Before(background.proof.suspectedAt) && v.counts(&background.pass, view) {
 		sl.pass = background.pass
 		sl.read = new(*background.read)
 	}

@@ -131,3 +131,26 @@ func TestResumedPassProvesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestUnconfirmedFindingVoidsAVerification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := newShelf(t, 3)
+		s := node.scrubber(time.Hour, "")
+		w := newWaiter(t, node, s)
+		if ready, _ := w.await(); !ready {
+			t.Fatal("a sound log is not verified")
+		}
+
+		<-time.After(time.Hour)
+		forge(node.logs[0].w.local, 1)
+		background := s.logOf(node.logs[0])
+		s.scrubPart(t.Context(), background, scrubBytes)
+		if background.suspicion == nil || len(node.logs[0].findings) > 0 {
+			t.Fatal("the scrub has no unconfirmed finding")
+		}
+
+		if ready, _ := w.await(); ready {
+			t.Error("a log in which the scrub has seen damage is verified")
+		}
+	})
+}

@@ -173,6 +173,8 @@ type proof struct {
 	to  int64
 	at  time.Time // when the pass reached its goal
 	gap *int64    // see reading
+
+	suspectedAt time.Time // when the newest finding first cast doubt on the log
 }
 
 func newScrubbedLog(p ScrubTarget) *scrubbedLog {

@@ -194,11 +194,17 @@ func (sl *scrubbedLog) confirms(f *finding) bool {
 
 // countFinding quarantines the partition once a finding is confirmed.
 func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
+	if !f.same(sl.suspicion) {
+		s.mu.Lock()
+		sl.proof.suspectedAt = time.Now()
+		s.mu.Unlock()
+	}
+
 	if !sl.confirms(f) {
 		return nil
 	}
 	s.mu.Lock()
-	sl.proof = proof{}
+	sl.proof = proof{suspectedAt: sl.proof.suspectedAt}
 	s.mu.Unlock()
 	s.report(sl.p, f)
 	return errNotServed
