@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -70,8 +72,32 @@ func takeOver(t *testing.T, size int64) *site {
 	t.Cleanup(s.report)
 
 	s.measureSince(stopped, "takeover", s.awaitClients)
-	t.Log(s.LogLines("took over from the broker"))
+	s.judgeTakeover()
 	return s
+}
+
+var readInPause = regexp.MustCompile(`read-bytes=(\d+)`)
+
+// judgeTakeover requires that the node read little while clients waited. In a move all topics pause.
+func (s *site) judgeTakeover() {
+	for _, l := range s.ledgers() {
+		s.rows[0].pause = max(s.rows[0].pause, l.takePause())
+	}
+
+	said := strings.Join(s.LogLines("took over from the broker"), "\n")
+	s.T.Log(said)
+
+	found := readInPause.FindStringSubmatch(said)
+	if found == nil {
+		s.T.Fatal("the node does not say what it read in the pause")
+	}
+	read, err := strconv.Atoi(found[1])
+	must(s.T, err)
+
+	// Each partition's last batch, and as much again for what was written after doctor.
+	if read > 2*1000*batchBytes {
+		s.T.Errorf("the node read %d MiB while clients waited", read/mib)
+	}
 }
 
 // asShipped gives a broker the JVM and the settings of Kafka's own scripts.
@@ -104,7 +130,10 @@ func (s *site) startClients() {
 	s.wide.start(5, 1)
 	s.unrelated.start(6, 1)
 	s.awaitClients()
-	s.unrelated.takePause()
+
+	for _, l := range s.ledgers() {
+		l.takePause()
+	}
 }
 
 // moveBroker restarts the first broker on another port, and returns when that began.
