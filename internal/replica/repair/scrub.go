@@ -134,6 +134,7 @@ type Scrubber struct {
 	waits   verifyMeter
 	stored  map[fsm.TP]bookmark // by the last process, for logs that this one has not seen yet
 	stats   ScrubStatus
+	oldest  time.Time // of the served partitions' last passes; zero: none is served
 }
 
 // scrubbedLog is one partition's log, with the progress of its scrub. The token in busy guards its fields.
@@ -292,7 +293,7 @@ func (s *Scrubber) logOf(p ScrubTarget) *scrubbedLog {
 func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 	looked := make(map[uint64]bool)
 	fresh, ready := 0, 0
-	var oldest time.Duration
+	var oldest time.Time
 	for _, sl := range all {
 		if ctx.Err() != nil {
 			return
@@ -309,13 +310,15 @@ func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 		if p := s.proofOf(sl); !p.at.IsZero() && time.Since(p.at) < 2*s.cfg.Interval {
 			fresh++
 		}
-		oldest = max(oldest, time.Since(s.bookmarkOf(sl).Passed))
+		if passed := s.bookmarkOf(sl).Passed; oldest.IsZero() || passed.Before(oldest) {
+			oldest = passed
+		}
 	}
 	s.host.ForgetDeletedTopics()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stats.Partitions, s.stats.Verified = ready, fresh
-	s.stats.OldestPassSeconds, s.stats.Overdue = int64(oldest.Seconds()), oldest > s.cfg.Interval+overdueAfter
+	s.oldest = oldest
 }
 
 // ScrubStatus is the progress of the scrub.
@@ -342,5 +345,11 @@ func (s *Scrubber) Status() ScrubStatus {
 
 	stats := s.stats
 	stats.Awaited = s.waits.current()
+
+	// The age also grows while the scrub hangs.
+	if !s.oldest.IsZero() {
+		age := time.Since(s.oldest)
+		stats.OldestPassSeconds, stats.Overdue = int64(age.Seconds()), age > s.cfg.Interval+overdueAfter
+	}
 	return stats
 }

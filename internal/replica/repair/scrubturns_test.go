@@ -171,5 +171,10 @@ func TestAgeOfTheOldestPass(t *testing.T) {
 		if got := s.Status(); got.Overdue || got.OldestPassSeconds > 75 {
 			t.Errorf("afterwards: %+v", got)
 		}
+
+		<-time.After(away)
+		if got := s.Status(); !got.Overdue {
+			t.Errorf("while the scrub stands still: %+v", got)
+		}
 	})
 }
