@@ -333,8 +333,7 @@ recovery:
 
   # How much of data_dir may hold the new records of partitions that the broker is
   # still copying, for all Raft groups together. Above it, producers of those partitions
-  # may have to wait. 0: a quarter of the free space, or half of raft.log_limit_bytes
-  # if that is more.
+  # may have to wait. 0: a quarter of the free space.
   spool_bytes: 0
 
   # How often the scrub begins to read each log of this node's broker, to compare

@@ -91,11 +91,11 @@ func (n *Node) spoolLimit(held int64) int64 {
 		return set / groups
 	}
 
-	limit := int64(n.cfg.Raft.Log.LogLimitBytes) / 2
-	if disk, err := diskspace.Stat(n.cfg.DataDir); err == nil {
-		limit = max(limit, (disk.Free+held)/4)
+	disk, err := diskspace.Stat(n.cfg.DataDir)
+	if err != nil {
+		return int64(n.cfg.Raft.Log.LogLimitBytes) / 2 / groups
 	}
-	return limit / groups
+	return max(1, (disk.Free+held)/4/groups) // 0 would be no limit
 }
 
 // admitRestored implements restore.Config.Take.
