@@ -14,7 +14,11 @@ import (
 	"lockstep/e2e/harness"
 )
 
-func TestMain(m *testing.M) { harness.Main(m) }
+func TestMain(m *testing.M) {
+	// Three machines share this one's cores, and a slow response is no failure here.
+	harness.AdminClient.Timeout = time.Minute
+	harness.Main(m)
+}
 
 const (
 	mib = 1 << 20
