@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"lockstep/internal/replica/apply"
@@ -23,9 +24,10 @@ type lagSample struct {
 }
 
 // lagSum adds up the partitions' lag in entries, because the slowest alone shows no progress until its turn comes. It is 0 if
-// the broker has the entries up to due.
+// the broker has the entries up to due. It is also 0 during a copy, whose time entries do not tell.
 func lagSum(st *apply.GroupStatus, applied, due uint64) uint64 {
-	if st.BrokerApplied >= due {
+	copying := func(p apply.PartitionStatus) bool { return apply.State(p.State) == apply.StateCopying }
+	if st.BrokerApplied >= due || slices.ContainsFunc(st.Offline, copying) {
 		return 0
 	}
 	return st.LagSum + uint64(max(st.Partitions, 1))*(due-min(due, applied))

@@ -26,3 +26,10 @@ func TestTimeLeftOfACatchUp(t *testing.T) {
 		}
 	}
 }
+
+func TestEntriesDoNotTellTheTimeOfACopy(t *testing.T) {
+	st := apply.GroupStatus{Partitions: 2, LagSum: 100, Offline: []apply.PartitionStatus{{State: string(apply.StateCopying)}}}
+	if lag := lagSum(&st, 100, 100); lag != 0 {
+		t.Errorf("a lag of %d entries would give a second time left beside the copy's", lag)
+	}
+}
