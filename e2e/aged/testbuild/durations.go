@@ -8,9 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"lockstep/fsm"
 )
+
+// maxElapsedMs repeats fsm.MaxElapsedMs, because e2e shares no code with the product.
+const maxElapsedMs = 60_000
 
 // onReplicatedClock names the durations that stay, because their clock is already faster.
 var onReplicatedClock = []string{"OffsetsRetention", "forgetAfter", "idleAfter"}
@@ -72,7 +73,7 @@ func product(n ast.Node) (value time.Duration, isDuration bool) {
 
 	name := qualifiedName(n)
 	if name == "fsm.MaxElapsedMs" { // the period of the loops that expire state
-		return fsm.MaxElapsedMs, false
+		return maxElapsedMs, false
 	}
 	value, isDuration = units[name]
 	return value, isDuration
