@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -122,7 +123,7 @@ func (q *offsetQueue) offset(ctx context.Context, topic string, partition int32)
 		if l.err == nil {
 			return l.listed.offset(topic, partition)
 		}
-		if !l.abandoned || ctx.Err() != nil {
+		if !l.abandoned || expired(ctx) {
 			return 0, l.err
 		}
 	}
@@ -152,6 +153,12 @@ func (q *offsetQueue) send(ctx context.Context, l *sharedListing) {
 	}
 
 	l.listed, l.err = requestOffsets(ctx, q.to, l.partitions, q.timestamp, q.isolation)
-	l.abandoned = ctx.Err() != nil
+	l.abandoned = expired(ctx)
 	close(l.done)
+}
+
+// expired reports whether a context is over. A connection may notice the deadline before the context does.
+func expired(ctx context.Context) bool {
+	deadline, bounded := ctx.Deadline()
+	return ctx.Err() != nil || bounded && !time.Now().Before(deadline)
 }
