@@ -1,0 +1,80 @@
+// Package copytime estimates how long it takes to write a new replica: by Produce, or as segment files. Every forecast that
+// is made before a copy begins uses these rates, which are those of a small machine.
+package copytime
+
+import (
+	"fmt"
+	"time"
+)
+
+// The assumed rates, per second.
+const (
+	produceBytes      = 55 << 20
+	produceBatches    = 10_000
+	produceFillers    = 5_000_000
+	producePartitions = 200
+
+	segmentBytes      = 150 << 20
+	segmentBatches    = 300_000
+	segmentPartitions = 50 // the broker creates each one twice
+)
+
+// longest bounds an estimate, so that a sum of some still fits a Duration.
+const longest = 50 * 365 * 24 * time.Hour
+
+// Work is what a copy has to write. What is not known is 0.
+type Work struct {
+	Bytes      int64
+	Batches    int64
+	Fillers    int64 // offsets without a record
+	Partitions int64
+}
+
+// Plus returns the sum of both.
+func (w Work) Plus(other Work) Work {
+	return Work{w.Bytes + other.Bytes, w.Batches + other.Batches, w.Fillers + other.Fillers, w.Partitions + other.Partitions}
+}
+
+// ByProduce is the time if the broker checks every record, and gets a filler for every offset without one.
+func (w Work) ByProduce() time.Duration {
+	records := max(float64(w.Bytes)/produceBytes, float64(w.Batches)/produceBatches)
+	return duration(records + float64(w.Fillers)/produceFillers + float64(w.Partitions)/producePartitions)
+}
+
+// AsSegments is the time if the broker loads segment files, in which offsets without a record cost nothing.
+func (w Work) AsSegments() time.Duration {
+	records := max(float64(w.Bytes)/segmentBytes, float64(w.Batches)/segmentBatches)
+	return duration(records + float64(w.Partitions)/segmentPartitions)
+}
+
+// Time is the time in one of the two ways under recovery.copy_bytes_per_second, which is 0 for no limit.
+func (w Work) Time(asSegments bool, limit int64) time.Duration {
+	unlimited, counted := w.ByProduce(), float64(w.Bytes)+float64(w.Fillers) // the limit counts a filler's offset as a byte
+	if asSegments {
+		unlimited, counted = w.AsSegments(), float64(w.Bytes)
+	}
+
+	if limit <= 0 {
+		return unlimited
+	}
+	return max(unlimited, duration(counted/float64(limit)))
+}
+
+func duration(seconds float64) time.Duration {
+	return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second))
+}
+
+// About writes an estimate of seconds in the unit that suits it.
+func About(seconds float64) string {
+	const hour, day = 3600, 24 * 3600
+
+	switch {
+	case seconds < 120:
+		return fmt.Sprintf("%.0f s", max(1, seconds))
+	case seconds < 2*hour:
+		return fmt.Sprintf("%.0f min", seconds/60)
+	case seconds < 4*day:
+		return fmt.Sprintf("%.1f h", seconds/hour)
+	}
+	return fmt.Sprintf("%.0f days", seconds/day)
+}
