@@ -156,7 +156,9 @@ func (b *bench) refillOffsets(s *side, row report.Row) {
 					n.Broker.Tuning = harness.BenchJVM
 				}
 			},
-			Seed: func(c *harness.Cluster) { seedAt(t, c.Node(1).Broker, topic, int32(row.Load.Partitions), records) }})
+			Seed: func(c *harness.Cluster) {
+				c.Node(1).Broker.Seed(t, harness.OldTopic{Name: topic, Partitions: int32(row.Load.Partitions), Start: report.HighOffset, Batches: 1, Records: records})
+			}})
 		begin := time.Now()
 		if _, err := c.Node(1).CLI(ctx, "adopt", topic); err != nil {
 			t.Fatal(err)
@@ -174,31 +176,4 @@ func (b *bench) refillOffsets(s *side, row report.Row) {
 		b.note(s, row, report.Sample{report.Wait: time.Since(begin).Seconds()})
 		c.Verify()
 	})
-}
-
-// seedAt gives a broker a topic whose partitions have so many records from HighOffset on. A log begins
-// where the name of its first segment says.
-func seedAt(t *testing.T, broker *harness.Broker, topic string, partitions int32, records int) {
-	must := func(err error) {
-		if t.Helper(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(harness.CreateLocalTopic(t.Context(), broker.Addr(), topic, partitions))
-	broker.Stop(t)
-	for p := range partitions {
-		dir := filepath.Join(broker.DataDir(), fmt.Sprintf("%s-%d", topic, p))
-		old, _ := filepath.Glob(filepath.Join(dir, "0*"))
-		for _, file := range old {
-			must(os.Remove(file))
-		}
-		must(os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.log", report.HighOffset)), nil, 0o644))
-	}
-	broker.Restart(t)
-	for p := range partitions {
-		base, code, err := harness.RawProduce(t.Context(), broker.Addr(), topic, p, harness.FixedBatch(slices.Repeat([]string{"record"}, records)...))
-		if err != nil || code != 0 || base != report.HighOffset {
-			t.Fatalf("the first record of partition %d is at %d: %s, %v", p, base, harness.CodeName(code), err)
-		}
-	}
 }

@@ -44,6 +44,7 @@ type ClusterOpts struct {
 	Begin    int                         // nodes that the cluster begins with, in place of three
 	Spare    int                         // nodes that may come later
 	Witness  bool                        // node 3 has no broker
+	Segments bool                        // new replicas are written as segment files, see AllowSegments
 	PeerAddr func(from, to *Node) string // where one node looks for another
 	NoWait   bool                        // return before the cluster is healthy, for example while it copies
 	shared   bool                        // it outlives the test, see SharedCluster

@@ -53,6 +53,9 @@ func NewClusterWith(t *testing.T, o ClusterOpts) *Cluster {
 		if o.Prepare != nil {
 			o.Prepare(t, n)
 		}
+		if o.Segments {
+			n.AllowSegments(t)
+		}
 	}
 	c.Nodes, c.Spare = c.Nodes[:begins:begins], c.Nodes[begins:]
 	c.StartBrokers()
