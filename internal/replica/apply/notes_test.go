@@ -50,6 +50,7 @@ func TestAckWaitsUntilTheStoredRefusalIsDeleted(t *testing.T) {
 	w := newWorld(t, 1, nil)
 	w.open(1, 1, "a", 0)
 	r, cure := w.poison(tpA, 0)
+	w.await("the refusal is stored", func() bool { return w.applier.notes.refusals.Has(tpA) })
 	told := make(chan error, 1)
 	w.applier.WhenVisible(tpA, r.Offset+1, func(err error) { told <- err })
 	if err := w.applier.notes.file.Close(); err != nil {
