@@ -23,6 +23,18 @@ func isCopyProducer(producer int64) bool {
 // ByCopyProducer reports whether the item is in the flat part of a copy.
 func (h Header) ByCopyProducer() bool { return isCopyProducer(h.Producer) }
 
+// FlatEndAfter returns where the flat part of a copy ends once it has this item, if that was at end before. A flat part that
+// grows is taken to reach the copy's target, so that its end is stored only twice.
+func (h Header) FlatEndAfter(end, target int64) int64 {
+	switch {
+	case !h.ByCopyProducer():
+		return min(end, h.Base)
+	case h.End() > end:
+		return max(h.End(), target)
+	}
+	return end
+}
+
 // producerFields returns the producer id, epoch and sequence for a batch that is built at this position.
 func (p Position) producerFields(topic uint64) (producer int64, s EpochSequence) {
 	if p.Flat {

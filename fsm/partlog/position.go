@@ -83,6 +83,15 @@ type Run struct {
 	To   int64
 }
 
+// Rest returns the part of the run from an offset on. It has no hash.
+func (r Run) Rest(offset int64) Run {
+	from := Position{Offset: offset, Flat: r.From.Flat}
+	if !from.Flat {
+		from.Next = r.From.Next.after(offset - r.From.Offset)
+	}
+	return Run{from, r.To}
+}
+
 // Gap splits the offsets up to a later position into runs, one per producer epoch. Fillers (empty batches that pad the gap) must
 // carry the epochs and sequences of the missing batches, because a broker accepts no others.
 func (p Position) Gap(to Position) ([]Run, error) {

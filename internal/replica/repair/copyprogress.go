@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"lockstep/internal/replica/copytime"
 )
 
 // PartitionCopy is one partition that is being copied from a peer.
@@ -27,6 +29,7 @@ type CopyProgress struct {
 	BytesPerSecond float64         `json:"bytes_per_second"`     // over the last 10 s
 	Left           time.Duration   `json:"left"`                 // see timeLeft; -1 if unknown
 	TotalBytes     int64           `json:"total_bytes"`          // received since the start of the process
+	Work           copytime.Work   `json:"-"`                    // that is left; offsets without a record count as fillers, whichever way they go
 }
 
 // Progress reports on the copies to this node's broker. Any goroutine may call it.
@@ -37,10 +40,11 @@ func (c *Fetcher) progress(now time.Time) CopyProgress {
 	defer c.mu.Unlock()
 	p := CopyProgress{Percent: 100, BytesPerSecond: c.byteRate.perSecond(now), TotalBytes: c.total}
 	done, all := c.ended, c.ended
-	for _, r := range c.runs {
+	for tp, r := range c.runs {
 		p.Partitions = append(p.Partitions, r.shown)
-		done += r.shown.At - r.shown.From
-		all += r.shown.To - r.shown.From
+		done += r.offsetsBelow(r.shown.At)
+		p.Work = p.Work.Plus(r.work(c.logStarts[tp]))
+		all += r.offsetsBelow(r.shown.To)
 	}
 	slices.SortFunc(p.Partitions, func(a, b PartitionCopy) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
@@ -52,6 +56,14 @@ func (c *Fetcher) progress(now time.Time) CopyProgress {
 		p.Left = c.timeLeft(now)
 	}
 	return p
+}
+
+// offsetsBelow counts the offsets that the copy writes below one. The caller holds mu.
+func (r *copyRun) offsetsBelow(offset int64) int64 {
+	if r.files != nil {
+		return max(offset-max(r.shown.From, r.logStart), 0)
+	}
+	return offset - r.shown.From
 }
 
 // Only the goroutine of a copyRun calls the methods below. Other goroutines read shown.
@@ -70,7 +82,7 @@ func (r *copyRun) unregister() {
 	defer r.c.mu.Unlock()
 	if r.c.runs[r.p.TP()] == r {
 		delete(r.c.runs, r.p.TP())
-		r.c.ended += r.shown.At - r.shown.From
+		r.c.ended += r.offsetsBelow(r.shown.At)
 	}
 	if len(r.c.runs) == 0 {
 		r.c.ended, r.c.read = 0, sample{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
@@ -22,8 +23,10 @@ type copyRun struct {
 	push func(base int64, b kafkawire.Batch) error
 	last kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
 
-	failed map[int32]bool // nodes from which copying has failed
-	local  bool           // it is a Replay
+	failed  map[int32]bool // nodes from which copying has failed
+	local   bool           // it is a Replay
+	files   *stagedFiles   // nil: the batches go to the broker
+	weighed time.Time      // see weighRebuild
 
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it
@@ -32,6 +35,7 @@ type copyRun struct {
 	// c.mu guards what follows.
 	shown           PartitionCopy
 	logStart        int64 // the committed log start offset
+	size            int64 // of a compacted log on a peer's broker; 0: unknown
 	read, committed sample
 }
 
@@ -48,7 +52,7 @@ func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.
 // admit waits for the throttle, and while the disk is low on space. While it waits, it does not block the deletions that free
 // space.
 func (r *copyRun) admit(ctx context.Context, b kafkawire.Batch) error {
-	err := r.c.cfg.Writes.Take(ctx, throttle.Cost(len(b), int64(b.Count())))
+	err := r.c.cfg.Writes.Take(ctx, r.cost(len(b), int64(b.Count())))
 	if err != nil || r.c.cfg.Room == nil {
 		return err
 	}
@@ -57,6 +61,14 @@ func (r *copyRun) admit(ctx context.Context, b kafkawire.Batch) error {
 		r.showPeer(r.shown.Peer, why)
 		r.p.ShowCopyError(why)
 	})
+}
+
+// cost returns the work of a batch. In a file neither batches nor offsets cost anything of their own.
+func (r *copyRun) cost(bytes int, offsets int64) int64 {
+	if r.files != nil {
+		return int64(bytes)
+	}
+	return throttle.Cost(bytes, offsets)
 }
 
 // logPoint is a position in a copy.
@@ -116,6 +128,10 @@ func (r *copyRun) localHash(ctx context.Context, to int64) (uint64, error) {
 // localRange reads the local broker's log from an offset on. If the log ends before to, that is
 // no fault: copied batches may still be in flight, and a topic that is being rebuilt is empty.
 func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error) {
+	if r.files != nil {
+		return r.files.readSome(from, to)
+	}
+
 	for range emptyReads {
 		raw, _, err := r.c.cfg.Broker.Range(ctx, r.p.Topic(), r.p.TP().Partition, from, to, copyBytes)
 		if err != nil && !errors.Is(err, broker.ErrNoBatch) {

@@ -15,6 +15,10 @@ import (
 // this replica is what is left. It waits while many other requests are being served. find returns a partition, nil if this node
 // does not hold it. Any goroutine may call Serve.
 func (c *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
+	if len(payload) > 0 && payload[0] == sizesVersion && c.cfg.Sizes != nil {
+		return c.serveSizes(ctx, payload)
+	}
+
 	req, err := decodeCopyRequest(payload)
 	if err != nil {
 		return nil, err

@@ -50,6 +50,11 @@ type CopyConfig struct {
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
 	// Spooled returns the bytes of a partition from an offset on that will be replayed after its copy. nil: none. It must not block.
 	Spooled func(tp fsm.TP, from int64) int64
+	// Sizes returns the bytes of each partition of a topic on the local broker. nil: sizes are neither told nor asked for.
+	Sizes func(ctx context.Context, topic uint64) ([]int64, error)
+	// RebuildPeers returns how many complete peers a rebuild needs, and whether this node would by itself rebuild a topic from
+	// segment files. nil: it would not. Any goroutine may call it.
+	RebuildPeers func() (needed int, allowed bool)
 	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
 	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
@@ -94,11 +99,12 @@ type Fetcher struct {
 	runs      map[fsm.TP]*copyRun
 	salvaged  map[fsm.TP]*salvaged
 	logStarts map[fsm.TP]int64 // the peers' log start offsets, for logs that this process copied
-	total     int64            // bytes received since the start
-	ended     int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
-	byteRate  meter            // of received bytes
-	costRate  meter            // of pushed batches, by throttle.Cost
-	read      sample           // of all responses since the fetcher was last idle
+	sizes     map[uint64]*topicSizes
+	total     int64  // bytes received since the start
+	ended     int64  // offsets of the copies that ended while others ran, so that the percentage does not fall
+	byteRate  meter  // of received bytes
+	costRate  meter  // of pushed batches, by throttle.Cost
+	read      sample // of all responses since the fetcher was last idle
 }
 
 // NewFetcher returns a Fetcher that serves other nodes until ctx ends.
@@ -108,7 +114,8 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
 		slots: make(chan struct{}, cfg.lanes()), longSlots: make(chan struct{}, cfg.longLanes()), large: make(chan struct{}, largeLanes),
 		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyTurns(), reading: make(chan struct{}, comparedAtOnce),
-		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
+		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged),
+		sizes: make(map[uint64]*topicSizes)}
 }
 
 // errRetry means that the copy must begin again.
@@ -120,19 +127,21 @@ var errRetry = errors.New("the copy begins again")
 // the local broker's log is wrong.
 func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
-	err := c.fillFrom(ctx, p, from, last, want, push)
+	r := &copyRun{c: c, p: p, want: want}
+	err := r.fill(ctx, from, last, push)
 	if _, wrong := errors.AsType[*QuarantineError](err); wrong && whole && p.Compacted() {
 		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // gaps looked like faults
 	}
 	return err
 }
 
-func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
+func (r *copyRun) fill(ctx context.Context, from int64, last kafkawire.Batch, push func(base int64, b kafkawire.Batch) error) error {
+	c, p, want := r.c, r.p, r.want
 	flat := last != nil && partlog.Of(last).ByCopyProducer()
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // generated locally, so no peer has it to compare
 	}
-	r := &copyRun{c: c, p: p, want: want, last: last, failed: make(map[int32]bool)}
+	r.last, r.failed = last, make(map[int32]bool)
 	r.push = r.throttledPush(ctx, push)
 	if from == 0 {
 		c.ForgetLogStart(p.TP())
@@ -147,7 +156,7 @@ func (c *Fetcher) fillFrom(ctx context.Context, p CopyTarget, from int64, last k
 	for r.at.Offset < want.NextOffset {
 		before := r.at.Offset
 		problem, err := r.tryPeers(ctx)
-		if err == nil && r.at.Offset < want.NextOffset {
+		if err == nil && r.at.Offset < want.NextOffset && r.files == nil { // a loss is judged by what the broker has
 			err = r.fillAcceptedLoss(ctx)
 		}
 		switch {
@@ -248,6 +257,8 @@ func (e *pushError) Error() string { return e.err.Error() }
 
 // copyFrom waits for a slot, then copies from one node.
 func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
+	r.p.ShowCopyError("")
+	r.learnSize(ctx, node)
 	slot, err := r.takeSlot(ctx)
 	if err != nil {
 		return err
@@ -256,7 +267,6 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 
 	r.c.forgetSalvage(r.p.TP())
 	r.showPeer(node, "")
-	r.p.ShowCopyError("")
 	if err := r.compareLast(ctx, node); err != nil {
 		return err
 	}

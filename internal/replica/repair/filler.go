@@ -24,7 +24,7 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 		if err := s.noteGap(); err != nil {
 			return err
 		}
-		if err := s.fillers(ctx, run); err != nil {
+		if err := s.fillers(ctx, s.skip(run)); err != nil {
 			return err
 		}
 	}
@@ -57,6 +57,10 @@ func (s *peerCopy) noteGap() error {
 // fillers buffers the fillers for a range of offsets, and flushes when the buffer is full.
 func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 	for here := run.From; here.Offset < run.To; here = s.at.Position {
+		if err := s.r.weighRebuild(ctx); err != nil {
+			return err
+		}
+
 		count := int32(min(run.To-here.Offset, kafkawire.MaxFillerCount))
 		it, err := here.NewFiller(s.r.p.TP().Topic, count)
 		if err != nil {
@@ -80,12 +84,16 @@ func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 // keeps its own: otherwise the other records' timestamps would change when the cleaner removes one.
 func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, s.r.want.NextOffset
-	if it.Kind == partlog.Filler { // the peer's log is a copy, too
+	complete := partlog.IsComplete(b)
+	if it.Kind == partlog.Filler || !complete && s.takesCleaned(it) { // with a filler, the peer's log is a copy, too
 		if err := s.noteGap(); err != nil {
 			return err
 		}
 	}
-	if partlog.IsComplete(b) && b.BaseOffset() >= s.at.Offset && it.End() <= end && !b.TimesMoved() {
+	if it.Kind == partlog.Filler && s.r.files != nil {
+		return nil
+	}
+	if (complete || s.takesCleaned(it)) && b.BaseOffset() >= s.at.Offset && it.End() <= end && !b.TimesMoved() {
 		if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
 			return err
 		}

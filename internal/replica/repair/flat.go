@@ -52,7 +52,7 @@ func (s *peerCopy) beginFlat(response *copyResponse) {
 // fillers may take minutes, and its log start may have moved meanwhile. Only the flat part can skip to the new log start.
 func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
 	first, _, malformed := kafkawire.ParseBatch(batches)
-	if malformed != nil || !s.at.Flat || !s.gapBelow {
+	if malformed != nil || !s.at.Flat || !s.gapBelow || s.r.files != nil {
 		return false, nil // takeAll reports a malformed batch
 	}
 	to := min(first.BaseOffset(), s.nextAsk)

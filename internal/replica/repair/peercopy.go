@@ -7,7 +7,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/throttle"
 	"lockstep/kafkawire"
 )
 
@@ -51,6 +50,9 @@ func (s *peerCopy) run(ctx context.Context, slot *slot) error {
 		if response.status == copyBelowStart {
 			if s.r.anotherStartsBelow(ctx, s.node, min(response.start, end)) {
 				return errStartsLater
+			}
+			if s.r.files != nil && s.at.Offset > 0 {
+				return &pushError{errOvertaken}
 			}
 			s.r.c.noteLogStart(s.r.p.TP(), min(response.start, end))
 			s.nextAsk, s.gapBelow = min(response.start, end), true
@@ -206,7 +208,7 @@ func (s *peerCopy) flush() error {
 			return &pushError{err}
 		}
 		s.r.at = h.after
-		s.r.showAt(h.after.Offset, throttle.Cost(h.Length, int64(h.Count)))
+		s.r.showAt(h.after.Offset, s.r.cost(h.Length, int64(h.Count)))
 	}
 	clear(s.buffered)
 	s.buffered, s.bytes = s.buffered[:0], 0

@@ -74,6 +74,10 @@ func (r *copyRun) isLong() bool {
 	defer r.c.mu.Unlock()
 
 	d, _ := r.density()
-	fillers, records := r.offsetsLeft(r.c.logStarts[r.p.TP()])
-	return float64(r.read.cost)+fillers*throttle.OffsetCost+records*max(d.cost, throttle.OffsetCost) > longCopy
+	d.cost = max(d.cost, throttle.OffsetCost)
+	left, _ := r.workLeft(r.c.logStarts[r.p.TP()], d)
+	if r.files != nil {
+		return float64(r.read.bytes)+left > longCopy
+	}
+	return float64(r.read.cost)+left > longCopy
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/replica/copytime"
 	"lockstep/internal/replica/throttle"
 )
 
@@ -47,23 +48,59 @@ func (r *copyRun) density() (d density, known bool) {
 	return r.committed.density()
 }
 
+// workLeft returns the cost of the rest of a copy, and what the rate limit counts of it. The caller holds mu.
+func (r *copyRun) workLeft(peerStart int64, d density) (cost, limited float64) {
+	fillers, records := r.offsetsLeft(peerStart)
+	bytes, cost := records*d.bytes, records*d.cost
+
+	// The density of a compacted log differs from place to place. A copy that is continued needs at most all of it.
+	if unread := float64(max(r.size-r.read.bytes, 0)); r.size > 0 && (r.shown.From == 0 || unread < bytes) {
+		perByte := 1.0
+		if r.read.bytes > 0 {
+			perByte = float64(r.read.cost-r.read.offsets*throttle.OffsetCost) / float64(r.read.bytes)
+		}
+		bytes, cost = unread, unread*perByte+records*throttle.OffsetCost
+	}
+
+	if r.files != nil {
+		return bytes, bytes
+	}
+	return fillers*throttle.OffsetCost + cost, fillers + bytes
+}
+
+// work returns the rest of a copy from a peer. Any offset of a compacted log may need a filler. The caller holds mu.
+func (r *copyRun) work(peerStart int64) copytime.Work {
+	if r.local {
+		return copytime.Work{}
+	}
+
+	fillers, records := r.offsetsLeft(peerStart)
+	if r.size > 0 {
+		return copytime.Work{Bytes: max(r.size-r.read.bytes, 0), Fillers: int64(fillers + records), Partitions: 1}
+	}
+
+	d, _ := r.density()
+	return copytime.Work{Bytes: int64(min(records*d.bytes, 1<<50)), Fillers: int64(fillers), Partitions: 1}
+}
+
 // timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers
 // (placeholder batches) are written. Above it, the size per offset is estimated from what was read of this log, else from its
 // committed size, else from the other logs. The caller holds mu.
 func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes, spooled float64
 	for tp, r := range c.runs {
-		fillers, records := r.offsetsLeft(c.logStarts[tp])
+		_, records := r.offsetsLeft(c.logStarts[tp])
 		d, known := r.density()
 		if !known {
 			d, known = c.read.density()
 		}
-		if !known && records > 0 {
+		if !known && records > 0 && r.size == 0 {
 			return -1
 		}
-		cost += fillers*throttle.OffsetCost + records*d.cost
+		work, limited := r.workLeft(c.logStarts[tp], d)
+		cost += work
 		if !r.local {
-			bytes += fillers + records*d.bytes
+			bytes += limited
 		}
 		if c.cfg.Spooled != nil {
 			spooled += float64(c.cfg.Spooled(tp, r.shown.To))

@@ -1,0 +1,102 @@
+package repair
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"time"
+
+	"lockstep/fsm"
+)
+
+// Offsets say nothing about the size of a compacted log, so a copy asks a peer's broker. The request is that of a copy with
+// another version, which 1.0.0 refuses. The response has 8 bytes for each partition of the topic.
+const (
+	sizesVersion = 3
+
+	// sizesValid is how long the copies of a topic share one response.
+	sizesValid   = time.Minute
+	sizesTimeout = 5 * time.Second
+)
+
+// topicSizes are the bytes of a topic's partitions on a peer's broker. They are set when known is closed.
+type topicSizes struct {
+	asked time.Time
+	known chan struct{}
+	bytes []int64
+}
+
+func (c *Fetcher) serveSizes(ctx context.Context, payload []byte) ([]byte, error) {
+	req, err := decodeCopyRequest(append([]byte{copyVersion}, payload[1:]...))
+	if err != nil {
+		return nil, err
+	}
+
+	sizes, err := c.cfg.Sizes(ctx, req.tp.Topic)
+	if err != nil {
+		return nil, fmt.Errorf("read the sizes of a topic's logs: %w", err)
+	}
+	return binary.Append(nil, binary.BigEndian, sizes)
+}
+
+// peerSizes returns the bytes of each partition of tp's topic, nil if they are unknown.
+func (c *Fetcher) peerSizes(ctx context.Context, node int32, tp fsm.TP) []int64 {
+	if c.cfg.Sizes == nil {
+		return nil
+	}
+
+	c.mu.Lock()
+	s := c.sizes[tp.Topic]
+	asks := s == nil || time.Since(s.asked) > sizesValid
+	if asks {
+		maps.DeleteFunc(c.sizes, func(_ uint64, old *topicSizes) bool { return time.Since(old.asked) > sizesValid })
+		s = &topicSizes{asked: time.Now(), known: make(chan struct{})}
+		c.sizes[tp.Topic] = s
+	}
+	c.mu.Unlock()
+
+	if asks {
+		s.bytes = c.askSizes(ctx, node, tp)
+		close(s.known)
+	}
+
+	select {
+	case <-s.known:
+		return s.bytes
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+func (c *Fetcher) askSizes(ctx context.Context, node int32, tp fsm.TP) (sizes []int64) {
+	ctx, cancel := context.WithTimeout(ctx, sizesTimeout)
+	defer cancel()
+
+	req := copyRequest{tp: tp, max: 1}.encode()
+	req[0] = sizesVersion
+	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req)
+	if err != nil {
+		c.log.Debug("a peer does not tell the sizes of a topic's logs", "node", node, "topic-id", tp.Topic, "reason", err)
+		return nil
+	}
+
+	for ; len(raw) >= 8; raw = raw[8:] {
+		sizes = append(sizes, max(int64(binary.BigEndian.Uint64(raw)), 0))
+	}
+	return sizes
+}
+
+// learnSize notes the size of a compacted log, for the time left.
+func (r *copyRun) learnSize(ctx context.Context, node int32) {
+	tp := r.p.TP()
+	if r.size > 0 || !r.p.Gaps().Anywhere {
+		return
+	}
+
+	if sizes := r.c.peerSizes(ctx, node, tp); int(tp.Partition) < len(sizes) {
+		r.c.mu.Lock()
+		defer r.c.mu.Unlock()
+		r.size = sizes[tp.Partition]
+	}
+}

@@ -1,0 +1,119 @@
+package repair
+
+import (
+	"context"
+	"errors"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// A copy has two destinations: the broker, by Produce, or segment files that the broker loads afterwards. It reads and verifies
+// in the same way for both. But a file takes a batch at any offset, so most gaps need no fillers there.
+
+// StagedLog is a partition's segment files before the broker has them. staging.Log describes the methods.
+type StagedLog interface {
+	End() int64
+	Last() kafkawire.Batch
+	StartAt(offset int64) error
+	Append(base int64, head [kafkawire.BatchHeaderLen]byte, body []byte) error
+	Read(from, to int64, maxBytes int32) ([]byte, error)
+	Reset() error
+}
+
+// errOvertaken means that the peer has deleted all that was staged so far.
+var errOvertaken = errors.New("the peer's log starts above the staged files")
+
+// maxWrongLogs is how often a copy begins again because its staged files turned out wrong.
+const maxWrongLogs = 3
+
+// Stage is Fill for segment files: it continues them up to the log end offset of want. Nobody has read them, so wrong ones are
+// not quarantined, but copied again. If that does not help, they stay empty, and the copy by Produce reports the fault.
+func (c *Fetcher) Stage(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
+	for wrongLogs := 0; wrongLogs < maxWrongLogs; {
+		err := c.stageOnce(ctx, p, want, files)
+		if wrong, is := errors.AsType[*QuarantineError](err); is {
+			c.log.Info("the staged segment files do not lead to the committed log: their copy begins again",
+				"topic", p.Topic(), "partition", p.TP().Partition, "reason", wrong.Reason)
+			wrongLogs++
+		} else if !errors.Is(err, errOvertaken) {
+			return err
+		}
+
+		if err := files.Reset(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Fetcher) stageOnce(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
+	last := files.Last()
+	switch {
+	case last == nil && files.End() > 0: // only the log start was written
+		return errOvertaken
+	case files.End() >= want.NextOffset:
+		return nil
+	}
+
+	r := &copyRun{c: c, p: p, want: want, files: &stagedFiles{StagedLog: files, begun: last != nil}}
+	return r.fill(ctx, files.End(), last, r.files.push)
+}
+
+// stagedFiles is the destination of one copyRun.
+type stagedFiles struct {
+	StagedLog
+	begun bool  // they have a batch
+	start int64 // the log start offset, until then
+}
+
+func (f *stagedFiles) push(base int64, b kafkawire.Batch) error {
+	if !f.begun {
+		if err := f.StartAt(min(f.start, base)); err != nil {
+			return err
+		}
+		f.begun = true
+	}
+
+	return f.Append(base, [kafkawire.BatchHeaderLen]byte(b), b[kafkawire.BatchHeaderLen:])
+}
+
+// readSome returns at least one batch.
+func (f *stagedFiles) readSome(from, to int64) ([]byte, error) {
+	raw, err := f.Read(from, to, copyBytes)
+	if err == nil && len(raw) == 0 {
+		return nil, Quarantinef("the staged files hold nothing at offset %d", from)
+	}
+	return raw, err
+}
+
+// skip passes the offsets of a gap that need no filler, and returns the rest. In segment files those are the offsets below the
+// log start, and all of a compacted log. Other logs must stay without gaps, which is how the scrub finds a missing batch.
+func (s *peerCopy) skip(run partlog.Run) partlog.Run {
+	f, to := s.r.files, run.From.Offset
+	if f == nil {
+		return run
+	}
+
+	if !f.begun && len(s.buffered) == 0 {
+		f.start = max(s.start, s.r.want.LogStart)
+		to = f.start
+	}
+	if s.r.p.Gaps().Anywhere {
+		to = run.To
+	}
+
+	// The broker learns the log end offset and the applier's sequence from the last batch, so the last offset keeps its filler.
+	to = min(to, run.To, s.r.want.NextOffset-1)
+	if to > run.From.Offset {
+		run = run.Rest(to)
+		s.at = logPoint{Position: run.From}
+	}
+	return run
+}
+
+// takesCleaned reports whether the destination takes a batch from which the cleaner has removed records. Produce does not.
+func (s *peerCopy) takesCleaned(it partlog.Item) bool {
+	return s.r.files != nil && it.Batch.Count() > 0
+}
