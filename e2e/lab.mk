@@ -25,7 +25,7 @@ RUNS     ?= 20
 # that it must find.
 TIME     ?=
 MUTANT   ?=
-# bench: docs/internals/benchmark.md explains these. A run without any of them rewrites
+# bench: docs/internals/benchmark-runs.md explains these. A run without any of them rewrites
 # docs/reference/performance.md.
 ROUNDS   ?=
 ROWS     ?=
@@ -35,6 +35,8 @@ WARM     ?=
 MORE     ?=
 PROFILE  ?=
 KEEP     ?=
+TRY      ?=
+RESUME   ?=
 FROM     ?= data/bench
 LONG     := ^(TestAged|TestRealSize|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
@@ -131,6 +133,7 @@ mutants: ## would the checker notice? mistakes built in on purpose, RUNS times e
 
 bench: ## beside a native cluster: make bench ROWS='window64|large' ONLY=bc ROUNDS=2 PROFILE=1
 	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(ONLY)' BENCH_OLD='$(OLD)' BENCH_SECONDS='$(SPAN)' BENCH_WARM='$(WARM)' \
+	BENCH_TRY='$(TRY)' BENCH_RESUME='$(abspath $(RESUME))' \
 	BENCH_MORE='$(MORE)' BENCH_PROFILE='$(PROFILE)' BENCH_KEEP='$(KEEP)' BENCH_OUT='$(CURDIR)/data/bench' BENCH_DOCS='$(CURDIR)/docs' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$$' ./e2e/bench
 

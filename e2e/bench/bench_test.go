@@ -24,7 +24,7 @@ import (
 )
 
 // TestBench measures the rows of package report: Lockstep beside a native cluster of three.
-// docs/internals/benchmark.md has the method, and the variables, which here begin with BENCH_.
+// docs/internals/benchmark.md has the method, and benchmark-runs.md the variables, which here begin with BENCH_.
 func TestBench(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the clients share the cores with what is measured
 	b := newBench(t)
@@ -34,20 +34,19 @@ func TestBench(t *testing.T) {
 	// Idle comes before any load, and what leaves a cold JVM or many partitions after all of it.
 	b.oneByOne(of(report.Idle), b.idle)
 	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
-	b.warmUp(append(loads, of(report.CatchUp, report.Refill)...))
+	b.warmUp(append(loads, of(report.CatchUp, report.Refill, report.Restore)...))
 	b.alternate(report.Keep(loads, func(r report.Row) bool { return !r.TLS && r.Apart == 0 }))
-	b.withDistance(report.Keep(loads, func(r report.Row) bool { return r.Apart > 0 }))
+	b.withDistance(report.Keep(loads, func(r report.Row) bool { return r.Apart > 0 }), b.alternate)
 	b.withTLS(report.Keep(loads, func(r report.Row) bool { return r.TLS }))
 	b.oneByOne(of(report.QueueHang), b.briefly(b.hang))
 	b.oneByOne(of(report.QueueDeath), b.briefly(b.death))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
 	b.oneByOne(of(report.Traffic), b.traffic)
-	b.refills(of(report.Refill))
+	b.refills(of(report.Refill, report.Restore))
 	b.oneByOne(of(report.Kill), b.kill)
 	b.oneByOne(of(report.QueueKill), b.briefly(b.queueKill))
-	b.oneByOne(of(report.RefillOffsets), b.refillOffsets)
 
-	b.run.Whole = b.whole && !t.Failed()
+	b.run.Whole = b.run.Complete() && !t.Failed()
 	b.save()
 	t.Logf("after %s; the samples are in %s\n%s", time.Since(b.begin).Round(time.Second), b.dir, b.run.Text())
 	if b.run.Whole && os.Getenv("BENCH_DOCS") != "" {
@@ -66,7 +65,8 @@ type bench struct {
 	run       *report.Run
 	rows      []report.Row
 	only      string // the sides that take part
-	whole     bool
+	variants  []report.Variant
+	tmpfs     string // the run's directory there; empty without variants
 	span      time.Duration
 	begin     time.Time
 	dir       string           // of the samples
@@ -82,14 +82,11 @@ func newBench(t *testing.T) *bench {
 	if os.Getenv("BENCH_OLD") != "" {
 		rounds, span = 12, 1
 	}
-	b := &bench{t: t, whole: true, begin: time.Now(), sides: map[string]*side{}, peerPorts: map[int]int{},
+	b := &bench{t: t, begin: time.Now(), sides: map[string]*side{}, peerPorts: map[int]int{},
 		run: &report.Run{Commit: commitHere(), Older: os.Getenv("BENCH_OLD"), Machine: machine(harness.Kafka(t)),
 			Rounds: harness.EnvInt(t, "BENCH_ROUNDS", rounds), Span: harness.EnvInt(t, "BENCH_SECONDS", span)}}
 	b.span = time.Duration(b.run.Span) * time.Second
 	b.dir = filepath.Join(harness.EnvOr("BENCH_OUT", "../data/bench"), b.begin.UTC().Format("2006-01-02-150405"))
-	for _, name := range []string{"ROUNDS", "SECONDS", "ROWS", "ONLY", "OLD", "WARM", "PROFILE", "MORE"} {
-		b.whole = b.whole && os.Getenv("BENCH_"+name) == ""
-	}
 	b.only = "abcd"
 	if b.run.Older != "" {
 		b.only = "bo"
@@ -109,7 +106,8 @@ func newBench(t *testing.T) *bench {
 			b.rows[i].Sides += report.Plain
 		}
 	}
-	b.save()
+	b.readVariants()
+	b.beginOrResume()
 	b.counter = startRequestCounter(t)
 	return b
 }
@@ -124,7 +122,7 @@ func (b *bench) sidesOf(rows ...report.Row) []string {
 // warmUp lets every broker's JVM compile what the rows need: a cold broker takes a quarter of what
 // it takes later. Without BENCH_WARM it goes on until the compilers rest.
 func (b *bench) warmUp(rows []report.Row) {
-	const turn, restingCores, patience = 4 * time.Second, 0.1, 6 * time.Minute
+	const turn, restingCores, patience = 4 * time.Second, 0.1, 3 * time.Minute
 	fixed := time.Duration(harness.EnvInt(b.t, "BENCH_WARM", 0)) * time.Second
 	keys := b.sidesOf(rows...)
 	for _, key := range keys {
@@ -153,7 +151,7 @@ func warmingLoads(rows []report.Row, key string) (loads []report.Load) {
 		load := report.FirstLoad
 		if row.Kind == report.Throughput || row.Kind == report.Transactions {
 			load = row.Load
-		} else if row.Kind == report.Refill {
+		} else if row.Kind == report.Refill || row.Kind == report.Restore {
 			load = report.LargeLoad
 		}
 		if strings.Contains(row.Sides, key) && !slices.Contains(loads, load) {
@@ -194,8 +192,8 @@ func (b *bench) withTLS(rows []report.Row) {
 	b.alternate(rows)
 }
 
-// alternate gives each side a turn with all rows in each round. No side always follows the
-// same one. Two builds take turns in each row, so that the samples that are compared are seconds apart.
+// alternate measures the rows of throughput and latency. Two builds take turns in each row, so that the
+// samples that are compared are seconds apart.
 func (b *bench) alternate(rows []report.Row) {
 	if len(rows) > 1 && b.twoBuilds() {
 		for i := range rows {
@@ -206,16 +204,27 @@ func (b *bench) alternate(rows []report.Row) {
 	measure := map[report.Kind]func(*side, report.Row) report.Sample{report.Throughput: b.throughput,
 		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency,
 		report.Transactions: b.transactions, report.Accept: b.accept, report.QueueDrain: b.drain}
+	b.takeTurns(rows, func(s *side, row report.Row) report.Sample { return measure[row.Kind](s, row) })
+}
+
+// takeTurns gives each side a turn with all rows in each round. No side always begins.
+func (b *bench) takeTurns(rows []report.Row, measure func(*side, report.Row) report.Sample) {
 	for round := range b.run.Rounds {
-		for _, key := range inTurn(b.sidesOf(rows...), round) {
-			s := b.wake(key)
+		for _, turn := range inTurn(b.turns(rows), round) {
 			for _, row := range rows {
-				if strings.Contains(row.Sides, key) {
+				if b.run.Lacks(row, turn.side, turn.variant, round) {
+					s := b.wake(turn.side)
+					b.vary(s, turn.variant)
 					b.profileAs(s, row)
-					b.note(s, row, b.apart(s, row, measure[row.Kind]))
+					b.note(s, row, b.apart(s, row, measure))
 				}
 			}
 		}
+	}
+
+	b.done(rows...)
+	for _, s := range b.sides {
+		b.vary(s, report.Variant{})
 	}
 }
 
@@ -223,11 +232,13 @@ func (b *bench) alternate(rows []report.Row) {
 // takes all samples of a side.
 func (b *bench) oneByOne(rows []report.Row, measure func(*side, report.Row)) {
 	for _, row := range rows {
+		delete(b.run.Samples, row.ID) // of a run that broke off in this row
 		for _, key := range b.sidesOf(row) {
 			s := b.wake(key)
 			b.profileAs(s, row)
 			measure(s, row)
 		}
+		b.done(row)
 	}
 }
 
@@ -236,10 +247,12 @@ func inTurn[T any](all []T, round int) []T {
 	return slices.Concat(all[n:], all[:n])
 }
 
-// note keeps a sample at once: a run that breaks off can still be looked at.
+// note keeps a sample at once: a run that breaks off can be continued.
 func (b *bench) note(s *side, row report.Row, sample report.Sample) {
-	b.run.Add(row.ID, s.Name, sample)
-	b.logf("%s, round %d, %s: %s", row.ID, len(b.run.Samples[row.ID][s.Name]), s.What, row.Describe(sample))
+	b.stopIfFailed()
+	key := s.variant.Of(s.Name)
+	b.run.Add(row.ID, key, sample)
+	b.logf("%s, round %d, %s: %s", row.ID, len(b.run.Samples[row.ID][key]), s.variant.Of(s.What), row.Describe(sample))
 	b.save()
 }
 

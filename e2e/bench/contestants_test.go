@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,9 +26,10 @@ import (
 type side struct {
 	*harness.Contestant
 	frozen   bool
+	variant  report.Variant // how it runs now
 	verified map[report.Load]bool
 	backlogs map[report.Load]*topicLog // what consumers read
-	net      *links.Network            // while the machines are apart
+	net      *links.Network            // for the rows with a distance
 	perfRate float64                   // records a second of the last producer-perf-test
 }
 
@@ -113,10 +115,16 @@ func (b *bench) jvm() []string {
 func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) *harness.Contestant {
 	t.Helper()
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
-		Prepare: func(_ *testing.T, n *harness.Node) {
+		Prepare: func(t *testing.T, n *harness.Node) {
 			n.Broker.Tuning, n.Broker.Settings = slices.Concat(harness.BenchJVM, jvm), promptDeletion
 			// A disk that six writers share may stall. That must cost throughput, and not end the run.
 			n.Settings = append(n.Settings, "raft.store_timeout=1m")
+			// Each turn and each fault is followed by a wait for the leaders to spread.
+			n.Settings = append(n.Settings, "raft.leader_rebalance_delay=2s")
+			if os.Getenv("E2E_BROKER") == "" {
+				n.Settings = n.Flushing(n.Settings...) // also for a build without segment files, which would else flush less often
+				n.AllowSegments(t)
+			}
 		}})
 	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
 }
@@ -130,22 +138,31 @@ func (b *bench) secure(s *side) (undo func()) {
 // restartWith restarts a side's nodes with more settings, and undo without them.
 func (b *bench) restartWith(s *side, more func(*harness.Node) []string) (undo func()) {
 	plain := map[*harness.Node][]string{}
-	restart := func(settings func(*harness.Node) []string) {
-		b.wake(s.Name)
-		for _, n := range s.nodes() {
-			n.StopProxy(b.t)
-		}
-		for _, n := range s.nodes() {
-			n.Settings = settings(n)
-			n.StartProxy(b.t)
-		}
-		s.Cluster.WaitHealthy()
-	}
-	restart(func(n *harness.Node) []string {
+	b.restartNodes(s, func(n *harness.Node) {
 		plain[n] = n.Settings
-		return slices.Concat(n.Settings, more(n))
+		n.Settings = slices.Concat(n.Settings, more(n))
 	})
-	return func() { restart(func(n *harness.Node) []string { return plain[n] }) }
+	return func() {
+		if !b.t.Failed() {
+			b.restartNodes(s, func(n *harness.Node) { n.Settings = plain[n] })
+		}
+	}
+}
+
+// restartNodes changes each node while all are down. The brokers stay warm. The nodes are killed, because a planned
+// stop would wait to hand over its leaderships.
+func (b *bench) restartNodes(s *side, change func(*harness.Node)) {
+	b.wake(s.Name)
+	for _, n := range s.nodes() {
+		b.must(n.Proc.Kill9())
+	}
+	for _, n := range s.nodes() {
+		change(n)
+	}
+	for _, n := range s.nodes() {
+		n.StartProxy(b.t)
+	}
+	s.Cluster.WaitHealthy()
 }
 
 func (s *side) nodes() []*harness.Node {

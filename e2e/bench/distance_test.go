@@ -28,19 +28,20 @@ import (
 // farMachine is the one that a row may put further away.
 const farMachine = 3
 
-// withDistance alternates while the machines of each side reach each other through relays.
-func (b *bench) withDistance(rows []report.Row) {
+// withDistance measures while the machines of each side reach each other through relays.
+func (b *bench) withDistance(rows []report.Row, measure func([]report.Row)) {
 	for _, key := range b.sidesOf(rows...) {
 		s := b.wake(key)
-		s.net = links.NewNetwork(b.t)
-		defer func() { s.net = nil }()
+		if s.net == nil {
+			s.net = links.NewNetwork(b.t)
+		}
 		if s.Cluster != nil {
 			defer b.relayNodes(s)()
 		} else {
 			defer b.relayBrokers(s)()
 		}
 	}
-	b.alternate(rows)
+	measure(rows)
 }
 
 // apart takes a sample at a row's distances.
@@ -57,7 +58,8 @@ func (b *bench) apart(s *side, row report.Row, measure func(*side, report.Row) r
 	}
 	sample := measure(s, row)
 	for ends, l := range s.net.Links {
-		if l.Felt() == before[ends] {
+		needed := row.Kind != report.Refill || ends[0] == wipedMachine
+		if needed && l.Felt() == before[ends] {
 			b.t.Fatalf("%s: machine %d reaches machine %d past the relay", s.What, ends[0], ends[1])
 		}
 	}
@@ -111,7 +113,7 @@ func (b *bench) relayBrokers(s *side) (undo func()) {
 	for _, from := range s.Natives {
 		host := fmt.Sprintf("127.0.61.%d", from.NodeID)
 		for id, port := range b.peerPorts {
-			if id != from.NodeID {
+			if id != from.NodeID && s.net.Link(from.NodeID, id) == nil {
 				s.net.Links[[2]int{from.NodeID, id}] = links.StartAt(b.t, net.JoinHostPort(host, fmt.Sprint(port)), harness.Loopback(port))
 			}
 		}

@@ -17,9 +17,9 @@ import (
 )
 
 // kill ends all processes of a leader's machine. The pause lasts until every partition has
-// acknowledged a record that was sent after that.
+// acknowledged a record that was sent after that. No round begins after a minute.
 func (b *bench) kill(s *side, row report.Row) {
-	for range b.run.Rounds {
+	for round, first := 0, time.Now(); round < b.run.Rounds && time.Since(first) < time.Minute; round++ {
 		b.on(s, row.Load.Partitions, func(ctx context.Context, l *topicLog) {
 			p := b.producers(ctx, l, row.Load)
 			defer p.close()

@@ -221,7 +221,10 @@ func get(ctx context.Context, url string) ([]byte, error) {
 func (b *bench) profileAs(s *side, row report.Row) {
 	b.profiles = ""
 	if os.Getenv("BENCH_PROFILE") != "" && s.Name == report.Lockstep {
-		b.profiles = fmt.Sprintf("%s.round%d", row.ID, len(b.run.Samples[row.ID][s.Name])+1)
+		b.profiles = fmt.Sprintf("%s.round%d", row.ID, len(b.run.Samples[row.ID][s.variant.Of(s.Name)])+1)
+		if s.variant.Name != "" {
+			b.profiles = strings.ReplaceAll(s.variant.Name, "/", "_") + "." + b.profiles
+		}
 	}
 }
 

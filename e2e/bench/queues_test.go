@@ -193,10 +193,10 @@ func (b *bench) queueKill(s *side, row report.Row) (sample report.Sample) {
 	return sample
 }
 
-// briefly takes a sample in each round, but begins none after a minute: a native cluster waits for timeouts.
+// briefly takes a sample in each round, but begins none after 30 s: a native cluster waits for timeouts.
 func (b *bench) briefly(measure func(*side, report.Row) report.Sample) func(*side, report.Row) {
 	return func(s *side, row report.Row) {
-		for round, begin := 0, time.Now(); round < b.run.Rounds && time.Since(begin) < time.Minute; round++ {
+		for round, begin := 0, time.Now(); round < b.run.Rounds && time.Since(begin) < 30*time.Second; round++ {
 			b.note(s, row, measure(s, row))
 		}
 	}

@@ -4,13 +4,12 @@ package bench
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
-	"testing"
 	"time"
 
 	"lockstep/e2e/bench/report"
@@ -20,54 +19,53 @@ import (
 const (
 	// wipedMachine loses its broker's disk.
 	wipedMachine = 3
-	// refillRounds is the most: each takes a broker's restart.
-	refillRounds = 3
+	// copyPatience bounds a copy, in spans. Fillers up to a high offset would never end.
+	copyPatience = 80
+	// byProduce is the setting with which no load of segment files is expected.
+	byProduce = "recovery.write_segments=false"
 )
 
-// refills alternates the sides, each with one topic that stays for all samples.
+// refills measures the rows of one topic after those of the other, since a wiped broker gets all that there are.
 func (b *bench) refills(rows []report.Row) {
-	keys, kept := b.sidesOf(rows...), map[string]*producers{}
-	ctx := b.t.Context()
+	for len(rows) > 0 {
+		stored := rows[0].Stored
+		b.refillsOf(stored, report.Keep(rows, func(r report.Row) bool { return r.Stored == stored }))
+		rows = report.Keep(rows, func(r report.Row) bool { return r.Stored != stored })
+	}
+}
+
+func (b *bench) refillsOf(stored report.Stored, rows []report.Row) {
+	keys, kept := b.sidesOf(rows...), map[string]*storedTopic{}
 	for _, key := range keys {
-		s := b.wake(key)
-		for load, l := range s.backlogs { // they would be copied too
-			b.must(l.drop(ctx))
-			delete(s.backlogs, load)
-		}
-		load := report.LargeLoad
-		p := b.producers(ctx, b.newTopic(ctx, s, load.Partitions), load)
-		p.flood(ctx, samplePatience, b.run.Span*report.RefillMiBPerSecond<<20/load.Record/load.Producers)
-		b.settle(ctx, p)
-		p.close()
-		if s.Cluster != nil { // else its own Raft log would refill the broker
-			harness.WaitFor(b.t, "the checkpoints to pass the records", samplePatience, func(context.Context) error {
-				if held := harness.Metric(b.t, s.Cluster.Node(wipedMachine), "lockstep_raft_log_held_bytes"); held > 32<<20 {
-					return fmt.Errorf("the Raft logs hold %.0f bytes for the broker", held)
-				}
-				return nil
-			})
-		}
-		kept[key] = p
+		kept[key] = b.store(b.wake(key), stored)
 	}
-	for round := range min(b.run.Rounds, refillRounds) {
-		for _, key := range inTurn(keys, round) {
-			s := b.wake(key)
-			for _, row := range rows {
-				b.profileAs(s, row)
-				b.note(s, row, b.refill(row, kept[key]))
+
+	alternate := func(rows []report.Row) {
+		b.takeTurns(rows, func(s *side, row report.Row) report.Sample {
+			if row.ByProduce {
+				defer b.restartWith(s, func(*harness.Node) []string { return []string{byProduce} })()
 			}
+			return b.refill(row, kept[s.Name])
+		})
+	}
+	alternate(report.Keep(rows, func(r report.Row) bool { return r.Kind == report.Refill && r.Apart == 0 }))
+	b.withDistance(report.Keep(rows, func(r report.Row) bool { return r.Apart > 0 }), alternate)
+	for _, row := range rows {
+		if from := kept[report.Lockstep]; row.Kind == report.Restore && from != nil {
+			b.restores(row, from)
 		}
 	}
+
 	for _, key := range keys {
 		b.wake(key)
-		b.must(kept[key].log.drop(ctx))
+		b.must(kept[key].drop(b.t.Context()))
 	}
 }
 
 // refill stops a broker, and starts it on an empty disk. The clock starts when it serves or has a
 // folder of the topic, and stops when it is in sync. The row's clients write to another topic.
-func (b *bench) refill(row report.Row, filled *producers) (sample report.Sample) {
-	l, s := filled.log, filled.log.side
+func (b *bench) refill(row report.Row, l *storedTopic) report.Sample {
+	s, sample := l.side, report.Sample{}
 	b.on(s, row.Load.Partitions, func(ctx context.Context, other *topicLog) {
 		p := b.producers(ctx, other, row.Load)
 		defer p.close()
@@ -75,6 +73,8 @@ func (b *bench) refill(row report.Row, filled *producers) (sample report.Sample)
 		broker.Stop(b.t)
 		b.must(os.RemoveAll(broker.DataDir()))
 		b.must(broker.Format(ctx))
+		b.placeEmptyBroker(s, broker)
+		checkLoad := b.expectLoad(l.topicLog, wipedMachine)
 		b.quiet(ctx)
 		stop := func() {}
 		if row.Load.Rate > 0 {
@@ -85,11 +85,11 @@ func (b *bench) refill(row report.Row, filled *producers) (sample report.Sample)
 		b.must(l.awaitStart(ctx, broker))
 		p.lat.Reset()
 		begin, profiled := time.Now(), b.profile(ctx, s, 4*b.span)
-		b.must(harness.WaitUntil(ctx, 50*time.Millisecond, func(ctx context.Context) error { return l.refilled(ctx, filled.acked.Load()) }))
+		b.awaitRefill(ctx, l, sample)
 		seconds := time.Since(begin).Seconds()
 		stop()
 		b.flush(ctx, p)
-		sample = report.Sample{report.Wait: seconds, report.MiB: float64(filled.acked.Load()) * float64(filled.load.Record) / (1 << 20) / seconds}
+		sample[report.Wait], sample[report.MiB] = seconds, l.mib/seconds
 		if row.Load.Rate > 0 {
 			sample[report.P50], sample[report.P99] = p.lat.At(0.5), p.lat.At(0.99)
 		}
@@ -101,12 +101,72 @@ func (b *bench) refill(row report.Row, filled *producers) (sample report.Sample)
 		harness.WaitFor(b.t, "all replicas to be in sync", harness.BrokerReady, other.inSync)
 		other.close()
 		b.settle(ctx, p)
+		checkLoad()
 	})
-	if s.Cluster != nil && !s.verified[report.Load{}] { // it reads everything again, so once
+	if s.Cluster != nil && !l.verified { // it reads everything again, so once
 		s.Cluster.Verify()
-		s.verified[report.Load{}] = true
+		l.verified = true
 	}
 	return sample
+}
+
+// expectLoad returns a check that a machine's broker has since got the topic in the way that is to be measured.
+func (b *bench) expectLoad(l *topicLog, id int) (check func()) {
+	if l.side.Name != report.Lockstep {
+		return func() {}
+	}
+
+	n := l.side.Cluster.Node(id)
+	before, want := n.LoadsOf(l.name), !slices.Contains(n.Settings, byProduce)
+	return func() {
+		if got := n.LoadsOf(l.name) > before; got != want {
+			status, _ := n.CLI(b.t.Context(), "status") // it says why, whatever its exit code
+			b.t.Fatalf("node %d loaded %s from segment files: %t, want %t\n%s", id, l.name, got, want, status)
+		}
+	}
+}
+
+// awaitRefill also notes the first time left that status foretells, and what it really took from then.
+func (b *bench) awaitRefill(ctx context.Context, l *storedTopic, sample report.Sample) {
+	const askEvery = 500 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, copyPatience*b.span)
+	defer cancel()
+
+	var foretold float64
+	var asked time.Time
+	b.must(harness.WaitUntil(ctx, 50*time.Millisecond, func(ctx context.Context) error {
+		if c := l.side.Cluster; c != nil && foretold <= 0 && time.Since(asked) >= askEvery {
+			foretold, asked = secondsLeft(ctx, c.Node(wipedMachine)), time.Now()
+		}
+		return l.refilled(ctx, l.ends)
+	}))
+	sample.SetForecast(foretold, time.Since(asked).Seconds())
+}
+
+// secondsLeft is what status says of a node's copy, once a tenth of it is done. It is not positive if there is no figure.
+func secondsLeft(ctx context.Context, n *harness.Node) float64 {
+	var status struct {
+		Nodes []struct {
+			ID       int
+			Recovery struct {
+				Copy struct {
+					Percent float64
+					Seconds float64 `json:"seconds_left"`
+				}
+			}
+		}
+	}
+	body, _ := get(ctx, n.AdminURL()+"/status") // the body counts, whatever the code
+	if json.Unmarshal(body, &status) != nil {
+		return 0
+	}
+
+	for _, node := range status.Nodes {
+		if c := node.Recovery.Copy; node.ID == n.ID && c.Percent >= 10 {
+			return c.Seconds
+		}
+	}
+	return 0
 }
 
 // awaitStart returns when an empty broker can be filled. A native one fetches before it serves clients.
@@ -139,41 +199,4 @@ func (l *topicLog) refilled(ctx context.Context, records int64) error {
 		}
 	}
 	return nil
-}
-
-// refillOffsets copies partitions that begin at a high offset to an empty broker. It has a cluster of
-// its own, with a witness: only adoption brings such partitions, and a third broker would be filled too.
-func (b *bench) refillOffsets(s *side, row report.Row) {
-	const topic, records = "old", 100
-	b.must(signalAll(s.proxies(), syscall.SIGSTOP))
-	s.frozen = true
-	b.t.Run(row.ID, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 3*samplePatience)
-		defer cancel()
-		c := harness.NewClusterWith(t, harness.ClusterOpts{Witness: true,
-			Prepare: func(_ *testing.T, n *harness.Node) {
-				if n.Broker != nil {
-					n.Broker.Tuning = harness.BenchJVM
-				}
-			},
-			Seed: func(c *harness.Cluster) {
-				c.Node(1).Broker.Seed(t, harness.OldTopic{Name: topic, Partitions: int32(row.Load.Partitions), Start: report.HighOffset, Batches: 1, Records: records})
-			}})
-		begin := time.Now()
-		if _, err := c.Node(1).CLI(ctx, "adopt", topic); err != nil {
-			t.Fatal(err)
-		}
-		for p := range int32(row.Load.Partitions) {
-			harness.WaitFor(t, "the copy", 3*samplePatience, func(ctx context.Context) error {
-				end, err := harness.EndOffset(ctx, c.Node(2).Broker.Addr(), topic, p)
-				if err == nil && end < report.HighOffset+records {
-					err = fmt.Errorf("partition %d ends at %d", p, end)
-				}
-				return err
-			})
-		}
-		c.WaitHealthy()
-		b.note(s, row, report.Sample{report.Wait: time.Since(begin).Seconds()})
-		c.Verify()
-	})
 }

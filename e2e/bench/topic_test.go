@@ -36,9 +36,16 @@ func (b *bench) on(s *side, partitions int, f func(ctx context.Context, l *topic
 
 func (b *bench) newTopic(ctx context.Context, s *side, partitions int) *topicLog {
 	b.spread(s)
+	l := b.nameTopic(s, partitions)
+	b.placeTopic(l)
+	b.must(s.Topic(ctx, l.name, partitions))
+	return l
+}
+
+// nameTopic returns a topic that does not exist yet.
+func (b *bench) nameTopic(s *side, partitions int) *topicLog {
 	b.topics++
 	l := &topicLog{side: s, name: fmt.Sprintf("bench%d", b.topics), partitions: partitions}
-	b.must(s.Topic(ctx, l.name, partitions))
 	for _, broker := range s.brokers() {
 		l.conns = append(l.conns, harness.KeptConn{Addr: broker.Addr()})
 	}

@@ -51,7 +51,7 @@ func (b *Broker) Seed(t *testing.T, topics ...OldTopic) {
 
 func (b *Broker) seed(ctx context.Context, o OldTopic) error {
 	for p := range o.Partitions {
-		if err := o.writeLog(filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", o.Name, p))); err != nil {
+		if err := o.WriteLog(filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", o.Name, p))); err != nil {
 			return err
 		}
 	}
@@ -90,8 +90,8 @@ func (o OldTopic) create(ctx context.Context, addr string) error {
 	return err
 }
 
-// writeLog writes a partition's folder. The log begins where the name of its first segment says.
-func (o OldTopic) writeLog(dir string) error {
+// WriteLog writes a partition's folder. The log begins where the name of its first segment says.
+func (o OldTopic) WriteLog(dir string) error {
 	const segmentBytes = 128 << 20
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err

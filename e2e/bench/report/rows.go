@@ -45,7 +45,7 @@ const (
 	QueueDeath
 	QueueKill
 	Refill
-	RefillOffsets
+	Restore
 )
 
 // Load is what a row's producers send.
@@ -73,6 +73,10 @@ type Row struct {
 	Lines []Line
 	// Apart is the round trip between the machines, and Far that to one of them if it is longer.
 	Apart, Far time.Duration
+
+	Rounds    int    // the most samples of a side; 0: as many as the run has rounds
+	Stored    Stored // what a refill or a restore copies
+	ByProduce bool   // the nodes may not write segment files
 }
 
 // Line is a line of the table: one figure of a row.
@@ -107,15 +111,15 @@ const BudgetMiB = 1024
 // AwaySpans is how many spans the node of the row catch-up is away.
 const AwaySpans = 20
 
-// RefillMiBPerSecond is how much a wiped broker is refilled with, for each second of the span.
-const RefillMiBPerSecond = 512
+// near is the round trip between the zones of a region.
+const near = 2 * time.Millisecond
 
-// HighOffset is where the partitions of the row refill-offsets begin.
-const HighOffset = 1_000_000_000
+// FewRounds is for samples that take long, or whose sides differ by far more than they scatter.
+const FewRounds = 3
 
 // Rows are all rows, for samples of so many seconds.
 func Rows(span int) []Row {
-	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), distanceRows(), queueRows(), otherRows(span), refillRows(span))
+	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), distanceRows(), queueRows(), otherRows(span), refillRows(span), oldRows(), restoreRows(span))
 }
 
 func throughputRows() []Row {
@@ -131,13 +135,15 @@ func throughputRows() []Row {
 	few.Window, wide.Partitions, snappy.Codec = 4, 48, "snappy"
 	perf := row("perf-test", "Kafka's `producer-perf-test`, 1 KiB, defaults", "producer-perf-test, 1 KiB", 1, Load{Partitions: 6, Record: 1024})
 	perf.Kind = PerfTest
+	large := row(largeRow, "8 producers, 1 KiB, 2,048 in flight each", "8 producers, 1 KiB, large batches", 0.8, LargeLoad)
+	large.Lines = append(large.Lines, Line{Title: "The same: p99", Short: "large batches, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1.5})
 	return []Row{
 		row(FirstRow, "64 producers, 100 B, 64 records in flight each", "64 producers, 100 B, 64 in flight", 3, FirstLoad),
 		row(smallestRow, "The same with 4 in flight", "with 4 in flight", 2, few),
 		row("partitions48", "The first row with 48 partitions", "with 48 partitions", 1.5, wide),
 		row("snappy", "The first row with snappy", "with snappy", 1.2, snappy),
 		perf,
-		row(largeRow, "8 producers, 1 KiB, 2,048 in flight each", "8 producers, 1 KiB, large batches", 0.8, LargeLoad),
+		large,
 		extra("large-one", 1, 1, 1024, ""),
 		extra("large-100b", 6, 1, 100, ""),
 		extra("large-lz4", 6, 8, 1024, "lz4"),
@@ -182,7 +188,6 @@ func latencyRows() []Row {
 }
 
 func distanceRows() []Row {
-	const near = 2 * time.Millisecond
 	latency := func(id, rate string, load Load) Row {
 		return Row{ID: id, Kind: Latency, Load: load, Sides: "bco", Apart: near, Lines: []Line{
 			{Title: "Machines 2 ms apart, " + rate + " single records a second: p50", Short: "2 ms apart, " + rate + " records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 0.8},
@@ -201,20 +206,6 @@ func distanceRows() []Row {
 	}
 }
 
-func refillRows(span int) []Row {
-	nobody := Load{Partitions: busy.Partitions, Record: busy.Record}
-	return []Row{
-		{ID: "refill", Kind: Refill, Load: nobody, Sides: "bco", Lines: []Line{
-			{Title: fmt.Sprintf("A wiped broker is refilled with %d MiB, without clients", span*RefillMiBPerSecond), Short: "refilling a broker", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
-		{ID: "refill-load", Kind: Refill, Load: busy, Sides: "bco", Lines: []Line{
-			{Title: "The same beside 1,000 single records a second", Figure: MiB, Unit: "MiB/s", Against: Native},
-			{Title: "Their p99 meanwhile", Short: "p99 during a refill", Figure: P99, Unit: "ms", Against: Native, AtMost: 1},
-			{Title: "The same, over that without a refill", Figure: P99, Unit: "ms", Over: "latency", AtMost: 2}}},
-		{ID: "refill-offsets", Kind: RefillOffsets, Load: Load{Partitions: 2}, Sides: "b", Lines: []Line{
-			{Title: "An empty broker gets two partitions that begin at offset 10⁹", Figure: Wait, Unit: "s"}}},
-	}
-}
-
 func consumeRows() []Row {
 	return []Row{
 		{ID: "consume", Kind: Consume, Load: FirstLoad, Sides: "bco", Lines: []Line{
@@ -229,12 +220,12 @@ func queueRows() []Row {
 	single, backlog := light, FirstLoad
 	single.Partitions, backlog.Partitions = 1, 1
 	return []Row{
-		{ID: "queue-accept", Kind: Accept, Load: single, Sides: "bc", Lines: []Line{
+		{ID: "queue-accept", Kind: Accept, Load: single, Rounds: FewRounds, Sides: "bc", Lines: []Line{
 			{Title: "A share consumer of 200 records a second: p50 of a confirmed accept", Short: "a confirmed accept, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.2},
 			{Title: "The same: from subscribing to the first record", Figure: Wait, Unit: "s", Against: Native, AtMost: 1, InUnit: true}}},
-		{ID: "queue-drain", Kind: QueueDrain, Load: FirstLoad, Poll: 500, Sides: "bc", Lines: []Line{
+		{ID: "queue-drain", Kind: QueueDrain, Load: FirstLoad, Poll: 500, Rounds: FewRounds, Sides: "bc", Lines: []Line{
 			{Title: "8 share consumers accept what the first row wrote", Short: "8 share consumers", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1.5}}},
-		{ID: "queue-ten", Kind: QueueDrain, Load: FirstLoad, Poll: 10, Sides: "bc", Lines: []Line{
+		{ID: "queue-ten", Kind: QueueDrain, Load: FirstLoad, Poll: 10, Rounds: FewRounds, Sides: "bc", Lines: []Line{
 			{Title: "The same, 10 records at a time: traffic for each record of 100 B", Figure: Bytes, Unit: "B", Against: Native, AtMost: 200, InUnit: true}}},
 		{ID: "queue-hang", Kind: QueueHang, Load: backlog, Poll: 100, Sides: "bc", Lines: []Line{
 			{Title: "One of a partition's 4 share consumers hangs: the others' rate", Figure: Kept, Unit: "%", AtLeast: 90}}},

@@ -47,6 +47,9 @@ const (
 	Queue          = "queue_p50_ms"
 	Commit         = "commit_p50_ms"
 	Visible        = "visible_p50_ms"
+	Foretold       = "foretold_seconds" // by status or a restore's plan
+	Left           = "left_seconds"     // what it then took
+	Forecast       = "foretold_over_real"
 )
 
 // Set notes a figure, unless it came of a division by zero.
@@ -60,8 +63,13 @@ func (s Sample) Set(figure string, v float64) {
 type Run struct {
 	Commit, Older, Machine string
 	Rounds, Span           int
-	Whole                  bool                           // it had the default settings, and ended without an error
-	Samples                map[string]map[string][]Sample // by row and side
+	Whole                  bool                           // it is Standard, and all rows are done
+	Samples                map[string]map[string][]Sample // by row and side; see Variant.Of
+
+	Build    string   // a hash of what the nodes are built from
+	Standard bool     // all samples are of that build and machine, with the default settings
+	Done     []string // the rows that have all their samples
+	Resumed  int      // how often the run was continued
 }
 
 // Add notes a sample.
@@ -112,8 +120,13 @@ func (r *Run) Save(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.MkdirAll(dir, 0o755),
-		os.WriteFile(filepath.Join(dir, samplesFile), append(raw, '\n'), 0o644),
+
+	// An interrupt or a full disk must leave the samples so far.
+	path := filepath.Join(dir, samplesFile)
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(path+".new", append(raw, '\n'), 0o644)); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(path+".new", path),
 		os.WriteFile(filepath.Join(dir, "report.md"), []byte(r.Text()), 0o644),
 		os.WriteFile(filepath.Join(dir, chartFile), []byte(r.Chart()), 0o644))
 }
@@ -124,9 +137,13 @@ func Read(dir string) (*Run, error) {
 	if below, _ := filepath.Glob(filepath.Join(dir, "*", samplesFile)); len(below) > 0 {
 		path = slices.Max(below) // directories are named by their time
 	}
+	return readFile(path)
+}
+
+func readFile(path string) (*Run, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("no samples: run make bench, or name a run's directory with FROM: %w", err)
+		return nil, fmt.Errorf("no samples: run make bench, or name a run's directory: %w", err)
 	}
 	r := &Run{}
 	if err := json.Unmarshal(raw, r); err != nil {

@@ -43,7 +43,7 @@ func (r *Run) results() (all []result) {
 				x.of = map[string]float64{Lockstep: x.at(Lockstep)}
 				x.ratio = x.at(Lockstep) / r.Median(line.Over, Lockstep, line.Figure)
 			}
-			if v := x.at(Lockstep) / x.at(Flushed); produces && !row.Extra && !math.IsNaN(v) {
+			if v := x.at(Lockstep) / x.at(Flushed); produces && line.Figure == MiB && !row.Extra && !math.IsNaN(v) {
 				overFlushed = append(overFlushed, v)
 			}
 			all = append(all, x)
@@ -103,6 +103,8 @@ func (x result) goal() (goal, met string) {
 	}
 	var ok bool
 	switch {
+	case x.AtLeast > 0 && x.AtMost > 0:
+		goal, ok = fmt.Sprintf("%g to %g%s", x.AtLeast, x.AtMost, unit), got >= x.AtLeast && got <= x.AtMost
 	case x.AtLeast > 0:
 		goal, ok = fmt.Sprintf("≥ %g%s", x.AtLeast, unit), got >= x.AtLeast
 	case x.AtMost > 0:
@@ -125,7 +127,10 @@ func (r *Run) Text() string {
 	if r.Older != "" {
 		builds += ", beside " + r.Older
 	}
-	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing() + "\n" + r.Goals()
+	if r.Resumed > 0 {
+		builds += fmt.Sprintf(", measured in %d parts", r.Resumed+1)
+	}
+	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing() + "\n" + r.Goals() + r.Variants()
 }
 
 // Table has a line for each figure. Sides without samples have no column.
@@ -157,7 +162,7 @@ func (r *Run) Table() string {
 		}
 		lines = append(lines, append(cells, ratio(x.ratio)))
 	}
-	return fmt.Sprintf("%s. Medians of %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's; or over what the row names.\n\n%s",
+	return fmt.Sprintf("%s. Medians of up to %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's; or over what the row names.\n\n%s",
 		r.Machine, r.Rounds, r.Span, markdown(lines))
 }
 
@@ -198,6 +203,7 @@ var details = [][2]string{
 	{ClientCPU, "cores: client"}, {ProxyCPU, "proxies"}, {BrokerCPU, "brokers"}, {CompilerCPU, "of that JIT"},
 	{RestingCPU, "resting sides"}, {MachineCPU, "machine"}, {Drain, "drain, ms"}, {P50, "p50, ms"}, {P99, "p99, ms"},
 	{Queue, "p50 queue"}, {Commit, "commit"}, {Visible, "visible"}, {Written, "written per byte"}, {Peak, "node, MiB"},
+	{Foretold, "foretold, s"}, {Left, "real, s"},
 }
 
 // Details has a line for each row and side: the range of its figure, and what it cost.
@@ -226,7 +232,9 @@ func (r *Run) Details() string {
 func (row Row) Describe(s Sample) string {
 	var parts []string
 	for _, l := range row.Lines {
-		parts = append(parts, number(s[l.Figure])+" "+l.Unit)
+		if v, ok := s[l.Figure]; ok {
+			parts = append(parts, number(v)+" "+l.Unit)
+		}
 	}
 	for _, d := range details {
 		if v, ok := s[d[0]]; ok {
