@@ -16,11 +16,11 @@ import (
 // TestHungDisk freezes the file system of one node's data_dir, so that its writes block in the kernel.
 // The node must go on running, give up after raft.store_timeout, and be replaced.
 func TestHungDisk(t *testing.T) {
-	d := mountDisk(t, 1<<30)
+	d := harness.MountDisk(t, 1<<30)
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Prepare: func(t *testing.T, n *harness.Node) {
 		n.Settings = append(n.Settings, "raft.store_timeout=5s")
 		if n.ID == 1 {
-			data := filepath.Join(d.dir, "data")
+			data := filepath.Join(d.Dir, "data")
 			for _, err := range []error{os.MkdirAll(n.Dir, 0o755), os.Mkdir(data, 0o700), os.Symlink(data, n.DataDir())} {
 				if err != nil {
 					t.Fatal(err)
@@ -36,10 +36,10 @@ func TestHungDisk(t *testing.T) {
 	if err := w.H.WaitAcks(ctx, partitions, time.Now(), 50); err != nil {
 		t.Fatal(err)
 	}
-	if err := command("fsfreeze", "--freeze", d.dir); err != nil {
+	if err := harness.RunCommand("fsfreeze", "--freeze", d.Dir); err != nil {
 		t.Fatal(err)
 	}
-	thaw := func() { _ = command("fsfreeze", "--unfreeze", d.dir) } // it fails the second time
+	thaw := func() { _ = harness.RunCommand("fsfreeze", "--unfreeze", d.Dir) } // it fails the second time
 	defer thaw()
 	hung := c.Node(1)
 	harness.WaitFor(t, "the node to name the cause", time.Minute, func(ctx context.Context) error {

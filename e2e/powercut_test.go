@@ -4,14 +4,7 @@ package e2e
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -52,22 +45,22 @@ func flushedLog(n *harness.Node) []string {
 }
 
 func powerCutWithLoss(t *testing.T, opts harness.ClusterOpts) {
-	d := mountDisk(t, 3<<30)
-	opts.Dir = d.dir
+	d := harness.MountDisk(t, 3<<30)
+	opts.Dir = d.Dir
 	r := newWitnessRun(t, opts)
 	r.begin(t, "power")
 	r.c.TakeAway(r.b)
 	// All that node 2 has is older than the last write-back.
-	if err := command("sync", "--file-system", d.dir); err != nil {
+	if err := harness.RunCommand("sync", "--file-system", d.Dir); err != nil {
 		t.Fatal(err)
 	}
 	r.outrun(r.a)
-	if err := d.cutPower(); err != nil {
+	if err := d.CutPower(); err != nil {
 		t.Fatal(err)
 	}
 	r.c.KillNode(r.a.ID)
 	r.c.KillNode(r.w.ID)
-	if err := d.remount(); err != nil {
+	if err := d.Remount(); err != nil {
 		t.Fatal(err)
 	}
 	r.c.Lose(r.a)
@@ -78,15 +71,15 @@ func powerCutWithLoss(t *testing.T, opts harness.ClusterOpts) {
 }
 
 func powerCut(t *testing.T, opts harness.ClusterOpts) {
-	d := mountDisk(t, 3<<30)
-	opts.Dir = d.dir
+	d := harness.MountDisk(t, 3<<30)
+	opts.Dir = d.Dir
 	c := harness.NewClusterWith(t, opts)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const topic, partitions = "power", 6
 	c.CreateTopic(c.Node(1), topic, partitions)
 	// The installation and the topic are older than the last write-back.
-	if err := command("sync", "--file-system", d.dir); err != nil {
+	if err := harness.RunCommand("sync", "--file-system", d.Dir); err != nil {
 		t.Fatal(err)
 	}
 	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 5*time.Millisecond, "p1", "p2")
@@ -99,14 +92,14 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 		cancelSettle()
 		before := endOffsets(c, topic, partitions)
 		w.BrokenDisks.Store(true)
-		if err := d.cutPower(); err != nil {
+		if err := d.CutPower(); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range c.Nodes { // what still runs has no disk any more
 			c.KillNode(n.ID)
 		}
 		ends := w.H.Ends()
-		if err := d.remount(); err != nil {
+		if err := d.Remount(); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range c.Serving() {
@@ -176,85 +169,6 @@ func lostOffsets(c *harness.Cluster, topic string, before map[int]map[int32]int6
 		})
 	}
 	return lost
-}
-
-// disk is an ext4 file system in a file, mounted for one test.
-type disk struct{ dir, image, loop string }
-
-// mountDisk makes one and mounts it. It needs root and ext4: without them the
-// test cannot run and says so.
-func mountDisk(t *testing.T, bytes int64) *disk {
-	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("cannot run: a power cut needs root, to mount a file system and shut it down")
-	}
-	base := harness.RunDir(t)
-	d := &disk{dir: filepath.Join(base, "disk"), image: filepath.Join(base, "disk.img")}
-	if err := errors.Join(os.Mkdir(d.dir, 0o755), os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, bytes)); err != nil {
-		t.Fatal(err)
-	}
-	if err := command("mkfs.ext4", "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.mount(); err != nil {
-		t.Skipf("cannot run: this machine lets nobody mount a file: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := d.unmount(); err != nil {
-			t.Error(err)
-		}
-	})
-	return d
-}
-
-func (d *disk) mount() error {
-	out, err := exec.Command("losetup", "--find", "--show", d.image).Output()
-	if err != nil {
-		return fmt.Errorf("losetup %s: %w", d.image, err)
-	}
-	d.loop = strings.TrimSpace(string(out))
-	if err := syscall.Mount(d.loop, d.dir, "ext4", 0, ""); err != nil {
-		return errors.Join(fmt.Errorf("mount %s: %w", d.loop, err), command("losetup", "--detach", d.loop))
-	}
-	return nil
-}
-
-// unmount returns when the kernel has let go of the file system: a process that
-// was killed may hold its files for a moment longer.
-func (d *disk) unmount() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	err := harness.WaitUntil(ctx, 50*time.Millisecond, func(context.Context) error { return syscall.Unmount(d.dir, 0) })
-	if err != nil {
-		return fmt.Errorf("unmount %s: %w", d.dir, err)
-	}
-	return command("losetup", "--detach", d.loop)
-}
-
-// cutPower drops everything that was not synced (EXT4_IOC_SHUTDOWN with
-// EXT4_GOING_FLAGS_NOLOGFLUSH). The file system fails all use from then on.
-func (d *disk) cutPower() error {
-	f, err := os.Open(d.dir)
-	if err != nil {
-		return fmt.Errorf("cut the power: %w", err)
-	}
-	defer f.Close()
-	return shutdownFS(f)
-}
-
-// remount is the machine that comes up again: the journal is replayed.
-func (d *disk) remount() error {
-	if err := d.unmount(); err != nil {
-		return err
-	}
-	return d.mount()
-}
-
-func command(name string, args ...string) error {
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", name, err, out)
-	}
-	return nil
 }
 
 // sharesBeside runs a share group with a checker of its own. The test calls finish when its producers have stopped.

@@ -96,9 +96,9 @@ func TestSmallDisks(t *testing.T) {
 func smallDisks(t *testing.T) string {
 	dir := harness.RunDir(t)
 	for _, id := range []string{"1", "2", "3"} {
-		d := mountDisk(t, 1<<30)
+		d := harness.MountDisk(t, 1<<30)
 		for _, name := range []string{"kafka" + id, "node" + id} {
-			if err := errors.Join(os.Mkdir(filepath.Join(d.dir, name), 0o755), os.Symlink(filepath.Join(d.dir, name), filepath.Join(dir, name))); err != nil {
+			if err := errors.Join(os.Mkdir(filepath.Join(d.Dir, name), 0o755), os.Symlink(filepath.Join(d.Dir, name), filepath.Join(dir, name))); err != nil {
 				t.Fatal(err)
 			}
 		}

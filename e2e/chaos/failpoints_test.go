@@ -30,25 +30,6 @@ type place struct {
 	Follower bool   `json:"follower"`
 }
 
-// failpointVariable names the file of orders to a node.
-const failpointVariable = "LOCKSTEP_TEST_FAILPOINT_FILE"
-
-func ordersFile(n *harness.Node) string { return filepath.Join(n.Dir, "failpoint") }
-
-// armFailpoint has the node kill itself when it passes a point for the nth time from
-// now, whether it runs already or not.
-func armFailpoint(n *harness.Node, t *testing.T, point string, nth int) {
-	t.Helper()
-	_ = os.Remove(ordersFile(n) + ".hit")
-	tmp := ordersFile(n) + ".new"
-	if err := os.WriteFile(tmp, fmt.Appendf(nil, "%s %d kill\n", point, nth), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(tmp, ordersFile(n)); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // killRound is one kill: where, on whom.
 type killRound struct {
 	place
@@ -73,7 +54,7 @@ func TestKillAtEveryFailpoint(t *testing.T) {
 	defer cancel()
 	brokers := brokerRelays{}
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: brokers.via(t), Groups: 1, Program: &harness.Sabotaged, Prepare: func(_ *testing.T, n *harness.Node) {
-		n.Env = []string{failpointVariable + "=" + ordersFile(n)}
+		n.Env = []string{harness.FailpointVariable + "=" + n.FailpointFile()}
 	}, Settings: failpointSettings})
 	k := &pointKills{t: t, c: c, brokers: brokers}
 	file, err := os.Create(filepath.Join(c.Dir, "history.jsonl"))
@@ -136,6 +117,9 @@ func (k *pointKills) rounds(ctx context.Context) (out []killRound) {
 		if wanted, err := regexp.MatchString(os.Getenv("E2E_POINT"), p.Point); err != nil || !wanted {
 			continue
 		}
+		if p.When == "loading" { // needs Kafka: see TestKillsDuringALoad
+			continue
+		}
 		if p.Leader {
 			out = append(out, killRound{p, true})
 		}
@@ -179,7 +163,7 @@ func (k *pointKills) round(ctx context.Context, number int, r killRound) {
 	quarantines := len(k.c.LogLines("partition quarantined"))
 	k.prepare(r, victim)
 	// Not always the first time: what was in flight differs.
-	armFailpoint(victim, t, behindMerge(r), 1+number%3*harness.BoolInt(r.When == "producing" || r.When == whenEnding))
+	victim.ArmFailpoint(t, behindMerge(r), 1+number%3*harness.BoolInt(r.When == "producing" || r.When == whenEnding), "kill")
 	undo := k.trigger(ctx, r, victim, k.c.Node(leaders[0]))
 	if victim = k.awaitDeath(r, victim); victim != nil {
 		k.log.Add(check.Event{Kind: check.Landed, Seq: number})
@@ -222,7 +206,7 @@ func (k *pointKills) awaitDeath(r killRound, victim *harness.Node) (dead *harnes
 			if !n.Proc.Exited() {
 				continue
 			}
-			if hit, _ := os.ReadFile(ordersFile(n) + ".hit"); string(hit) == r.Point {
+			if n.FailpointHit() == r.Point {
 				dead = n
 			} else {
 				t.Errorf("%s: node %d ended elsewhere: %v\n%s", r, n.ID, n.Proc.Err, harness.Tail(n.LogFile(), 20))
@@ -235,7 +219,7 @@ func (k *pointKills) awaitDeath(r killRound, victim *harness.Node) (dead *harnes
 		t.Errorf("%s (node %d): %v", r, victim.ID, err)
 	}
 	for _, n := range k.c.Nodes {
-		_ = os.Remove(ordersFile(n))
+		_ = os.Remove(n.FailpointFile())
 	}
 	return dead
 }
@@ -289,12 +273,12 @@ func (k *pointKills) trigger(ctx context.Context, r killRound, victim, leader *h
 		victim.Broker.Restart(t)
 	case "installing": // the log goes on without the node until it is cut behind it
 		cancel()
-		_ = os.Remove(ordersFile(victim))
+		_ = os.Remove(victim.FailpointFile())
 		if err := victim.Proc.Kill9(); err != nil {
 			t.Fatal(err)
 		}
 		waitCutPast(t, leader)
-		armFailpoint(victim, t, r.Point, 1)
+		victim.ArmFailpoint(t, r.Point, 1, "kill")
 		victim.StartProxy(t)
 	case "copying":
 		cancel()
@@ -308,9 +292,9 @@ func (k *pointKills) trigger(ctx context.Context, r killRound, victim, leader *h
 	case "serving": // whichever node is asked for the copy
 		cancel()
 		other := k.c.Node(6 - victim.ID - leader.ID)
-		armFailpoint(other, t, r.Point, 1)
-		armFailpoint(leader, t, r.Point, 1)
-		_ = os.Remove(ordersFile(victim))
+		other.ArmFailpoint(t, r.Point, 1, "kill")
+		leader.ArmFailpoint(t, r.Point, 1, "kill")
+		_ = os.Remove(victim.FailpointFile())
 		k.wipeBroker(victim)
 	case "creating":
 		k.topics++
@@ -378,7 +362,7 @@ func TestShippedBinaryCannotBeSabotaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range []string{failpointVariable, mutantVariable, harness.ClockVariable} {
+	for _, s := range []string{harness.FailpointVariable, mutantVariable, harness.ClockVariable} {
 		if strings.Contains(string(raw), s) {
 			t.Errorf("the binary under test looks at %s", s)
 		}

@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -33,7 +34,7 @@ type KafkaDist struct {
 var errNeedsJava = errors.New("the e2e tests run real Apache Kafka and need Java 17 or newer with javac, and Maven: " +
 	"install them (Debian, Ubuntu: apt-get install openjdk-17-jdk-headless maven)")
 
-var SharedDist = sync.OnceValues(prepareKafka)
+var SharedDist = sync.OnceValues(func() (*KafkaDist, error) { return prepareKafka(os.Getenv("E2E_KAFKA")) })
 
 // Kafka returns the release to test against; the first call of a fresh clone
 // downloads it.
@@ -46,10 +47,20 @@ func Kafka(t *testing.T) *KafkaDist {
 	return d
 }
 
+// KafkaRelease returns another release, for one broker's Dist.
+func KafkaRelease(t *testing.T, version string) *KafkaDist {
+	t.Helper()
+	d, err := prepareKafka(version)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
 // prepareKafka copies the jars named in testdata/pom.xml into
 // .cache/kafka-<version> at the root of the checkout. A lock file makes it safe
 // to run twice at the same time, and the marker file says a copy is complete.
-func prepareKafka() (*KafkaDist, error) {
+func prepareKafka(version string) (*KafkaDist, error) {
 	d := &KafkaDist{}
 	for _, tool := range []string{"java", "javac", "mvn"} {
 		path, err := exec.LookPath(tool)
@@ -72,7 +83,7 @@ func prepareKafka() (*KafkaDist, error) {
 	if m == nil {
 		return nil, fmt.Errorf("read %s: no kafka.version in it", pom)
 	}
-	d.Version = EnvOr("E2E_KAFKA", string(m[1]))
+	d.Version = cmp.Or(version, string(m[1]))
 	d.Conf = filepath.Join(filepath.Dir(pom), "log4j2.properties")
 
 	// The pom's own sum is part of the key: the same Kafka with another logging

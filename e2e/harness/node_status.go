@@ -39,6 +39,10 @@ type NodeStatus struct {
 		Kind  string `json:"kind"`
 		Error string `json:"error"`
 	} `json:"broker"`
+	Segments struct {
+		Enabled, Usable bool
+		Reason          string
+	} `json:"segments"`
 	Recovery struct {
 		Throttle struct{ Written int64 } `json:"throttle"`
 	} `json:"recovery"`
