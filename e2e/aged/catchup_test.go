@@ -25,7 +25,7 @@ const (
 func catchUp(t *testing.T, opts harness.ClusterOpts) {
 	opts.Groups = 1
 	c := newCluster(t, opts, "raft.batch_bytes=1KiB", "raft.max_inflight_entries=64")
-	c.create(busy.name, busy.partitions, "retention.bytes", fmt.Sprint(busyBytes))
+	c.createOld(busy.name, busy.partitions, "retention.bytes", fmt.Sprint(busyBytes))
 
 	// A lane holds 256 KiB before it needs the Raft log, so 1,000 of them must miss more than 250 MiB.
 	for _, outage := range []struct {
@@ -40,7 +40,7 @@ func catchUp(t *testing.T, opts harness.ClusterOpts) {
 		{"broker-1000", 1000, 32 * MiB, 32 * KiB, (*cluster).brokerIsDown},
 	} {
 		c.run(outage.name, func(c *cluster) {
-			missed := c.create(fmt.Sprint("missed-", outage.partitions), outage.partitions)
+			missed := c.createOld(fmt.Sprint("missed-", outage.partitions), outage.partitions)
 			c.must(c.write(missed, noise(100), missed.all()...))
 			c.awaitReplicas(missed)
 

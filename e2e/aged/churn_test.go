@@ -24,8 +24,8 @@ func churn(t *testing.T, opts harness.ClusterOpts) {
 		n.Broker.Settings = append(n.Broker.Settings, "producer.id.expiration.ms=18000", "producer.id.expiration.check.interval.ms=1000")
 	}
 	c := newCluster(t, opts, "raft.max_entry_bytes=2MiB", "raft.segment_bytes=2MiB", "raft.snapshot_bytes=2MiB")
-	c.create(events.name, events.partitions)
-	c.create(sink.name, sink.partitions)
+	c.createOld(events.name, events.partitions)
+	c.createOld(sink.name, sink.partitions)
 	c.awaitTransactionsOn()
 
 	c.comeAndGo(1)

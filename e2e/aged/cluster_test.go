@@ -17,6 +17,7 @@ import (
 type cluster struct {
 	harness.Cluster
 	embedded bool
+	segments bool           // new replicas are written as segment files, so topics can begin at firstOffset
 	probes   map[int]string // by node id
 	patience time.Duration  // ends a wait for what never happens
 }
@@ -39,6 +40,7 @@ func newCluster(t *testing.T, opts harness.ClusterOpts, settings ...string) *clu
 	t.Helper()
 	c := &cluster{
 		embedded: opts.Embedded,
+		segments: opts.Segments,
 		probes:   map[int]string{},
 		patience: time.Duration(harness.EnvInt(t, "AGED_PATIENCE", 180)) * time.Second,
 	}

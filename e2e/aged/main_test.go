@@ -28,6 +28,7 @@ func TestAged(t *testing.T) {
 	}
 	opts := harness.ClusterOpts{
 		Embedded: broker == "embedded",
+		Segments: broker == "kafka" && os.Getenv("AGED_OLD") == "",
 		Program:  harness.RewrittenBinary(t, os.Getenv("AGED_OLD"), testbuild.Rewrite),
 	}
 

@@ -19,7 +19,7 @@ import (
 func planted(t *testing.T, opts harness.ClusterOpts) {
 	opts.Groups = 1
 	c := newCluster(t, opts, "recovery.scrub_interval=5s")
-	c.create(busy.name, busy.partitions, "retention.bytes", fmt.Sprint(busyBytes))
+	c.createOld(busy.name, busy.partitions, "retention.bytes", fmt.Sprint(busyBytes))
 	c.fill(busy, busyBytes, loadBatchBytes)
 	c.startLoad(busy)
 
@@ -44,7 +44,7 @@ func (c *cluster) plant(t topic) string {
 
 func (c *cluster) scrubFindsAFlippedBit() {
 	n := c.Node(3)
-	last := c.create("last", 1)
+	last := c.createOld("last", 1)
 	mark := c.plant(last)
 	c.fill(last, 2*KiB, KiB) // the node also looks at a log's last batch for other reasons
 	c.awaitReplicas(last)
@@ -58,6 +58,7 @@ func (c *cluster) scrubFindsAFlippedBit() {
 	})
 
 	file := c.filesWith(n.Broker.DataDir(), mark)[0]
+	loads := n.LoadsOf(last.name)
 	undo := c.flipBit(file, mark)
 	before := scrubbed()
 
@@ -85,6 +86,7 @@ func (c *cluster) scrubFindsAFlippedBit() {
 		}
 		return nil
 	})
+	c.awaitLoad(n, last, loads)
 	c.awaitReplicas(last)
 	c.verify()
 }
@@ -107,7 +109,7 @@ func (c *cluster) flipBit(name, text string) (undo func()) {
 
 // verifyBesideDeletion deletes the records that lockstep verify has begun to read.
 func (c *cluster) verifyBesideDeletion() {
-	purged := c.create("purged", 1)
+	purged := c.createOld("purged", 1)
 	for range 2 {
 		c.fill(purged, 64*MiB, 512*KiB)
 		c.awaitReplicas(purged)

@@ -28,7 +28,7 @@ func rebuild(t *testing.T, opts harness.ClusterOpts) {
 		c.run(fmt.Sprint(shape.partitions, "-partitions"), func(c *cluster) {
 			// Retention deletes only in the partition that also gets the load.
 			retained := max(4*MiB, 10*rebuildBytes/shape.partitions+MiB)
-			changes := c.create(fmt.Sprint("changes-", shape.partitions), shape.partitions, "retention.bytes", fmt.Sprint(retained))
+			changes := c.createOld(fmt.Sprint("changes-", shape.partitions), shape.partitions, "retention.bytes", fmt.Sprint(retained))
 			l := c.startLoad(changes)
 
 			for _, size := range sizes {
@@ -46,6 +46,7 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 	c.must(err)
 	c.awaitReplicas(t)
 	n.StopProxy(c.T)
+	loads := n.LoadsOf(t.name)
 
 	c.must(c.write(t, noise(100), t.all()...))
 	loadBefore := l.bytes()
@@ -73,4 +74,5 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 	if c.metrics(n)["lockstep_quarantines_total"] == 0 {
 		c.T.Error("node 3 has healed without a rebuild, so none was tested")
 	}
+	c.awaitLoad(n, t, loads)
 }

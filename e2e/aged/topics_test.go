@@ -14,7 +14,11 @@ import (
 	"lockstep/e2e/harness"
 )
 
-const requestTimeoutMs = 30_000
+const (
+	requestTimeoutMs = 30_000
+	// firstOffset is three years of 1,000 records a second.
+	firstOffset = 100_000_000_000
+)
 
 type topic struct {
 	name       string
@@ -47,6 +51,39 @@ func (c *cluster) create(name string, partitions int32, configs ...string) topic
 	c.await("the creation of "+name, func(ctx context.Context) error { return createAt(ctx, c.Node(1).KafkaAddr(), t, configs...) })
 	c.awaitReplicas(t)
 	return t
+}
+
+// createOld is create for a topic that begins at firstOffset, unless that would take fillers. The first broker has
+// it, and the others load it. It may be repeated.
+func (c *cluster) createOld(name string, partitions int32, configs ...string) topic {
+	c.T.Helper()
+	if !c.segments {
+		return c.create(name, partitions, configs...)
+	}
+
+	t := topic{name, partitions}
+	if c.Node(3).LoadsOf(name) > 0 {
+		return t
+	}
+
+	c.Node(1).Broker.Seed(c.T, harness.OldTopic{Name: name, Partitions: partitions, Start: firstOffset, Config: configs})
+	c.Node(1).Must(c.T, "adopt", name)
+	for _, n := range c.Others(1) {
+		c.awaitLoad(n, t, 0)
+	}
+	c.awaitReplicas(t)
+	return t
+}
+
+// awaitLoad returns when a broker has loaded the topic from segment files more often than before, if it can.
+func (c *cluster) awaitLoad(n *harness.Node, t topic, before int) {
+	c.T.Helper()
+	c.await("the load of "+t.name, func(context.Context) error {
+		if c.segments && n.LoadsOf(t.name) <= before {
+			return fmt.Errorf("node %d has logged none", n.ID)
+		}
+		return nil
+	})
 }
 
 // delete may be called from any goroutine.

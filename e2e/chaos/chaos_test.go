@@ -33,14 +33,15 @@ const healWithin = 3 * time.Minute
 //
 // CHAOS_SEED (random), CHAOS_DURATION (60s), CHAOS_BROKER (embedded; weak: the
 // same without what weaker brokers lack; kafka; or the command of any other, see
-// otherCommand); CHAOS_WITNESS (0); CHAOS_BACKUP (0);
+// otherCommand); CHAOS_WITNESS (0); CHAOS_BACKUP (0); CHAOS_SEGMENTS (0);
 // CHAOS_LOAD (1), CHAOS_FAULTS (all), CHAOS_EVERY (at random) and CHAOS_POLL (0s), as chaosConfig has them;
 // CHAOS_SCHEDULE replays a file in place of these. CHAOS_SHRINK (0s) is how
 // long a schedule that failed is made smaller. A seed repeats the faults, not
 // how the processes happen to run meanwhile.
 func TestChaos(t *testing.T) {
 	cfg := chaosFromEnv(t)
-	t.Logf("make chaos SEED=%d DURATION=%s BROKER=%s WITNESS=%d: %d faults", cfg.Seed, cfg.Duration, cfg.Broker, harness.BoolInt(cfg.Witness), len(cfg.Steps))
+	t.Logf("make chaos SEED=%d DURATION=%s BROKER=%s WITNESS=%d SEGMENTS=%d: %d faults",
+		cfg.Seed, cfg.Duration, cfg.Broker, harness.BoolInt(cfg.Witness), harness.BoolInt(cfg.Segments), len(cfg.Steps))
 	r, dir := runChaos(t, cfg)
 	t.Log(r.String())
 	switch r.Verdict() {
@@ -107,6 +108,7 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	t.Helper()
 	x := &chaos{t: t, net: links.NewNetwork(t), disks: map[int]bool{}, pipes: map[int]*logPipe{}, cfg: cfg}
 	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings, Witness: cfg.Witness, Program: cfg.program(),
+		Segments: cfg.Segments,
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			x.smallDisk(n)
 			x.pipeLog(n)
@@ -314,6 +316,9 @@ func (x *chaos) finish(checker *check.Checker) {
 		x.l.fatal("lockstep verify: %v %s", err, harness.LastBytes(out, 500))
 	}
 	x.drain()
+	if x.cfg.Segments {
+		x.checkLoads(ctx)
+	}
 	if lines := x.quarantines(); len(lines) > 0 {
 		x.l.fatal("%d times a partition was quarantined, first: %s", len(lines), lines[0])
 	}

@@ -40,6 +40,7 @@ const (
 type chaosKind struct {
 	name      string
 	realOnly  bool // kills a broker, which the embedded one does not survive whole
+	segments  bool // only with SEGMENTS=1
 	everyNode bool
 	once      bool // a second time could take the last good copy
 	uses      uses
@@ -116,6 +117,7 @@ var chaosKinds = []chaosKind{
 			x.loss.outdated = true
 		}, awaited
 	}},
+	{name: "kill-in-refill", fixed: new(0.7), lasts: aloneGap, segments: true, whole: (*chaos).killInRefill},
 	{name: "new-disks-in-turn", lasts: aloneGap, once: true, alters: true, whole: (*chaos).newDisks},
 	{name: "recovered-copy", ofBroker: true, patient: true, uses: usesProxy, begin: (*chaos).knock},
 	{name: "fill-disk", uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.fillDisk(n) }},

@@ -21,13 +21,14 @@ import (
 type chaosConfig struct {
 	Seed     uint64        `json:"seed"`
 	Duration time.Duration `json:"duration"`
-	Broker   string        `json:"broker"`            // embedded, weak, kafka, or a command
-	Load     float64       `json:"load"`              // times the usual 400 batches a second
-	Faults   string        `json:"faults"`            // a regular expression; the others are left out
-	Every    time.Duration `json:"every"`             // from one fault to the next; 0: at random
-	Poll     time.Duration `json:"poll"`              // a consumer's pause between fetches
-	Witness  bool          `json:"witness,omitempty"` // node 3 has no broker
-	Backup   bool          `json:"backup,omitempty"`  // one is written, and its points are checked
+	Broker   string        `json:"broker"`             // embedded, weak, kafka, or a command
+	Load     float64       `json:"load"`               // times the usual 400 batches a second
+	Faults   string        `json:"faults"`             // a regular expression; the others are left out
+	Every    time.Duration `json:"every"`              // from one fault to the next; 0: at random
+	Poll     time.Duration `json:"poll"`               // a consumer's pause between fetches
+	Witness  bool          `json:"witness,omitempty"`  // node 3 has no broker
+	Backup   bool          `json:"backup,omitempty"`   // one is written, and its points are checked
+	Segments bool          `json:"segments,omitempty"` // new replicas are written as segment files
 	Steps    []step        `json:"steps"`
 }
 
@@ -67,6 +68,12 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 	if cfg.Witness, err = strconv.ParseBool(harness.EnvOr("CHAOS_WITNESS", "0")); err != nil {
 		t.Fatalf("CHAOS_WITNESS: want 1 or 0: %v", err)
 	}
+	if cfg.Segments, err = strconv.ParseBool(harness.EnvOr("CHAOS_SEGMENTS", "0")); err != nil {
+		t.Fatalf("CHAOS_SEGMENTS: want 1 or 0: %v", err)
+	}
+	if cfg.Segments && cfg.Broker != "kafka" {
+		t.Fatal("SEGMENTS=1 needs BROKER=kafka: no other broker loads segment files")
+	}
 	if _, err := regexp.Compile(cfg.Faults); err != nil {
 		t.Fatalf("CHAOS_FAULTS: %v", err)
 	}
@@ -101,7 +108,7 @@ func (c *chaosConfig) other() string {
 func (c *chaosConfig) kinds() (names []string) {
 	wanted := regexp.MustCompile(c.Faults)
 	for _, k := range chaosKinds {
-		if k.alone != nil && !c.Witness {
+		if k.alone != nil && !c.Witness || k.segments && !c.Segments {
 			continue
 		}
 		if (!k.realOnly || !c.fake()) && (!k.alters || c.compacts()) && (wanted.MatchString(k.name) || k.name == backUpBroker && wanted.MatchString(restoreBroker)) {
@@ -208,7 +215,7 @@ func TestChaosSchedule(t *testing.T) {
 			t.Errorf("seed %d gives %d faults in a minute", seed, len(a))
 		}
 		for _, k := range chaosKinds {
-			if k.fixed != nil && k.alone == nil && !slices.ContainsFunc(a, func(s step) bool { return s.Kind == k.name }) {
+			if k.fixed != nil && k.alone == nil && !k.segments && !slices.ContainsFunc(a, func(s step) bool { return s.Kind == k.name }) {
 				t.Errorf("seed %d gives no %s", seed, k.name)
 			}
 		}
@@ -217,6 +224,17 @@ func TestChaosSchedule(t *testing.T) {
 			if k == nil || k.realOnly || k.alone != nil || s.At+s.Lasts > cfg.Duration {
 				t.Errorf("seed %d: %+v", seed, s)
 			}
+		}
+	}
+}
+
+// TestChaosScheduleWithSegments: a run of two minutes has a refill if, and only if, it can be loaded.
+func TestChaosScheduleWithSegments(t *testing.T) {
+	for seed := range uint64(200) {
+		cfg := chaosConfig{Seed: seed, Duration: 2 * time.Minute, Broker: "kafka", Segments: seed%2 == 0}
+		has := slices.ContainsFunc(chaosSchedule(cfg), func(s step) bool { return chaosKindOf(s.Kind).segments })
+		if has != cfg.Segments {
+			t.Errorf("seed %d: segments %t, and a fault for them %t", seed, cfg.Segments, has)
 		}
 	}
 }

@@ -159,7 +159,7 @@ func TestChaosScheduleWithAWitness(t *testing.T) {
 		}
 	}
 	for _, k := range chaosKinds {
-		if seen[k.name] == 0 || k.name == loseBroker && seen[k.name] != seeds {
+		if seen[k.name] == 0 && !k.segments || k.name == loseBroker && seen[k.name] != seeds {
 			t.Errorf("%s comes %d times in %d runs", k.name, seen[k.name], seeds)
 		}
 	}

@@ -38,7 +38,7 @@ type ledger struct {
 
 	sending sync.Mutex
 	turn    int
-	sent    []int64 // for the partitions of all topics, one after the other
+	sent    []int64 // the next offsets, for the partitions of all topics, one after the other
 
 	mu      sync.Mutex
 	acked   []int64
@@ -46,17 +46,21 @@ type ledger struct {
 	err     error
 }
 
-func newLedger(t *testing.T, addr string, partitions int, topics ...string) *ledger {
+func newLedger(t *testing.T, b *harness.Broker, partitions int, topics ...string) *ledger {
 	for _, topic := range topics {
-		must(t, harness.CreateLocalTopic(limited(t), addr, topic, int32(partitions)))
+		b.Seed(t, harness.OldTopic{Name: topic, Partitions: int32(partitions), Start: firstOffset})
 	}
 
 	all := partitions * len(topics)
-	l := &ledger{t: t, addr: addr, topics: topics, partitions: partitions,
-		noise: make([]byte, values+recordBytes), sent: make([]int64, all), acked: make([]int64, all)}
+	l := &ledger{t: t, addr: b.Addr(), topics: topics, partitions: partitions,
+		noise: make([]byte, values+recordBytes), sent: logStarts(all), acked: logStarts(all)}
 	_, _ = rand.Read(l.noise) // never fails (crypto/rand)
 	l.connect()
 	return l
+}
+
+func logStarts(partitions int) []int64 {
+	return slices.Repeat([]int64{firstOffset}, partitions)
 }
 
 // connect starts a new producer, as a restored topic needs.
@@ -141,7 +145,7 @@ func (l *ledger) awaitAcks() {
 		must(l.t, l.err)
 		for p := range sent {
 			if l.acked[p] < sent[p] {
-				return fmt.Errorf("partition %d has %d of %d", p, l.acked[p], sent[p])
+				return fmt.Errorf("partition %d is at offset %d of %d", p, l.acked[p], sent[p])
 			}
 		}
 		return nil
@@ -164,7 +168,7 @@ func (l *ledger) readBack() {
 	defer cl.Close()
 
 	ctx := limited(l.t)
-	read := make([]int64, len(l.sent))
+	read := logStarts(len(l.sent))
 	records := 0
 	for !slices.Equal(read, l.sent) {
 		fetches := cl.PollFetches(ctx)
@@ -174,7 +178,7 @@ func (l *ledger) readBack() {
 		fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 			p := slices.Index(l.topics, f.Topic)*l.partitions + int(f.Partition)
 			if f.HighWatermark > l.sent[p] {
-				l.t.Fatalf("%s/%d ends at %d, and %d records were sent", f.Topic, f.Partition, f.HighWatermark, l.sent[p])
+				l.t.Fatalf("%s/%d ends at %d, and what was sent at %d", f.Topic, f.Partition, f.HighWatermark, l.sent[p])
 			}
 
 			for _, r := range f.Records {

@@ -1,7 +1,7 @@
 //go:build e2e
 
-// Package realsize takes one cluster on Kafka through every repair, with default settings, at
-// the size of a real broker, while its clients go on.
+// Package realsize takes one cluster on Kafka through every repair, with the settings of a new cluster, at
+// the size and age of a real broker, while its clients go on.
 package realsize
 
 import (
@@ -24,6 +24,8 @@ const (
 	mib = 1 << 20
 	// realSize is what the first broker holds before the move.
 	realSize = 10 << 30
+	// firstOffset is where the logs begin: after three years of 1,000 records a second.
+	firstOffset = 100_000_000_000
 	// stepLimit ends a step that would never end. It is no measure of speed.
 	stepLimit = 30 * time.Minute
 )
@@ -67,7 +69,9 @@ func TestRealSize(t *testing.T) {
 			s.measure(step.name, step.heal)
 		}
 	}
-	s.measure("verify", func() { s.VerifyWithin(stepLimit) })
+	if only.MatchString("verify") {
+		s.measure("verify", func() { s.VerifyWithin(stepLimit) })
+	}
 
 	s.checkRecords()
 }

@@ -39,13 +39,14 @@ type site struct {
 	unrelated *ledger // shows the pauses
 	streams   *wordCount
 
-	copiedBefore float64 // by node 2, before its rebuild
+	copiedBefore float64         // by node 2, before its rebuild
+	loads        map[replica]int // at the last expectLoads
 	rows         []row
 }
 
 // takeOver fills one broker, starts its clients, and puts a node in its place.
 func takeOver(t *testing.T, size int64) *site {
-	s := &site{size: size}
+	s := &site{size: size, loads: map[replica]int{}}
 	dir := harness.RunDir(t)
 	t.Cleanup(s.removeData)
 
@@ -56,7 +57,7 @@ func takeOver(t *testing.T, size int64) *site {
 
 	var loopback int
 	var stopped time.Time
-	harness.NewClusterWith(t, harness.ClusterOpts{Dir: dir, Begin: 1, Spare: 2, NoWait: true,
+	harness.NewClusterWith(t, harness.ClusterOpts{Dir: dir, Begin: 1, Spare: 2, NoWait: true, Segments: true,
 		Settings: func(*harness.Node) []string { return settings },
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			asShipped(n.Broker)
@@ -113,12 +114,12 @@ func (s *site) scaled(bytes int64) int64 {
 
 // startClients makes 1,000 partitions, of which Kafka Streams has 36.
 func (s *site) startClients() {
-	t, addr := s.T, s.Node(1).KafkaAddr()
-	s.large = newLedger(t, addr, 48, "large")
-	s.archive = newLedger(t, addr, 110, "archive")
-	s.wide = newLedger(t, addr, 100, "wide-1", "wide-2", "wide-3", "wide-4", "wide-5", "wide-6", "wide-7", "wide-8")
-	s.unrelated = newLedger(t, addr, 6, "unrelated")
-	s.streams = startWordCount(t, s.Dir, addr)
+	t, b := s.T, s.Node(1).Broker
+	s.large = newLedger(t, b, 48, "large")
+	s.archive = newLedger(t, b, 110, "archive")
+	s.wide = newLedger(t, b, 100, "wide-1", "wide-2", "wide-3", "wide-4", "wide-5", "wide-6", "wide-7", "wide-8")
+	s.unrelated = newLedger(t, b, 6, "unrelated")
+	s.streams = startWordCount(t, s.Dir, b)
 
 	s.large.fill(s.size * 6 / 10)
 	s.archive.fill(s.size * 2 / 10)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,8 +18,8 @@ import (
 func (s *site) join() {
 	joining := s.Spare
 	s.Nodes, s.Spare = append(s.Nodes, joining...), nil
+	harness.StartBrokers(s.T, joining[0].Broker, joining[1].Broker)
 	for _, n := range joining {
-		harness.StartBrokers(s.T, n.Broker)
 		n.Upstream = n.Broker.Addr()
 		s.configure(n)
 		n.StartProxy(s.T)
@@ -32,6 +31,10 @@ func (s *site) join() {
 	}
 	s.command(1, "members", "set", strings.Join(members, ","), "--wait", "24h")
 	s.awaitHealthy()
+
+	for _, n := range joining {
+		s.expectLoads(n, s.oldTopics()...)
+	}
 }
 
 // stopBroker makes a broker miss records in most partitions, which its node keeps in the Raft log.
@@ -71,6 +74,7 @@ func (s *site) startMachine() {
 	if s.copied(3) == 0 {
 		s.T.Error("node 3 copied nothing, so it was not away beyond the Raft log")
 	}
+	s.expectLoads(s.Node(3), repartitionTopic)
 }
 
 // writeDirectly gets the large topic quarantined on one broker.
@@ -100,6 +104,7 @@ func (s *site) awaitRebuild() {
 		return nil
 	})
 	s.awaitHealthy()
+	s.expectLoads(s.Node(2), "large")
 }
 
 // deleteArchive deletes a topic that the backup has whole. Its writer cannot go on without it.
@@ -116,26 +121,57 @@ func (s *site) restoreArchive() {
 	s.archive.connect()
 	s.archive.start(1, 1)
 	s.awaitHealthy()
+
+	for _, n := range s.Nodes {
+		s.expectLoads(n, "archive")
+	}
 }
 
 func (s *site) beginExchange() {
 	s.command(1, "exchange", "begin")
 }
 
-// finishExchange puts an empty broker in the place of the first.
+// finishExchange puts an empty broker in the place of the first, with the same log directory.
 func (s *site) finishExchange() {
 	n := s.Node(1)
 	old := n.Broker
 	s.shutDown(old)
 	must(s.T, os.RemoveAll(old.DataDir()))
 
-	n.Broker = harness.MakeBroker(s.T, filepath.Join(s.Dir, "kafka-new"), old.NodeID)
+	n.Broker = harness.MakeBroker(s.T, old.Dir, old.NodeID)
 	n.Broker.Port = old.Port
 	asShipped(n.Broker)
 	harness.StartBrokers(s.T, n.Broker)
 
 	s.command(1, "exchange", "finish")
 	s.awaitHealthy()
+	s.expectLoads(n, s.oldTopics()...)
+}
+
+// oldTopics are those with records above firstOffset.
+func (s *site) oldTopics() []string {
+	topics := []string{"words-lines", "words-counts", repartitionTopic, changelogTopic}
+	for _, l := range s.ledgers() {
+		topics = append(topics, l.topics...)
+	}
+	return topics
+}
+
+type replica struct {
+	node  int
+	topic string
+}
+
+// expectLoads requires that a broker has loaded the topics from segment files since the last call.
+func (s *site) expectLoads(n *harness.Node, topics ...string) {
+	s.T.Helper()
+	for _, topic := range topics {
+		r, loads := replica{n.ID, topic}, n.LoadsOf(topic)
+		if loads == s.loads[r] {
+			s.T.Errorf("the broker of node %d has not loaded %s from segment files", n.ID, topic)
+		}
+		s.loads[r] = loads
+	}
 }
 
 // copied returns the bytes that a node has copied from its peers since it started.

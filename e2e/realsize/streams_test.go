@@ -22,6 +22,7 @@ import (
 const (
 	words            = 17
 	repartitionTopic = "words-KSTREAM-AGGREGATE-STATE-STORE-0000000004-repartition"
+	changelogTopic   = "words-KSTREAM-AGGREGATE-STATE-STORE-0000000004-changelog"
 )
 
 // wordCount is Kafka Streams' word count with exactly-once, and a producer of lines of one word each.
@@ -36,14 +37,18 @@ type wordCount struct {
 	counts    map[string]int64
 }
 
-func startWordCount(t *testing.T, dir, addr string) *wordCount {
+func startWordCount(t *testing.T, dir string, b *harness.Broker) *wordCount {
 	for _, topic := range []string{"lines", "left", "right", "counts", "joined"} {
-		must(t, harness.CreateLocalTopic(limited(t), addr, "words-"+topic, 4))
+		b.Seed(t, harness.OldTopic{Name: "words-" + topic, Partitions: 4, Start: firstOffset})
 	}
+	// With the configs that Kafka Streams would give them.
+	b.Seed(t, harness.OldTopic{Name: changelogTopic, Partitions: 4, Start: firstOffset, Compacted: true},
+		harness.OldTopic{Name: repartitionTopic, Partitions: 4, Start: firstOffset, Config: []string{"retention.ms", "-1", "segment.bytes", "52428800"}})
 
 	jars, err := harness.AppJars()
 	must(t, err)
 
+	addr := b.Addr()
 	w := &wordCount{t: t, addr: addr, said: harness.NewLines()}
 	w.app, err = jars.StartJava(dir, "compat/apps/StreamsApp.java", w.said, w.said, addr, "words", "exactly_once_v2", filepath.Join(dir, "streams"))
 	must(t, err)
