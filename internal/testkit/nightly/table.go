@@ -50,6 +50,7 @@ func table(root fs.FS) ([]step, error) {
 		},
 		// Short schedules meet more orders of faults in the same time. Each has a seed of its own.
 		each([]string{"1", "2"}, step{"chaos/kafka/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %000)) DURATION=2m BROKER=kafka"}),
+		each([]string{"1", "2"}, step{"chaos/segments/%", 7 * minute, kafka, "make chaos SEED=$((SEED + %250)) DURATION=2m BROKER=kafka SEGMENTS=1"}),
 		each([]string{"1", "2"}, step{"chaos/kafka-witness/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %500)) DURATION=2m BROKER=kafka WITNESS=1"}),
 		[]step{
 			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
@@ -159,7 +160,7 @@ var longer = map[string]time.Duration{
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
-	"TestRollingUpgradeOfTheFifthRelease": 4,
+	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
