@@ -119,6 +119,7 @@ type Replication struct {
 type Recovery struct {
 	CopyBytesPerSecond  Size          `yaml:"copy_bytes_per_second"`
 	SpoolBytes          Size          `yaml:"spool_bytes"`
+	WriteSegments       bool          `yaml:"write_segments"`
 	ScrubInterval       time.Duration `yaml:"scrub_interval"`
 	ScrubBytesPerSecond Size          `yaml:"scrub_bytes_per_second"`
 	SaveBytes           Size          `yaml:"save_bytes"`

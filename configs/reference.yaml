@@ -336,6 +336,13 @@ recovery:
   # may have to wait. 0: a quarter of the free space.
   spool_bytes: 0
 
+  # Whether the node writes a new replica as segment files into its broker's log
+  # directories (see broker.log_dirs), for the broker to load. That is faster than
+  # Produce, and takes no time for offsets whose records are gone. It needs Apache Kafka
+  # 3.9 to 4.3 in KRaft mode, and permission to create files there. Otherwise the node
+  # uses Produce, and status says why.
+  write_segments: false
+
   # How often the scrub begins to read each log of this node's broker, to compare
   # it with the committed data. A pass takes longer if scrub_bytes_per_second is
   # too low for that. 0s turns the scrub off.

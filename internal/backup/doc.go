@@ -6,6 +6,6 @@
 //
 // An uploader resumes from the store, checked against the bookkeeping (notes) in the catalog, never from its own memory.
 //
-// This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, raft, replica, security,
+// This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, raft, replica, security, segment,
 // sys, transport.
 package backup

@@ -10,6 +10,7 @@ import (
 var usable = map[kmsg.Key][2]int16{
 	kmsg.AlterClientQuotas:            {0, 1},
 	kmsg.AlterConfigs:                 {0, 2},
+	kmsg.AlterReplicaLogDirs:          {1, 2},
 	kmsg.AlterShareGroupOffsets:       {0, 0},
 	kmsg.AlterUserSCRAMCredentials:    {0, 0},
 	kmsg.DescribeUserSCRAMCredentials: {0, 0},

@@ -34,6 +34,7 @@ import (
 	"lockstep/internal/security/aclsync"
 	"lockstep/internal/security/allowlist"
 	"lockstep/internal/security/authgate"
+	"lockstep/internal/segment/staging"
 	"lockstep/proxy/server"
 	"lockstep/transport"
 )
@@ -62,6 +63,7 @@ type Node struct {
 	safe      *safeguards
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
+	segments  *staging.Area
 
 	background background
 }
@@ -102,7 +104,22 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 	if err := n.raft.Init(); err != nil {
 		return nil, err
 	}
-	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
+
+	n.segments, err = staging.Open(context.Background(), staging.Config{Enabled: cfg.Recovery.WriteSegments, DataDir: cfg.DataDir,
+		LogDirs: cfg.Broker.LogDirs, Broker: n.broker, Health: n.broker.health, Logger: log.Named("segments")})
+	if err != nil {
+		return nil, err
+	}
+	if err := n.build(network, nodeCfg, output); err != nil {
+		return nil, errors.Join(err, n.segments.Close())
+	}
+	return n, nil
+}
+
+// build creates the components that need the broker's clients and Raft.
+func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output LogOutput) (err error) {
+	cfg, log := n.cfg, n.log
+	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir, Segments: n.segments,
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The monitor depends on the applier, so it is created later. These callbacks only run once both are open.
@@ -112,7 +129,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 		Logger:         log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.raft, log)
 	if n.access, err = n.newAccess(); err != nil {
-		return nil, err
+		return err
 	}
 	n.connectParts(n.partsConfig(nodeCfg.Groups, output))
 	n.gate = n.newGate()
@@ -129,15 +146,15 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 		return n.applier.HandleCopy(ctx, payload)
 	})
 	if n.safe, err = n.newSafeguards(); err != nil {
-		return nil, err
+		return err
 	}
 	if n.proxy, err = n.newProxy(network); err != nil {
-		return nil, err
+		return err
 	}
 	if n.admin, err = n.newAdmin(network, output); err != nil {
-		return nil, err
+		return err
 	}
-	return n, nil
+	return nil
 }
 
 func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
@@ -340,7 +357,7 @@ func (n *Node) Close() error {
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
-	errs = append(errs, n.access.Close(), n.applier.Close(), n.raft.Close(), n.broker.Close())
+	errs = append(errs, n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
 	return errors.Join(errs...)
 }
 

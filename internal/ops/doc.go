@@ -3,5 +3,5 @@
 // same name, roster implements members set, and fillers leave --log-dir.
 //
 // This folder may import adopt, backup, broker, cluster, configs, fsm, kafkaconfig, kafkawire, node, raft, replica, security,
-// sys.
+// segment, sys.
 package ops

@@ -3,5 +3,5 @@
 // timesearch delete and find records by time. foreigntopics reads the topics that are not replicated. saved keeps the
 // records that only this broker has, before a rebuild.
 //
-// This folder may import broker, fsm, kafkaconfig, kafkawire, raft, sys, transport.
+// This folder may import broker, fsm, kafkaconfig, kafkawire, raft, segment, sys, transport.
 package replica

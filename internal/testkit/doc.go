@@ -1,7 +1,7 @@
 // Package testkit holds what only tests use: clustertest and simnet run a cluster in simulated time, slips simulates an
-// operator's mistakes, brokertest and weakbroker play brokers, treetest checks the tree and the manual, testrun shows the
+// operator's mistakes, brokertest, stagingtest and weakbroker play brokers, treetest checks the tree and the manual, testrun shows the
 // progress of make test, and nightly runs the long checks. The product never imports it.
 //
-// This folder may import adopt, broker, cluster, demo, fsm, groups, kafkawire, node, proxy, raft, replica, requests,
+// This folder may import adopt, broker, cluster, demo, fsm, groups, kafkawire, node, proxy, raft, replica, requests, segment,
 // sys, transactions.
 package testkit

@@ -8,7 +8,6 @@ package fillers
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"strings"
 	"syscall"
 
+	"lockstep/internal/segment"
 	"lockstep/internal/sys/durable"
 	"lockstep/kafkawire"
 )
@@ -36,7 +36,7 @@ var ErrRunning = errors.New("the broker still runs: stop its node, then the brok
 // finished segments.
 func Empty(ctx context.Context, dir string, progress func(done, total int)) (Result, error) {
 	r := Result{Dir: dir}
-	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, segment.MetaProperties)); err != nil {
 		return r, fmt.Errorf("%s is none of Kafka's log.dirs: %w", dir, err)
 	}
 	unlock, err := lock(dir)
@@ -61,7 +61,7 @@ func Empty(ctx context.Context, dir string, progress func(done, total int)) (Res
 
 // lock takes Kafka's directory lock, so that no broker starts meanwhile.
 func lock(dir string) (unlock func(), err error) {
-	path := filepath.Join(dir, ".lock")
+	path := filepath.Join(dir, segment.LockFile)
 	_, missing := os.Stat(path)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -107,9 +107,9 @@ func segmentsOf(dir string) (segments []string, err error) {
 		}
 		for _, f := range files {
 			switch name := filepath.Join(path, f.Name()); filepath.Ext(name) {
-			case ".log":
+			case segment.LogSuffix:
 				segments = append(segments, name)
-			case ".swap": // it would replace segments at the next start
+			case segment.SwapSuffix: // it would replace segments at the next start
 				return nil, fmt.Errorf("the broker was stopped while it replaced segments (%s): start it, stop it again, and repeat this", name)
 			}
 		}
@@ -128,28 +128,22 @@ const maxFillerBytes = 16 << 20
 
 // find scans a segment's batch headers for fillers. Like Kafka, it stops at the first invalid batch.
 func find(ctx context.Context, f io.ReaderAt, size int64) (found []filler, err error) {
-	const lengthAt, lengthEnd = 8, 12
-	header := make(kafkawire.Batch, kafkawire.BatchHeaderLen)
-	for at := int64(0); at+int64(len(header)) <= size && ctx.Err() == nil; {
-		if _, err := f.ReadAt(header, at); err != nil {
+	s := segment.NewScanner(f, 0, size)
+	for ctx.Err() == nil && s.Next() {
+		if s.Size > maxFillerBytes || !s.Header.MayBeFiller() {
+			continue
+		}
+
+		raw, err := s.AppendBatch(nil)
+		if err != nil {
 			return nil, err
 		}
-		n := lengthEnd + int64(int32(binary.BigEndian.Uint32(header[lengthAt:])))
-		if n <= lengthEnd || at+n > size {
-			break
+		b, _, err := kafkawire.ParseBatch(raw)
+		if err == nil && b.ChecksumOK() && b.IsFiller() {
+			found = append(found, filler{s.At, s.Size, emptied(b)})
 		}
-		if n >= int64(len(header)) && n <= maxFillerBytes && header.MayBeFiller() {
-			raw := make([]byte, n)
-			if _, err := f.ReadAt(raw, at); err != nil {
-				return nil, err
-			}
-			if b, _, err := kafkawire.ParseBatch(raw); err == nil && b.ChecksumOK() && b.IsFiller() {
-				found = append(found, filler{at, n, emptied(b)})
-			}
-		}
-		at += n
 	}
-	return found, context.Cause(ctx)
+	return found, errors.Join(s.Err(), context.Cause(ctx))
 }
 
 // emptied returns the filler without records. It keeps the transactional flag: Kafka cannot load a log in which a producer writes
@@ -182,8 +176,8 @@ func emptySegment(ctx context.Context, path string) (int, error) {
 	if err := write(next, old, info, found); err != nil {
 		return 0, errors.Join(err, remove(next))
 	}
-	base, dir := strings.TrimSuffix(path, ".log"), filepath.Dir(path)
-	if err := errors.Join(remove(base+".index"), remove(base+".timeindex"), durable.SyncDir(dir)); err != nil {
+	base, dir := strings.TrimSuffix(path, segment.LogSuffix), filepath.Dir(path)
+	if err := errors.Join(remove(base+segment.IndexSuffix), remove(base+segment.TimeIndexSuffix), durable.SyncDir(dir)); err != nil {
 		return 0, err
 	}
 	if err := os.Rename(next, path); err != nil {
@@ -209,7 +203,16 @@ func write(path string, old io.ReaderAt, like fs.FileInfo, found []filler) error
 		_, _ = w.Write(one.emptied) // Flush returns the error
 		at = one.at + one.size
 	}
-	return errors.Join(err, w.Flush(), ownLike(f, like), os.Chtimes(path, like.ModTime(), like.ModTime()), f.Sync(), f.Close())
+	return errors.Join(err, w.Flush(), ownLike(f, brokersFile(path, like)), os.Chtimes(path, like.ModTime(), like.ModTime()), f.Sync(), f.Close())
+}
+
+// brokersFile returns a file beside path that belongs to the broker's user. A segment that a node has written may not.
+func brokersFile(path string, otherwise fs.FileInfo) fs.FileInfo {
+	info, err := os.Stat(filepath.Join(filepath.Dir(path), segment.PartitionMetadata))
+	if err != nil {
+		return otherwise
+	}
+	return info
 }
 
 func remove(path string) error {

@@ -11,7 +11,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-func segment(t testing.TB) []byte {
+func logFile(t testing.TB) []byte {
 	// A client's record may have a filler's time, but not its key as well.
 	record, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: 1, Payload: []byte("\x02k\x02v\x00")}}, 1<<61, 0, 0)
 	if err != nil {
@@ -21,7 +21,7 @@ func segment(t testing.TB) []byte {
 }
 
 func TestFillersAreEmptied(t *testing.T) {
-	dir, raw, then := t.TempDir(), segment(t), time.Unix(1_700_000_000, 0)
+	dir, raw, then := t.TempDir(), logFile(t), time.Unix(1_700_000_000, 0)
 	run := func() (Result, error) { return Empty(t.Context(), dir, func(int, int) {}) }
 	if _, err := run(); err == nil {
 		t.Error("any directory is taken for a broker's")
@@ -66,7 +66,7 @@ func TestAFillerStaysInItsTransaction(t *testing.T) {
 }
 
 func FuzzFind(f *testing.F) {
-	f.Add(segment(f))
+	f.Add(logFile(f))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		found, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)))
 		for _, one := range found {

@@ -29,6 +29,7 @@ import (
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/throttle"
+	"lockstep/internal/segment/staging"
 	"lockstep/internal/sys/watch"
 )
 
@@ -40,6 +41,8 @@ type Config struct {
 	CopySession func(ctx context.Context, n int) (Session, error)
 	// Refills throttles appends from the Raft log to a broker that has lost data. nil: no throttle.
 	Refills *throttle.Gate
+	// Segments writes new replicas as segment files. nil: they are copied by Produce.
+	Segments *staging.Area
 
 	DataDir    string // the directory of bindings.db
 	LaneBytes  int64  // memory limit of a partition's append queue (default 4 MiB)

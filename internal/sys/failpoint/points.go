@@ -82,6 +82,23 @@ const (
 	MarkerResponded Point = "marker-answered" // the broker's response arrived and was not processed
 )
 
+// The places of a replica that is written as segment files, in order.
+const (
+	SegmentsNoted        Point = "segments-noted"         // the note is durable, no file exists
+	SegmentsAppended     Point = "segments-appended"      // a batch was staged
+	SegmentsSynced       Point = "segments-synced"        // the staged files are durable
+	SegmentsSealed       Point = "segments-sealed"        // the note says that the next CreateTopic loads them
+	SegmentsDeleted      Point = "segments-deleted"       // the broker has deleted the empty topic
+	SegmentsLoadBefore   Point = "segments-load-before"   // a load is about to begin or continue
+	SegmentsFolderMade   Point = "segments-folder-made"   // a work folder exists, which the broker may not write yet
+	SegmentsAssembled    Point = "segments-assembled"     // all work folders are whole and durable
+	SegmentsFolderPlaced Point = "segments-folder-placed" // one of them has its partition's name
+	SegmentsPlaced       Point = "segments-placed"        // all have, and the topic does not exist
+	SegmentsCreated      Point = "segments-created"       // the broker has the topic, and its logs were not compared
+	SegmentsLoaded       Point = "segments-loaded"        // the note has the topic's id
+	SegmentsDiscarding   Point = "segments-discarding"    // the staged files are gone, the note is not
+)
+
 // When says which event makes a process pass a place.
 type When string
 
@@ -95,6 +112,7 @@ const (
 	WhenCopying    When = "copying"    // a broker returns without records that the log no longer holds
 	WhenServing    When = "serving"    // another node needs such a copy
 	WhenRebuilding When = "rebuilding" // a broker holds records that were never committed
+	WhenLoading    When = "loading"    // a broker gets a new replica, with recovery.write_segments
 
 	WhenCompleting    When = "ending"          // a transaction commits or aborts
 	WhenMarkerInDoubt When = "marker-in-doubt" // the broker's connection is lost with a marker
@@ -131,6 +149,9 @@ func List() []Place {
 		SnapshotBefore, SnapshotAfter, LogTrimBefore, LogTrimAfter)...)
 	out = append(out, on(WhenInstalling, false, true, InstallBefore, InstallMarked, InstallAfter)...)
 	out = append(out, on(WhenCopying, false, true, CopyBefore, CopyPushed, CopyAfter)...)
+	out = append(out, on(WhenLoading, false, true, SegmentsNoted, SegmentsAppended, SegmentsSynced, SegmentsSealed, SegmentsDeleted,
+		SegmentsLoadBefore, SegmentsFolderMade, SegmentsAssembled, SegmentsFolderPlaced, SegmentsPlaced,
+		SegmentsCreated, SegmentsLoaded, SegmentsDiscarding)...)
 	out = append(out, on(WhenServing, false, true, CopyServed)...)
 	out = append(out, on(WhenRebuilding, false, true, RebuildLockTaken, RebuildLockReleased, RebuildBefore, RebuildMarked, RebuildDeleted, RebuildCreated, RebuildAfter)...)
 	out = append(out, on(WhenCompleting, true, false, TransactionDecided, TransactionGroupEnded, TransactionMarked)...)

@@ -1,0 +1,63 @@
+package segment
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+)
+
+// A checkpoint is Lockstep's own format: checkpointHead, the three indexes, the producer snapshot, and the CRC-32C of all that.
+type checkpointHead struct {
+	Version                    int16
+	Extent                     Extent
+	Marks                      marks
+	Index, TimeIndex, TxnIndex uint32 // lengths
+}
+
+const checkpointVersion = 1
+
+var errCheckpoint = fmt.Errorf("%w: a damaged checkpoint", ErrInvalid)
+
+// Checkpoint returns the Builder's state, with which Resume continues without reading the batches again.
+func (b *Builder) Checkpoint() []byte {
+	head := appendFields(nil, checkpointHead{Version: checkpointVersion, Extent: b.Extent, Marks: b.marks,
+		Index: uint32(len(b.index)), TimeIndex: uint32(len(b.timeIndex)), TxnIndex: uint32(len(b.txnIndex))})
+	raw := slices.Concat(head, b.index, b.timeIndex, b.txnIndex, b.producers.snapshot())
+	return binary.BigEndian.AppendUint32(raw, crc32.Checksum(raw, castagnoli))
+}
+
+// Resume returns the Builder of a checkpoint, which it aliases, or ErrInvalid.
+func Resume(checkpoint []byte, limits Limits) (*Builder, error) {
+	end := len(checkpoint) - crc32.Size
+	if end < 0 || binary.BigEndian.Uint32(checkpoint[end:]) != crc32.Checksum(checkpoint[:end], castagnoli) {
+		return nil, errCheckpoint
+	}
+
+	var head checkpointHead
+	at, err := binary.Decode(checkpoint[:end], binary.BigEndian, &head)
+	if err != nil || !head.valid(end-at) {
+		return nil, errCheckpoint
+	}
+
+	rest := checkpoint[at:end]
+	take := func(n uint32) (part []byte) {
+		part, rest = rest[:n:n], rest[n:]
+		return part
+	}
+	b := &Builder{Extent: head.Extent, limits: limits, marks: head.Marks}
+	b.index = take(head.Index)
+	b.timeIndex = take(head.TimeIndex)
+	b.txnIndex = take(head.TxnIndex)
+
+	b.producers, err = decodeSnapshot(rest)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+func (h checkpointHead) valid(following int) bool {
+	return h.Version == checkpointVersion && h.Index%indexEntryLen == 0 && h.TimeIndex%timeIndexEntryLen == 0 &&
+		int64(h.Index)+int64(h.TimeIndex)+int64(h.TxnIndex) <= int64(following)
+}

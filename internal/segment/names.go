@@ -1,0 +1,62 @@
+package segment
+
+import (
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// The suffixes of the files in a partition's folder.
+const (
+	LogSuffix       = ".log"
+	IndexSuffix     = ".index"
+	TimeIndexSuffix = ".timeindex"
+	TxnIndexSuffix  = ".txnindex"
+	SnapshotSuffix  = ".snapshot"
+	SwapSuffix      = ".swap" // replaces other segments at the broker's next start
+)
+
+// The files that only the broker writes.
+const (
+	MetaProperties    = "meta.properties"    // in a log directory
+	LockFile          = ".lock"              // likewise
+	PartitionMetadata = "partition.metadata" // in a partition's folder
+)
+
+// StraySuffix ends the name that a starting broker gives to the folder of a partition that it does not know.
+const StraySuffix = "-stray"
+
+// FileName returns the name of a segment's file, or of the producer snapshot at an offset.
+func FileName(offset int64, suffix string) string { return fmt.Sprintf("%020d%s", offset, suffix) }
+
+// Folder returns the path of a partition's folder.
+func Folder(logDir, topic string, partition int32) string {
+	return filepath.Join(logDir, fmt.Sprintf("%s-%d", topic, partition))
+}
+
+// SkippedFolder returns a path at which a starting broker does not look into a folder, whatever its contents and permissions.
+// Kafka refuses to start if a folder's name is not that of a partition, and loads all but those of the metadata topic
+// (LogManager.loadLogs). The metadata log itself is partition 0. label has no dot.
+func SkippedFolder(logDir, label string, n int32) string {
+	return Folder(logDir, "__cluster_metadata", n+1) + "." + label + StraySuffix
+}
+
+// TopicID returns the topic id in a partition's folder. A broker writes it a moment after it has opened the log.
+func TopicID(folder string) ([16]byte, error) {
+	raw, err := os.ReadFile(filepath.Join(folder, PartitionMetadata))
+	return parseTopicID(string(raw)), err
+}
+
+// parseTopicID returns zero if the text has no id.
+func parseTopicID(text string) [16]byte {
+	for line := range strings.Lines(text) {
+		value, ok := strings.CutPrefix(strings.TrimSpace(line), "topic_id:")
+		id, err := base64.RawURLEncoding.DecodeString(strings.TrimSpace(value))
+		if ok && err == nil && len(id) == 16 {
+			return [16]byte(id)
+		}
+	}
+	return [16]byte{}
+}

@@ -1,0 +1,153 @@
+package segment
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"math"
+	"slices"
+
+	"lockstep/kafkawire"
+)
+
+// producer is an entry of a producer snapshot, field by field (ProducerSnapshot.json). -1 stands for none.
+type producer struct {
+	ID               int64
+	Epoch            int16
+	LastSequence     int32
+	LastOffset       int64
+	OffsetDelta      int32
+	Timestamp        int64
+	CoordinatorEpoch int32
+	OpenFrom         int64
+}
+
+// abortedTxn is an entry of a transaction index, field by field (AbortedTxn).
+type abortedTxn struct {
+	Version                             int16
+	Producer, First, Last, StableOffset int64
+}
+
+// A snapshot is a version, the CRC-32C of the rest, the number of entries, and the entries.
+const (
+	snapshotVersion   = 1
+	snapshotCRCAt     = 2
+	snapshotCountAt   = 6
+	snapshotEntriesAt = 10
+)
+
+// producers follows a log as Kafka's ProducerStateManager does on a follower.
+type producers struct {
+	all  map[int64]producer
+	open map[int64]int64 // OpenFrom of those that have one, so that an abort need not visit all
+}
+
+func newProducers() producers {
+	return producers{all: make(map[int64]producer), open: make(map[int64]int64)}
+}
+
+// add returns the transaction that the batch aborts, if any. After an error nothing has changed.
+func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error) {
+	if header.ProducerID() < 0 || header.IsControl() && header.Count() == 0 {
+		return nil, nil
+	}
+
+	p, known := ps.all[header.ProducerID()]
+	if !known {
+		p = producer{ID: header.ProducerID(), CoordinatorEpoch: -1, OpenFrom: -1}
+	}
+	if !known || p.Epoch != header.ProducerEpoch() {
+		p.Epoch, p.LastSequence, p.LastOffset, p.OffsetDelta = header.ProducerEpoch(), -1, -1, 0
+	}
+	p.Timestamp = header.MaxTimestamp()
+
+	switch {
+	case header.IsControl():
+		return ps.end(p, header, body)
+	case p.OpenFrom >= 0 && !header.IsTransactional():
+		// A broker that met this while it recovers the log would not start.
+		return nil, invalid(header, "is outside its producer's open transaction")
+	case p.OpenFrom < 0 && header.IsTransactional():
+		p.OpenFrom = header.BaseOffset()
+	}
+
+	p.LastSequence, p.LastOffset, p.OffsetDelta = -1, LastOffset(header), header.LastOffsetDelta()
+	if header.BaseSequence() >= 0 {
+		p.LastSequence = (header.BaseSequence() + header.LastOffsetDelta()) & math.MaxInt32
+	}
+	ps.set(p)
+	return nil, nil
+}
+
+// end applies a marker.
+func (ps producers) end(p producer, header kafkawire.Batch, body []byte) (*abortedTxn, error) {
+	commit, coordinatorEpoch, err := readMarker(header, body)
+	if err != nil {
+		return nil, err
+	}
+
+	first := p.OpenFrom
+	p.OpenFrom, p.CoordinatorEpoch = -1, coordinatorEpoch
+	ps.set(p)
+	if commit || first < 0 {
+		return nil, nil
+	}
+
+	last := header.BaseOffset()
+	return &abortedTxn{Producer: p.ID, First: first, Last: last, StableOffset: ps.stableOffset(last + 1)}, nil
+}
+
+func (ps producers) set(p producer) {
+	ps.all[p.ID] = p
+	if p.OpenFrom >= 0 {
+		ps.open[p.ID] = p.OpenFrom
+	} else {
+		delete(ps.open, p.ID)
+	}
+}
+
+func (ps producers) stableOffset(end int64) int64 {
+	for _, first := range ps.open {
+		end = min(end, first)
+	}
+	return end
+}
+
+func (ps producers) snapshot() []byte {
+	raw := make([]byte, snapshotEntriesAt)
+	for _, id := range slices.Sorted(maps.Keys(ps.all)) {
+		raw = appendFields(raw, ps.all[id])
+	}
+
+	binary.BigEndian.PutUint16(raw, snapshotVersion)
+	binary.BigEndian.PutUint32(raw[snapshotCountAt:], uint32(len(ps.all)))
+	binary.BigEndian.PutUint32(raw[snapshotCRCAt:], crc32.Checksum(raw[snapshotCountAt:], castagnoli))
+	return raw
+}
+
+func decodeSnapshot(raw []byte) (producers, error) {
+	if len(raw) < snapshotEntriesAt || binary.BigEndian.Uint16(raw) != snapshotVersion {
+		return producers{}, fmt.Errorf("%w: no producer snapshot of version %d", ErrInvalid, snapshotVersion)
+	}
+
+	count := int64(binary.BigEndian.Uint32(raw[snapshotCountAt:]))
+	whole := int64(len(raw)) == snapshotEntriesAt+count*int64(binary.Size(producer{}))
+	if !whole || binary.BigEndian.Uint32(raw[snapshotCRCAt:]) != crc32.Checksum(raw[snapshotCountAt:], castagnoli) {
+		return producers{}, fmt.Errorf("%w: a damaged producer snapshot", ErrInvalid)
+	}
+
+	entries := make([]producer, count)
+	_, err := binary.Decode(raw[snapshotEntriesAt:], binary.BigEndian, entries)
+	ps := newProducers()
+	for _, p := range entries {
+		ps.set(p)
+	}
+	return ps, err
+}
+
+// appendFields appends a struct of integers.
+func appendFields(dst []byte, fields any) []byte {
+	dst, _ = binary.Append(dst, binary.BigEndian, fields) // it fails only for other types
+	return dst
+}

@@ -1,0 +1,178 @@
+// Package staging gives the local broker a new replica as segment files. A copy appends to plain files in the broker's log
+// directories, which Kafka ignores. They are then linked into the partitions' folders, and the broker loads them when the topic
+// is created. No crash at any step keeps the broker from starting. docs/internals/segments.md has the steps and their reasons.
+package staging
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
+)
+
+var (
+	// ErrUnusable means that the copy must go by Produce. Status says why.
+	ErrUnusable = errors.New("segment files cannot be used")
+	// ErrLost means that the staged files are gone, or are no longer in the broker's directories. Stage begins anew.
+	ErrLost = errors.New("the staged segment files are gone")
+)
+
+// Key names the staged files of one topic.
+type Key struct {
+	Name  string `json:"name"`  // the broker's topic
+	Owner string `json:"owner"` // "topic-<catalog id>" or "restore-<id>"
+}
+
+// Broker is the local broker, as broker.Admin and broker.Reader reach it.
+type Broker interface {
+	ApiVersions(ctx context.Context) ([]kmsg.ApiVersionsResponseApiKey, error)
+	TopicDefaults(ctx context.Context) (map[string]string, error)
+	LogDirs(ctx context.Context, topic string, partitions int32) ([]broker.LogDir, error)
+	PreferLogDir(ctx context.Context, dir, topic string, partitions []int32) error
+
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
+	ExtendTopic(ctx context.Context, name string, total int32) error
+	DeleteTopic(ctx context.Context, name string) error
+
+	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
+}
+
+// Health says whether the broker is up, as broker.Health does. It has broker.ScratchTopic by then.
+type Health interface {
+	State() broker.HealthState
+	Changed() <-chan struct{}
+}
+
+// Config configures an Area.
+type Config struct {
+	Enabled bool     // recovery.write_segments; without it the Area only removes what is left
+	DataDir string   // for the notes
+	LogDirs []string // broker.log_dirs; without them, the paths that the broker reports
+	Broker  Broker
+	Health  Health // nil: the broker is always up
+	Logger  hclog.Logger
+}
+
+// Area holds the staged files of all topics. It is safe for concurrent use. A nil Area is one that is not enabled, but it
+// cannot create topics.
+type Area struct {
+	cfg    Config
+	ctx    context.Context // ends at Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	verdict      watch.Value[verdict] // set under mu
+	loads, bytes atomic.Int64
+	swept        atomic.Bool   // the files without a note were looked for
+	diskSlots    chan struct{} // one for each file operation in progress
+
+	mu       sync.Mutex // guards the fields below, and is never held during I/O
+	topics   map[Key]*Topic
+	busy     map[string]chan struct{} // by topic name; closed when the name is unlocked
+	defaults map[string]string        // the broker's topic defaults; nil: not read yet
+}
+
+// Open reads the notes of staged files, and starts to examine the broker, which need not run yet. The Area works until ctx
+// ends or Close is called.
+func Open(ctx context.Context, cfg Config) (*Area, error) {
+	cfg.Logger = cmp.Or(cfg.Logger, hclog.NewNullLogger())
+	a := &Area{cfg: cfg, topics: make(map[Key]*Topic), busy: make(map[string]chan struct{}), diskSlots: make(chan struct{}, diskSlots)}
+	if err := a.readNotes(); err != nil {
+		return nil, fmt.Errorf("read the notes of staged segment files: %w", err)
+	}
+
+	a.ctx, a.cancel = context.WithCancel(ctx)
+	a.wg.Go(a.watchBroker)
+	return a, nil
+}
+
+// Close returns when the Area's goroutine has ended. Staged files stay. Each Log is closed by its user.
+func (a *Area) Close() error {
+	if a != nil {
+		a.cancel()
+		a.wg.Wait()
+	}
+	return nil
+}
+
+// Keys returns the keys that have files or a note. Each owner discards those that it no longer wants.
+func (a *Area) Keys() (keys []Key) {
+	if a == nil {
+		return nil
+	}
+
+	for _, t := range a.topicsWhere(func(t *Topic) bool { return !t.ownedByArea() }) {
+		keys = append(keys, t.key)
+	}
+	slices.SortFunc(keys, func(x, y Key) int { return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Owner, y.Owner)) })
+	return keys
+}
+
+// ownedByArea reports whether no caller knows of the files: they are the examination's, or their note was lost.
+func (t *Topic) ownedByArea() bool {
+	return t.key.Owner == t.id || kafkawire.IsScratchTopic(t.key.Name)
+}
+
+func (a *Area) topic(key Key) *Topic {
+	if a == nil {
+		return nil
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.topics[key]
+}
+
+func (a *Area) topicsWhere(wanted func(*Topic) bool) (found []*Topic) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	for t := range maps.Values(a.topics) {
+		if wanted(t) {
+			found = append(found, t)
+		}
+	}
+	return found
+}
+
+// lock gives the caller the folders and notes of a topic name, whoever owns them.
+func (a *Area) lock(ctx context.Context, name string) (unlock func(), err error) {
+	mine := make(chan struct{})
+	for {
+		a.mu.Lock()
+		other, taken := a.busy[name]
+		if !taken {
+			a.busy[name] = mine
+		}
+		a.mu.Unlock()
+		if !taken {
+			break
+		}
+
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+
+	return func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.busy, name)
+		close(mine)
+	}, nil
+}

@@ -1,0 +1,84 @@
+package staging
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// prefix begins the name of every staged file. A topic's id follows, and not its name, which may fill a file name by itself.
+const (
+	prefix = "lockstep-staged-"
+	idLen  = len(prefix) + 16
+)
+
+// diskSlots bounds the concurrent file operations. A file system serves concurrent fsyncs with one commit of its journal.
+const diskSlots = 16
+
+// inParallel calls do for all items, and returns the first error. do must not call inParallel.
+func inParallel[T any](a *Area, items []T, do func(T) error) error {
+	var group errgroup.Group
+	for _, item := range items {
+		a.diskSlots <- struct{}{}
+		group.Go(func() error {
+			defer func() { <-a.diskSlots }()
+			return do(item)
+		})
+	}
+	return group.Wait()
+}
+
+// open follows no symbolic link, because another user can write to the directory.
+func open(path string, flag int) (*os.File, error) {
+	return os.OpenFile(path, flag|syscall.O_NOFOLLOW, 0)
+}
+
+func syncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// missing is not the opposite of exists: after other errors neither is known.
+func missing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// remove succeeds if the file is missing, also on a read-only mount.
+func remove(path string) error {
+	err := os.Remove(path)
+	if err != nil && missing(path) {
+		return nil
+	}
+	return err
+}
+
+// stagedIn returns the names of the staged files in a log directory, by id.
+func stagedIn(dir string) (map[string][]string, error) {
+	entries, err := os.ReadDir(dir)
+	staged := make(map[string][]string)
+	for _, e := range entries {
+		name := e.Name()
+		if e.Type().IsRegular() && len(name) >= idLen && validID(name[:idLen]) {
+			staged[name[:idLen]] = append(staged[name[:idLen]], name)
+		}
+	}
+	return staged, err
+}
+
+func validID(id string) bool {
+	digits, ok := strings.CutPrefix(id, prefix)
+	return ok && len(id) == idLen && strings.Trim(digits, "0123456789abcdef") == ""
+}

@@ -1,0 +1,74 @@
+package staging
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+
+	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/segment"
+)
+
+const (
+	indexBytesConfig    = "segment.index.bytes"
+	indexIntervalConfig = "index.interval.bytes"
+
+	// minSegmentBytes is the least that package broker passes on, so the peers' segments are no smaller.
+	minSegmentBytes = 32 << 20
+)
+
+// kafkaLimits are Kafka's own defaults.
+var kafkaLimits = segment.Limits{Bytes: 1 << 30, Ms: 7 * 24 * 3600 * 1000, IndexBytes: 10 << 20, IndexInterval: 4096}
+
+// limits returns the limits of a topic with these configs.
+func (a *Area) limits(ctx context.Context, config map[string]string) (segment.Limits, error) {
+	defaults, err := a.topicDefaults(ctx)
+	if err != nil {
+		return segment.Limits{}, err
+	}
+
+	ofBroker := withConfig(kafkaLimits, defaults)
+	l := withConfig(ofBroker, config)
+	l.Bytes = max(l.Bytes, minSegmentBytes)
+	l.IndexBytes = min(l.IndexBytes, ofBroker.IndexBytes) // a starting broker opens a stray folder with its defaults
+
+	policy := cmp.Or(config[kafkaconfig.CleanupPolicy], defaults[kafkaconfig.CleanupPolicy])
+	l.OnlyCompacted = strings.TrimSpace(policy) == "compact"
+	return l, nil
+}
+
+func withConfig(l segment.Limits, config map[string]string) segment.Limits {
+	fields := map[string]*int64{kafkaconfig.SegmentBytes: &l.Bytes, kafkaconfig.SegmentMs: &l.Ms,
+		indexBytesConfig: &l.IndexBytes, indexIntervalConfig: &l.IndexInterval}
+	for name, field := range fields {
+		n, err := strconv.ParseInt(strings.TrimSpace(config[name]), 10, 64)
+		if err == nil && n >= 0 {
+			*field = n
+		}
+	}
+	return l
+}
+
+// topicDefaults asks the broker only once in each round of watchBroker, not for each of thousands of topics.
+func (a *Area) topicDefaults(ctx context.Context) (map[string]string, error) {
+	a.mu.Lock()
+	defaults := a.defaults
+	a.mu.Unlock()
+	if defaults != nil {
+		return defaults, nil
+	}
+
+	defaults, err := a.cfg.Broker.TopicDefaults(ctx)
+	if err != nil {
+		return nil, refusedByBroker(err)
+	}
+	a.setDefaults(defaults)
+	return defaults, nil
+}
+
+func (a *Area) setDefaults(defaults map[string]string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.defaults = defaults
+}

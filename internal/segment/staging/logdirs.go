@@ -1,0 +1,165 @@
+package staging
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/segment"
+	"lockstep/internal/sys/watch"
+)
+
+// How long the broker gets for what it does just after a response.
+const (
+	topicIDWait = 10 * time.Second // to write a new partition's topic id, which may queue behind flushes
+	renameWait  = time.Second      // to rename a deleted partition's folder
+)
+
+// logDir is a directory that was seen to be one of the broker's log directories.
+type logDir struct {
+	Path     string `json:"path"`      // as this node sees it
+	OnBroker string `json:"on_broker"` // as the broker does
+	Access   access `json:"access"`
+}
+
+// layout says where a topic's partitions are.
+type layout struct {
+	Dirs       []logDir `json:"dirs"`
+	Partitions []int    `json:"partitions"` // indexes of Dirs
+	Several    bool     `json:"several"`    // the broker has more than one log directory
+}
+
+func (l layout) dirOf(partition int32) logDir { return l.Dirs[l.Partitions[partition]] }
+
+// covers reports whether l has all directories of another layout.
+func (l layout) covers(other layout) bool {
+	return !slices.ContainsFunc(other.Dirs, func(d logDir) bool { return !slices.Contains(l.Dirs, d) })
+}
+
+// locate finds the folders of a topic. Paths prove nothing, since containers have their own: only the topic's id does.
+func (a *Area) locate(ctx context.Context, info broker.TopicInfo) (layout, error) {
+	l, err := a.findFolders(ctx, info)
+	if !errors.Is(err, ErrUnusable) {
+		return l, err
+	}
+
+	// The directories are not to blame if the broker is down, still opens its logs, or has lost the topic.
+	if _, _, err := a.cfg.Broker.LogEnds(ctx, info.Name, info.Partitions); err != nil {
+		return l, err
+	}
+	now, askErr := a.cfg.Broker.Topic(ctx, info.Name)
+	if askErr != nil {
+		return l, askErr
+	}
+	if now.UUID != info.UUID {
+		return l, fmt.Errorf("the broker's topic %s was replaced", info.Name)
+	}
+	return l, err
+}
+
+func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, error) {
+	reported, err := a.cfg.Broker.LogDirs(ctx, info.Name, info.Partitions)
+	if err != nil {
+		return layout{}, refusedByBroker(err)
+	}
+
+	l := layout{Partitions: slices.Repeat([]int{-1}, int(info.Partitions)), Several: len(reported) > 1}
+	candidates := a.candidates(reported)
+	for _, r := range reported {
+		if len(r.Partitions) == 0 {
+			continue
+		}
+		dir, err := findLogDir(ctx, candidates, r, info)
+		if err != nil {
+			return layout{}, err
+		}
+
+		for _, p := range r.Partitions {
+			if p >= 0 && p < info.Partitions {
+				l.Partitions[p] = len(l.Dirs)
+			}
+		}
+		l.Dirs = append(l.Dirs, dir)
+	}
+
+	if slices.Contains(l.Partitions, -1) {
+		return layout{}, refusal("the broker does not say in which log directories its partitions are: allow this node Describe on the cluster")
+	}
+	return l, nil
+}
+
+// refusedByBroker makes an ErrUnusable of a response that would be the same next time.
+func refusedByBroker(err error) error {
+	if broker.IsPermanent(err) || broker.HasCode(err, kerr.KafkaStorageError) {
+		return refusal("%v", err)
+	}
+	return err
+}
+
+// candidates returns the paths at which this node may see the broker's log directories.
+func (a *Area) candidates(reported []broker.LogDir) (paths []string) {
+	if len(a.cfg.LogDirs) == 0 {
+		for _, r := range reported {
+			paths = append(paths, r.Path)
+		}
+	}
+
+	for _, dir := range a.cfg.LogDirs {
+		paths = append(paths, dir)
+		if exists(filepath.Join(dir, segment.MetaProperties)) {
+			continue
+		}
+
+		// broker.log_dirs may name the volume above a log directory.
+		entries, _ := os.ReadDir(dir) // findLogDir reports a directory that cannot be read
+		for _, e := range entries {
+			if exists(filepath.Join(dir, e.Name(), segment.MetaProperties)) {
+				paths = append(paths, filepath.Join(dir, e.Name()))
+			}
+		}
+	}
+	return paths
+}
+
+func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info broker.TopicInfo) (logDir, error) {
+	notFound := refusal("the broker's log directory %s is not at %s: set broker.log_dirs to where this node sees it",
+		r.Path, strings.Join(candidates, ", "))
+	for _, path := range candidates {
+		folder := segment.Folder(path, info.Name, slices.Min(r.Partitions))
+		var id [16]byte
+		var err error
+		poll(ctx, topicIDWait, func() bool {
+			id, err = segment.TopicID(folder)
+			return !errors.Is(err, fs.ErrNotExist) || !exists(folder)
+		})
+
+		switch {
+		case id == info.UUID && id != [16]byte{}:
+			access, err := accessLike(folder)
+			return logDir{Path: path, OnBroker: r.Path, Access: access}, err
+		case errors.Is(err, fs.ErrPermission):
+			notFound = refusal("this node may not read the broker's folders in %s: add its user to the broker's group", path)
+		}
+	}
+	return logDir{}, notFound
+}
+
+// poll reports whether a condition came true in time. A broker does not announce what it does to its files.
+func poll(ctx context.Context, limit time.Duration, done func() bool) bool {
+	deadline := time.Now().Add(limit)
+	for pause := time.Millisecond; !done(); pause = min(2*pause, 50*time.Millisecond) {
+		if time.Now().After(deadline) || !watch.Pause(ctx, pause) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,105 @@
+package staging
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/segment"
+)
+
+// orphansLock is no valid name of a topic.
+const orphansLock = "/orphans"
+
+// findOrphans looks for staged files without a note, as a lost data_dir leaves them, and makes them the Area's own to discard.
+func (a *Area) findOrphans(ctx context.Context) error {
+	unlock, err := a.lock(ctx, orphansLock)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	var reported []broker.LogDir
+	if len(a.cfg.LogDirs) == 0 {
+		if _, err = a.checkRelease(ctx); err == nil {
+			reported, err = a.cfg.Broker.LogDirs(ctx, broker.ScratchTopic, 0)
+		}
+		if err != nil && !errors.Is(refusedByBroker(err), ErrUnusable) {
+			return err
+		}
+	}
+
+	orphans := make(map[string]note)
+	for _, dir := range a.candidates(reported) {
+		if err := a.addOrphansIn(ctx, dir, orphans); err != nil {
+			return err
+		}
+	}
+	for _, n := range orphans {
+		a.add(n, true).end(ErrLost)
+	}
+	a.swept.Store(true)
+	return nil
+}
+
+func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]note) error {
+	staged, _ := stagedIn(dir) // the examination reports a directory that cannot be read
+	for _, t := range a.topicsWhere(func(*Topic) bool { return true }) {
+		delete(staged, t.id)
+	}
+	if len(staged) == 0 {
+		return nil
+	}
+
+	// With a wrong broker.log_dirs they are another node's.
+	ours, err := a.isBrokers(ctx, dir)
+	if err != nil || !ours {
+		return err
+	}
+
+	for id := range staged {
+		n := orphans[id]
+		n.ID, n.Key.Owner, n.Sealed = id, id, true
+		n.Layout.Dirs = append(n.Layout.Dirs, logDir{Path: dir})
+		name, err := os.ReadFile(filepath.Join(dir, id))
+		if err == nil && len(name) > 0 { // without a durable tag there is no folder
+			n.Key.Name = string(name)
+		}
+		orphans[id] = n
+	}
+	return nil
+}
+
+// isBrokers reports whether a directory has the folder of one of the broker's topics.
+func (a *Area) isBrokers(ctx context.Context, dir string) (bool, error) {
+	entries, _ := os.ReadDir(dir) // what cannot be read proves nothing
+	for _, e := range entries {
+		dash := strings.LastIndexByte(e.Name(), '-')
+		id, err := segment.TopicID(filepath.Join(dir, e.Name()))
+		if dash <= 0 || err != nil || id == [16]byte{} {
+			continue
+		}
+
+		info, err := a.cfg.Broker.Topic(ctx, e.Name()[:dash])
+		_, responded := errors.AsType[*broker.CodeError](err)
+		switch {
+		case err == nil && info.UUID == id:
+			return true, nil
+		case err != nil && !responded && !errors.Is(err, broker.ErrNoTopic):
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// sweep discards the files that no caller knows of.
+func (a *Area) sweep(ctx context.Context) error {
+	err := a.findOrphans(ctx)
+	for _, t := range a.topicsWhere((*Topic).ownedByArea) {
+		err = errors.Join(err, a.Discard(t.key))
+	}
+	return err
+}
