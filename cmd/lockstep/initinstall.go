@@ -19,7 +19,8 @@ starts and restarts nothing, and can be repeated.
 
 With --kafka it prepares a new broker: its file, its user, its formatted storage and the systemd
 unit lockstep-kafka. A broker that the machine has already is not touched, so this is also the
-first step of lockstep exchange.
+first step of lockstep exchange. The node may create files in the new broker's log directory
+(recovery.write_segments).
 
 With --broker-config it adds the broker's lines to that file instead, and keeps a copy whose name
 ends with .before-lockstep. If that broker's storage is empty, it is formatted.

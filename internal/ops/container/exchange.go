@@ -45,7 +45,14 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 			s.Volumes[i].Source = "lockstep-" + brokerVolume
 		}
 	}
-	return encode(exchangeHead, map[string]any{"services": map[string]any{b.Service: changes}, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}})
+
+	services := map[string]any{b.Service: changes}
+	if b.sharesLogDir(m.Broker) {
+		node := &service{Environment: environment{}}
+		node.mountLogDir("lockstep-" + brokerVolume)
+		services[NodeService] = node
+	}
+	return encode(exchangeHead, map[string]any{"services": services, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}})
 }
 
 // exchangeMark is the first line of the appended document.

@@ -21,6 +21,7 @@ type Fresh struct {
 	At       kafkaconf.Endpoint   // where its node reaches it
 	Files    []string             // of the node's directory
 	JAAS     string               // one of them, or empty
+	Segments bool                 // its node may create files in its log directory
 }
 
 // CheckImage rejects an image that is unsuitable for new brokers, and returns notes for the operator. name is as in Fresh.Image.
@@ -64,6 +65,9 @@ func (b *Broker) Another(n Node) ([]byte, error) {
 		p.Services[BrokerHost], p.Volumes[brokerVolume], node.DependsOn = s, resource{}, map[string]any{BrokerHost: condition("service_started")}
 		if s.NetworkMode = node.NetworkMode; !b.HostNetwork {
 			s.Networks = []string{privateNetwork}
+		}
+		if b.sharesLogDir(n.Broker) {
+			node.mountLogDir(brokerVolume)
 		}
 		names := append(slices.Clone(b.Names), n.Alias)
 		for _, place := range b.Networks {

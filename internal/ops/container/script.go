@@ -249,7 +249,9 @@ func (b *Broker) ExchangeScript(m Move) []byte {
 	w.line(`  compose rm --force %s # or the new container would inherit mounts; volumes stay`, b.Service)
 	w.line(`  mv "$file.new" "$file"`)
 	w.line("fi")
-	w.line("compose up --detach --no-deps %s", b.Service)
+	w.line("\n# The node restarts if it gets the new broker's volume. Wait until it responds.")
+	w.line("compose up --detach --no-deps %s "+NodeService, b.Service)
+	w.line("for _ in $(seq 300); do node members list >/dev/null 2>&1 && break; sleep 1; done")
 	w.line("node exchange finish --wait 24h")
 	return []byte(w.String())
 }

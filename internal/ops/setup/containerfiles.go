@@ -46,6 +46,9 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 	if !n.Witness {
 		node.Broker = &container.Fresh{Image: c.BrokerImage, Settings: p.freshBroker(n, password, storePassword),
 			At: p.brokerAddress(n, p.OwnPort), Files: p.brokerStores(n)}
+		if node.Broker.Segments, err = p.allowsSegments(n); err != nil {
+			return err
+		}
 		if c.JAAS != "" {
 			t[jaasFile], node.Broker.JAAS = []byte(c.JAAS), p.installed(n, jaasFile)
 			node.Broker.Files = append(node.Broker.Files, node.Broker.JAAS)

@@ -71,6 +71,9 @@ func Install(o InstallOptions) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := in.keepSegments(files); err != nil {
+		return "", err
+	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := in.place(name, files[name]); err != nil {
 			return "", err
@@ -241,7 +244,7 @@ func (in *installer) place(name string, data []byte) error {
 	case in.Certificates:
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
 	case in.NewBroker.Kafka != "" && in.installed(): // a new broker for an installed node: Force covers only the broker's files
-		in.notes = append(in.notes, c.path+" has changed since it was installed, and stays.")
+		in.notes = append(in.notes, c.path+" has changed since it was installed, and those changes stay.")
 	case in.Force || name == configFile && unfilled(c.path):
 		c.path = replace[1].path
 		in.changes = append(in.changes, replace[0], c)

@@ -120,6 +120,10 @@ func (in *installer) planNewBroker() error {
 	}
 	switch used := s.used(); {
 	case used == "":
+		// Before the storage, so that a rerun after a crash comes here again.
+		if err := in.allowSegments(); err != nil {
+			return err
+		}
 		if err := in.format(s, storageTool(b.Kafka), lookUpAccount(b.User)); err != nil {
 			return err
 		}
@@ -237,7 +241,7 @@ func (in *installer) handOver() error {
 			return fmt.Errorf("give %s to the broker's user: %w", dir, err)
 		}
 	}
-	return nil
+	return in.shareLogDir()
 }
 
 // chownTree chowns the files in dir that this process's user owns. It does not follow symlinks.

@@ -93,7 +93,7 @@ func TestNewBrokerMistakesChangeNothing(t *testing.T) {
 func TestZooKeeperStaysUntilTheExchange(t *testing.T) {
 	s := newSite(t, zooKeeperBroker).create()
 	_, last, _ := strings.Cut(s.steps, "members set")
-	if !strings.Contains(last, "exchange begin && systemctl disable --now kafka && systemctl enable --now lockstep-kafka") {
+	if !strings.Contains(last, "exchange begin && systemctl disable --now kafka && systemctl restart lockstep && systemctl enable --now lockstep-kafka") {
 		t.Errorf("the steps do not end with the exchange:\n%s", s.steps)
 	}
 	must(Install(InstallOptions{Folder: s.file(1, ""), Group: -1, BrokerFile: s.Source.File}))
@@ -108,7 +108,7 @@ controller.listener.names=`)
 	edited := string(must(os.ReadFile(s.installed(1, configFile)))) + "log: {level: debug}\n"
 	write(t, s.installed(1, configFile), edited)
 	old := contents(filepath.Dir(s.Source.File))
-	if steps := must(Install(s.withKafka(1))); !strings.Contains(steps, "exchange begin") || string(must(os.ReadFile(s.installed(1, configFile)))) != edited {
+	if steps := must(Install(s.withKafka(1))); !strings.Contains(steps, "exchange begin") || !strings.HasPrefix(string(must(os.ReadFile(s.installed(1, configFile)))), edited) {
 		t.Errorf("the edit is lost, or the steps are not those of the exchange:\n%s", steps)
 	}
 	same(t, old, contents(filepath.Dir(s.Source.File)))

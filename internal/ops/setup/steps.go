@@ -117,9 +117,11 @@ func (w *page) exchange(p *Plan, dir string) {
 	w.swapBroker(p.program(first), cmp.Or(kinds[p.Kind].unit, "kafka"), DefaultUnit, kinds[p.Kind].exchangeFlags...)
 }
 
-// swapBroker prints commands that switch the systemd units, but only if lockstep exchange begin succeeds.
+// swapBroker prints commands that switch the systemd units, but only if lockstep exchange begin succeeds. The node's restart
+// gives it the new broker's log directory.
 func (w *page) swapBroker(program, oldUnit, newUnit string, flags ...string) {
-	w.command("%s && systemctl disable --now %s && systemctl enable --now %s", strings.Join(append([]string{program, "exchange begin"}, flags...), " "), oldUnit, newUnit)
+	w.command("%s && systemctl disable --now %s && systemctl restart lockstep && systemctl enable --now %s",
+		strings.Join(append([]string{program, "exchange begin"}, flags...), " "), oldUnit, newUnit)
 	w.command("%s exchange finish", program)
 }
 

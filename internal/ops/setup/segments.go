@@ -1,0 +1,170 @@
+package setup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"lockstep/configs"
+)
+
+const (
+	segmentsKey     = "recovery.write_segments"
+	segmentsComment = "# The node creates files in its broker's log directory: docs/operating/segment-files.md."
+)
+
+const dropInText = `# Written by lockstep init install, for recovery.write_segments.
+[Service]
+# With the dash the node also starts, and votes, while that directory is missing.
+ReadWritePaths=-%s
+`
+
+// segmentsChoice reports whether a configuration sets segmentsKey, and to what. The node's own reader decides that, because it
+// takes several spellings.
+func segmentsChoice(config []byte) (chosen, on bool, err error) {
+	var file struct {
+		Recovery struct {
+			WriteSegments string `yaml:"write_segments"`
+		}
+	}
+	if err := yaml.Unmarshal(config, &file); err != nil || file.Recovery.WriteSegments == "" {
+		return false, false, err
+	}
+
+	cfg, err := configs.Read("", []string{segmentsKey + "=" + file.Recovery.WriteSegments}, nil)
+	return true, cfg.Recovery.WriteSegments, err
+}
+
+// withSegments returns a configuration with segmentsKey turned on, unless its owner has set that key.
+func withSegments(config []byte) (edited []byte, on bool, err error) {
+	chosen, on, err := segmentsChoice(config)
+	if chosen || err != nil {
+		return config, on, err
+	}
+
+	// Appended lines keep the file's layout. They do not work if it has that section already.
+	edited = fmt.Appendf(slices.Clone(config), "\nrecovery:\n  %s\n  write_segments: true\n", segmentsComment)
+	if _, on, err := segmentsChoice(edited); err == nil && on {
+		return edited, true, nil
+	}
+
+	var file yaml.Node
+	if err := yaml.Unmarshal(config, &file); err != nil {
+		return nil, false, err
+	}
+	if len(file.Content) == 0 {
+		return nil, false, errors.New("it has no settings")
+	}
+
+	d := document{root: *file.Content[0]}
+	d.set(segmentsKey, true).HeadComment = segmentsComment
+	file.Content[0] = &d.root
+
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	err = errors.Join(encoder.Encode(&file), encoder.Close())
+	return out.Bytes(), true, err
+}
+
+// keepSegments adds segmentsKey to the folder's configuration if the installed one has it turned on. A folder cannot know whose
+// broker it will get, so that key alone does not make the two differ.
+func (in *installer) keepSegments(files tree) error {
+	own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
+	if err == nil && own.Recovery.WriteSegments && files[configFile] != nil && in.installed() {
+		files[configFile], _, err = withSegments(files[configFile])
+		return err
+	}
+	return nil
+}
+
+// allowSegments plans that the node may write segment files into the log directory of its new broker.
+func (in *installer) allowSegments() error {
+	on, err := in.turnSegmentsOn()
+	if err != nil {
+		return fmt.Errorf("nothing is changed: set %s in %s: %w", segmentsKey, filepath.Join(in.dir, configFile), err)
+	}
+	if !on {
+		return nil
+	}
+
+	if !in.hasDropIn() {
+		in.changes = append(in.changes, in.dropIn())
+	}
+	in.notes = append(in.notes, fmt.Sprintf("The node will create files in %s, to fill new replicas faster. %s: false turns that off.", in.NewBroker.LogDir, segmentsKey))
+	return nil
+}
+
+// turnSegmentsOn edits the configuration that is planned, or else the installed one.
+func (in *installer) turnSegmentsOn() (on bool, err error) {
+	path := filepath.Join(in.dir, configFile)
+	if target, err := filepath.EvalSymlinks(path); err == nil { // else it is still to be made
+		path = target
+	}
+
+	if i := slices.IndexFunc(in.changes, func(c change) bool { return c.path == path }); i >= 0 {
+		in.changes[i].data, on, err = withSegments(in.changes[i].data)
+		return on, err
+	}
+
+	old, err := os.ReadFile(path)
+	if err != nil {
+		return false, err
+	}
+	edited, on, err := withSegments(old)
+	if err != nil {
+		return false, err
+	}
+
+	replace, err := replacing(path, edited)
+	in.changes = append(in.changes, replace...)
+	return on, err
+}
+
+// dropIn is the addition to the node's unit, under which all else but data_dir is read-only.
+func (in *installer) dropIn() change {
+	b := in.NewBroker
+	path := filepath.Join(in.root(), "etc/systemd/system/lockstep.service.d", b.Unit+".conf")
+	return change{path: path, data: fmt.Appendf(nil, dropInText, b.LogDir), mode: 0o644, uid: -1, gid: -1}
+}
+
+func (in *installer) hasDropIn() bool {
+	want := in.dropIn()
+	text, err := os.ReadFile(want.path)
+	return err == nil && bytes.Equal(text, want.data)
+}
+
+// shareLogDir lets the node's group create files in the new broker's log directory. Neither user joins the other's group, which
+// may read secrets. It goes by the drop-in, so that a rerun completes what a crash left, and opens no earlier broker's directory.
+func (in *installer) shareLogDir() error {
+	if in.brokerFile == "" || in.Group < 0 || !in.hasDropIn() {
+		return nil
+	}
+
+	dir := in.NewBroker.LogDir
+	err := admitGroup(dir, in.Group)
+	if errors.Is(err, errors.ErrUnsupported) {
+		in.notes = append(in.notes, fmt.Sprintf("The file system of %s has no POSIX ACLs, so the node cannot write there, and copies by Produce.", dir))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("let the node's group write %s: %w", dir, err)
+	}
+	return nil
+}
+
+// allowsSegments reports whether a node in a container gets its new broker's volume. Only --set can forbid that.
+func (p *Plan) allowsSegments(n Node) (bool, error) {
+	config, err := p.config(n)
+	if err != nil {
+		return false, err
+	}
+
+	chosen, on, err := segmentsChoice(config)
+	return on || !chosen, err
+}
