@@ -44,6 +44,12 @@ x-node: &node
   pull_policy: never # node-1 builds it
   restart: unless-stopped
   stop_grace_period: 45s # to hand over leadership first
+  # A node creates files in its broker's volume, to fill new replicas faster:
+  # docs/operating/segment-files.md. As a variable, because an older image ignores that.
+  environment:
+    LOCKSTEP_RECOVERY_WRITE_SEGMENTS: ${LOCKSTEP_RECOVERY_WRITE_SEGMENTS:-true}
+  # Kafka's image lets this group write the log directory. In the node's it may write nothing.
+  group_add: ["0"]
   # Whether clients can use this node. It stays healthy while another node is down,
   # and while its own broker is restarted: that takes less than these six checks.
   healthcheck:
@@ -95,19 +101,28 @@ services:
     build: . # once, for all three
     networks: [broker-1, nodes]
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:7501:7501"]
-    volumes: ["node-1:/var/lib/lockstep", "./configs/node1.yaml:/etc/lockstep/lockstep.yaml:ro"]
+    volumes:
+      - node-1:/var/lib/lockstep
+      - ./configs/node1.yaml:/etc/lockstep/lockstep.yaml:ro
+      - kafka-1:/var/lib/kafka/data
 
   node-2:
     <<: *node
     networks: [broker-2, nodes]
     ports: ["127.0.0.1:9093:9093", "127.0.0.1:7502:7501"]
-    volumes: ["node-2:/var/lib/lockstep", "./configs/node2.yaml:/etc/lockstep/lockstep.yaml:ro"]
+    volumes:
+      - node-2:/var/lib/lockstep
+      - ./configs/node2.yaml:/etc/lockstep/lockstep.yaml:ro
+      - kafka-2:/var/lib/kafka/data
 
   node-3:
     <<: *node
     networks: [broker-3, nodes]
     ports: ["127.0.0.1:9094:9094", "127.0.0.1:7503:7501"]
-    volumes: ["node-3:/var/lib/lockstep", "./configs/node3.yaml:/etc/lockstep/lockstep.yaml:ro"]
+    volumes:
+      - node-3:/var/lib/lockstep
+      - ./configs/node3.yaml:/etc/lockstep/lockstep.yaml:ro
+      - kafka-3:/var/lib/kafka/data
 
 networks:
   nodes: {}

@@ -202,3 +202,29 @@ func TestDocumentedVariables(t *testing.T) {
 		t.Errorf("%+v, peers %v", notices, cfg.Raft.Peers)
 	}
 }
+
+// A node gets its own broker's log directory and no other. It keeps its user, who owns the volumes of earlier releases.
+func TestComposeSharesLogDirs(t *testing.T) { eachCompose(t, composeSharesLogDirs) }
+
+func composeSharesLogDirs(t *testing.T, project *types.Project, brokers int) {
+	for id := 1; id <= 3; id++ {
+		node, broker := project.Services["node-"+strconv.Itoa(id)], project.Services["kafka-"+strconv.Itoa(id)]
+		var got, want []string
+		for _, v := range node.Volumes {
+			if strings.HasPrefix(v.Source, "kafka-") {
+				got = append(got, v.String())
+			}
+		}
+		if key := node.Environment["LOCKSTEP_RECOVERY_WRITE_SEGMENTS"]; key != nil {
+			got = append(got, *key)
+		}
+		got = append(got, node.GroupAdd...)
+
+		if id <= brokers {
+			want = []string{broker.Name + ":" + *broker.Environment["KAFKA_LOG_DIRS"] + ":rw", "true", "0"}
+		}
+		if !slices.Equal(got, want) || node.User != "" {
+			t.Errorf("%s has %q as the user %q, want %q", node.Name, got, node.User, want)
+		}
+	}
+}

@@ -94,10 +94,10 @@ kafka_files() {
   chmod 1777 "$root/tmp"
   chown 1000 "$root/opt/kafka/config"
   cp /bin/dash "$root/bin/sh"
-  cp /bin/sed "$root/bin"
+  cp /bin/{chmod,mkdir,sed} "$root/bin"
   cp "$java/bin/java" "$root/opt/java/bin"
   tar -C "$java" --dereference --exclude src.zip --exclude ct.sym -cf - conf lib | tar -C "$root/opt/java" -xf -
-  ldd /bin/dash /bin/sed "$java"/{bin/java,lib/server/libjvm.so,lib/lib{zip,nio,net}.so} |
+  ldd /bin/{chmod,dash,mkdir,sed} "$java"/{bin/java,lib/server/libjvm.so,lib/lib{zip,nio,net}.so} |
     grep -oP '\s\K/\S+' | grep -v "^$java" | sort -u | xargs cp --dereference --parents -t "$root"
   # The libraries for zstd, lz4 and snappy still ask for these parts of libc.
   cp --dereference --parents -t "$root" "/lib/$(gcc -print-multiarch)"/lib{pthread.so.0,dl.so.2,rt.so.1}

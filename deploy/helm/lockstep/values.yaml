@@ -30,6 +30,8 @@ clusterId: ""
 clusterDomain: cluster.local
 
 # Settings of the nodes, as in configs/reference.yaml: {recovery: {replace: auto}}.
+# Unless you set recovery.write_segments, it is on in a new release, and an upgrade leaves it as it
+# is. Nodes then create files in their brokers' volumes: docs/operating/segment-files.md.
 config: {}
 
 node:

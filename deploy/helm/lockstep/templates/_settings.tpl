@@ -38,7 +38,8 @@ backup:
   s3: {credentials_file: /etc/lockstep/s3}
   {{- end }}
 {{- end }}
-broker: {bootstrap_server: "127.0.0.1:19092", log_dirs: [/var/lib/kafka/data]}
+{{- /* For a flush the volume is enough, and that exists before the broker has started. */}}
+broker: {bootstrap_server: "127.0.0.1:19092", log_dirs: [/var/lib/kafka/data{{ if include "lockstep.writesSegments" . }}/log{{ end }}]}
 raft: {listen: "0.0.0.0:7400", tls: {{ merge (dict "ca_file" "/etc/lockstep/ca.crt") $certificate | toJson }}}
 admin: {listen: "0.0.0.0:7501", token_file: /etc/lockstep/admin.token, tls: {{ toJson $certificate }}}
 {{- end }}
@@ -46,6 +47,10 @@ admin: {listen: "0.0.0.0:7501", token_file: /etc/lockstep/admin.token, tls: {{ t
 {{/* All settings but the members. Pods are restarted when these change, and not when the cluster grows. */}}
 {{- define "lockstep.settings" -}}
 {{- $defaults := dict "broker" (dict "wait_at_start" "2m") }}
+{{- /* Node 1 differs from the rest, which a variable of all pods cannot say. */}}
+{{- if and (include "lockstep.hasOldBroker" .) (include "lockstep.writesSegments" .) }}
+{{- $_ := set $defaults "recovery" (dict "write_segments" true) }}
+{{- end }}
 {{- mergeOverwrite $defaults (deepCopy .Values.config) (include "lockstep.ownSettings" . | fromYaml) | toYaml }}
 {{- end }}
 

@@ -28,6 +28,7 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{/* The settings of node 1 until the exchange, from (list $ SETTINGS). */}}
 {{- define "lockstep.firstSettings" -}}
 {{- $settings := deepCopy (index . 1) }}
+{{- with $settings.recovery }}{{ $_ := unset . "write_segments" }}{{ end }}
 {{- $rest := omit $settings.broker "log_dirs" "security_protocol" "sasl" "ssl" }}
 {{- set $settings "broker" (merge (include "lockstep.oldBroker" (index . 0) | fromYaml) $rest) | toYaml }}
 {{- end }}

@@ -13,6 +13,9 @@ metadata:
     lockstep/cluster-id: {{ quote $members.clusterId }}
     lockstep/members: {{ join "," $members.ids | quote }}
     lockstep/join: {{ quote $members.join }}
+    {{- with include "lockstep.writesSegments" . }}
+    lockstep/write-segments: {{ quote . }}
+    {{- end }}
     {{- with include "lockstep.takeover" . }}
     lockstep/takeover: {{ . }}
     {{- end }}

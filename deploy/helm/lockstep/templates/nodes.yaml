@@ -1,3 +1,4 @@
+{{- $segments := include "lockstep.writesSegments" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,19 +20,16 @@ spec:
       {{- /* As a sidecar the broker stops last, so it still responds while the node hands over. It has no
       probe: the node must start, and vote, beside a broken broker. */}}
       initContainers:
+        {{- if $segments }}
+        - {{ include "lockstep.logDirContainer" . | indent 10 | trim }}
+        {{- end }}
         - name: broker
           restartPolicy: Always
-          image: {{ quote .Values.broker.image }}
-          terminationMessagePolicy: FallbackToLogsOnError
-          securityContext:
-            runAsUser: {{ int .Values.broker.runAsUser }}
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+          {{- include "lockstep.brokerBasics" . | nindent 10 }}
           env:
             {{- /* First, so that settings can refer to them as $(NAME). */}}
             {{- with .Values.broker.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
             {{- include "lockstep.brokerEnv" . | nindent 12 }}
-          resources: {{ toJson .Values.broker.resources }}
           volumeMounts:
             - {name: broker, mountPath: /var/lib/kafka/data}
             {{- with .Values.broker.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
@@ -44,6 +42,10 @@ spec:
             - {name: LOCKSTEP_CONFIG, value: "/etc/lockstep/node-$(LOCKSTEP_NODE_ID).yaml"}
           args: [serve, --config, "$(LOCKSTEP_CONFIG)"]
           {{- else }}
+            {{- /* A variable, because an older image ignores that, and refuses a key that it does not know. */}}
+            {{- if $segments }}
+            - {name: LOCKSTEP_RECOVERY_WRITE_SEGMENTS, value: "true"}
+            {{- end }}
           args: [serve, --config, /etc/lockstep/lockstep.yaml]
           {{- end }}
           ports:
@@ -58,7 +60,7 @@ spec:
             - {name: config, mountPath: /etc/lockstep, readOnly: true}
             - {name: node, mountPath: /var/lib/lockstep}
             {{- /* The node flushes the broker's files, and can then trim its Raft log. */}}
-            - {name: broker, mountPath: /var/lib/kafka/data, readOnly: true}
+            - {name: broker, mountPath: /var/lib/kafka/data, readOnly: {{ not $segments }}}
             {{- with .Values.node.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
   volumeClaimTemplates:
     - {{ include "lockstep.claim" (list "node" .Values.node.storage) | indent 6 | trim }}
