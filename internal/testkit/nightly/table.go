@@ -102,6 +102,8 @@ func (t *tree) shippedSteps() []step {
 		{"compose/no-volume", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
 		{"compose/three", 8 * minute, engine, "deploy/compose-check"},
 		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
+		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
+		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
 	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
 }
 

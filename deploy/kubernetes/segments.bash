@@ -1,0 +1,22 @@
+# For deploy/kubernetes-check: the scenario segments, with what deploy/segments.bash needs.
+
+on_node() { kubectl exec "$release-2" -- lockstep "$@"; }
+node_metrics() { curl --silent --show-error --max-time 10 --cacert "$work/ca.crt" "https://$(address 2):7501/metrics"; }
+write_lines() { kcat -P -E -b "$(address 1):9092" -t ballast -p 0 -X enable.idempotence=true; }
+empty_broker() { lose_volumes 2 broker; }
+restart_broker() { kubectl delete pod "$release-2" >/dev/null; }
+
+# The volumes begin as a release without segment files leaves them. Then one is new, as in a new release.
+scenario_segments() {
+  use files config.recovery.write_segments=false
+  kubectl get secret files-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >"$work/ca.crt"
+
+  step "an upgrade turns them on"
+  change --set config.recovery.write_segments=true
+  kubectl rollout status --timeout 5m statefulset/files >/dev/null
+  eventually "all three nodes can write segment files" usable_on 3
+
+  check_segments
+}
+
+usable_on() { (($(on_node status -o json | grep -o '"usable": *true' | wc -l) == $1)); }
