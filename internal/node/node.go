@@ -119,7 +119,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 // build creates the components that need the broker's clients and Raft.
 func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output LogOutput) (err error) {
 	cfg, log := n.cfg, n.log
-	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir, Segments: n.segments,
+	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir, Segments: n.segments, Away: n.hostedElsewhere,
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The monitor depends on the applier, so it is created later. These callbacks only run once both are open.
@@ -135,7 +135,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	n.gate = n.newGate()
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
-		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(),
+		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(), Sizes: n.applier.LogSizes, RebuildPeers: n.rebuildPeers,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, GapsKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
 		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,

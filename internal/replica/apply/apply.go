@@ -25,6 +25,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/brokerdisk"
+	"lockstep/internal/replica/apply/loading"
 	"lockstep/internal/replica/apply/spool"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
@@ -69,6 +70,8 @@ type Config struct {
 	Awaited func(group uint32) bool
 	// SpoolLimit returns the size limit of a Raft group's spool that holds some bytes. nil: none. It is called like OthersDurable.
 	SpoolLimit func(held int64) int64
+	// Away reports whether other nodes host a partition, and this one does not. nil: never. Any goroutine may call it.
+	Away func(fsm.TP) bool
 	// Transactions says whether the broker passed the test of transactions (package examine). nil: it is not tested.
 	Transactions *watch.Value[broker.TransactionSupport]
 
@@ -117,14 +120,15 @@ type Applier struct {
 	closing bool
 }
 
-// delays are excessAfter and idleAfter, which tests shorten.
-type delays struct{ excess, idle time.Duration }
+// delays are excessAfter, idleAfter and loadPatience, which tests shorten.
+type delays struct{ excess, idle, load time.Duration }
 
 // repairers are set before Open.
 type repairers struct {
 	fetcher  fetcher          // nil: copying is not set up
 	scrubber *repair.Scrubber // nil: scrubbing is not set up
 	saving   saving
+	loader   *loading.Loader // set by Open
 }
 
 // New returns an applier that does nothing until Open.
@@ -134,7 +138,7 @@ func New(cfg Config) *Applier {
 	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
 	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
-		after: delays{excess: excessAfter, idle: idleAfter}}
+		after: delays{excess: excessAfter, idle: idleAfter, load: loadPatience}}
 	a.flusher = newFlusher(a)
 	a.ctx, a.cancel = context.WithCancelCause(context.Background())
 	return a
@@ -153,10 +157,11 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 		return err
 	}
 	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.notes.file, AwaitDefaults: a.cfg.TopicDefaults,
-		Notes: a.notes.replicaNotes, Logger: a.log})
+		Notes: a.notes.replicaNotes, Segments: a.cfg.Segments, Logger: a.log})
 	if err != nil {
 		return err
 	}
+	a.loader = loading.Start(a.ctx, loading.Config{Area: a.cfg.Segments, Topics: a.topics, Need: a.copyNeed, Patience: a.after.load, Logger: a.log})
 	for id, l := range logs {
 		f := newFeeder(a, id, l)
 		f.spool.Spool, err = spool.Open(filepath.Join(a.cfg.DataDir, "spool", fmt.Sprint("group-", id)))
@@ -189,6 +194,7 @@ func (a *Applier) Close() error {
 	defer a.life.Unlock()
 	a.wg.Wait()
 	if a.topics != nil {
+		a.loader.Wait()
 		a.topics.Wait()
 	}
 	if a.notes.file == nil {

@@ -332,7 +332,7 @@ func (f *feeder) stalled(index uint64, up bool) bool {
 	stalled := false
 	for _, l := range f.lanes {
 		l.mu.Lock()
-		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.progress.barred
+		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.copying.load != nil || l.progress.barred
 		l.mu.Unlock()
 		if blocks && !forLong {
 			return false

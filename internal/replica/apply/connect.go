@@ -30,6 +30,7 @@ type connection struct {
 	moment         repair.Moment   // when end was read
 	success        bool            // an append succeeded
 	start          int64           // the broker's log start offset
+	wayChosen      bool            // see awaitedLoad
 	lost           lostCheck
 	stableCompared bool      // see compareStable
 	endCheckAt     time.Time // when to read the log end offset, as a marker's response has none; zero: never
@@ -40,6 +41,9 @@ type connection struct {
 // where the lane resumes.
 func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection, error) {
 	l := p.l
+	if l.copying.load != nil { // only this goroutine changes it
+		p.startOver()
+	}
 	if err := p.followBinding(); err != nil {
 		return nil, err
 	}

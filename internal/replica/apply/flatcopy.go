@@ -22,23 +22,17 @@ import (
 // noteFlatEnd updates notes.flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
-	end := l.copying.flatEnd // only this goroutine changes it
-	switch fetcher := it.ByCopyProducer(); {
-	case fetcher && it.End() > end:
-		l.mu.Lock()
-		end = max(it.End(), l.copying.target) // one write for the whole part
-		l.mu.Unlock()
-	case !fetcher && it.Base < end:
-		end = it.Base
-	default:
-		return nil
-	}
+	l.mu.Lock()
+	end := it.FlatEndAfter(l.copying.flatEnd, l.copying.target)
+	l.mu.Unlock()
 	return l.setFlatEnd(end)
 }
 
-// setFlatEnd stores where the flat part ends. Only the lane's goroutine calls it.
+func (r repairLane) SetFlatEnd(end int64) error { return r.l.setFlatEnd(end) }
+
+// setFlatEnd stores where the flat part ends. Only the goroutine that writes the replica calls it.
 func (l *lane) setFlatEnd(end int64) error {
-	if end == l.copying.flatEnd {
+	if end == (repairLane{l}).FlatEnd() {
 		return nil
 	}
 	if err := l.a.notes.flat.PutTogether(l.tp, uint64(end)); err != nil {

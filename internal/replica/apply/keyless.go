@@ -1,15 +1,11 @@
 package apply
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply/backlog"
-	"lockstep/kafkawire"
 )
 
 // A broker rejects records without a key in a compacted topic. The committed log may have such records: from before the topic
@@ -47,7 +43,7 @@ func (p *pipe) dropKeyless(i int) bool {
 		return false
 	}
 	it := &p.pending[i]
-	parts, err := keyed(it, p.l.tp.Topic)
+	parts, err := it.Keyed(p.l.tp.Topic)
 	if err != nil || len(parts) == 0 { // an unparsable batch is left for the broker to reject
 		p.keylessChecks--
 		return false
@@ -63,73 +59,4 @@ func (p *pipe) dropKeyless(i int) bool {
 	defer p.l.mu.Unlock()
 	p.l.queue.Release(freed)
 	return true
-}
-
-// keyed splits a batch, with fillers in place of records without a key. It returns nil if all records have a key.
-func keyed(it *backlog.Item, topic uint64) ([]backlog.Item, error) {
-	b, _, err := kafkawire.ParseBatch(it.WireBytes(topic))
-	if err != nil {
-		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)
-	}
-	c := keyedParts{it: it, topic: topic, codec: b.Codec()}
-	err = kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
-		c.err = c.add(r)
-		return c.err == nil
-	})
-	if err = errors.Join(err, c.err); err == nil {
-		err = c.close()
-	}
-	if err != nil || !c.dropped {
-		return nil, err
-	}
-	return c.parts, nil
-}
-
-// keyedParts splits a batch into runs of records with a key and runs without.
-type keyedParts struct {
-	it      *backlog.Item
-	topic   uint64
-	codec   int8
-	parts   []backlog.Item
-	from    int32              // offset of the run in the batch
-	count   int32              // records of the run
-	records []kafkawire.Record // of a run with keys
-	dropped bool               // a record had no key
-	err     error
-}
-
-func (c *keyedParts) add(r kafkawire.Record) error {
-	if hasKey := r.Key != nil; c.count > 0 && hasKey != (len(c.records) > 0) || c.count == kafkawire.MaxFillerCount && !hasKey {
-		if err := c.close(); err != nil {
-			return err
-		}
-	}
-	c.count++
-	if r.Key != nil {
-		c.records = append(c.records, r)
-	} else {
-		c.dropped = true
-	}
-	return nil
-}
-
-// close turns the current run of records into a batch.
-func (c *keyedParts) close() error {
-	if c.count == 0 {
-		return nil
-	}
-	offset := c.it.Base + int64(c.from)
-	var part partlog.Item
-	var err error
-	if len(c.records) > 0 {
-		part, err = c.it.RecordsAt(c.topic, offset, c.codec, c.records)
-	} else {
-		part, err = c.it.FillerAt(c.topic, offset, c.count)
-	}
-	if err != nil {
-		return err
-	}
-	c.parts = append(c.parts, c.it.Part(part))
-	c.from, c.count, c.records = c.from+c.count, 0, nil
-	return nil
 }

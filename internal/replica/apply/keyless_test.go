@@ -49,7 +49,7 @@ func TestSplitByKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			it := backlog.Item{Index: 9, Copied: true, Item: partlog.Item{Header: partlog.Header{Base: 100, Count: b.Count(), Sequence: b.BaseSequence(), Epoch: 3, CRC: b.CRC()}, Batch: b}}
-			parts, err := keyed(&it, 5)
+			parts, err := it.Keyed(5)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -39,7 +39,7 @@ func startKeyProof(ctx context.Context, l *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := &l.copying.keys
-	if !k.due || k.running || l.progress.acked < l.copying.target || l.a.fetcher == nil {
+	if !k.due || k.running || l.progress.acked < l.copying.target || l.copying.load != nil || l.a.fetcher == nil {
 		return
 	}
 	k.running = true

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/loading"
 )
 
 // laneProgress is the broker's position in a partition's committed log. The mu of the lane (its append queue) guards it.
@@ -43,11 +44,12 @@ func (p *laneProgress) blocks(index uint64) bool {
 
 // laneCopy is a lane's copy from a peer's broker. The lane's mu guards it.
 type laneCopy struct {
-	target        int64  // the lane does not serve before everything below it is copied; 0: nothing to copy
-	err           string // why the copy is stalled, empty if it is not
-	startIndex    uint64 // Raft index of the checkpoint or entry that the lane started from
-	completeIndex uint64 // batches of skipped Raft entries up to it may have been copied
-	flatEnd       int64  // end of the part copied without its transactions; see flatcopy.go
+	target        int64         // the lane does not serve before everything below it is copied; 0: nothing to copy
+	err           string        // why the copy is stalled, empty if it is not
+	startIndex    uint64        // Raft index of the checkpoint or entry that the lane started from
+	completeIndex uint64        // batches of skipped Raft entries up to it may have been copied
+	flatEnd       int64         // end of the part copied without its transactions; see flatcopy.go
+	load          *loading.Load // that the lane waits for; nil: none
 	keys          keyProof
 	comparison    *comparison // of a replica that has returned; nil: none is due
 }
@@ -60,6 +62,9 @@ func (c *laneCopy) reason(acked int64) string {
 	}
 	if acked >= c.target && c.comparison != nil {
 		s = "the broker has its earlier files again, which are being compared with the committed log"
+	}
+	if c.load != nil {
+		s = "the topic is copied into segment files, which the broker loads when all its partitions are complete"
 	}
 	if c.err != "" {
 		s += "; " + c.err

@@ -70,7 +70,7 @@ func (p *pipe) startOver() {
 	l.stopInput()
 	l.queue.Release(l.queue.Load)
 	l.requests.clear()
-	l.progress.compared = false
+	l.progress.compared, l.copying.load = false, nil
 	l.progress.acked, l.copying.target, l.copying.err = 0, 0, ""
 	l.progress.oldest = max(l.f.cache.checkpointIndex.Load(), 1)
 }

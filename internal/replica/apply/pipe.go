@@ -130,6 +130,11 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 		if err := conn.compareStable(ctx); err != nil {
 			return nil, err
 		}
+		if loaded, err := conn.awaitedLoad(ctx); err != nil {
+			return nil, err
+		} else if loaded != nil {
+			return loaded, p.updateState(ctx, "")
+		}
 	}
 	if err := p.deleteRecords(ctx); err != nil {
 		return nil, err
@@ -139,6 +144,9 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 	}
 	if err := p.updateState(ctx, barred); err != nil || barred != "" {
 		return awaited, err
+	}
+	if !conn.wayChosen {
+		return awaited, nil // a batch that has come meanwhile wakes the lane
 	}
 	if p.oldRefusal {
 		_, awaited = p.l.f.leaderApplied.Changed()
@@ -163,7 +171,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 		state, reason = StateConnecting, barred
 	case l.refusal.current != nil:
 		state, reason = StateRefused, l.refusal.current.String()
-	case l.progress.acked < l.copying.target || l.copying.keys.due || l.copying.comparison != nil:
+	case l.progress.acked < l.copying.target || l.copying.keys.due || l.copying.comparison != nil || l.copying.load != nil:
 		state, reason = StateCopying, l.copying.reason(l.progress.acked)
 	}
 	done := state == StateReady && l.copying.target > 0

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"lockstep/fsm"
+	"lockstep/internal/replica/apply/loading"
 	"lockstep/internal/replica/repair"
 	"lockstep/kafkawire"
 )
@@ -12,6 +13,7 @@ import (
 // fetcher fetches missing batches from a peer's broker. repair.Fetcher describes the methods.
 type fetcher interface {
 	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
+	loading.Fetcher
 	BeginReplay(p repair.CopyTarget, from int64, want *fsm.Partition) *repair.Replay
 	ForgetLogStart(tp fsm.TP)
 	StartsAboveZero(tp fsm.TP) bool

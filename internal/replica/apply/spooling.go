@@ -72,7 +72,7 @@ func (f *feeder) spoolStatus() *SpoolStatus {
 // belowCheckpoint reports whether the broker is known to lack batches that the Raft log does not keep for it. l.mu is held.
 func (l *lane) belowCheckpoint() bool {
 	p := &l.progress
-	return !p.barred && (p.acked < l.copying.target || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
+	return !p.barred && (p.acked < l.copying.target || l.copying.load != nil || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
 }
 
 // passesCopies reports whether checkpoints should pass the lanes that copy. While the spool cannot be written they stay

@@ -102,7 +102,7 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error
 	switch {
 	case err != nil && !missing:
 		return fmt.Errorf("look the topic up: %w", err)
-	case missing || info.UUID == b.UUID || b.wasBoundTo(info):
+	case missing || info.UUID == b.UUID || b.wasBoundTo(info) || k.wasLoaded(id, info):
 		failpoint.Hit(failpoint.TopicDeleteBefore)
 		if err := k.broker.DeleteTopic(ctx, name); err != nil {
 			return fmt.Errorf("delete the topic: %w", err)

@@ -21,6 +21,7 @@ import (
 	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/segment/staging"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
 )
@@ -47,6 +48,8 @@ type Config struct {
 	Self   int32 // this node's id
 	Broker Broker
 	File   *store.File
+	// Segments has the files from which topics are created. nil: there are none.
+	Segments *staging.Area
 	// AwaitDefaults says that SetDefaults will be called. Until then no settings are changed, and a
 	// new topic without a cleanup policy deletes nothing.
 	AwaitDefaults bool
@@ -57,10 +60,11 @@ type Config struct {
 
 // Keeper reconciles the broker's topics with the Raft logs. Any goroutine may call its methods.
 type Keeper struct {
-	ctx    context.Context
-	broker Broker
-	log    hclog.Logger
-	wg     sync.WaitGroup
+	ctx      context.Context
+	broker   Broker
+	segments *staging.Area
+	log      hclog.Logger
+	wg       sync.WaitGroup
 
 	self          int32
 	awaitDefaults bool
@@ -85,7 +89,7 @@ type Keeper struct {
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
-	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, bound: storedBindings{notesOf: cfg.Notes},
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, bound: storedBindings{notesOf: cfg.Notes},
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
@@ -191,11 +195,16 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 		err = k.createAgain(ctx, tp.Topic, bound, want)
 	case err != nil:
 		err = fmt.Errorf("look the topic up: %w", err)
+	case !bound && k.wasLoaded(tp.Topic, info):
+		err = k.createAgain(ctx, tp.Topic, false, want)
 	case !bound:
 		err = k.takeOver(ctx, tp.Topic, want)
 	default:
 		if err = k.extend(ctx, info, want); err == nil {
 			err = k.configure(ctx, want)
+		}
+		if err == nil {
+			err = k.forgetLoaded(tp.Topic, info)
 		}
 		if err == nil && info.Partitions >= want.Total {
 			h.owner.passedOn = found
@@ -238,7 +247,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 			return err
 		}
 	}
-	info, err := k.broker.CreateTopic(ctx, want.Name, want.Total, config)
+	info, err := k.createOnBroker(ctx, want, config)
 	if err != nil {
 		return fmt.Errorf("create the topic: %w", err)
 	}
@@ -250,7 +259,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	k.noteConfigSeen(want, defaults)
 	k.sendNewerConfig(id, want.Revision, defaults)
 	k.log.Info("created topic on the broker", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
-	return nil
+	return k.forgetLoaded(id, info)
 }
 
 // takeOver handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,

@@ -1,0 +1,78 @@
+package backlog
+
+import (
+	"errors"
+	"fmt"
+
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// Keyed splits a batch, with fillers in place of records without a key. It returns nil if all records have a key.
+func (it *Item) Keyed(topic uint64) ([]Item, error) {
+	b, _, err := kafkawire.ParseBatch(it.WireBytes(topic))
+	if err != nil {
+		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)
+	}
+	c := keyedParts{it: it, topic: topic, codec: b.Codec()}
+	err = kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+		c.err = c.add(r)
+		return c.err == nil
+	})
+	if err = errors.Join(err, c.err); err == nil {
+		err = c.close()
+	}
+	if err != nil || !c.dropped {
+		return nil, err
+	}
+	return c.parts, nil
+}
+
+// keyedParts splits a batch into runs of records with a key and runs without.
+type keyedParts struct {
+	it      *Item
+	topic   uint64
+	codec   int8
+	parts   []Item
+	from    int32              // offset of the run in the batch
+	count   int32              // records of the run
+	records []kafkawire.Record // of a run with keys
+	dropped bool               // a record had no key
+	err     error
+}
+
+func (c *keyedParts) add(r kafkawire.Record) error {
+	if hasKey := r.Key != nil; c.count > 0 && hasKey != (len(c.records) > 0) || c.count == kafkawire.MaxFillerCount && !hasKey {
+		if err := c.close(); err != nil {
+			return err
+		}
+	}
+	c.count++
+	if r.Key != nil {
+		c.records = append(c.records, r)
+	} else {
+		c.dropped = true
+	}
+	return nil
+}
+
+// close turns the current run of records into a batch.
+func (c *keyedParts) close() error {
+	if c.count == 0 {
+		return nil
+	}
+	offset := c.it.Base + int64(c.from)
+	var part partlog.Item
+	var err error
+	if len(c.records) > 0 {
+		part, err = c.it.RecordsAt(c.topic, offset, c.codec, c.records)
+	} else {
+		part, err = c.it.FillerAt(c.topic, offset, c.count)
+	}
+	if err != nil {
+		return err
+	}
+	c.parts = append(c.parts, c.it.Part(part))
+	c.from, c.count, c.records = c.from+c.count, 0, nil
+	return nil
+}

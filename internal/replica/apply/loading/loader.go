@@ -1,0 +1,186 @@
+// Package loading fills a topic that is empty on the local broker from segment files.
+//
+// A broker loads such files only when it creates a topic. So all partitions of the topic go one way, which is chosen before the
+// first append. During a Load none of them is appended to. Each that lacks batches copies them into staged files. Then the empty
+// topic is replaced, and the lanes connect as after a restart. Package staging owns the files.
+package loading
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/segment/staging"
+	"lockstep/internal/sys/watch"
+)
+
+// sweepEvery is how often files are removed that no Load will continue.
+const sweepEvery = 5 * time.Second
+
+// Need says whether a partition must be copied from a peer if its broker is empty.
+type Need int
+
+const (
+	Unknown Need = iota // this node has not opened the partition yet
+	Nothing
+	Copy
+)
+
+// Config of a Loader.
+type Config struct {
+	Area   *staging.Area
+	Topics *topics.Keeper
+	Need   func(fsm.TP) Need
+	// Patience is how long a Load waits for a partition that it cannot copy. Then that partition goes on by Produce.
+	Patience time.Duration
+	Logger   hclog.Logger
+}
+
+// Loader chooses the way for each topic, and runs the Loads. Any goroutine may call its methods.
+type Loader struct {
+	cfg Config
+	ctx context.Context
+	wg  sync.WaitGroup
+
+	mu      sync.Mutex
+	choices map[uint64]*choice
+}
+
+// choice is the way of one topic of the catalog.
+type choice struct {
+	mu       sync.Mutex
+	produces *[16]byte // the broker's topic that is written by Produce; nil: none
+	load     *Load     // nil: none is running
+}
+
+func (c *choice) producesTo(b topics.Binding) bool { return c.produces != nil && *c.produces == b.UUID }
+
+// Start returns a Loader that works until ctx ends.
+func Start(ctx context.Context, cfg Config) *Loader {
+	s := &Loader{cfg: cfg, ctx: ctx, choices: make(map[uint64]*choice)}
+	s.wg.Go(func() {
+		for watch.Pause(ctx, sweepEvery) {
+			s.sweep()
+		}
+	})
+	return s
+}
+
+// Wait waits for the work to end. Cancel the context of Start first.
+func (s *Loader) Wait() { s.wg.Wait() }
+
+func (s *Loader) choiceOf(topic uint64) *choice {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.choices[topic] == nil {
+		s.choices[topic] = new(choice)
+	}
+	return s.choices[topic]
+}
+
+// Choose returns the Load that a lane must wait for, nil if it may append. empty says that the broker has nothing of the lane's
+// partition. The lane has a permit.
+func (s *Loader) Choose(ctx context.Context, topic uint64, empty bool) (*Load, error) {
+	c := s.choiceOf(topic)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	b, _ := s.cfg.Topics.Binding(topic)
+	if c.load != nil && (!empty || c.load.uuid != b.UUID) {
+		c.load.cancel()
+	}
+
+	if empty && c.load == nil && !c.producesTo(b) {
+		if err := s.begin(ctx, topic, c); err != nil {
+			return nil, err
+		}
+	}
+	if empty && c.load != nil {
+		return c.load, nil
+	}
+
+	c.produces = &b.UUID
+	return nil, nil
+}
+
+// begin starts a Load, if the topic has something to copy and can be loaded. c.mu is held.
+func (s *Loader) begin(ctx context.Context, topic uint64, c *choice) error {
+	open := s.cfg.Topics.Opened(topic)
+	if open == nil || !s.cfg.Area.Status().Enabled || !s.needsCopy(open) {
+		return nil
+	}
+
+	files, uuid, err := s.cfg.Topics.Stage(ctx, open)
+	if errors.Is(err, topics.ErrNotEmpty) || errors.Is(err, staging.ErrUnusable) {
+		s.cfg.Logger.Debug("a topic is copied by Produce", "topic", open.Name, "reason", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	load := newLoad(s, open, uuid, files)
+	c.load = load
+	s.wg.Go(func() { s.end(c, load, load.run()) })
+	return nil
+}
+
+func (s *Loader) needsCopy(open *fsm.Open) bool {
+	for n := range open.Total {
+		if open.AdoptedEnd(n) > 0 || s.cfg.Need(fsm.TP{Topic: open.Topic, Partition: n}) == Copy {
+			return true
+		}
+	}
+	return false
+}
+
+// end lets the lanes go on. Unless the Load has settled the way, the next one continues its files.
+func (s *Loader) end(c *choice, load *Load, settled bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if settled {
+		b, _ := s.cfg.Topics.Binding(load.topic)
+		c.produces = &b.UUID
+		s.discard(topics.StagingKey(load.topic, load.name))
+	}
+	c.load = nil
+	close(load.done)
+}
+
+// sweep removes the files of topics that were deleted, or are written by Produce.
+func (s *Loader) sweep() {
+	for _, key := range s.cfg.Area.Keys() {
+		topic, ours := topics.StagedTopic(key)
+		if !ours {
+			continue
+		}
+
+		c := s.choiceOf(topic)
+		c.mu.Lock()
+		if b, bound := s.cfg.Topics.Binding(topic); c.load == nil && (!bound || b.Gone || c.producesTo(b)) {
+			s.discard(key)
+		}
+		c.mu.Unlock()
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.choices, func(topic uint64, _ *choice) bool {
+		b, _ := s.cfg.Topics.Binding(topic)
+		return b.Gone
+	})
+}
+
+func (s *Loader) discard(key staging.Key) {
+	if err := s.cfg.Area.Discard(key); err != nil {
+		s.cfg.Logger.Warn("cannot remove staged segment files: check the broker's log directories", "topic", key.Name, "error", err)
+	}
+}

@@ -1,0 +1,142 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/loading"
+)
+
+// A lane whose topic is being loaded from segment files appends nothing. It counts as one that copies, so its new batches wait
+// in the Raft log and the spool. Its next connection starts over. Package loading has the rest.
+
+// loadPatience is loading.Config.Patience. It outlasts the restart of a peer.
+const loadPatience = 30 * time.Second
+
+var errLoadEnded = fmt.Errorf("the load of segment files has ended: %w", errReconnect)
+
+// awaitedLoad returns nil if the lane may append, and otherwise a channel that is closed when the topic's load ends.
+func (conn *connection) awaitedLoad(ctx context.Context) (<-chan struct{}, error) {
+	l := conn.p.l
+	if !conn.wayChosen && (conn.end > 0 || l.lacksBatches()) {
+		load, err := l.a.loader.Choose(ctx, l.tp.Topic, conn.end == 0)
+		if err == nil && load != nil {
+			err = conn.p.join(ctx, load)
+		}
+		if err != nil {
+			return nil, err
+		}
+		conn.wayChosen = true
+	}
+
+	load := l.copying.load // only this goroutine changes it
+	if load == nil {
+		return nil, nil
+	}
+
+	select {
+	case <-load.Done():
+		l.restartAtCheckpoint(errLoadEnded)
+		return nil, errLoadEnded
+	default:
+		return load.Done(), nil
+	}
+}
+
+// lacksBatches reports whether the lane has or awaits batches for the broker.
+func (l *lane) lacksBatches() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.copying.target > 0 || l.queue.Load.Batches > 0
+}
+
+// join stops the lane's input, and stages what only peers have.
+func (p *pipe) join(ctx context.Context, load *loading.Load) error {
+	l := p.l
+	want, err := l.stateToStage()
+	if err != nil {
+		return err
+	}
+
+	p.pending = nil
+	l.mu.Lock()
+	l.stopInput()
+	l.queue.Release(l.queue.Load)
+	l.copying.load = load
+	l.progress.oldest = cmp.Or(l.progress.oldest, l.f.cache.checkpointIndex.Load(), 1)
+	l.mu.Unlock()
+
+	load.Copy(ctx, l.a.fetcher, repairLane{l}, want)
+	return nil
+}
+
+// stateToStage returns the partition's state where its spool or its Raft log begins, nil if the log was empty there.
+func (l *lane) stateToStage() (*fsm.Partition, error) {
+	checkpoint, err := l.f.checkpoint()
+	if err != nil {
+		return nil, err
+	}
+
+	r := resume{from: checkpoint, adopted: l.adopted.state}
+	l.mu.Lock()
+	r.applyTruncations(l.tp, l.history.truncations)
+	l.mu.Unlock()
+	if r.end(l.tp) == 0 {
+		return nil, nil
+	}
+
+	want := r.state(l.tp)
+	if spooled, err := l.f.spool.Read(0, want); err == nil {
+		want = spooled.Start
+		spooled.Close()
+	}
+	if want == nil || want.NextOffset == 0 {
+		return nil, nil
+	}
+	return want, nil
+}
+
+// copyNeed implements loading.Config.Need.
+func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
+	l := a.lane(tp)
+	if l == nil {
+		if a.cfg.Away != nil && a.cfg.Away(tp) {
+			return loading.Nothing
+		}
+		return loading.Unknown
+	}
+
+	// A new topic's first append must not wait for a checkpoint to be decoded.
+	l.mu.Lock()
+	unwritten := max(l.copying.target, l.progress.required, l.progress.prevBatch.End()) == 0 && l.source.following
+	idle := l.shown.state.inactive() || l.progress.barred
+	l.mu.Unlock()
+	if unwritten || idle {
+		return loading.Nothing
+	}
+
+	if want, err := l.stateToStage(); err == nil && want == nil {
+		return loading.Nothing
+	}
+	return loading.Copy
+}
+
+// LogSizes implements repair.CopyConfig.Sizes. Any goroutine may call it after Open.
+func (a *Applier) LogSizes(ctx context.Context, topic uint64) ([]int64, error) {
+	open := a.topics.Opened(topic)
+	if open == nil {
+		return nil, ErrNotOpen
+	}
+
+	dirs, err := a.cfg.Broker.LogDirs(ctx, open.Name, open.Total)
+	sizes := make([]int64, open.Total)
+	for n := range open.Total {
+		for _, dir := range dirs {
+			sizes[n] = max(sizes[n], dir.Bytes[n])
+		}
+	}
+	return sizes, err
+}
