@@ -36,7 +36,7 @@ func TestMetrics(t *testing.T) {
 		certs[n] = n.CertificateOf(t, ca)
 		return append(harness.RaftTLS(certs[n], ca.CertFile), "broker.log_dirs="+logDirs(n), "raft.snapshot_bytes=2MiB", "raft.log_retain_bytes=4MiB", "raft.log_limit_bytes=16MiB",
 			"recovery.scrub_interval=5s", "recovery.scrub_bytes_per_second=64MiB", "recovery.copy_bytes_per_second=16MiB",
-			"recovery.rebuild=manual", "raft.leader_rebalance_delay=1s", fewTransactionalIDs)
+			"recovery.write_segments=true", "recovery.rebuild=manual", "raft.leader_rebalance_delay=1s", fewTransactionalIDs)
 	}, Prepare: func(t *testing.T, n *harness.Node) {
 		if err := os.Mkdir(n.Dir, 0o755); err != nil {
 			t.Fatal(err)

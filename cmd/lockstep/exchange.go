@@ -131,6 +131,9 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if err := awaitDrained(ctx, cmd, client, s.addr, id, max(s.wait, handOverWithin)); err != nil {
 		return err
 	}
+	if result.Forecast != "" {
+		fmt.Fprintln(cmd.OutOrStdout(), "filling the new broker takes", result.Forecast)
+	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "the other brokers have everything, and node %d is drained\n"+
 		"Stop its broker, start an empty one at the same address, and run lockstep exchange finish.\n", id)
 	return err

@@ -17,12 +17,13 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
 
 const (
-	restorePollEvery = 200 * time.Millisecond
+	restorePollEvery = 100 * time.Millisecond
 	// restorePatience is how long the command waits for a node that is down or makes no progress.
 	restorePatience = 5 * time.Minute
 	// plannedTopics is how many topics the printed plan lists.
@@ -206,6 +207,9 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
 			configs = append(configs, name+"="+strings.Trim(fmt.Sprintf("%.60q", topic.Config[name]), `"`))
 		}
+		if p.Segments && (p.CopySegments || p.CopySeconds == 0) {
+			topic.Fillers = topic.FileFillers
+		}
 		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.Expired),
 			topic.Groups, topic.Fillers, dash(strings.Join(configs, " ")))
 	}
@@ -241,9 +245,9 @@ func printCost(w io.Writer, p *restore.Plan) {
 	if p.Seconds == 0 { // an older node does not report it
 		return
 	}
-	fmt.Fprintf(w, "about %s until all is served", restore.About(p.Seconds))
+	fmt.Fprintf(w, "about %s until all is served", copytime.About(p.Seconds))
 	if p.CopySeconds > 0 {
-		fmt.Fprintf(w, ", and %s more until every broker has it", restore.About(p.CopySeconds))
+		fmt.Fprintf(w, ", and %s more until every broker has it", copytime.About(p.CopySeconds))
 	}
 	fmt.Fprintln(w)
 }

@@ -28,6 +28,7 @@ type ForeignTopics interface {
 	Named(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
 	Unbound(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
 	Scan(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error)
+	ScanRestored(ctx context.Context, name string, topic uint64, logs foreigntopics.RestoredLogs) (*foreigntopics.Content, error)
 	AbortOpen(ctx context.Context, name string) error
 	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*foreigntopics.Obstacle, error)
 }

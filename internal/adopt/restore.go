@@ -50,6 +50,7 @@ type Restored struct {
 	GroupConfigs []consumers.GroupConfig // restored together with it
 	Epochs       []int32                 // as in fsm.KnownAs
 	LastProducer int64
+	Logs         foreigntopics.RestoredLogs
 }
 
 // Restoring sets the names that this node restores. Any goroutine.
@@ -199,7 +200,7 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	if err != nil {
 		return err
 	}
-	scan, err := c.brokers.foreign.Scan(ctx, t.Name, reserved.Topic)
+	scan, err := c.brokers.foreign.ScanRestored(ctx, t.Name, reserved.Topic, t.Logs)
 	switch {
 	case err != nil:
 		return fmt.Errorf("read it from the broker: %w", err)

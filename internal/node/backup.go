@@ -56,7 +56,8 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
 		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, Lacked: m.LackedBytes, Logger: n.log.Named("disk")})
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
-		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasWhole, Take: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
+		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasWhole,
+		Take: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
 	return s, err
 }
 
@@ -92,6 +93,7 @@ func (s *safeguards) announce(a *monitor.Announcement) {
 func (s *safeguards) setting() restore.Setting {
 	now, _ := s.live.Now()
 	return restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, Spool: s.n.spoolLimit(0),
+		Segments: s.n.segmentsReport().Expected(), CopySegments: s.n.othersWriteSegments(),
 		OtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
 }
 

@@ -132,6 +132,7 @@ func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, lo
 func (n *Node) announce(a *monitor.Announcement) {
 	n.safe.announce(a)
 	n.announceAllowed(a)
+	a.Segments = n.segmentsReport()
 }
 
 func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {

@@ -70,6 +70,8 @@ type Config struct {
 	Bound   func(limit int) []topics.Bound
 	Logger  hclog.Logger
 
+	// Forecast says how long an empty broker takes to get what this one has, "" if that is not known. It may be nil.
+	Forecast func(ctx context.Context) string
 	Defaults func() *topicdefaults.State
 	// Drained reports whether the node is drained (has given up its leaderships). The channel is closed when the catalog changes.
 	Drained func() (drained bool, changed <-chan struct{})
@@ -89,6 +91,7 @@ type Result struct {
 	Refusals []string `json:"refusals,omitempty"` // permanent until an operator acts
 	Waiting  string   `json:"waiting,omitempty"`  // a transient obstacle
 	Warnings []string `json:"warnings,omitempty"`
+	Forecast string   `json:"forecast,omitempty"` // of Begin; see Config.Forecast
 }
 
 func (a *Result) refuse(format string, args ...any) {
@@ -143,7 +146,22 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error
 	if !a.proceed(err) || !a.proceed(e.checkBroker(ctx, &a, s, leave)) {
 		return a, nil
 	}
-	return a, e.drain(ctx, &a, old)
+
+	err = e.drain(ctx, &a, old)
+	if err == nil && a.Waiting == "" {
+		a.Forecast = e.forecast(ctx)
+	}
+	return a, err
+}
+
+func (e *Exchange) forecast(ctx context.Context) string {
+	if e.cfg.Forecast == nil {
+		return ""
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	return e.cfg.Forecast(ctx)
 }
 
 // checkMembers refuses or delays an exchange that the other members cannot cover.

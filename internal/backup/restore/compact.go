@@ -145,6 +145,7 @@ func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.
 		}
 		bytes = min(bytes, t.Bytes) + offsetGaps*offsetGapBytes
 		p.Bytes += bytes - t.Bytes
+		t.Batches = int64(float64(t.Batches)*float64(bytes)/float64(max(1, t.Bytes))) + offsetGaps
 		t.Bytes, t.Superseded, t.Expired = bytes, max(0, t.Bytes-bytes), min(t.Expired, bytes)
 		superseded += t.Superseded
 	}

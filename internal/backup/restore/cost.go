@@ -11,15 +11,13 @@ import (
 
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 )
 
-// Estimates for a small Kafka broker. Fillers are counted in offsets: those without a record, which must be padded.
 const (
-	fillersPerByte   = 12
-	fillersPerSecond = 5e6
-	bytesPerSecond   = 50e6
-
+	// fillersPerByte is how many offsets without a record one byte of a filler pads.
+	fillersPerByte = 12
 	// longAfter is the padding time above which a plan warns.
 	longAfter = 10 * time.Second
 )
@@ -68,68 +66,85 @@ func fillers(s *format.State, t Topic, skip int64) (n int64) {
 	return n + max(0, t.Offsets-t.Bytes)
 }
 
-// space is about what the topic takes on a broker, until the fillers are deleted.
-func (t Topic) space() int64 { return t.Bytes + t.Fillers/fillersPerByte }
-
-func (t Topic) seconds() float64 {
-	return float64(t.Bytes)/bytesPerSecond + float64(t.Fillers)/fillersPerSecond
-}
-
-// readSeconds is the extra time for --compact, which reads all of a topic's records twice.
-func (t Topic) readSeconds() float64 {
-	if !t.Compact {
-		return 0
+func (t *Topic) countFillers(s *format.State, skip int64) {
+	t.Fillers, t.FileFillers = fillers(s, *t, skip), 0
+	if t.keepsGaps() {
+		return
 	}
-	return float64(t.Bytes+2*t.Superseded) / bytesPerSecond
+
+	t.FileFillers = t.Fillers
+	for n := range t.Partitions {
+		t.FileFillers -= s.Partitions[t.place(n)].Start
+	}
 }
 
-func spaceOf(topics []Topic) (bytes int64) {
+// space is about what the topic takes on a broker, until the fillers are deleted.
+func (t Topic) space(asSegments bool) int64 {
+	if asSegments {
+		return t.Bytes + t.FileFillers/fillersPerByte
+	}
+	return t.Bytes + t.Fillers/fillersPerByte
+}
+
+// time is how long one broker takes to get the topic; see copytime.Work.Time.
+func (t Topic) time(asSegments bool, limit int64) time.Duration {
+	w := copytime.Work{Bytes: t.Bytes, Batches: t.Batches, Fillers: t.Fillers, Partitions: int64(t.Partitions)}
+	if asSegments {
+		w.Bytes = t.space(true)
+	}
+	return w.Time(asSegments, limit)
+}
+
+// seconds is the time on the restoring node. With --compact it reads all of a topic's records twice.
+func (t Topic) seconds(asSegments bool) float64 {
+	writing := t.time(asSegments, 0)
+	if !t.Compact {
+		return writing.Seconds()
+	}
+
+	// It looks at every record, as a broker does with those of a Produce.
+	reading := copytime.Work{Bytes: t.Bytes + 2*t.Superseded}.ByProduce()
+	return (writing + reading).Seconds()
+}
+
+func spaceOf(topics []Topic, asSegments bool) (bytes int64) {
 	for _, t := range topics {
-		bytes += t.space()
+		bytes += t.space(asSegments)
 	}
 	return bytes
 }
 
 // count estimates the plan's disk space and duration, and adds warnings.
 func (p *Plan) count(s *format.State, here Setting) {
-	var offsets int64
-	var reading float64
+	p.Segments, p.CopySegments = here.Segments, here.OtherBrokers && here.CopySegments
+
+	var padding copytime.Work
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		t.Fillers = fillers(s, *t, p.Request.SkipOffsets)
-		p.Seconds, offsets, reading = p.Seconds+t.seconds(), offsets+t.Fillers, reading+t.readSeconds()
+		t.countFillers(s, p.Request.SkipOffsets)
+		padding.Fillers += t.Fillers
+		p.Seconds += t.seconds(p.Segments)
+		if here.OtherBrokers {
+			p.CopySeconds += t.time(p.CopySegments, here.CopyRate).Seconds()
+		}
 	}
-	if p.Space = spaceOf(p.Topics); here.OtherBrokers {
-		p.CopySeconds = p.Seconds
+
+	everywhere := p.Segments && (p.CopySegments || !here.OtherBrokers)
+	if !everywhere && padding.ByProduce() > longAfter {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("not every node writes segment files (recovery.write_segments), so up to %d offsets without a record are filled: "+
+			"that takes each such broker about %s and %s", padding.Fillers, copytime.About(padding.ByProduce().Seconds()), progress.Bytes(padding.Fillers/fillersPerByte)))
 	}
-	if here.OtherBrokers && here.CopyRate > 0 { // that limit counts a filler's offset as a byte
-		p.CopySeconds = max(p.Seconds, float64(p.Bytes+offsets)/float64(here.CopyRate))
-	}
-	p.Seconds += reading
-	if seconds := float64(offsets) / fillersPerSecond; seconds > longAfter.Seconds() {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("a broker cannot begin at an offset, so up to %d offsets without a record are filled: that takes each broker about %s and %s",
-			offsets, About(seconds), progress.Bytes(offsets/fillersPerByte)))
-	}
+
+	p.Space = spaceOf(p.Topics, everywhere)
 	if why := (Room{here.RoomOf, here.Room}).lacks(p.Space); why != "" {
 		p.TooLarge, p.Warnings = true, append(p.Warnings, why)
 	}
 }
 
-// About writes an estimate of seconds in the unit that suits it.
-func About(seconds float64) string {
-	switch {
-	case seconds < 120:
-		return fmt.Sprintf("%.0f s", max(1, seconds))
-	case seconds < 2*3600:
-		return fmt.Sprintf("%.0f min", seconds/60)
-	}
-	return fmt.Sprintf("%.1f h", seconds/3600)
-}
-
 // quickestFirst divides topics into passes. Each pass reads the header of every object, so there are few: the
 // first has the topics that take less than a second, and each next one those that take up to eight times as long.
-func quickestFirst(topics []Topic) (passes [][]Topic) {
-	seconds := func(t Topic) float64 { return t.seconds() + t.readSeconds() }
+func quickestFirst(topics []Topic, asSegments bool) (passes [][]Topic) {
+	seconds := func(t Topic) float64 { return t.seconds(asSegments) }
 	class := func(t Topic) int { return (bits.Len64(uint64(seconds(t))) + 2) / 3 }
 	for i, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b Topic) int { return cmp.Compare(seconds(a), seconds(b)) }) {
 		if i == 0 || class(t) != class(passes[len(passes)-1][0]) {

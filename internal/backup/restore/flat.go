@@ -19,6 +19,8 @@ const noTopic = foreigntopics.RestoreWriter
 type Log struct {
 	At            int64 // its current log end offset
 	LogAppendTime bool  // its topic's message.timestamp.type
+	// Gaps says that Append takes a batch above the log's end. Only the last offset then needs a filler.
+	Gaps bool
 	// Append receives the batches in offset order.
 	Append func(partlog.Item) error
 
@@ -39,27 +41,27 @@ func needs(o *format.Object, s *format.State, from func(format.Place) int64) map
 }
 
 // Replay appends to logs up to the restore point that ends chain, whose state is s, and then adds skip empty offsets. read
-// reports progress in bytes, possibly from several goroutines.
+// reports progress in bytes, possibly from several goroutines. A topic's bytes count with its partition 0.
 func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.Place]*Log, skip int64, read func(bytes int64)) error {
-	from := make(map[format.Place]int64, len(logs))
+	from, restored := make(map[format.Place]int64, len(logs)), make(map[uint64]bool)
 	for at, l := range logs {
 		from[at] = max(l.At, s.Partitions[at].Start)
+		restored[at.Topic] = true
 	}
 	done := func(f format.Frame) {
-		if l := logs[format.Place{Topic: f.Topic}]; l == nil || l.last == nil { // --compact counts written bytes instead
+		if l := logs[format.Place{Topic: f.Topic}]; l != nil && l.last == nil { // --compact counts written bytes instead
 			read(f.Bytes)
 		}
 	}
 	wanted := func(o *format.Object) func(uint64) bool {
 		all := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
 		left := needs(o, s, func(at format.Place) int64 { return from[at] })
-		restored := func(topic uint64) bool { return logs[format.Place{Topic: topic}] != nil }
 		for _, f := range o.Frames {
-			if restored(f.Topic) && all[f.Topic] && !left[f.Topic] { // already written by an earlier attempt
+			if restored[f.Topic] && all[f.Topic] && !left[f.Topic] { // already written by an earlier attempt
 				done(f)
 			}
 		}
-		return func(topic uint64) bool { return restored(topic) && left[topic] }
+		return func(topic uint64) bool { return restored[topic] && left[topic] }
 	}
 	if err := fillAll(logs, func(at format.Place) int64 { return s.Partitions[at].Start }); err != nil {
 		return err
@@ -82,6 +84,9 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 func fillAll(logs map[format.Place]*Log, to func(format.Place) int64) error {
 	for short := maps.Clone(logs); len(short) > 0; {
 		for at, l := range short {
+			if l.Gaps {
+				l.At = max(l.At, to(at)-1)
+			}
 			if err := l.fill(min(to(at), l.At+kafkawire.MaxFillerCount)); err != nil {
 				return err
 			}
@@ -138,8 +143,10 @@ func (l *Log) putRecords(base int64, codec int8, records []kafkawire.Record) err
 }
 
 func (l *Log) put(it partlog.Item) error {
-	if err := l.fill(it.Base); err != nil {
-		return err
+	if !l.Gaps {
+		if err := l.fill(it.Base); err != nil {
+			return err
+		}
 	}
 	l.At = it.End()
 	return l.Append(it)

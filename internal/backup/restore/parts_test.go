@@ -17,7 +17,7 @@ import (
 func TestQuickTopicsGoFirst(t *testing.T) {
 	var got [][]string
 	for _, pass := range quickestFirst([]Topic{{Name: "bytes", Bytes: 1 << 40}, {Name: "offsets", Bytes: 185, Fillers: 3e8}, {Name: "small", Bytes: 1 << 20},
-		{Name: "medium", Bytes: 1 << 30}, {Name: "empty"}}) {
+		{Name: "medium", Bytes: 1 << 30}, {Name: "empty"}}, false) {
 		got = append(got, namesOf(pass))
 	}
 	if want := "[[empty small] [medium offsets] [bytes]]"; fmt.Sprint(got) != want {

@@ -15,8 +15,10 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 )
 
@@ -59,6 +61,10 @@ type Cost struct {
 	// Seconds pass until the last topic is served, and CopySeconds more until every broker has it.
 	Seconds     float64 `json:"seconds"`
 	CopySeconds float64 `json:"copy_seconds"`
+	// Segments says that the restoring node writes segment files, and CopySegments that all others do. If the restore goes the
+	// other way, its goroutine changes Segments.
+	Segments     bool `json:"segments,omitempty"`
+	CopySegments bool `json:"copy_segments,omitempty"`
 }
 
 // Topic is one topic of a plan.
@@ -75,6 +81,14 @@ type Topic struct {
 	// Compact says that it gets only the last record of each key. Bytes is then without the Superseded ones.
 	Compact    bool  `json:"compact,omitempty"`
 	Superseded int64 `json:"superseded_bytes,omitempty"`
+	// Batches is an estimate, 0 for a small topic.
+	Batches int64 `json:"batches,omitempty"`
+	// FileFillers are those of Fillers that segment files need too; see keepsGaps.
+	FileFillers int64 `json:"fillers_in_segments,omitempty"`
+}
+
+func (t Topic) place(partition int32) format.Place {
+	return format.Place{Topic: t.ID, Partition: partition}
 }
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
@@ -98,8 +112,8 @@ func (p *Plan) pending() []Topic {
 	})
 }
 
-// total is the byte count at 100% progress. A plan of an older build has no Space.
-func (p *Plan) total() int64 { return max(p.Space, p.Bytes) }
+// total is the byte count at 100% progress.
+func (p *Plan) total() int64 { return spaceOf(p.Topics, p.Segments) }
 
 func namesOf(topics []Topic) (names []string) {
 	for _, t := range topics {
@@ -120,6 +134,8 @@ type Setting struct {
 
 	OtherBrokers bool
 	CopyRate     int64 // recovery.copy_bytes_per_second
+
+	Segments, CopySegments bool // as in Cost
 
 	adopted map[string]adoptedTopic // see clusterNow
 }
@@ -145,6 +161,7 @@ func MakePlan(ctx context.Context, a *archive.Archive, o Request, here Setting) 
 		}
 	}
 	p.addTopics(state, ids, here.Defaults)
+	p.pinCompaction(here)
 	if err := p.measure(ctx, a, chain, state, here); err != nil {
 		return nil, nil, err
 	}
@@ -200,28 +217,49 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 	}
 }
 
+// pinCompaction makes a default of compaction the topics' own config, as an adoption does, so that their files may have gaps.
+func (p *Plan) pinCompaction(here Setting) {
+	if !here.Segments || !broker.NamesCompact(here.Defaults) {
+		return
+	}
+
+	for i := range p.Topics {
+		config := map[string]string{kafkaconfig.CleanupPolicy: here.Defaults[kafkaconfig.CleanupPolicy]}
+		maps.Copy(config, p.Topics[i].Config)
+		p.Topics[i].Config = config
+	}
+}
+
 // measure estimates each topic's total and already expired bytes from the objects' headers.
 func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
 	topics := make(map[uint64]*Topic)
 	for i := range p.Topics {
 		topics[p.Topics[i].ID] = &p.Topics[i]
 	}
+
+	samples, point := make(map[*Topic]sample), -1
 	for o, err := range a.Objects(ctx, chain) {
+		point++
 		if err != nil {
 			return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
 		}
 		needed := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
-		for _, f := range o.Frames {
+		for i, f := range o.Frames {
 			t := topics[f.Topic]
 			if t == nil || !needed[f.Topic] {
 				continue
 			}
 			t.Bytes, p.Bytes = t.Bytes+f.Bytes, p.Bytes+f.Bytes
+			if f.Bytes > samples[t].bytes {
+				samples[t] = sample{chain[point], i, f.Bytes}
+			}
 			if ms := t.retention(kafkaconfig.RetentionMs, here); ms >= 0 && f.NewestMs > 0 && f.NewestMs < here.Now.UnixMilli()-ms {
 				t.Expired += f.Bytes
 			}
 		}
 	}
+
+	countBatches(ctx, a, samples)
 	return nil
 }
 
@@ -249,7 +287,7 @@ func (p *Plan) warn(here Setting) {
 	if p.CopySeconds > longAfter.Seconds() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the restored records are on one broker for about %s, until the others have copied them; "+
 			"if the restored topics get more than about %s meanwhile (recovery.spool_bytes), their producers wait for the copy; other topics do not",
-			About(p.CopySeconds), progress.Bytes(here.Spool)))
+			copytime.About(p.CopySeconds), progress.Bytes(here.Spool)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
 		p.Warnings = append(p.Warnings, "offsets beyond the point are given out again: restart the clients, and pass --skip-offsets if one keeps its position outside Kafka")

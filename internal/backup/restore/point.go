@@ -14,7 +14,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxSkipOffsets is a limit: skipping that many takes each broker about half an hour per partition.
+// MaxSkipOffsets is a limit: skipping that many takes each broker about half an hour per partition by Produce.
 const MaxSkipOffsets = 10_000_000_000
 
 // Request is what an operator asks for.

@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/replica/throttle"
 	"lockstep/internal/security/aclsync"
+	"lockstep/internal/segment/staging"
 	"lockstep/internal/sys/watch"
 )
 
@@ -35,11 +36,12 @@ type Config struct {
 	// Take is diskspace.Guard.Take.
 	Take func(ctx context.Context, bytes int64, show func(why string)) error
 	// Gate slows the restore down in favour of clients; it may be nil.
-	Gate    *throttle.Gate
-	Adopter Adopter
-	Broker  Broker
-	Access  Access
-	Logger  hclog.Logger
+	Gate     *throttle.Gate
+	Adopter  Adopter
+	Broker   Broker
+	Segments *staging.Area
+	Access   Access
+	Logger   hclog.Logger
 }
 
 // Adopter reserves the topics' names, and enters the finished topics in the cluster's catalog (adopt.Adopter).
@@ -100,6 +102,8 @@ type Restorer struct {
 	bytes    atomic.Int64
 	plan     atomic.Pointer[Plan] // of the unfinished restore
 
+	startedOver map[string]bool // see attempt.startsOver; only the restore's goroutine uses it
+
 	mu      sync.Mutex // held while a restore starts or is cancelled
 	offered *Plan      // the last result of Plan
 	stop    func()     // returns when the goroutine has ended
@@ -121,7 +125,7 @@ func (r *Restorer) begin(p *Plan) {
 	r.progress.Set(Progress{Plan: p.ID, Total: p.total()})
 }
 
-// Open resumes an unfinished restore.
+// Open resumes an unfinished restore, and removes the staged files of any other.
 func (r *Restorer) Open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,12 +134,14 @@ func (r *Restorer) Open() {
 
 func (r *Restorer) start() {
 	p := r.plan.Load()
-	if p == nil {
-		return
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { r.run(ctx, p) })
+	wg.Go(func() {
+		r.discardFiles(func(key staging.Key) bool { return p == nil || key.Owner != ownerPrefix+p.ID })
+		if p != nil {
+			r.run(ctx, p)
+		}
+	})
 	r.stop = func() {
 		cancel()
 		wg.Wait()
@@ -235,6 +241,7 @@ func (r *Restorer) Cancel(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stop()
+	r.discardFiles(everyKey)
 	p := r.plan.Load()
 	if p == nil {
 		lost, err := r.removeLost(ctx, func(string) bool { return true })
@@ -254,6 +261,7 @@ func (r *Restorer) Cancel(ctx context.Context) error {
 }
 
 func (r *Restorer) end(ctx context.Context, p *Plan, last Progress) error {
+	r.discardFiles(everyKey)
 	if err := r.mark(ctx, p.names(), false); err != nil {
 		return err
 	}
@@ -272,6 +280,19 @@ func (r *Restorer) Progress() Progress {
 	p := r.progress.Get()
 	p.Bytes = min(r.bytes.Load(), p.Total)
 	return p
+}
+
+// SecondsLeft estimates what the unfinished restore still takes, as segment files or by Produce. It is 0 without one.
+func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
+	plan, p := r.plan.Load(), r.Progress()
+	if plan == nil || p.Total == 0 {
+		return 0
+	}
+
+	for _, t := range plan.Topics {
+		seconds += t.time(asSegments, 0).Seconds()
+	}
+	return seconds * float64(p.Total-p.Bytes) / float64(p.Total)
 }
 
 // Report returns what the node announces, nil unless a restore is unfinished.

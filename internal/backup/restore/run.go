@@ -13,12 +13,13 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/partlog"
 	"lockstep/internal/adopt"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/segment/staging"
 	"lockstep/internal/sys/watch"
 )
 
@@ -36,6 +37,8 @@ var (
 	errWrittenTo = errors.New("something else writes to that topic on the broker")
 	errTaken     = errors.New("another topic has got the name meanwhile: delete that and restore again, or pass --as")
 	errNoStore   = errors.New("backup.to is no longer set")
+
+	errCreatedMeanwhile = errors.New("it was created meanwhile")
 )
 
 // noRetentionConfig disables retention and compaction while a topic is restored.
@@ -43,6 +46,7 @@ var noRetentionConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", k
 
 // run retries until the restore is done. Each attempt resumes from the state of the catalog and the broker.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
+	r.startedOver = make(map[string]bool)
 	for pause, logged := minPause, ""; ; pause = min(2*pause, maxPause) {
 		err := r.try(ctx, p)
 		if err == nil || errors.Is(err, errTaken) {
@@ -97,11 +101,11 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 			return fmt.Errorf("restore the ACLs, quotas and users: %w", err)
 		}
 	}
-	r.bytes.Store(max(0, p.total()-spaceOf(todo)))
-	for i, t := range todo { // a plan of an older build has not counted them
-		todo[i].Fillers = fillers(state, t, p.Request.SkipOffsets)
+	r.bytes.Store(max(0, p.total()-spaceOf(todo, p.Segments)))
+	for i := range todo { // a plan of an older build has not counted them
+		todo[i].countFillers(state, p.Request.SkipOffsets)
 	}
-	for _, topics := range quickestFirst(todo) { // a topic that fails holds up no later pass
+	for _, topics := range quickestFirst(todo, r.cfg.Setting().Segments) { // a topic that fails holds up no later pass
 		err = cmp.Or(err, a.pass(ctx, topics))
 	}
 	return cmp.Or(err, taken)
@@ -122,7 +126,7 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	if err := a.write(ctx, topics); err != nil {
 		return err
 	}
-	if err := a.awaitRoom(ctx, spaceOf(topics)); err != nil {
+	if err := a.awaitRoom(ctx, topics); err != nil {
 		return err
 	}
 	a.step(a.plan, "adopting")
@@ -143,13 +147,14 @@ func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) erro
 	}
 	p.Served = slices.Sorted(slices.Values(append(p.Served, names...)))
 	r.cfg.Adopter.Restoring(namesOf(p.pending()))
+	r.discardFiles(func(key staging.Key) bool { return slices.Contains(names, key.Name) })
 	return writePlan(r.cfg.DataDir, p)
 }
 
 // awaitRoom waits until the other brokers have space to copy the topics. Otherwise the Raft logs would grow, and slow producers.
-func (a *attempt) awaitRoom(ctx context.Context, bytes int64) error {
+func (a *attempt) awaitRoom(ctx context.Context, topics []Topic) error {
 	for {
-		why := a.cfg.Room(true).lacks(bytes)
+		why := a.cfg.Room(true).lacks(spaceOf(topics, a.cfg.Setting().CopySegments))
 		if why == "" {
 			return nil
 		}
@@ -209,69 +214,6 @@ func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken
 	return todo, taken, r.noteServed(ctx, p, served)
 }
 
-// write copies the topics from the backup to the broker.
-func (a *attempt) write(ctx context.Context, topics []Topic) error {
-	if err := each(topics, func(t Topic) error { return a.create(ctx, t) }); err != nil {
-		return err
-	}
-	a.step(a.plan, "reading")
-	last, err := findLast(ctx, a.cfg.Archive, a.chain, a.state, topics)
-	if err != nil {
-		return err
-	}
-	out := newPipe(a.cfg.Gate)
-	defer out.close()
-	if err := out.connect(ctx, a.cfg.Broker); err != nil {
-		return fmt.Errorf("connect to the broker: %w", err)
-	}
-	s, logs := a.state, make(map[format.Place]*Log)
-	for _, t := range topics {
-		ends, err := a.ownEnds(ctx, t.Name, t.Partitions)
-		if err != nil {
-			return fmt.Errorf("topic %s: %w", t.Name, err)
-		}
-		logAppendTime := cmp.Or(s.Topics[t.ID].Config[kafkaconfig.TimestampType], s.Cluster.Defaults[kafkaconfig.TimestampType]) == "LogAppendTime"
-		for n := range t.Partitions {
-			at := format.Place{Topic: t.ID, Partition: n}
-			a.bytes.Add(min(ends[n], s.Partitions[at].Start) / fillersPerByte)
-			session := out.sessions[len(logs)%len(out.sessions)]
-			logs[at] = &Log{At: ends[n], LogAppendTime: logAppendTime, last: last[at], Append: func(it partlog.Item) error {
-				if err := a.cfg.Take(ctx, int64(it.Length), a.show); err != nil {
-					return err
-				}
-				if a.cfg.Adopter.NameTaken(t.Name) { // by a client, a moment before the restore began
-					return fmt.Errorf("topic %s was created meanwhile", t.Name)
-				}
-				if it.Kind == partlog.Filler {
-					a.bytes.Add(int64(it.Count) / fillersPerByte)
-				} else if t.Compact {
-					a.bytes.Add(int64(it.Length))
-				}
-				return out.append(ctx, session, t.Name, n, it)
-			}}
-		}
-	}
-	a.show("")
-	if err := Replay(ctx, a.cfg.Archive, a.chain, s, logs, a.plan.Request.SkipOffsets, func(n int64) { a.bytes.Add(n) }); err != nil {
-		return err
-	}
-	return out.drain(ctx)
-}
-
-// create makes a topic on the broker, or completes the one of an earlier attempt.
-func (r *Restorer) create(ctx context.Context, t Topic) error {
-	left, err := r.cfg.Adopter.Unadopted(ctx, t.Name)
-	switch {
-	case err != nil:
-		return err
-	case left:
-		return r.cfg.Broker.ExtendTopic(ctx, t.Name, t.Partitions)
-	}
-	// This fails while the broker still has the deleted topic of that name.
-	_, err = r.cfg.Broker.CreateTopic(ctx, t.Name, t.Partitions, noRetentionConfig)
-	return err
-}
-
 func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 	all := make(map[uint64][]fsm.AdoptedOffset)
 	for at, o := range s.Offsets {
@@ -289,10 +231,21 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerDistance
 	}
+
+	loaded, err := a.loaded(ctx, t)
+	if err != nil {
+		return err
+	}
+	restored.Logs = foreigntopics.RestoredLogs{Gaps: t.keepsGaps(), Loaded: loaded}
+
+	starts, _, err := r.cfg.Broker.LogEnds(ctx, t.Name, t.Partitions)
+	if err != nil {
+		return err
+	}
 	for n := range t.Partitions {
-		part := s.Partitions[format.Place{Topic: t.ID, Partition: n}]
+		part := s.Partitions[t.place(n)]
 		restored.Ends = append(restored.Ends, part.End+p.Request.SkipOffsets)
-		if part.Start == 0 {
+		if part.Start <= starts[n] {
 			continue
 		}
 		// A broker without DeleteRecords keeps the padding below the log start, which clients never see.

@@ -161,9 +161,10 @@ type Announcement struct {
 	// MemberAddresses are what the members' hosts resolve to at this node, if allowed_clients needs them.
 	MemberAddresses []netip.Addr `json:"member_addresses,omitempty"`
 
-	Disk    *diskspace.Report `json:"disk,omitempty"`
-	Backup  *BackupReport     `json:"backup,omitempty"`
-	Restore *RestoreReport    `json:"restore,omitempty"`
+	Disk     *diskspace.Report `json:"disk,omitempty"`
+	Backup   *BackupReport     `json:"backup,omitempty"`
+	Restore  *RestoreReport    `json:"restore,omitempty"`
+	Segments *SegmentsReport   `json:"segments,omitempty"`
 
 	ShareGroups []ShareGroupReport `json:"share_groups,omitempty"`
 	Backlogs    []Backlog          `json:"backlogs,omitempty"`

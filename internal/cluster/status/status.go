@@ -89,6 +89,7 @@ type Node struct {
 	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`
 	Disk        *diskspace.Report       `json:"disk,omitempty"`
 	Restore     *monitor.RestoreReport  `json:"restore,omitempty"`
+	Segments    *monitor.SegmentsReport `json:"segments,omitempty"`
 	Rack        string                  `json:"rack,omitempty"`
 	State       NodeState               `json:"state"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
@@ -170,6 +171,7 @@ func (c *Reporter) Status() Cluster {
 		out.addSpool(announced[id], announced)
 		out.addRecovery(id, n.Recovery)
 		out.addScrub(id, n.Recovery)
+		out.addSegments(&n)
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
@@ -228,7 +230,8 @@ func (c *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 		return n
 	}
 	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
-	if n.Disk, n.Restore = a.Disk, a.Restore; a.Clock.WallMs != 0 {
+	n.Disk, n.Restore, n.Segments = a.Disk, a.Restore, a.Segments
+	if a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}
 	if reg == nil && n.Problem == "" {

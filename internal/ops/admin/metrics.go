@@ -57,6 +57,7 @@ var metrics = []struct {
 	{"copy_percent", "How much of the copies in progress is done, 100 if there are none.", nil},
 	{"copy_throttled", "1 if the copies are slowed for the clients.", nil},
 	{"copy_seconds_left", "Time left at the present rate, 0 if nothing is copied, -1 if not known.", nil},
+	{"segment_loads_total", "Topics that this node's broker has loaded from segment files.", nil},
 	{"recoveries_total", "How often each way of recovery was taken.", []string{"path"}},
 	{"quarantines_total", "Partitions taken out of service, by cause.", []string{"cause"}},
 	{"scrub_read_bytes_total", "Bytes that the scrub read from this node's broker.", nil},
@@ -125,6 +126,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		if n.ID == c.self {
 			collectRecovery(emit, n.Recovery)
 			collectDisk(emit, n.Disk)
+		}
+		if n.ID == c.self && n.Segments != nil {
+			emit("segment_loads_total", float64(n.Segments.Loads))
 		}
 		if n.ID == c.self && n.ClockOffset != nil {
 			emit("clock_offset_seconds", *n.ClockOffset)

@@ -138,7 +138,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 
 // newMove returns a Move without topics. They are read before the checks run, because that can exceed the timeout of a check.
 func newMove(cfg configs.Config, own brokerLists, profile func(context.Context) (*broker.Profile, error)) *Move {
-	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, MaxPartitions: fsm.MaxPartitions,
+	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, MaxPartitions: fsm.MaxPartitions, WriteSegments: cfg.Recovery.WriteSegments,
 		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled, CopyRate: int64(cfg.Recovery.CopyBytesPerSecond),
 		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1, Profile: profile}
 	if file, exists := cfg.NewClusterFile(); !exists {

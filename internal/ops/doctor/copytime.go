@@ -1,33 +1,39 @@
 package doctor
 
 import (
-	"fmt"
-
-	"lockstep/internal/backup/restore"
+	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 )
 
-// Conservative copy rates per second. A filler is a placeholder record for an offset gap.
-const (
-	assumedBytes   = 100 << 20
-	assumedBatches = 10_000
-	assumedFillers = 5_000_000
-)
+// work returns what a copy of the topics has to write. It is nil if one of them was not read to its end.
+func (m *Move) work() (all *copytime.Work, unread string) {
+	all = new(copytime.Work)
+	for _, t := range m.Topics {
+		if t.Err != nil || t.Problem != "" { // its own finding says what to do
+			return nil, t.Name
+		}
+		*all = all.Plus(copytime.Work{Bytes: t.Bytes, Batches: t.Batches, Fillers: t.Fillers, Partitions: int64(t.Partitions)})
+	}
+	return all, ""
+}
 
 // copyTime estimates how long a joining node takes to copy the topics to its broker.
 func (m *Move) copyTime() []Finding {
-	var bytes, batches, fillers int64
-	for _, t := range m.Topics {
-		if t.Err != nil || t.Problem != "" { // its own finding says what to do
-			return ok("it is not known, because topic %s was not read to its end", t.Name)
-		}
-		bytes, batches, fillers = bytes+t.Bytes, batches+t.Batches, fillers+t.Fillers
+	w, unread := m.work()
+	if w == nil {
+		return ok("it is not known, because topic %s was not read to its end", unread)
 	}
-	seconds := max(float64(bytes)/assumedBytes, float64(batches)/assumedBatches) + float64(fillers)/assumedFillers
-	assumed := fmt.Sprintf("%s, %d batches or %d such offsets a second", progress.Bytes(assumedBytes), assumedBatches, assumedFillers)
-	if bound := float64(bytes+fillers) / float64(m.CopyRate); m.CopyRate > 0 && bound > seconds { // it counts an offset as a byte
-		seconds, assumed = bound, progress.Bytes(m.CopyRate)+" a second, which is recovery.copy_bytes_per_second"
+
+	assumed := "on a small machine"
+	if w.Time(true, m.CopyRate) > w.AsSegments() {
+		assumed = "at " + progress.Bytes(m.CopyRate) + " a second, which is recovery.copy_bytes_per_second"
 	}
-	return ok("each broker that joins copies %s in %d batches, and fills %d offsets without a record: about %s, assuming %s; "+
-		"clients are served meanwhile, and it takes longer if it slows them", progress.Bytes(bytes), batches, fillers, restore.About(seconds), assumed)
+	return ok("each broker that joins copies %s in %d batches, with %d offsets without a record: %s, %s; the brokers that lockstep init sets up get segment files; "+
+		"clients are served meanwhile, and it takes longer if it slows them", progress.Bytes(w.Bytes), w.Batches, w.Fillers, w.BothWays(m.CopyRate), assumed)
+}
+
+// segments says what segment files would save if this broker had to be refilled. The move itself copies nothing to it.
+func (m *Move) segments() []Finding {
+	w, _ := m.work()
+	return segmentFacts{allowed: m.WriteSegments, copyRate: m.CopyRate, work: w}.findings()
 }

@@ -2,20 +2,41 @@ package doctor
 
 import (
 	"errors"
-	"strings"
 	"testing"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/replica/copytime"
 )
 
 func TestTimeToCopySaysWhatItAssumes(t *testing.T) {
+	half := MovedTopic{Bytes: 250 << 30, Batches: 1e9, Fillers: 1e11, Partitions: 5000}
+	whole := copytime.Work{Bytes: 500 << 30, Batches: 2e9, Fillers: 2e11, Partitions: 10_000}
+
 	for want, m := range map[string]Move{
-		"about 85 min, assuming 100":            {Topics: []MovedTopic{{Bytes: 250 << 30}, {Bytes: 250 << 30}}},
-		"about 17 min, assuming 100":            {Topics: []MovedTopic{{Bytes: 1 << 30, Batches: 1e7}}},
-		"about 33 min, assuming 100":            {Topics: []MovedTopic{{Fillers: 1e10}}},
-		"about 4.4 h, assuming 32":              {Topics: []MovedTopic{{Bytes: 500 << 30}}, CopyRate: 32 << 20},
-		"is not known, because topic a was not": {Topics: []MovedTopic{{Name: "a", Err: errors.New("denied")}}},
+		whole.BothWays(0) + ", on a small machine":                 {Topics: []MovedTopic{half, half}},
+		"about 4.4 h as segment files, or 4.4 h by Produce, at 32": {Topics: []MovedTopic{{Bytes: 500 << 30}}, CopyRate: 32 << 20},
+		"is not known, because topic a was not":                    {Topics: []MovedTopic{{Name: "a", Err: errors.New("denied")}}},
 	} {
-		if got := m.copyTime(); len(got) != 1 || !strings.Contains(got[0].What, want) {
-			t.Errorf("%+v, want %q", got, want)
-		}
+		has(t, m.copyTime(), OK, want)
+	}
+}
+
+func TestSegmentFindings(t *testing.T) {
+	young, old := &copytime.Work{Bytes: 1 << 30}, &copytime.Work{Bytes: 1 << 30, Fillers: 1e12}
+	for _, tc := range []struct {
+		facts    segmentFacts
+		severity Severity
+		says     string
+	}{
+		{segmentFacts{}, OK, "says how to allow them"},
+		{segmentFacts{work: young}, OK, young.BothWays(0)},
+		{segmentFacts{work: old}, Warning, "recovery.write_segments is off"},
+		{segmentFacts{allowed: true, work: old}, OK, "the running node examines"},
+		{segmentFacts{allowed: true, noDirs: true}, Warning, "are not found"},
+		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
+		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
+		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas so"},
+	} {
+		has(t, tc.facts.findings(), tc.severity, tc.says)
 	}
 }

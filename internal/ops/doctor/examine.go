@@ -37,7 +37,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string) ([]Findin
 	if l.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
 		return nil, err
 	}
-	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin))
+	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
 	found := runChecks(ctx, checks)
 	err = l.own.close()

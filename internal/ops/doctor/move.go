@@ -25,6 +25,7 @@ type Move struct {
 	Unsaved error         // why the node will not know what was read
 
 	CopyRate      int64 // recovery.copy_bytes_per_second
+	WriteSegments bool  // recovery.write_segments
 	MaxPartitions int
 	MaxBatchBytes int64 // that the node accepts from a client
 	// Transactions is transactions.enabled, and KeyFile says that scram.key_file is set.
@@ -71,6 +72,7 @@ func moveChecks(m *Move) []Check {
 	return []Check{
 		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
 		{"time to copy", func(context.Context) []Finding { return m.copyTime() }},
+		{segmentsCheckName, func(context.Context) []Finding { return m.segments() }},
 		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
 		{"transactions", m.transactions},
 		{"cluster id", m.clusterID},

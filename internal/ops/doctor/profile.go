@@ -9,6 +9,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 )
 
@@ -37,7 +38,7 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 // brokerProfile returns how the broker differs from Kafka, as reported by the running node. If the node is down, it probes the
 // broker itself, and deletes the probe topics afterwards.
 func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
-	if p := runningProfile(ctx, cfg.Admin); p != nil {
+	if p := runningNode(ctx, cfg.Admin).Broker.Profile; p != nil {
 		if p.Transactions == broker.TransactionsDisabled() { // the operator's choice is no finding
 			p.Transactions = broker.TransactionSupport{}
 		}
@@ -64,23 +65,23 @@ func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, ow
 	return &out, err
 }
 
-// runningProfile returns nil if the node does not run, or has no profile yet.
-func runningProfile(ctx context.Context, cfg configs.Admin) *broker.Profile {
+// runningNode returns what the node reports of itself, nothing if it does not run.
+func runningNode(ctx context.Context, cfg configs.Admin) status.Node {
 	client, err := admin.OwnClient(cfg)
 	if err != nil {
-		return nil
+		return status.Node{}
 	}
 	defer client.Close()
 	st, _, err := client.Status(ctx, cfg.Listen)
 	if err != nil {
-		return nil
+		return status.Node{}
 	}
 	for _, n := range st.Nodes {
 		if n.ID == st.NodeID {
-			return n.Broker.Profile
+			return n
 		}
 	}
-	return nil
+	return status.Node{}
 }
 
 func ownProfileCheck(cfg configs.Config, bc broker.Config, own *broker.Admin) Check {

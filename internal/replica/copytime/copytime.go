@@ -60,6 +60,11 @@ func (w Work) Time(asSegments bool, limit int64) time.Duration {
 	return max(unlimited, duration(counted/float64(limit)))
 }
 
+// BothWays says both times in words.
+func (w Work) BothWays(limit int64) string {
+	return fmt.Sprintf("about %s as segment files, or %s by Produce", About(w.Time(true, limit).Seconds()), About(w.Time(false, limit).Seconds()))
+}
+
 func duration(seconds float64) time.Duration {
 	return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second))
 }

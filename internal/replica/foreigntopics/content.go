@@ -138,7 +138,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 		out.Config[kafkaconfig.CleanupPolicy] = all[kafkaconfig.CleanupPolicy]
 	}
 
-	read, err := (&topicRead{s: s, info: info, topic: topic, compacted: compacted}).all(ctx)
+	read, err := (&topicRead{s: s, info: info, topic: topic, compacted: compacted || s.restored.Gaps}).all(ctx)
 	defer s.prescan.keep(info, topic, read)
 	if err != nil {
 		return nil, err

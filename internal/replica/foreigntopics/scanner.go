@@ -47,7 +47,8 @@ type Scanner struct {
 	owner Owner
 	b     Broker
 
-	prescan *Prescan
+	prescan  *Prescan
+	restored RestoredLogs // see ScanRestored
 
 	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.AbortAndReadOffsets
 }

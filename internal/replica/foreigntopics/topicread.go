@@ -109,7 +109,10 @@ func (t *topicRead) continued(ctx context.Context, n int32, log ForeignPartition
 	}
 
 	r := t.newScan(log)
-	if err := t.read(ctx, n, r, log.Start, nil); err != nil {
+	if t.s.restored.Loaded {
+		r.pos = max(log.Start, log.End-1)
+	}
+	if err := t.read(ctx, n, r, r.pos, nil); err != nil {
 		return r, err
 	}
 	return r, t.compareSize(n, r)

@@ -128,3 +128,8 @@ func ForeignRig(t *testing.T) (*Rig, map[int32]*ForeignBroker) {
 func (b *ForeignBroker) Unbound(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error) {
 	return b.Named(ctx, name)
 }
+
+// ScanRestored is Scan: its logs have no batches to leave out.
+func (b *ForeignBroker) ScanRestored(ctx context.Context, name string, topic uint64, _ foreigntopics.RestoredLogs) (*foreigntopics.Content, error) {
+	return b.Scan(ctx, name, topic)
+}

@@ -1,0 +1,54 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+// Small batches take far longer than their bytes suggest, and the store's headers do not count batches. So a plan reads one
+// frame of each of its largest topics.
+const (
+	sampledTopics = 32
+	sampledFrom   = 1 << 20
+)
+
+// sample is the largest frame of a topic.
+type sample struct {
+	point archive.Point
+	frame int // in the point's object
+	bytes int64
+}
+
+// countBatches estimates the topics' Batches.
+func countBatches(ctx context.Context, a *archive.Archive, samples map[*Topic]sample) {
+	largest := slices.SortedFunc(maps.Keys(samples), func(a, b *Topic) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	for _, t := range largest[:min(len(largest), sampledTopics)] {
+		if t.Bytes >= sampledFrom {
+			s := samples[t]
+			t.Batches = int64(float64(s.batches(ctx, a)) * float64(t.Bytes) / float64(s.bytes))
+		}
+	}
+}
+
+// batches returns 0 if the frame cannot be read. The restore reports that.
+func (s sample) batches(ctx context.Context, a *archive.Archive) (n int) {
+	frame := -1
+	only := func(*format.Object) func(uint64) bool {
+		return func(uint64) bool {
+			frame++
+			return frame == s.frame
+		}
+	}
+
+	for f := range a.Frames(ctx, []archive.Point{s.point}, only) {
+		for _, section := range f.Sections {
+			n += len(section.Batches)
+		}
+	}
+	return n
+}
