@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	withSegments    = "[true [/var/lib/kafka/data/log] log-dir false]"
+	withSegments    = "[true [/var/lib/kafka/data] log-dir false]"
 	withoutSegments = "[false [/var/lib/kafka/data] broker true]"
 )
 

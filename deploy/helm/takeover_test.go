@@ -58,7 +58,7 @@ func TestTakeover(t *testing.T) {
 		equal(t, "before and after the upgrade", []string{r.steps("pre-upgrade"), r.steps("post-upgrade")}, want)
 	}
 	first = r.pods(t)[1]
-	equal(t, "node 1", []any{first.Broker.BootstrapServer, first.Broker.ClientServer, first.Broker.LogDirs}, "[127.0.0.1:19092 127.0.0.1:19094 [/var/lib/kafka/data/log]]")
+	equal(t, "node 1", []any{first.Broker.BootstrapServer, first.Broker.ClientServer, first.Broker.LogDirs}, "[127.0.0.1:19092 127.0.0.1:19094 [/var/lib/kafka/data]]")
 	if now := r["StatefulSet/kafka"].at("spec", "template").String(); strings.Contains(now, "old-broker") {
 		t.Errorf("the pods still know the old broker: %s", now)
 	}

@@ -38,8 +38,7 @@ backup:
   s3: {credentials_file: /etc/lockstep/s3}
   {{- end }}
 {{- end }}
-{{- /* For a flush the volume is enough, and that exists before the broker has started. */}}
-broker: {bootstrap_server: "127.0.0.1:19092", log_dirs: [/var/lib/kafka/data{{ if include "lockstep.writesSegments" . }}/log{{ end }}]}
+broker: {bootstrap_server: "127.0.0.1:19092", log_dirs: [/var/lib/kafka/data]}
 raft: {listen: "0.0.0.0:7400", tls: {{ merge (dict "ca_file" "/etc/lockstep/ca.crt") $certificate | toJson }}}
 admin: {listen: "0.0.0.0:7501", token_file: /etc/lockstep/admin.token, tls: {{ toJson $certificate }}}
 {{- end }}
