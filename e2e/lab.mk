@@ -8,7 +8,8 @@ FUZZ_JOBS    ?= $(shell nproc 2>/dev/null || echo 2)
 # chaos: a seed gives the faults; SHRINK is how long a schedule that failed is
 # made smaller. LOAD is times the usual 400 batches a second; FAULTS is a regular
 # expression on their names, EVERY the time from one to the next, POLL a consumer's
-# pause between fetches; with WITNESS=1 node 3 has no broker.
+# pause between fetches; with WITNESS=1 node 3 has no broker; with SEGMENTS=1 new
+# replicas are written as segment files.
 # mutants: how often each mistake's schedule is run.
 SEED     ?=
 DURATION ?= 60s
@@ -20,6 +21,7 @@ EVERY    ?=
 POLL     ?=
 WITNESS  ?=
 BACKUP   ?=
+SEGMENTS ?=
 RUNS     ?= 20
 # simulate: TIME in place of ROUNDS runs as many as fit; MUTANT builds a mistake in
 # that it must find.
@@ -38,7 +40,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestRealSize|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole. SKIP leaves some out.
 SKIP     ?=
@@ -64,7 +66,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips aged real-size core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips aged real-size segments core e2e coordinators cutoff one-to-three exchange exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -90,6 +92,9 @@ aged: ## years in minutes: work and memory at N and at 10 N: make aged ONLY=chur
 
 real-size: ## every repair with 10 GiB in 1,000 partitions; needs 60 GiB of disk: make real-size MIB=1024 ONLY=rebuild
 	REAL_MIB='$(MIB)' REAL_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestRealSize$$' ./e2e/realsize
+
+segments: ## new replicas as segment files: repairs, kills, power cuts, obstacles; needs root: make segments ONLY=Kills/both
+	SEGMENTS_MIB='$(MIB)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(ONLY)' ./e2e/segments
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...
@@ -117,7 +122,7 @@ witness: ## two brokers and a witness through every failure: make witness ONLY=F
 	$(GO) test -tags e2e -count=1 -v -p 1 -timeout 2h -run '^TestWitness$(ONLY)' ./e2e/...
 
 chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
-	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \
+	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' CHAOS_SEGMENTS='$(SEGMENTS)' \
 	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' CHAOS_WITNESS='$(WITNESS)' CHAOS_BACKUP='$(BACKUP)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e/chaos
 
