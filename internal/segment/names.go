@@ -36,6 +36,13 @@ func Folder(logDir, topic string, partition int32) string {
 	return filepath.Join(logDir, fmt.Sprintf("%s-%d", topic, partition))
 }
 
+// CanChooseLogDir reports whether a broker accepts AlterReplicaLogDirs for a partition. It wants room in the folder's name for
+// the suffix of a log that is moved.
+func CanChooseLogDir(topic string, partition int32) bool {
+	const maxNameLen, uniqueLen = 255, 32
+	return len(Folder("", topic, partition))+len(".")+uniqueLen+len("-future") <= maxNameLen
+}
+
 // SkippedFolder returns a path at which a starting broker does not look into a folder, whatever its contents and permissions.
 // Kafka refuses to start if a folder's name is not that of a partition, and loads all but those of the metadata topic
 // (LogManager.loadLogs). The metadata log itself is partition 0. label has no dot.

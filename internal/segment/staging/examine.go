@@ -24,7 +24,8 @@ var (
 )
 
 const (
-	roundEvery = time.Minute // while nothing fails
+	roundEvery = time.Minute    // while nothing fails
+	sweepEvery = 24 * time.Hour // with the setting off no new files appear
 	firstRetry = 100 * time.Millisecond
 	// maxUndecided examinations in a row may end without a result. After that, copies no longer wait for one.
 	maxUndecided = 9
@@ -72,6 +73,9 @@ func (e *examiner) round(brokerChanged <-chan struct{}) time.Duration {
 	defer cancel()
 
 	next := roundEvery
+	if !e.cfg.Enabled {
+		next = sweepEvery
+	}
 	e.setDefaults(nil)
 	if err := e.sweep(ctx); err != nil {
 		e.cfg.Logger.Debug("cannot remove left segment files yet", "error", err)
@@ -152,6 +156,12 @@ func (e *examiner) loadScratch(ctx context.Context, t *Topic) error {
 	if err := errors.Join(e.dropScratch(ctx, examinedKey.Name), e.withdrawOthers(ctx, examinedKey)); err != nil {
 		return refusedByBroker(err)
 	}
+	if _, err := e.cfg.Broker.Topic(ctx, barrierTopic); err == nil { // a crash has left it
+		if err := e.barrier(ctx); err != nil {
+			return err
+		}
+	}
+
 	if err := writeScratch(t); err != nil {
 		return err
 	}

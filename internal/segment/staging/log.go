@@ -161,6 +161,11 @@ func (l *Log) roll(base int64) error {
 	if previous != nil {
 		s.follows = l.end()
 	}
+
+	// A power cut may have taken a segment of this name, and left its checkpoint.
+	if err := remove(l.path(s) + checkpointSuffix); err != nil {
+		return err
+	}
 	f, err := l.dir.Access.create(l.path(s))
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ type fingerprint [len(fingerprintAPIs)]int16
 var fingerprintAPIs = [...]kmsg.Key{kmsg.LeaderAndISR, kmsg.DescribeQuorum, kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets,
 	kmsg.Metadata, kmsg.ApiVersions, kmsg.TxnOffsetCommit, kmsg.DescribeLogDirs}
 
-// testedReleases are those on which TestReleases of e2e/segments passes. Add a release there first.
+// testedReleases are those on which TestReleases of e2e/segmentfiles passes. Add a release there first.
 var testedReleases = map[fingerprint]string{
 	{-1, 2, 11, 17, 9, 12, 4, 4, 4}:  "3.9",
 	{-1, 2, 12, 17, 10, 13, 4, 5, 4}: "4.0",

@@ -16,6 +16,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
+// errLongName does not show in Status, which would send all other topics by Produce too.
+var errLongName = fmt.Errorf("%w: the broker has several log directories, and cannot be told which one to use for so long a name", ErrUnusable)
+
 // Topic is the staged files of one topic. It is safe for concurrent use.
 //
 // Each of its log directories has its tag: a file that is named by its id, and holds its name. The tag is made first and
@@ -77,6 +80,10 @@ func (a *Area) stage(ctx context.Context, key Key, like broker.TopicInfo, config
 	found, err := a.locate(ctx, like)
 	if err != nil {
 		return nil, err
+	}
+	if found.Several && !segment.CanChooseLogDir(key.Name, like.Partitions-1) {
+		a.cfg.Logger.Warn("a topic is copied by Produce, not as segment files", "topic", key.Name, "error", errLongName)
+		return nil, errLongName
 	}
 
 	t := a.topic(key)

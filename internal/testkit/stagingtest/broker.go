@@ -1,5 +1,5 @@
 // Package stagingtest plays a broker that treats its log directories as Kafka does, for tests of package staging and its users.
-// TestReleases of e2e/segments shows that Kafka does so.
+// TestReleases of e2e/segmentfiles shows that Kafka does so.
 package stagingtest
 
 import (
