@@ -96,6 +96,8 @@ func (t *tree) shippedSteps() []step {
 		{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+		{"segmentfiles/releases", 6 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestReleases")},
+		{"segmentfiles/zookeeper", 2 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestZooKeeperGetsNoFiles")},
 		{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
 		{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange ONLY=ZooKeeper"},
 		{"compose/zookeeper", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check zookeeper"},
@@ -150,7 +152,7 @@ var both = []string{"embedded", "kafka"}
 // ownSteps are the tests of e2e that the table names, or runs by a target of the Makefile.
 // Each other test is a step by itself.
 var ownSteps = []string{
-	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins",
+	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }

@@ -4,7 +4,6 @@ package brokerdisk
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/segment"
 )
 
 // PathsHere returns the paths of a broker's log directories if one of them holds the topic on this
@@ -42,18 +42,8 @@ func isPartition(dir string, uuid [16]byte) bool {
 }
 
 // topicAt returns the topic id in a partition's directory, zero if that cannot be read.
-func topicAt(dir string) (uuid [16]byte) {
-	raw, err := os.ReadFile(filepath.Join(dir, "partition.metadata"))
-	if err != nil {
-		return uuid
-	}
-	for line := range strings.Lines(string(raw)) {
-		if text, ok := strings.CutPrefix(strings.TrimSpace(line), "topic_id:"); ok {
-			if id, err := base64.RawURLEncoding.DecodeString(strings.TrimSpace(text)); err == nil && len(id) == len(uuid) {
-				return [16]byte(id)
-			}
-		}
-	}
+func topicAt(dir string) [16]byte {
+	uuid, _ := segment.TopicID(dir)
 	return uuid
 }
 
