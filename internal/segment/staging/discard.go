@@ -159,6 +159,7 @@ func (t *Topic) withdrawFrom(ctx context.Context, dir logDir) error {
 		return err
 	}
 
+	var unused []string
 	for _, folder := range folders {
 		partition, isPartition := t.partitionOf(filepath.Base(folder))
 		if isPartition && (ends[partition] > 0 || !t.waits(folder)) {
@@ -166,17 +167,35 @@ func (t *Topic) withdrawFrom(ctx context.Context, dir logDir) error {
 			t.untag(folder)
 			continue
 		}
+		unused = append(unused, folder)
+	}
+	return t.removeFolders(dir, unused)
+}
 
-		// The broker must never see half a folder, even after a power cut.
-		aside := segment.SkippedFolder(dir.Path, t.id, 0)
-		if err := errors.Join(os.RemoveAll(aside), os.Rename(folder, aside), syncPath(dir.Path)); err != nil {
-			return err
+// removeFolders first makes work folders of them all. So the broker never sees half a folder, even after a power cut, and has
+// no time to restart after the barrier.
+func (t *Topic) removeFolders(dir logDir, folders []string) error {
+	var n int32
+	for _, folder := range folders {
+		for exists(segment.SkippedFolder(dir.Path, t.id, n)) {
+			n++
 		}
-		if err := os.RemoveAll(aside); err != nil {
-			return err
+
+		err := os.Rename(folder, segment.SkippedFolder(dir.Path, t.id, n))
+		switch {
+		case err == nil:
+		case strings.HasSuffix(folder, segment.StraySuffix): // no topic loads it, so it must not hold up a copy by Produce
+			t.area.cfg.Logger.Warn("cannot remove staged segment files", "topic", t.key.Name, "error", err)
+		default:
+			return fmt.Errorf("%w: let this node write to the log directory, or restart the broker", err)
 		}
 	}
-	return nil
+
+	if err := syncPath(dir.Path); err != nil {
+		return err
+	}
+	_, err := t.findFolders(dir)
+	return err
 }
 
 // findFolders returns the partitions' folders and the strays that have the topic's tag. It removes work folders on the way.

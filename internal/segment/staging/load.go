@@ -93,6 +93,9 @@ func (t *Topic) load(ctx context.Context, partitions int32, config map[string]st
 		}
 
 		whole, err := t.compare(ctx, info)
+		if err == nil && whole {
+			err = t.awaitTopicID(ctx, info)
+		}
 		if err != nil {
 			return broker.TopicInfo{}, err
 		}
@@ -225,6 +228,18 @@ func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (whole bool,
 		return false, errExists
 	}
 	return whole, nil
+}
+
+// awaitTopicID returns when the loaded folders would outlast a crash of the broker. It serves a log before it has written the
+// topic id, and at a start it replaces a folder without one by an empty log.
+func (t *Topic) awaitTopicID(ctx context.Context, info broker.TopicInfo) error {
+	for _, p := range t.note.Get().filled(0, info.Partitions) {
+		folder := t.log(p).folder()
+		if !poll(ctx, topicIDWait, func() bool { return !t.waits(folder) }) || !t.hasFolder(p) {
+			return fmt.Errorf("%s: %w", folder, errNoTopicID)
+		}
+	}
+	return nil
 }
 
 func (t *Topic) noteLoaded(info broker.TopicInfo) error {

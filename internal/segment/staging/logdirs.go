@@ -24,6 +24,11 @@ const (
 	renameWait  = time.Second      // to rename a deleted partition's folder
 )
 
+// abandonedAfter is the age at which a folder without a topic id is taken for another broker's.
+const abandonedAfter = 5 * time.Minute
+
+var errNoTopicID = errors.New("the broker has not written the topic id yet")
+
 // logDir is a directory that was seen to be one of the broker's log directories.
 type logDir struct {
 	Path     string `json:"path"`      // as this node sees it
@@ -63,7 +68,7 @@ func (a *Area) locate(ctx context.Context, info broker.TopicInfo) (layout, error
 	if now.UUID != info.UUID {
 		return l, fmt.Errorf("the broker's topic %s was replaced", info.Name)
 	}
-	return l, err
+	return a.findFolders(ctx, info) // it may have opened the logs only just now
 }
 
 func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, error) {
@@ -139,7 +144,7 @@ func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info 
 		var err error
 		poll(ctx, topicIDWait, func() bool {
 			id, err = segment.TopicID(folder)
-			return !errors.Is(err, fs.ErrNotExist) || !exists(folder)
+			return !errors.Is(err, fs.ErrNotExist) || !isNew(folder)
 		})
 
 		switch {
@@ -148,9 +153,16 @@ func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info 
 			return logDir{Path: path, OnBroker: r.Path, Access: access}, err
 		case errors.Is(err, fs.ErrPermission):
 			notFound = refusal("this node may not read the broker's folders in %s: add its user to the broker's group", path)
+		case errors.Is(err, fs.ErrNotExist) && isNew(folder):
+			notFound = fmt.Errorf("%s: %w", folder, errNoTopicID)
 		}
 	}
 	return logDir{}, notFound
+}
+
+func isNew(folder string) bool {
+	info, err := os.Stat(folder)
+	return err == nil && time.Since(info.ModTime()) < abandonedAfter
 }
 
 // poll reports whether a condition came true in time. A broker does not announce what it does to its files.
