@@ -78,6 +78,19 @@ func (t *Topic) countFillers(s *format.State, skip int64) {
 	}
 }
 
+// readsOf returns how often a restore as segment files reads each topic's frames in an object; see openLogs.
+func readsOf(o *format.Object, s *format.State) map[uint64]int64 {
+	reads, counted := make(map[uint64]int64), make(map[format.Place]bool)
+	for _, e := range o.Partitions.Set {
+		now, chunk := s.Partitions[e.Key], format.Place{Topic: e.Key.Topic, Partition: e.Key.Partition / openLogs}
+		if e.Value.Run == now.Run && e.Value.Stored > now.Start && !counted[chunk] {
+			counted[chunk] = true
+			reads[chunk.Topic]++
+		}
+	}
+	return reads
+}
+
 // space is about what the topic takes on a broker, until the fillers are deleted.
 func (t Topic) space(asSegments bool) int64 {
 	if asSegments {
@@ -98,6 +111,9 @@ func (t Topic) time(asSegments bool, limit int64) time.Duration {
 // seconds is the time on the restoring node. With --compact it reads all of a topic's records twice.
 func (t Topic) seconds(asSegments bool) float64 {
 	writing := t.time(asSegments, 0)
+	if asSegments {
+		writing += copytime.Work{Bytes: t.Reread}.AsSegments()
+	}
 	if !t.Compact {
 		return writing.Seconds()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
@@ -55,9 +56,14 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 	}
 	wanted := func(o *format.Object) func(uint64) bool {
 		all := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
-		left := needs(o, s, func(at format.Place) int64 { return from[at] })
+		left := needs(o, s, func(at format.Place) int64 {
+			if offset, written := from[at]; written {
+				return offset
+			}
+			return math.MaxInt64
+		})
 		for _, f := range o.Frames {
-			if restored[f.Topic] && all[f.Topic] && !left[f.Topic] { // already written by an earlier attempt
+			if restored[f.Topic] && all[f.Topic] && !left[f.Topic] { // already written by an earlier attempt, or of other partitions
 				done(f)
 			}
 		}

@@ -85,6 +85,8 @@ type Topic struct {
 	Batches int64 `json:"batches,omitempty"`
 	// FileFillers are those of Fillers that segment files need too; see keepsGaps.
 	FileFillers int64 `json:"fillers_in_segments,omitempty"`
+	// Reread is how much more than once the backup is read for segment files.
+	Reread int64 `json:"reread_bytes,omitempty"`
 }
 
 func (t Topic) place(partition int32) format.Place {
@@ -244,12 +246,14 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 			return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
 		}
 		needed := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
+		reads := readsOf(o, s)
 		for i, f := range o.Frames {
 			t := topics[f.Topic]
 			if t == nil || !needed[f.Topic] {
 				continue
 			}
 			t.Bytes, p.Bytes = t.Bytes+f.Bytes, p.Bytes+f.Bytes
+			t.Reread += (reads[f.Topic] - 1) * f.Bytes
 			if f.Bytes > samples[t].bytes {
 				samples[t] = sample{chain[point], i, f.Bytes}
 			}
