@@ -50,7 +50,7 @@ func TestExchangeAndTheWayBack(t *testing.T) {
 	cl := c.client(c.kafka(2))
 	want := c.produce(cl, "orders", "before", 3, 5)
 	c.prints(1, exchangeCommand, finishNow, exitFailed, "no exchange is under way")
-	c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained")
+	c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained", `takes about \d+ s as segment files, or \d+ s by Produce`)
 	c.awaitOutput(2, exchangeCommand, beginNow, exitFailed, "do not stop the broker of node 2", "node 1 is drained, so its broker may be about to stop")
 	c.prints(1, exchangeCommand, []string{"finish"}, exitFailed, "the old broker still runs", "To go back: .*undrain 1")
 

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/segment/staging"
+	"lockstep/internal/sys/failpoint"
 )
 
 const (
@@ -172,6 +173,7 @@ func (a *attempt) recreate(ctx context.Context, t Topic) error {
 	if err := a.remove(ctx, t.Name); err != nil {
 		return err
 	}
+	failpoint.Hit(failpoint.SegmentsDeleted)
 	return a.create(ctx, t)
 }
 
