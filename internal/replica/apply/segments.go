@@ -112,9 +112,12 @@ func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 	// A new topic's first append must not wait for a checkpoint to be decoded.
 	l.mu.Lock()
 	unwritten := max(l.copying.target, l.progress.required, l.progress.prevBatch.End()) == 0 && l.source.following
-	idle := l.shown.state.inactive() || l.progress.barred
+	state, barred := l.shown.state, l.progress.barred
 	l.mu.Unlock()
-	if unwritten || idle {
+	switch {
+	case state.quarantined(): // that of an empty replica ends within seconds
+		return loading.Unknown
+	case unwritten || barred || state == StateClosed:
 		return loading.Nothing
 	}
 

@@ -57,7 +57,8 @@ func (b *loadingBroker) DeleteTopic(ctx context.Context, name string) error {
 type wipedWorld struct {
 	*world
 	*twin
-	loading *loadingBroker
+	loading     *loadingBroker
+	quarantines uint64 // that the test has caused
 }
 
 var tpUnwritten = fsm.TP{Topic: 1, Partition: 2}
@@ -120,7 +121,7 @@ func (w wipedWorld) wantLoaded(produced int) {
 	w.t.Helper()
 	w.settled()
 	w.await("no file is left", func() bool { return len(w.cfg.Segments.Keys()) == 0 })
-	w.paths(map[Path]uint64{PathQuarantine: 0})
+	w.paths(map[Path]uint64{PathQuarantine: w.quarantines})
 
 	w.played.do(func() {
 		if got := len(w.played.sent); got != produced {
@@ -176,6 +177,52 @@ func TestPartitionWithoutAPeerDoesNotHoldUpTheLoad(t *testing.T) {
 	}
 	supply()
 	w.wantLoaded(10)
+}
+
+// The partitions do not notice the peer's return at the same moment.
+func TestLoadWaitsForALatePeer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it outlasts a load's patience")
+	}
+	t.Parallel()
+	const patience = 2 * time.Second
+	w := newWipedWorld(t, patience)
+	supply := w.withhold()
+	w.ends[tpA] = 0
+	w.world.start()
+	w.await("both have waited too long", func() bool {
+		p := w.applier.CopyProgress().Partitions
+		return len(p) == 2 && time.Since(p[0].Started) > patience+time.Second/2
+	})
+
+	w.twin.mu.Lock()
+	delete(w.ends, tpA)
+	w.twin.mu.Unlock()
+	repairLane{w.applier.lane(tpA)}.Reconnect("it asks at once")
+	w.staging()
+
+	supply()
+	repairLane{w.applier.lane(tpB)}.Reconnect("it asks at once")
+	w.wantLoaded(0)
+}
+
+func TestLoadWaitsForTheEndOfAQuarantine(t *testing.T) {
+	t.Parallel()
+	w := newWipedWorld(t, time.Hour)
+	supply := w.withhold()
+	w.world.start()
+	w.staging()
+
+	w.applier.lane(tpB).startQuarantine(repair.CauseOutdated.Reasonf("offset 1"))
+	w.quarantined(tpB)
+	w.quarantines++
+	began := time.Now()
+	w.await("the load has seen it", func() bool { return time.Since(began) > time.Second/2 })
+
+	supply()
+	w.releaseEmpty()
+	w.await("the quarantine ends", func() bool { return !w.applier.lane(tpB).isQuarantined() })
+	w.wantLoaded(0)
 }
 
 func TestLoadNeverDeletesRecords(t *testing.T) {

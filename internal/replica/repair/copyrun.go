@@ -27,6 +27,7 @@ type copyRun struct {
 	local   bool           // it is a Replay
 	files   *stagedFiles   // nil: the batches go to the broker
 	weighed time.Time      // see weighRebuild
+	warned  bool           // of endless fillers
 
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"lockstep/internal/replica/copytime"
@@ -18,7 +19,18 @@ const (
 	rebuildPasses = 3
 	// weighEvery is how often a copy that writes fillers compares the two.
 	weighEvery = 5 * time.Second
+
+	// firstRespite is the least time between two such rebuilds of a topic.
+	firstRespite = time.Minute
+	// forgetRespite is how long after its end a respite still doubles the next one.
+	forgetRespite = 24 * time.Hour
 )
+
+// givenUp says when a topic was last given up, and for how long its next copies are left alone.
+type givenUp struct {
+	at      time.Time
+	respite time.Duration
+}
 
 // weighRebuild returns a QuarantineError if the topic should be rebuilt instead.
 func (r *copyRun) weighRebuild(ctx context.Context) error {
@@ -33,10 +45,11 @@ func (r *copyRun) weighRebuild(ctx context.Context) error {
 
 	needed, allowed := c.cfg.RebuildPeers()
 	peers := c.cfg.Peers.Complete(tp)
-	if !allowed || len(peers) == 0 {
+	if len(peers) == 0 {
 		return nil
 	}
 
+	r.learnSize(ctx, peers[0]) // the first request may have failed
 	fillers := copytime.Work{Fillers: c.fillersLeft(tp.Topic)}.ByProduce()
 	if fillers < fewFillers || len(peers) < needed && fillers < endlessFillers {
 		return nil
@@ -47,12 +60,48 @@ func (r *copyRun) weighRebuild(ctx context.Context) error {
 	for _, bytes := range sizes {
 		whole.Bytes += bytes
 	}
-	if len(sizes) == 0 || fillers < rebuildPasses*whole.AsSegments() {
+	switch {
+	case fillers < rebuildPasses*whole.AsSegments():
+		return nil
+	case !allowed || len(sizes) == 0:
+		r.warnOfFillers(fillers)
+		return nil
+	case !c.giveUp(tp.Topic, r.shown.Started, time.Now()):
 		return nil
 	}
 
 	return CauseOutdated.Errorf("offset %d: the other brokers have deleted or compacted so much of what follows that fillers would take %s: a new copy of the topic is quicker",
 		r.at.Offset, fillers.Round(time.Second))
+}
+
+func (r *copyRun) warnOfFillers(left time.Duration) {
+	if r.warned || left < endlessFillers {
+		return
+	}
+
+	r.warned = true
+	r.c.log.Warn("a copy writes fillers for a long time, which a rebuild from segment files would save",
+		"topic", r.p.Topic(), "partition", r.p.TP().Partition, "left", copytime.About(left.Seconds()),
+		"next", "set recovery.write_segments: true and recovery.rebuild: auto on this node, upgrade all nodes, and see lockstep status")
+}
+
+// giveUp reports whether a copy that began at started may ask for a rebuild, and notes that it does. If the rebuild's load fails,
+// the fillers begin again. So each attempt gets twice the time of the one before, and one of them reaches the end.
+func (c *Fetcher) giveUp(topic uint64, started, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	maps.DeleteFunc(c.topics.givenUp, func(_ uint64, g givenUp) bool { return now.Sub(g.at) > g.respite+forgetRespite })
+	last, found := c.topics.givenUp[topic]
+	switch {
+	case found && started.Before(last.at): // another partition has asked for this rebuild
+		return true
+	case found && now.Sub(last.at) < last.respite:
+		return false
+	}
+
+	c.topics.givenUp[topic] = givenUp{at: now, respite: max(firstRespite, 2*last.respite)}
+	return true
 }
 
 // fillersLeft counts the offsets that a topic's copies have yet to fill.

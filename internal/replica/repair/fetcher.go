@@ -99,12 +99,18 @@ type Fetcher struct {
 	runs      map[fsm.TP]*copyRun
 	salvaged  map[fsm.TP]*salvaged
 	logStarts map[fsm.TP]int64 // the peers' log start offsets, for logs that this process copied
-	sizes     map[uint64]*topicSizes
+	topics    topicNotes
 	total     int64  // bytes received since the start
 	ended     int64  // offsets of the copies that ended while others ran, so that the percentage does not fall
 	byteRate  meter  // of received bytes
 	costRate  meter  // of pushed batches, by throttle.Cost
 	read      sample // of all responses since the fetcher was last idle
+}
+
+// topicNotes are what the copies of a topic share, by its id.
+type topicNotes struct {
+	sizes   map[uint64]*topicSizes
+	givenUp map[uint64]givenUp
 }
 
 // NewFetcher returns a Fetcher that serves other nodes until ctx ends.
@@ -115,7 +121,7 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 		slots: make(chan struct{}, cfg.lanes()), longSlots: make(chan struct{}, cfg.longLanes()), large: make(chan struct{}, largeLanes),
 		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyTurns(), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged),
-		sizes: make(map[uint64]*topicSizes)}
+		topics: topicNotes{sizes: make(map[uint64]*topicSizes), givenUp: make(map[uint64]givenUp)}}
 }
 
 // errRetry means that the copy must begin again.
@@ -156,8 +162,8 @@ func (r *copyRun) fill(ctx context.Context, from int64, last kafkawire.Batch, pu
 	for r.at.Offset < want.NextOffset {
 		before := r.at.Offset
 		problem, err := r.tryPeers(ctx)
-		if err == nil && r.at.Offset < want.NextOffset && r.files == nil { // a loss is judged by what the broker has
-			err = r.fillAcceptedLoss(ctx)
+		if err == nil && r.at.Offset < want.NextOffset {
+			err = r.withoutPeers(ctx)
 		}
 		switch {
 		case ctx.Err() != nil:

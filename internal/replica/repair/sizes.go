@@ -47,12 +47,12 @@ func (c *Fetcher) peerSizes(ctx context.Context, node int32, tp fsm.TP) []int64 
 	}
 
 	c.mu.Lock()
-	s := c.sizes[tp.Topic]
+	s := c.topics.sizes[tp.Topic]
 	asks := s == nil || time.Since(s.asked) > sizesValid
 	if asks {
-		maps.DeleteFunc(c.sizes, func(_ uint64, old *topicSizes) bool { return time.Since(old.asked) > sizesValid })
+		maps.DeleteFunc(c.topics.sizes, func(_ uint64, old *topicSizes) bool { return time.Since(old.asked) > sizesValid })
 		s = &topicSizes{asked: time.Now(), known: make(chan struct{})}
-		c.sizes[tp.Topic] = s
+		c.topics.sizes[tp.Topic] = s
 	}
 	c.mu.Unlock()
 

@@ -33,6 +33,10 @@ const maxWrongLogs = 3
 func (c *Fetcher) Stage(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
 	for wrongLogs := 0; wrongLogs < maxWrongLogs; {
 		err := c.stageOnce(ctx, p, want, files)
+		if ctx.Err() != nil { // its cause may be a QuarantineError, which says nothing of the files
+			return err
+		}
+
 		if wrong, is := errors.AsType[*QuarantineError](err); is {
 			c.log.Info("the staged segment files do not lead to the committed log: their copy begins again",
 				"topic", p.Topic(), "partition", p.TP().Partition, "reason", wrong.Reason)
@@ -59,6 +63,22 @@ func (c *Fetcher) stageOnce(ctx context.Context, p CopyTarget, want *fsm.Partiti
 
 	r := &copyRun{c: c, p: p, want: want, files: &stagedFiles{StagedLog: files, begun: last != nil}}
 	return r.fill(ctx, files.End(), last, r.files.push)
+}
+
+// withoutPeers follows a round in which no peer has completed the copy. A loss is judged by what the broker has, so staged
+// batches must be loaded first. Files without a batch are as empty as the broker.
+func (r *copyRun) withoutPeers(ctx context.Context) error {
+	switch {
+	case r.files == nil:
+	case r.files.begun:
+		return nil
+	case r.at.Offset > 0: // it has only skipped to a peer's log start
+		r.hashPoint, r.proved = partlog.HashPoint{}, false
+		if err := r.anchor(ctx, partlog.Position{}); err != nil {
+			return err
+		}
+	}
+	return r.fillAcceptedLoss(ctx)
 }
 
 // stagedFiles is the destination of one copyRun.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
@@ -38,16 +39,17 @@ type Load struct {
 	copies      sync.WaitGroup
 	changed     chan struct{} // capacity 1
 	done        chan struct{}
+	staged      atomic.Bool // some partition has had a batch
 
 	mu         sync.Mutex // guards what follows, and the start of a copy
 	partitions map[int32]*partition
-	staged     bool // some partition has a batch
+	advanced   time.Time // when the Load began, or a copy that had added batches ended
 }
 
 var errCopied = errors.New("the staged files are being loaded")
 
 func newLoad(s *Loader, open *fsm.Open, uuid [16]byte, files *staging.Topic) *Load {
-	l := &Load{cfg: &s.cfg, topic: open.Topic, name: open.Name, uuid: uuid, files: files,
+	l := &Load{cfg: &s.cfg, topic: open.Topic, name: open.Name, uuid: uuid, files: files, advanced: time.Now(),
 		changed: make(chan struct{}, 1), done: make(chan struct{}), partitions: make(map[int32]*partition)}
 	l.ctx, l.cancel = context.WithCancel(s.ctx)
 	l.copying, l.stopCopying = context.WithCancelCause(l.ctx)
@@ -90,7 +92,6 @@ func (l *Load) awaitCopies() error {
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 
-	began := time.Now()
 	for l.copying.Err() == nil {
 		select {
 		case <-l.changed:
@@ -100,7 +101,7 @@ func (l *Load) awaitCopies() error {
 
 		if open := l.cfg.Topics.Opened(l.topic); open == nil {
 			l.stopCopying(topics.ErrDeleted)
-		} else if l.allCopied(open.Total, began) {
+		} else if l.allCopied(open.Total) {
 			l.stopCopying(errCopied)
 		}
 	}
@@ -113,30 +114,42 @@ func (l *Load) awaitCopies() error {
 	switch {
 	case !errors.Is(cause, errCopied):
 		return cause
-	case !l.staged:
+	case !l.staged.Load():
 		return errNothingStaged
 	}
 	return nil
 }
 
 // allCopied reports whether each partition is complete, or has held up the others for too long.
-func (l *Load) allCopied(total int32, began time.Time) bool {
+func (l *Load) allCopied(total int32) bool {
 	var absent []int32
+	stalled, complete := false, false
+
 	l.mu.Lock()
+	// A peer that has just supplied one partition will supply the others when they next ask.
+	patient := time.Since(l.advanced) < l.cfg.Patience
 	for n := range total {
 		switch p := l.partitions[n]; {
 		case p == nil || !p.complete && p.copies == 0:
 			absent = append(absent, n)
-		case !p.complete && !p.stalled(l.cfg.Patience):
+		case p.complete:
+			complete = true
+		case !patient && p.stalled(l.cfg.Patience):
+			stalled = true
+		default:
 			l.mu.Unlock()
 			return false
 		}
 	}
 	l.mu.Unlock()
 
+	if stalled && !complete && !l.staged.Load() {
+		return false // nobody is held up, and Produce would need a peer too
+	}
+
 	for _, n := range absent {
 		need := l.cfg.Need(fsm.TP{Topic: l.topic, Partition: n})
-		if need == Copy || need == Unknown && time.Since(began) < l.cfg.Patience {
+		if need == Copy || need == Unknown && patient {
 			return false
 		}
 	}

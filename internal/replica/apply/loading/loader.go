@@ -27,7 +27,7 @@ const sweepEvery = 5 * time.Second
 type Need int
 
 const (
-	Unknown Need = iota // this node has not opened the partition yet
+	Unknown Need = iota // this node has not opened the partition yet, or its quarantine has yet to end
 	Nothing
 	Copy
 )

@@ -73,7 +73,7 @@ func (l *Load) Copy(ctx context.Context, from Fetcher, lane Lane, want *fsm.Part
 
 		p.writing.Lock()
 		defer p.writing.Unlock()
-		end, err := l.stage(ctx, from, &stagedLane{Lane: lane, p: p, want: want})
+		grown, err := l.stage(ctx, from, &stagedLane{Lane: lane, load: l, p: p, want: want})
 		if err != nil && ctx.Err() == nil {
 			l.stopCopying(err)
 		}
@@ -82,16 +82,23 @@ func (l *Load) Copy(ctx context.Context, from Fetcher, lane Lane, want *fsm.Part
 		defer l.mu.Unlock()
 		p.copies--
 		p.complete = err == nil && p.copies == 0
-		l.staged = l.staged || end > 0
+		if grown {
+			l.advanced = time.Now()
+		}
 		watch.Signal(l.changed)
 	})
 }
 
-// stage returns where the partition's files end.
-func (l *Load) stage(ctx context.Context, from Fetcher, s *stagedLane) (end int64, err error) {
+// stage reports whether the partition's files have grown.
+func (l *Load) stage(ctx context.Context, from Fetcher, s *stagedLane) (grown bool, err error) {
 	s.Log, err = l.files.Partition(s.TP().Partition)
 	if err != nil {
-		return 0, err
+		return false, err
+	}
+
+	before := s.End()
+	if before > 0 {
+		l.staged.Store(true)
 	}
 
 	failpoint.Hit(failpoint.CopyBefore)
@@ -100,14 +107,15 @@ func (l *Load) stage(ctx context.Context, from Fetcher, s *stagedLane) (end int6
 		failpoint.Hit(failpoint.CopyAfter)
 	}
 
-	end = s.End()
-	return end, errors.Join(err, s.Close())
+	grown = s.End() > before
+	return grown, errors.Join(err, s.Close())
 }
 
 // stagedLane is a lane and its files. It watches the copy between them.
 type stagedLane struct {
 	Lane
 	*staging.Log
+	load *Load
 	p    *partition
 	want *fsm.Partition
 }
@@ -140,6 +148,7 @@ func (s *stagedLane) Append(base int64, head [kafkawire.BatchHeaderLen]byte, bod
 		return err
 	}
 
+	s.load.staged.Store(true)
 	s.p.troubleBegan.Store(nil)
 	failpoint.Hit(failpoint.CopyPushed)
 	return nil
