@@ -145,6 +145,9 @@ func (s source) read(ctx context.Context, topic string, partition int32, offset 
 // writer is one producer of a ledger.
 type writer struct {
 	ledger *ledger
+	id     string
+	opts   []kgo.Opt
+	life   context.Context
 	client *kgo.Client
 	topics []topic
 	open   []*kgo.Record
@@ -158,10 +161,21 @@ func (l *ledger) writer(t *testing.T, bootstrap []string, id string, topics []to
 		opts = append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
 	}
 
-	client, err := kgo.NewClient(opts...)
-	must(t, err)
-	t.Cleanup(client.Close)
-	return &writer{ledger: l, client: client, topics: topics}
+	w := &writer{ledger: l, id: id, opts: opts, life: t.Context(), topics: topics}
+	must(t, w.connect())
+	return w
+}
+
+// connect starts a new client. It is closed before the test's cleanups, which wait for its records.
+func (w *writer) connect() error {
+	client, err := kgo.NewClient(w.opts...)
+	if err != nil {
+		return err
+	}
+
+	w.client = client
+	context.AfterFunc(w.life, client.Close)
+	return nil
 }
 
 // send writes two records to each partition. One key comes again and again, and the other soon stays.
@@ -189,17 +203,36 @@ func (w *writer) write(ctx context.Context) error {
 	return err
 }
 
-// begin leaves a transaction open in each partition.
-func (w *writer) begin(ctx context.Context) (err error) {
-	if err = w.client.BeginTransaction(); err != nil {
-		return err
-	}
-	w.open, err = w.send(ctx)
-	return err
+// begin leaves a transaction open in each partition. franz-go gives one up if it finds no coordinator,
+// and its successor then aborts it.
+func (w *writer) begin(ctx context.Context) error {
+	return harness.WaitUntil(ctx, time.Second, func(ctx context.Context) error {
+		err := w.client.BeginTransaction()
+		if err == nil {
+			w.open, err = w.send(ctx)
+		}
+		if err != nil {
+			return errors.Join(err, w.connect())
+		}
+		return nil
+	})
 }
 
+// end repeats its request until the outcome is known.
 func (w *writer) end(ctx context.Context, commit bool) error {
 	err := w.client.EndTransaction(ctx, kgo.TransactionEndTry(commit))
+	if err != nil {
+		req := &kmsg.EndTxnRequest{TransactionalID: w.id, ProducerID: w.open[0].ProducerID, ProducerEpoch: w.open[0].ProducerEpoch, Commit: commit}
+		err = harness.WaitUntil(ctx, time.Second, func(ctx context.Context) error {
+			resp, err := req.RequestWith(ctx, w.client)
+			if err != nil {
+				return err
+			}
+			return kerr.ErrorForCode(resp.ErrorCode)
+		})
+		err = errors.Join(err, w.connect())
+	}
+
 	if err == nil && commit {
 		w.ledger.commit(w.open)
 	}
@@ -220,7 +253,9 @@ func (l *ledger) keepWriting(t *testing.T, plain, transactional *writer) (stop f
 	running.Go(func() {
 		for round := 0; harness.Pause(ctx, 300*time.Millisecond); round++ {
 			l.writing.Lock()
-			err := errors.Join(plain.write(t.Context()), transactional.transact(t.Context(), round%3 != 1))
+			limited, stop := context.WithTimeout(t.Context(), patience)
+			err := errors.Join(plain.write(limited), transactional.transact(limited, round%3 != 1))
+			stop()
 			l.writing.Unlock()
 
 			if err != nil && t.Context().Err() == nil {
@@ -230,9 +265,6 @@ func (l *ledger) keepWriting(t *testing.T, plain, transactional *writer) (stop f
 		}
 	})
 
-	// A record without a response is given up only with its client.
-	context.AfterFunc(t.Context(), plain.client.Close)
-	context.AfterFunc(t.Context(), transactional.client.Close)
 	t.Cleanup(running.Wait)
 	return func() {
 		cancel()
