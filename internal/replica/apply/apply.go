@@ -95,10 +95,14 @@ type Applier struct {
 	cfg Config
 	log hclog.Logger
 
-	repairers
+	// Set before Open.
+	fetcher  fetcher          // nil: copying is not set up
+	scrubber *repair.Scrubber // nil: scrubbing is not set up
+	saving   saving
 
 	// Set by Open.
 	topics *topics.Keeper
+	loader *loading.Loader
 	notes  notes
 
 	flusher *flusher
@@ -115,21 +119,12 @@ type Applier struct {
 
 	life sync.Mutex // held by Open and Close
 
-	mu      sync.RWMutex // guards what follows
-	lanes   map[fsm.TP]*lane
-	closing bool
+	mu    sync.RWMutex // guards lanes
+	lanes map[fsm.TP]*lane
 }
 
 // delays are excessAfter, idleAfter and loadPatience, which tests shorten.
 type delays struct{ excess, idle, load time.Duration }
-
-// repairers are set before Open.
-type repairers struct {
-	fetcher  fetcher          // nil: copying is not set up
-	scrubber *repair.Scrubber // nil: scrubbing is not set up
-	saving   saving
-	loader   *loading.Loader // set by Open
-}
 
 // New returns an applier that does nothing until Open.
 func New(cfg Config) *Applier {
@@ -186,9 +181,8 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 
 // Close stops all goroutines and waits for them. Waiters get ErrClosed. It may be called more than once.
 func (a *Applier) Close() error {
-	a.cancel(ErrClosed)
 	a.mu.Lock()
-	a.closing = true
+	a.cancel(ErrClosed)
 	a.mu.Unlock()
 	a.life.Lock()
 	defer a.life.Unlock()
@@ -251,12 +245,12 @@ func (a *Applier) await(tp fsm.TP, w waiter) {
 		return
 	}
 	a.mu.RLock()
-	if a.closing {
+	if a.ctx.Err() != nil {
 		a.mu.RUnlock()
 		fn(ErrClosed)
 		return
 	}
-	a.wg.Add(1) // under mu, because Close sets closing before it waits
+	a.wg.Add(1) // under mu, because Close cancels ctx under it before it waits
 	a.mu.RUnlock()
 	behind := false
 	targets := make(map[*feeder]uint64, len(a.feeders))

@@ -69,11 +69,13 @@ func (r *copyRun) offsetsBelow(offset int64) int64 {
 // Only the goroutine of a copyRun calls the methods below. Other goroutines read shown.
 
 func (r *copyRun) register(from int64) {
+	compacted := !r.local && r.p.Gaps().Anywhere
+
 	r.c.mu.Lock()
 	defer r.c.mu.Unlock()
 	r.shown = PartitionCopy{Topic: r.p.Topic(), TopicID: r.p.TP().Topic, Partition: r.p.TP().Partition, Peer: -1,
 		From: from, At: from, To: r.want.NextOffset, Started: time.Now()}
-	r.logStart, r.committed = r.want.LogStart, committedSample(r.want)
+	r.logStart, r.committed, r.compacted = r.want.LogStart, committedSample(r.want), compacted
 	r.c.runs[r.p.TP()] = r
 }
 
@@ -107,7 +109,9 @@ func (r *copyRun) showSample(s sample) {
 	r.c.mu.Lock()
 	defer r.c.mu.Unlock()
 	r.read.add(s)
-	r.c.read.add(s)
+	if !r.compacted || r.files == nil {
+		r.c.read.add(s)
+	}
 }
 
 func (r *copyRun) showAt(offset, cost int64) {

@@ -37,6 +37,7 @@ type copyRun struct {
 	shown           PartitionCopy
 	logStart        int64 // the committed log start offset
 	size            int64 // of a compacted log on a peer's broker; 0: unknown
+	compacted       bool  // its offsets say nothing about its size
 	read, committed sample
 }
 

@@ -71,19 +71,19 @@ const meterSeconds = 10
 type meter struct {
 	counts [meterSeconds + 1]int64 // by second, with the current one
 	last   int64                   // the newest second
-	first  int64                   // the second in which counting began
+	first  time.Time               // when counting began
 }
 
 func (m *meter) add(now time.Time, n int64) {
 	m.roll(now.Unix())
+	if m.counts == [meterSeconds + 1]int64{} { // after a pause, counting begins again
+		m.first = now
+	}
 	m.counts[now.Unix()%int64(len(m.counts))] += n
 }
 
 // roll clears the seconds since the newest one.
 func (m *meter) roll(second int64) {
-	if second-m.last > meterSeconds {
-		m.first = second // after a pause, counting begins again
-	}
 	for s := max(m.last+1, second-meterSeconds); s <= second; s++ {
 		m.counts[s%int64(len(m.counts))] = 0
 	}
@@ -100,6 +100,6 @@ func (m *meter) perSecond(now time.Time) float64 {
 	for _, n := range m.counts {
 		sum += n
 	}
-	since := now.Sub(time.Unix(max(m.first, now.Unix()-meterSeconds), 0)).Seconds()
+	since := min(now.Sub(m.first), now.Sub(time.Unix(now.Unix()-meterSeconds, 0))).Seconds()
 	return float64(sum) / max(since, 1)
 }

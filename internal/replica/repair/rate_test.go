@@ -192,3 +192,19 @@ func TestLargestBatchFitsAMessage(t *testing.T) {
 		t.Errorf("%d bytes do not fit %d", n, transport.MaxResponse)
 	}
 }
+
+// Status reads the meter all the time, also between two copies.
+func TestMeterBeginsAgainAfterAPause(t *testing.T) {
+	var m meter
+	now := time.Unix(1000, 0)
+	m.add(now, 100)
+	for range 3 * meterSeconds {
+		now = now.Add(time.Second)
+		m.perSecond(now)
+	}
+
+	m.add(now, 200)
+	if got := m.perSecond(now.Add(2 * time.Second)); got != 100 {
+		t.Errorf("200 in 2 s are %v a second", got)
+	}
+}

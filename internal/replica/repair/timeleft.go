@@ -88,11 +88,16 @@ func (r *copyRun) work(peerStart int64) copytime.Work {
 // committed size, else from the other logs. The caller holds mu.
 func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes, spooled float64
+	var load copytime.Work
 	for tp, r := range c.runs {
 		_, records := r.offsetsLeft(c.logStarts[tp])
 		d, known := r.density()
 		if !known {
 			d, known = c.read.density()
+		}
+		if r.files != nil {
+			load.Partitions++
+			known = known && !r.compacted
 		}
 		if !known && records > 0 && r.size == 0 {
 			return -1
@@ -106,7 +111,11 @@ func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 			spooled += float64(c.cfg.Spooled(tp, r.shown.To))
 		}
 	}
+
 	rate := c.costRate.perSecond(now)
+	if load.Partitions > 0 { // the first batches of each partition await their hash point
+		rate = max(rate, c.byteRate.perSecond(now))
+	}
 	if c.cfg.BytesPerSecond > 0 && c.limiter.reserve(0) > 0 { // at a low limit, batches await their hash point for minutes
 		rate = max(rate, float64(c.cfg.BytesPerSecond))
 	}
@@ -117,5 +126,5 @@ func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 	if limit := c.cfg.BytesPerSecond; limit > 0 { // the spool is not bound by it, so the measured rate says nothing of that
 		seconds = max(cost/rate, bytes/float64(limit))
 	}
-	return time.Duration(min(max(seconds, 0), 1e9) * float64(time.Second))
+	return load.AsSegments() + time.Duration(min(max(seconds, 0), 1e9)*float64(time.Second))
 }

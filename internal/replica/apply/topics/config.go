@@ -35,6 +35,7 @@ type configProgress struct {
 	sending    map[uint64]bool     // topics whose new settings are being sent
 	handedBack map[uint64]*freeing // topics that have the user's config on the broker; see handback.go
 	changed    watch.Index
+	slots      chan struct{} // limits how many topics' settings are changed at the same time
 }
 
 func (c *configProgress) noteChange() { c.changed.Set(c.changed.Get() + 1) }
@@ -165,8 +166,8 @@ func (k *Keeper) reconfigureOnce(ctx context.Context, id uint64) error {
 		return err
 	}
 	select {
-	case k.configSlots <- struct{}{}:
-		defer func() { <-k.configSlots }()
+	case k.configs.slots <- struct{}{}:
+		defer func() { <-k.configs.slots }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -68,7 +68,6 @@ type Keeper struct {
 
 	self          int32
 	awaitDefaults bool
-	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
 
 	bound storedBindings
 	gaps  gapMarks
@@ -90,10 +89,11 @@ type Keeper struct {
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, bound: storedBindings{notesOf: cfg.Notes},
-		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
+		permits: make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
-		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing),
+			slots: make(chan struct{}, configuringAtOnce)}}
 	if k.bound.Table, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
