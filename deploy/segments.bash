@@ -6,8 +6,10 @@
 #   write_lines            writes standard input to one partition, a record for each line
 #   restart_broker         restarts its broker
 #   empty_broker           the same, without the broker's files
+#
+# A node that restarts has the checkpoint of its last snapshot. So a check that restarts it sets raft.snapshot_bytes to 2MiB.
 
-ballast_mib=32
+ballast_mib=16
 
 # eventually WHAT COMMAND... repeats a command until it succeeds.
 eventually() {
@@ -40,6 +42,7 @@ await_load() {
 
 check_segments() {
   write_ballast
+  write_ballast # for a snapshot with that checkpoint
   eventually "nothing is loaded yet" metric_is lockstep_segment_loads_total '== 0'
 
   step "the broker loses its files"

@@ -8,13 +8,13 @@ restart_broker() { kubectl delete pod "$release-2" >/dev/null; }
 
 # The volumes begin as a release without segment files leaves them. Then one is new, as in a new release.
 scenario_segments() {
-  use files config.recovery.write_segments=false
+  use files replicas=2,config.raft.snapshot_bytes=2MiB,config.recovery.write_segments=false
   kubectl get secret files-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >"$work/ca.crt"
 
   step "an upgrade turns them on"
   change --set config.recovery.write_segments=true
   kubectl rollout status --timeout 5m statefulset/files >/dev/null
-  eventually "all three nodes can write segment files" usable_on 3
+  eventually "both nodes can write segment files" usable_on 2
 
   check_segments
 }
