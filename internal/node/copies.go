@@ -1,15 +1,17 @@
 package node
 
 import (
+	"context"
+
 	"lockstep/configs"
 	"lockstep/fsm"
 )
 
 // rebuildPeers implements repair.CopyConfig.RebuildPeers. A rebuild needs a majority of the other nodes with a broker.
 // With only one, the spool that a quarantine ends is the second copy of new records, so one is never enough.
-func (n *Node) rebuildPeers() (needed int, allowed bool) {
+func (n *Node) rebuildPeers(ctx context.Context) (needed int, allowed bool) {
 	others := len(n.brokerNodes()) - 1
-	return max(others/2+1, 2), n.cfg.Recovery.Rebuild == configs.RebuildAuto && n.segments.Status().Usable
+	return max(others/2+1, 2), n.cfg.Recovery.Rebuild == configs.RebuildAuto && n.segments.Usable(ctx)
 }
 
 // hostedElsewhere implements apply.Config.Away.

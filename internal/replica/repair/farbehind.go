@@ -43,7 +43,6 @@ func (r *copyRun) weighRebuild(ctx context.Context) error {
 	}
 	r.weighed = time.Now()
 
-	needed, allowed := c.cfg.RebuildPeers()
 	peers := c.cfg.Peers.Complete(tp)
 	if len(peers) == 0 {
 		return nil
@@ -51,7 +50,13 @@ func (r *copyRun) weighRebuild(ctx context.Context) error {
 
 	r.learnSize(ctx, peers[0]) // the first request may have failed
 	fillers := copytime.Work{Fillers: c.fillersLeft(tp.Topic)}.ByProduce()
-	if fillers < fewFillers || len(peers) < needed && fillers < endlessFillers {
+	if fillers < fewFillers {
+		return nil
+	}
+
+	// This may wait. Fillers can keep a broker that has just started too busy to pass its examination.
+	needed, allowed := c.cfg.RebuildPeers(ctx)
+	if ctx.Err() != nil || len(peers) < needed && fillers < endlessFillers {
 		return nil
 	}
 

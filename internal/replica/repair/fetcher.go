@@ -53,8 +53,8 @@ type CopyConfig struct {
 	// Sizes returns the bytes of each partition of a topic on the local broker. nil: sizes are neither told nor asked for.
 	Sizes func(ctx context.Context, topic uint64) ([]int64, error)
 	// RebuildPeers returns how many complete peers a rebuild needs, and whether this node would by itself rebuild a topic from
-	// segment files. nil: it would not. Any goroutine may call it.
-	RebuildPeers func() (needed int, allowed bool)
+	// segment files. It waits for the broker's examination. nil: it would not. Any goroutine may call it.
+	RebuildPeers func(context.Context) (needed int, allowed bool)
 	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
 	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.

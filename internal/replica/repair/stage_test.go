@@ -236,7 +236,7 @@ func newFarBehindWorld(t *testing.T, compacted bool, missed int64) *copyWorld {
 
 	w.c.cfg.Peers = sizedPeers{w.peers}
 	w.c.cfg.Sizes = func(context.Context, uint64) ([]int64, error) { return []int64{1000, 1000, 1000, 1000}, nil }
-	w.c.cfg.RebuildPeers = func() (int, bool) { return 1, true }
+	w.c.cfg.RebuildPeers = func(context.Context) (int, bool) { return 1, true }
 	return w
 }
 
@@ -266,7 +266,7 @@ func TestReplicaFarBehindIsRebuilt(t *testing.T) {
 	} {
 		w := newFarBehindWorld(t, false, c.missed)
 		w.c.cfg.Sizes = func(context.Context, uint64) ([]int64, error) { return []int64{c.topicBytes}, nil }
-		w.c.cfg.RebuildPeers = func() (int, bool) { return c.needed, c.allowed }
+		w.c.cfg.RebuildPeers = func(context.Context) (int, bool) { return c.needed, c.allowed }
 		if got := w.asksForRebuild(); got != c.rebuilt {
 			t.Errorf("%s: rebuilt: %v", name, got)
 		}
@@ -315,7 +315,7 @@ func TestEndlessFillersAreLogged(t *testing.T) {
 	var logged strings.Builder
 	w := newFarBehindWorld(t, false, 1e12)
 	w.c.log = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: &logged})
-	w.c.cfg.RebuildPeers = func() (int, bool) { return 1, false }
+	w.c.cfg.RebuildPeers = func(context.Context) (int, bool) { return 1, false }
 
 	if w.asksForRebuild() || strings.Count(logged.String(), "recovery.rebuild: auto") != 1 {
 		t.Errorf("want one warning and no rebuild: %s", &logged)

@@ -63,6 +63,11 @@ func (a *Area) Status() Status {
 		Topics: a.loads.Load(), Bytes: a.bytes.Load()}
 }
 
+// Usable is Status().Usable, but waits for the end of an examination.
+func (a *Area) Usable(ctx context.Context) bool {
+	return a.Status().Enabled && a.awaitExamination(ctx) == nil && a.Status().Usable
+}
+
 // report shows an ErrUnusable in Status for at least a while. It ignores other errors.
 func (a *Area) report(err error, atLeast time.Duration) {
 	u, ok := errors.AsType[*unusable](err)
