@@ -4,6 +4,7 @@ package segments
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -105,7 +106,7 @@ func (s *site) restartUnder(n *harness.Node, words string, settings ...string) {
 	changed.StartProxy(s.T)
 
 	n.Proc = changed.Proc
-	s.WaitHealthy()
+	s.await("the node", n.Ready)
 }
 
 // fill leaves no room for others than root, until the test ends.
@@ -134,7 +135,7 @@ func (s *site) refillByProduce(n *harness.Node, reason string) {
 // byProduce requires that a fault is repaired by a copy without a load, and that status says why.
 func (s *site) byProduce(n *harness.Node, reason string, fault func()) {
 	copied := func() float64 { return harness.Metric(s.T, n, "lockstep_copy_received_bytes_total") }
-	loads, before := n.SegmentLoads(s.T), copied()
+	loads, before := n.LoadsOf(young.Name), copied()
 
 	s.repair(func() {
 		fault()
@@ -146,9 +147,12 @@ func (s *site) byProduce(n *harness.Node, reason string, fault func()) {
 		})
 		s.awaitReplica(n, young)
 		s.awaitReason(n, reason)
+
+		// With a wrong broker.log_dirs the node cannot flush either, so the cluster is not healthy.
+		s.restartUnder(n, "")
 	})
 
-	if n.SegmentLoads(s.T) != loads {
+	if n.LoadsOf(young.Name) != loads {
 		s.T.Error("the broker has loaded segment files")
 	}
 }
@@ -165,16 +169,13 @@ func (s *site) awaitReason(n *harness.Node, part string) {
 			return fmt.Errorf("it says %+v, and nothing of %q", said, part)
 		}
 
-		out, err := s.Node(1).CLI(ctx, "status")
-		if err != nil {
-			return err
-		}
+		out, err := s.Node(1).CLI(ctx, "status") // it also fails if the cluster is not healthy
 		for line := range strings.Lines(out) {
-			if strings.Contains(line, said.Reason) {
+			if strings.Contains(line, fmt.Sprintf("node %d copies by Produce", n.ID)) && strings.Contains(line, said.Reason) {
 				s.T.Log(strings.TrimSpace(line))
 				return nil
 			}
 		}
-		return fmt.Errorf("no line has %q:\n%s", said.Reason, out)
+		return errors.Join(fmt.Errorf("no line has %q:\n%s", said.Reason, out), err)
 	})
 }
