@@ -41,9 +41,15 @@ type copyRun struct {
 	read, committed sample
 }
 
-// throttledPush wraps push to wait for admit.
+// throttledPush wraps push to wait for admit. It ends a copy whose fillers would take longer than a rebuild.
 func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
 	return func(base int64, b kafkawire.Batch) error {
+		if b.MayBeFiller() {
+			if err := r.weighRebuild(ctx); err != nil {
+				return err
+			}
+		}
+
 		if err := r.admit(ctx, b); err != nil {
 			return err
 		}

@@ -57,10 +57,6 @@ func (s *peerCopy) noteGap() error {
 // fillers buffers the fillers for a range of offsets, and flushes when the buffer is full.
 func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 	for here := run.From; here.Offset < run.To; here = s.at.Position {
-		if err := s.r.weighRebuild(ctx); err != nil {
-			return err
-		}
-
 		count := int32(min(run.To-here.Offset, kafkawire.MaxFillerCount))
 		it, err := here.NewFiller(s.r.p.TP().Topic, count)
 		if err != nil {

@@ -361,6 +361,25 @@ func TestAcceptedLossIsStaged(t *testing.T) {
 	}
 }
 
+// A broker needs many seconds for one buffer of fillers.
+func TestEmptyReplicaIsGivenUpAfterItsFirstFiller(t *testing.T) {
+	w := newCopyWorld(t, false)
+	w.leap(1e12)
+	w.commit(3, 10)
+	w.peer(2).start = 1e12
+
+	w.c.cfg.Peers = sizedPeers{w.peers}
+	w.c.cfg.Sizes = func(context.Context, uint64) ([]int64, error) { return []int64{1}, nil }
+	w.c.cfg.RebuildPeers = func(context.Context) (int, bool) { return 1, true }
+	err := w.c.Fill(copyContext(t), w.p, 0, nil, w.want(), func(_ int64, b kafkawire.Batch) error {
+		w.local.end += int64(b.Count())
+		return nil
+	})
+	if err == nil || CauseOf(err.Error()) != CauseOutdated || w.local.end != kafkawire.MaxFillerCount {
+		t.Errorf("after %d fillers: %v", w.local.end, err)
+	}
+}
+
 func TestTimeLeftOfStagedCopies(t *testing.T) {
 	const high = 1_000_000_000_000
 	dense := sample{offsets: 100, bytes: 1e6, cost: 2e6}
