@@ -45,7 +45,10 @@ func (s sample) batches(ctx context.Context, a *archive.Archive) (n int) {
 		}
 	}
 
-	for f := range a.Frames(ctx, []archive.Point{s.point}, only) {
+	for f, err := range a.Frames(ctx, []archive.Point{s.point}, only) {
+		if err != nil {
+			return 0
+		}
 		for _, section := range f.Sections {
 			n += len(section.Batches)
 		}
