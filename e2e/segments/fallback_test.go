@@ -148,8 +148,8 @@ func (s *site) byProduce(n *harness.Node, reason string, fault func()) {
 		s.awaitReplica(n, young)
 		s.awaitReason(n, reason)
 
-		// With a wrong broker.log_dirs the node cannot flush either, so the cluster is not healthy.
-		s.restartUnder(n, "")
+		// With a wrong broker.log_dirs the node cannot flush either, so the cluster is not healthy. Nor is it below disk.reserve.
+		s.restartUnder(n, "", "disk.reserve=0")
 	})
 
 	if n.LoadsOf(young.Name) != loads {
