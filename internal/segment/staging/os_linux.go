@@ -53,3 +53,18 @@ func writeBack(f *os.File) error {
 	}
 	return err
 }
+
+// setDirect says whether writes bypass the page cache.
+func setDirect(f *os.File, direct bool) error {
+	flags, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
+	if err != nil {
+		return err
+	}
+
+	flags &^= unix.O_DIRECT
+	if direct {
+		flags |= unix.O_DIRECT
+	}
+	_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, flags)
+	return err
+}

@@ -12,38 +12,60 @@ const (
 
 // writer appends batches to a file.
 type writer struct {
-	file   *os.File
-	buffer []byte
-	dirty  int // bytes that the disk was not given yet
+	file    *os.File
+	buffer  []byte
+	written int64 // through the page cache
+	dirty   int   // bytes that the disk was not given yet
+
+	block      []byte // see direct.go; nil while writes go through the page cache
+	cachedOnly bool   // the file system refuses direct writes
 }
 
 func newWriter(f *os.File) *writer { return &writer{file: f} }
 
 func (w *writer) write(header, body []byte) error {
-	w.buffer = append(w.buffer, header...)
-	if len(w.buffer)+len(body) <= bufferBytes {
-		w.buffer = append(w.buffer, body...)
-		return nil
+	if err := w.add(header); err != nil {
+		return err
+	}
+	return w.add(body)
+}
+
+func (w *writer) add(data []byte) (err error) {
+	if w.block == nil && !w.cachedOnly && w.written >= directAfter {
+		if err := w.flush(); err != nil {
+			return err
+		}
+		if data, err = w.beginDirect(data); err != nil {
+			return err
+		}
+	}
+	if data, err = w.writeBlocks(data); err != nil {
+		return err
 	}
 
+	if len(w.buffer)+len(data) <= bufferBytes {
+		w.buffer = append(w.buffer, data...)
+		return nil
+	}
 	if err := w.flush(); err != nil {
 		return err
 	}
-	return w.writeThrough(body)
+	return w.writeCached(data)
 }
 
 func (w *writer) flush() error {
 	if len(w.buffer) == 0 {
-		return nil
+		return w.endDirect()
 	}
 
-	err := w.writeThrough(w.buffer)
+	err := w.writeCached(w.buffer)
 	w.buffer = w.buffer[:0]
 	return err
 }
 
-func (w *writer) writeThrough(data []byte) error {
+func (w *writer) writeCached(data []byte) error {
 	n, err := w.file.Write(data)
+	w.written += int64(n)
 	w.dirty += n
 	if err != nil || w.dirty < writeBackBytes {
 		return err

@@ -1,0 +1,38 @@
+package staging
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// A file has its bytes in order, however they are split between the buffer, the page cache and direct writes.
+func TestWriterKeepsTheOrderOfBytes(t *testing.T) {
+	want := make([]byte, directAfter+4*blockBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(want) // it never fails
+
+	for _, largest := range []int{200, 3 * bufferBytes, 2 * blockBytes} {
+		f, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		w, rng := newWriter(f), rand.New(rand.NewPCG(1, 2))
+		for rest := want; len(rest) > 0 && err == nil; {
+			n := min(1+rng.IntN(largest), len(rest))
+			err, rest = w.write(rest[:n/9], rest[n/9:n]), rest[n:]
+			if rng.IntN(len(want)/2) < n {
+				err = errors.Join(err, w.flush())
+			}
+		}
+		err = errors.Join(err, w.flush(), f.Close())
+
+		got, readErr := os.ReadFile(f.Name())
+		if err != nil || !bytes.Equal(got, want) {
+			t.Errorf("writes of up to %d bytes: %d of %d bytes, or others: %v, %v", largest, len(got), len(want), err, readErr)
+		}
+	}
+}
