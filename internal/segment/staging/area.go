@@ -76,6 +76,7 @@ type Area struct {
 
 	verdict      watch.Value[verdict] // set under mu
 	loads, bytes atomic.Int64
+	blocks       atomic.Int32  // that are in use for direct writes
 	swept        atomic.Bool   // the files without a note were looked for
 	diskSlots    chan struct{} // one for each file operation in progress
 

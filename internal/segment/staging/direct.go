@@ -12,6 +12,8 @@ const (
 	// directAfter is how much of a file goes through the page cache first. Most partitions are smaller, and need no block.
 	directAfter = 1 << 20
 	blockBytes  = 1 << 20
+	// maxBlocks bounds their memory, however many files are open.
+	maxBlocks = 32
 	// alignment suits the memory, the position and the length of a direct write on nearly every disk.
 	alignment = 4 << 10
 )
@@ -31,8 +33,16 @@ func (w *writer) beginDirect(data []byte) (rest []byte, err error) {
 		return nil, err
 	}
 
+	if w.blocks.Add(1) > maxBlocks {
+		w.blocks.Add(-1)
+		w.written = 0 // it asks again later
+		return data[odd:], nil
+	}
+
 	w.cachedOnly = setDirect(w.file, true) != nil
-	if !w.cachedOnly {
+	if w.cachedOnly {
+		w.blocks.Add(-1)
+	} else {
 		memory := make([]byte, blockBytes+alignment)
 		skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(memory))) % alignment)
 		w.block = memory[skip : skip : skip+blockBytes]
@@ -69,9 +79,16 @@ func (w *writer) endDirect() error {
 	}
 
 	rest := w.block
-	w.block = nil
+	w.dropBlock()
 	if err := setDirect(w.file, false); err != nil {
 		return err
 	}
 	return w.writeCached(rest)
+}
+
+func (w *writer) dropBlock() {
+	if w.block != nil {
+		w.block = nil
+		w.blocks.Add(-1)
+	}
 }

@@ -145,7 +145,7 @@ func (l *Log) reopen() error {
 	if err != nil {
 		return err
 	}
-	l.builder, l.out = b, newWriter(f)
+	l.builder, l.out = b, newWriter(f, &l.topic.area.blocks)
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (l *Log) roll(base int64) error {
 	}
 
 	l.segments = append(l.segments, s)
-	l.builder, l.out = b, newWriter(f)
+	l.builder, l.out = b, newWriter(f, &l.topic.area.blocks)
 	return nil
 }
 
@@ -194,6 +194,7 @@ func (l *Log) close() error {
 // release closes the log without writing.
 func (l *Log) release() (err error) {
 	if l.out != nil {
+		l.out.dropBlock()
 		err = l.out.file.Close()
 	}
 	l.builder, l.out = nil, nil

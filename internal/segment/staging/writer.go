@@ -1,6 +1,9 @@
 package staging
 
-import "os"
+import (
+	"os"
+	"sync/atomic"
+)
 
 const (
 	// bufferBytes is how much of small batches is collected for one write. A larger batch is not copied.
@@ -17,11 +20,12 @@ type writer struct {
 	written int64 // through the page cache
 	dirty   int   // bytes that the disk was not given yet
 
-	block      []byte // see direct.go; nil while writes go through the page cache
-	cachedOnly bool   // the file system refuses direct writes
+	blocks     *atomic.Int32 // of all writers
+	block      []byte        // see direct.go; nil while writes go through the page cache
+	cachedOnly bool          // the file system refuses direct writes
 }
 
-func newWriter(f *os.File) *writer { return &writer{file: f} }
+func newWriter(f *os.File, blocks *atomic.Int32) *writer { return &writer{file: f, blocks: blocks} }
 
 func (w *writer) write(header, body []byte) error {
 	if err := w.add(header); err != nil {

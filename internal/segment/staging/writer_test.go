@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 )
 
@@ -20,7 +21,7 @@ func TestWriterKeepsTheOrderOfBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		w, rng := newWriter(f), rand.New(rand.NewPCG(1, 2))
+		w, rng := newWriter(f, new(atomic.Int32)), rand.New(rand.NewPCG(1, 2))
 		for rest := want; len(rest) > 0 && err == nil; {
 			n := min(1+rng.IntN(largest), len(rest))
 			err, rest = w.write(rest[:n/9], rest[n/9:n]), rest[n:]
@@ -33,6 +34,27 @@ func TestWriterKeepsTheOrderOfBytes(t *testing.T) {
 		got, readErr := os.ReadFile(f.Name())
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("writes of up to %d bytes: %d of %d bytes, or others: %v, %v", largest, len(got), len(want), err, readErr)
+		}
+	}
+}
+
+// A restore has hundreds of files open.
+func TestWritersShareFewBlocks(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+
+	var blocks atomic.Int32
+	w, data := newWriter(f, &blocks), make([]byte, directAfter)
+	for _, others := range []int32{maxBlocks, 0} {
+		blocks.Store(others)
+		if err := w.write(data, data); err != nil || others == maxBlocks && w.block != nil {
+			t.Errorf("it takes a block beside %d others: %v", others, err)
+		}
+		if err := w.flush(); err != nil || blocks.Load() != others {
+			t.Errorf("%d blocks are in use, of which others have %d: %v", blocks.Load(), others, err)
 		}
 	}
 }
