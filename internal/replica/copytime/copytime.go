@@ -14,7 +14,7 @@ const (
 	produceFillers    = 5_000_000
 	producePartitions = 200
 
-	segmentBytes      = 150 << 20
+	segmentBytes      = 120 << 20
 	segmentBatches    = 300_000
 	segmentPartitions = 50 // the broker creates each one twice
 )
