@@ -249,6 +249,9 @@ func printCost(w io.Writer, p *restore.Plan) {
 	if p.CopySeconds > 0 {
 		fmt.Fprintf(w, ", and %s more until every broker has it", copytime.About(p.CopySeconds))
 	}
+	if throttled, longer := copytime.Throttled(p.Space, p.Seconds); longer {
+		fmt.Fprintf(w, "; each step takes %s if it is slowed for the clients", copytime.About(throttled))
+	}
 	fmt.Fprintln(w)
 }
 

@@ -5,6 +5,8 @@ package copytime
 import (
 	"fmt"
 	"time"
+
+	"lockstep/internal/replica/throttle"
 )
 
 // The assumed rates, per second.
@@ -62,7 +64,19 @@ func (w Work) Time(asSegments bool, limit int64) time.Duration {
 
 // BothWays says both times in words.
 func (w Work) BothWays(limit int64) string {
-	return fmt.Sprintf("about %s as segment files, or %s by Produce", About(w.Time(true, limit).Seconds()), About(w.Time(false, limit).Seconds()))
+	seconds, slowed := w.Time(true, limit).Seconds(), ""
+	if throttled, longer := Throttled(w.Bytes, seconds); longer {
+		slowed = fmt.Sprintf(" (%s if it is slowed for the clients)", About(throttled))
+	}
+	return fmt.Sprintf("about %s as segment files%s, or %s by Produce", About(seconds), slowed, About(w.Time(false, limit).Seconds()))
+}
+
+// Throttled returns the seconds that bytes take at the throttle's minimum, and whether that is notably longer than an estimate.
+func Throttled(bytes int64, estimate float64) (seconds float64, longer bool) {
+	const notable = 10 // seconds
+
+	seconds = float64(bytes) / throttle.LeastRate
+	return seconds, seconds > max(2*estimate, notable)
 }
 
 func duration(seconds float64) time.Duration {

@@ -3,6 +3,7 @@ package copytime
 import (
 	"context"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,16 @@ func TestOnlyProduceDependsOnAge(t *testing.T) {
 		if old.AsSegments() != young.AsSegments() || old.Time(true, 1<<20) != 1024*time.Second || old.ByProduce() < 24*time.Hour {
 			t.Errorf("%d offsets: %s", fillers, old.BothWays(0))
 		}
+	}
+}
+
+func TestForecastNamesTheThrottle(t *testing.T) {
+	w := Work{Bytes: 2 << 30}
+	if got := w.BothWays(0); !strings.Contains(got, "(64 s if it is slowed") {
+		t.Errorf("without a limit: %s", got)
+	}
+	if got := w.BothWays(1 << 20); strings.Contains(got, "slowed") {
+		t.Errorf("with a limit below the throttle's minimum: %s", got)
 	}
 }
 

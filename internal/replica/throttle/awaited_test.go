@@ -10,7 +10,7 @@ func TestAwaitedCopyIsNotSlowed(t *testing.T) {
 	for _, awaited := range []bool{false, true, true, false} {
 		th.Awaited = func() bool { return awaited }
 		th.step([]*Report{{Clients: true, Slow: true}}, false)
-		if rate := th.Writes.Rate(); awaited && rate < openRate || !awaited && rate != leastRate {
+		if rate := th.Writes.Rate(); awaited && rate < openRate || !awaited && rate != LeastRate {
 			t.Errorf("awaited %t: %d MiB/s", awaited, rate/mib)
 		}
 	}

@@ -44,7 +44,7 @@ func (l *latency) observe(waited time.Duration, responses int, cost int64) {
 	l.written.Add(cost)
 }
 
-// judge ends a step. calm says that no node has healed faster than leastRate. Steps at that rate count for the
+// judge ends a step. calm says that no node has healed faster than LeastRate. Steps at that rate count for the
 // baseline, so that it learns a load that began during a long copy. waiting says that a batch has no response yet.
 func (l *latency) judge(calm, waiting bool) Report {
 	w := l.take()

@@ -14,10 +14,10 @@ const (
 	// step is how often the latency is judged and the rate is set.
 	step = 500 * time.Millisecond
 
-	// leastRate is what healing always gets, beyond what the clients write. Latency rises for many reasons, and a copy that gave
+	// LeastRate is what healing always gets, beyond what the clients write. Latency rises for many reasons, and a copy that gave
 	// way to all of them would leave the cluster with one replica less for days. It is also the default rate of older builds,
 	// which report no latency.
-	leastRate = 32 << 20
+	LeastRate = 32 << 20
 
 	// openRate makes nothing wait. Unlike no limit, it still says that there are clients.
 	openRate = 1 << 36
@@ -31,7 +31,7 @@ type Report struct {
 	Clients bool  `json:"clients,omitempty"` // it has responded to producers in the last seconds
 	Slow    bool  `json:"slow,omitempty"`    // Produce latency is above the baseline, or there is no baseline yet
 	Written int64 `json:"written,omitempty"` // Cost of the produced batches per second
-	Healing bool  `json:"healing,omitempty"` // it heals above leastRate, so baselines are not updated
+	Healing bool  `json:"healing,omitempty"` // it heals above LeastRate, so baselines are not updated
 	Holds   bool  `json:"holds,omitempty"`   // the rate has made its healing wait
 }
 
@@ -51,11 +51,11 @@ type Throttle struct {
 	report Report
 }
 
-// New returns a Throttle at leastRate. bounded says that the operator has set a limit, so the rate may rise even if a
+// New returns a Throttle at LeastRate. bounded says that the operator has set a limit, so the rate may rise even if a
 // node sends no reports.
 func New(bounded bool) *Throttle {
 	t := &Throttle{bounded: bounded}
-	t.rate.Store(leastRate)
+	t.rate.Store(LeastRate)
 	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
 	return t
 }
@@ -99,7 +99,7 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 
 	read, readsHeld := t.Reads.passed()
 	written, writesHeld := t.Writes.passed()
-	used, least := max(read, written)*int64(time.Second/step), leastRate+all.Written
+	used, least := max(read, written)*int64(time.Second/step), LeastRate+all.Written
 	own.Holds = readsHeld || writesHeld
 	rate := int64(0)
 	if all.Clients {
