@@ -41,9 +41,14 @@ func (c *Requests) offsetsLoop(ctx context.Context) {
 // cannot heartbeat, and their groups would look empty.
 func (c *Requests) expireOffsets(ctx context.Context) error {
 	co := c.GroupCoordinator()
+	if co == nil {
+		return nil
+	}
+	defer co.DropDeleted(c.HasCommitted) // also if an earlier proposal has removed the last group
+
 	var groups int
 	c.node.Catalog().Read(func(s *fsm.Group) { groups = len(s.Catalog.Consumers.Groups) })
-	if co == nil || groups == 0 {
+	if groups == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
@@ -53,9 +58,6 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
 	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
 		consumers.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
-	if err == nil {
-		co.DropDeleted(c.HasCommitted)
-	}
 	return err
 }
 

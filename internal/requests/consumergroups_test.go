@@ -7,6 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -87,6 +91,31 @@ func TestGroupNamedManyTimesIsReadOnce(t *testing.T) {
 		})
 		if allocs > float64(len(names))/2 { // the nodes allocate meanwhile, too
 			t.Errorf("%v allocations for %d names", allocs, len(names))
+		}
+	})
+}
+
+// The coordinator may miss the moment at which the last consumer group expires, as when that proposal times out.
+func TestLastExpiredGroupIsNotListed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		topic := r.Create(r.Members[1], "orders", 1)
+		leader, c := r.Coordinator()
+
+		var m consumer
+		m.join(t, c)
+		if _, code := m.sync(c, "all"); code != 0 || m.commit(c, topic.ID, 7) != 0 {
+			t.Fatalf("the member cannot commit; SyncGroup: code %d", code)
+		}
+		c.Leave(&kmsg.LeaveGroupRequest{Group: "billing", MemberID: m.id}, func(*kmsg.LeaveGroupResponse) {})
+		r.Until("the catalog has no group", func() bool {
+			_, err := leader.Cluster.Submit(r.Ctx(), fsm.CatalogGroup, fsm.KindExpireOffsets, consumers.ExpireOffsets{})
+			return err == nil && !leader.Cluster.HasCommitted("billing")
+		})
+
+		if err := leader.Cluster.ExpireOffsets(r.Ctx()); err != nil || len(c.List()) > 0 {
+			t.Errorf("the coordinator lists %v: %v", c.List(), err)
 		}
 	})
 }
