@@ -22,8 +22,13 @@ import (
 // noteFlatEnd updates notes.flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
+	flatEnd := l.copying.flatEnd.Load()
+	if !it.ByCopyProducer() && it.Base >= flatEnd {
+		return nil // clients' batches take no lock
+	}
+
 	l.mu.Lock()
-	end := it.FlatEndAfter(l.copying.flatEnd, l.copying.target)
+	end := it.FlatEndAfter(flatEnd, l.copying.target)
 	l.mu.Unlock()
 	return l.setFlatEnd(end)
 }
@@ -38,9 +43,7 @@ func (l *lane) setFlatEnd(end int64) error {
 	if err := l.a.notes.flat.PutTogether(l.tp, uint64(end)); err != nil {
 		return fmt.Errorf("store where a flat copy ends (check the disk of data_dir): %w", err)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.copying.flatEnd = end
+	l.copying.flatEnd.Store(end)
 	return nil
 }
 
@@ -56,11 +59,7 @@ func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
 
 func (r repairLane) Unhashed() int64 { return r.l.adopted.unhashed }
 
-func (r repairLane) FlatEnd() int64 {
-	r.l.mu.Lock()
-	defer r.l.mu.Unlock()
-	return r.l.copying.flatEnd
-}
+func (r repairLane) FlatEnd() int64 { return r.l.copying.flatEnd.Load() }
 
 func (r repairLane) HadTransactions() (had bool) {
 	r.read(func(p *fsm.Partition) { had = p.HadTransactions() })

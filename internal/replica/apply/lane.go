@@ -99,7 +99,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	l.history.truncations, _ = f.a.notes.truncations.Get(tp)
 	l.copying.completeIndex, _ = f.a.notes.copied.Get(tp)
 	flatEnd, _ := f.a.notes.flat.Get(tp)
-	l.copying.flatEnd = int64(flatEnd)
+	l.copying.flatEnd.Store(int64(flatEnd))
 	l.copying.keys.due = f.a.notes.unproved.Has(tp)
 	l.refusal.saved, _ = f.a.notes.refusals.Get(tp)
 	if part == nil && o.Adopted != nil {

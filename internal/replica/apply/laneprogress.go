@@ -2,6 +2,7 @@ package apply
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/loading"
@@ -48,7 +49,7 @@ type laneCopy struct {
 	err           string        // why the copy is stalled, empty if it is not
 	startIndex    uint64        // Raft index of the checkpoint or entry that the lane started from
 	completeIndex uint64        // batches of skipped Raft entries up to it may have been copied
-	flatEnd       int64         // end of the part copied without its transactions; see flatcopy.go
+	flatEnd       atomic.Int64  // end of the part copied without its transactions; see flatcopy.go
 	load          *loading.Load // that the lane waits for; nil: none
 	keys          keyProof
 	comparison    *comparison // of a replica that has returned; nil: none is due

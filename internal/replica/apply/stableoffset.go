@@ -22,7 +22,7 @@ func (conn *connection) compareStable(ctx context.Context) error {
 	}
 	conn.stableCompared = true
 	l.mu.Lock()
-	transactions, hidden := l.history.transactions, max(conn.start, l.start.want, l.copying.flatEnd)
+	transactions, hidden := l.history.transactions, max(conn.start, l.start.want, l.copying.flatEnd.Load())
 	l.mu.Unlock()
 	want, before := conn.committedStable(), p.wrongStable
 	if !transactions || !want.Known {
