@@ -12,7 +12,7 @@ import (
 // Reconnect back-off of Health.
 const (
 	minBackoff = 50 * time.Millisecond
-	maxBackoff = time.Second
+	maxBackoff = 250 * time.Millisecond // a broker that is back sits idle for up to this long
 )
 
 // HealthState is the state of the broker. Compare Since to distinguish two states.
