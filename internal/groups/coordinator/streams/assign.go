@@ -2,15 +2,14 @@ package streams
 
 import (
 	"cmp"
-	"container/heap"
 	"slices"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 )
 
-// assignor divides the active tasks evenly among the members, and then the standby tasks as evenly as the
-// processes allow. A task stays where it is, or goes where its state is, while that keeps the balance.
+// assignor divides the active tasks evenly among the members, and then each process's standby tasks among the members of all
+// other processes. A task stays where it is, or goes where its state is, while that keeps the balance.
 type assignor struct {
 	threads   []*thread
 	processes []*process
@@ -21,11 +20,14 @@ type assignor struct {
 // thread is a member. Its Target grows as tasks are given.
 type thread struct {
 	*consumers.EpochMember
-	of *process
+	position
+	of    *process
+	backs int // its standby tasks for the process whose standbys are being spread
 }
 
 // process is an instance of the application. It has one state store per task, so it hosts at most one copy of a task.
 type process struct {
+	position
 	id      string
 	threads byLoad[*thread]
 	tasks   int
@@ -84,7 +86,7 @@ func newAssignor(members []*consumers.EpochMember) *assignor {
 			byID[id] = &process{id: id}
 			a.processes = append(a.processes, byID[id])
 		}
-		t := &thread{m, byID[id]}
+		t := &thread{EpochMember: m, of: byID[id]}
 		a.threads, t.of.threads = append(a.threads, t), append(t.of.threads, t)
 		for _, task := range m.Target {
 			a.had[task] = append(a.had[task], t)
@@ -122,70 +124,16 @@ func (a *assignor) assignActive(tasks []fsm.TP) {
 	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[task] })
 	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[standbyOf(task)] })
 	slices.SortFunc(tasks, fsm.TP.Compare)
-	a.spread(tasks)
-}
 
-func (a *assignor) assignStandby(tasks []fsm.TP, standbys, total int) {
-	most := (total + len(a.threads) - 1) / len(a.threads)
-	var rest []fsm.TP
+	free := newQueue(a.processes)
 	for _, task := range tasks {
-		left := standbys
-		for _, t := range slices.Concat(a.had[task], a.had[standbyOf(task)]) {
-			if left > 0 && len(t.Target) < most && !a.copies[placement{task, t.of}] {
-				a.give(t, standbyOf(task))
-				left--
-			}
-		}
-		rest = append(rest, slices.Repeat([]fsm.TP{standbyOf(task)}, left)...)
-	}
-	a.spread(rest)
-}
-
-// spread gives each task to the least loaded member among the processes without a copy of it. Such a process must exist.
-func (a *assignor) spread(tasks []fsm.TP) {
-	free := byLoad[*process](slices.Clone(a.processes))
-	for _, p := range free {
-		heap.Init(&p.threads)
-	}
-	heap.Init(&free)
-	for _, task := range tasks {
-		var passed []any
-		for a.copies[placement{ActiveOf(task), free[0]}] {
-			passed = append(passed, heap.Pop(&free))
-		}
-		a.give(free[0].threads[0], task)
-		heap.Fix(&free[0].threads, 0)
-		heap.Fix(&free, 0)
-		for _, p := range passed {
-			heap.Push(&free, p)
-		}
+		t := a.firstFor(task, free)
+		a.give(t, task)
+		free.update(t)
 	}
 }
 
-func (t *thread) compare(o *thread) int {
-	return cmp.Or(cmp.Compare(len(t.Target), len(o.Target)), cmp.Compare(t.ID, o.ID))
-}
-
-// compare prefers the process with the idlest thread, and then the one with fewer tasks for each thread.
-func (p *process) compare(o *process) int { //nolint:unused // byLoad calls it through its type parameter
-	return cmp.Or(cmp.Compare(len(p.threads[0].Target), len(o.threads[0].Target)),
-		cmp.Compare(p.tasks*len(o.threads), o.tasks*len(p.threads)), cmp.Compare(p.id, o.id))
-}
-
-// byLoad implements heap.Interface.
-type byLoad[T interface{ compare(T) int }] []T
-
-func (h *byLoad[T]) Len() int           { return len(*h) }
-func (h *byLoad[T]) Less(i, j int) bool { return (*h)[i].compare((*h)[j]) < 0 }
-func (h *byLoad[T]) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
-
-func (h *byLoad[T]) Push(x any) {
-	one, _ := x.(T) // only values from Pop are pushed
-	*h = append(*h, one)
-}
-
-func (h *byLoad[T]) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
+// firstFor returns the first member of the queue whose process has no copy of a task. Such a process must exist.
+func (a *assignor) firstFor(task fsm.TP, free *queue) *thread {
+	return free.first(func(p *process) bool { return !a.copies[placement{task, p}] })
 }
