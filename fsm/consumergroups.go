@@ -23,6 +23,9 @@ const LeaderEpochLevel = WitnessLevel
 // StreamsLevel is the feature level from which there are streams groups.
 const StreamsLevel = kafkawire.StreamsLevel
 
+// StaticStreamsLevel is the feature level from which streams groups may have static members.
+const StaticStreamsLevel = 11
+
 // DeletionsLevel is the feature level from which the catalog remembers which offsets were deleted.
 const DeletionsLevel = 10
 

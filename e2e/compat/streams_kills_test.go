@@ -44,8 +44,8 @@ func newKilledStreams(t *testing.T, c *harness.Cluster) *killedStreams {
 		}}
 }
 
-// throughKills returns how many inputs were sent. It calls recovered after each kill.
-func (s *killedStreams) throughKills(count int, recovered func()) (sent int) {
+// begin returns when all tasks work on a steady input. stopFeed returns how many inputs were sent.
+func (s *killedStreams) begin() (stopFeed func() int) {
 	t := s.t
 	for _, topic := range []string{"lines", "left", "right", "counts", "joined"} {
 		s.c.CreateTopic(s.c.Node(1), killedApp+"-"+topic, streamsPartitions)
@@ -57,6 +57,17 @@ func (s *killedStreams) throughKills(count int, recovered func()) (sent int) {
 	s.must(err)
 	t.Cleanup(func() { <-feed.done })
 	s.goesOn()
+
+	return func() int {
+		sent, err := feed.stop()
+		s.must(err)
+		return sent
+	}
+}
+
+// throughKills returns how many inputs were sent. It calls recovered after each kill.
+func (s *killedStreams) throughKills(count int, recovered func()) (sent int) {
+	stopFeed := s.begin()
 	kills := []func(round int) string{s.killCoordinator, s.killLeader, s.killBroker, s.killInstance}
 	for n := range count {
 		begin := time.Now()
@@ -64,11 +75,9 @@ func (s *killedStreams) throughKills(count int, recovered func()) (sent int) {
 		s.c.WaitHealthy()
 		s.goesOn()
 		recovered()
-		t.Logf("kill %d, %s: it is back, and all tasks commit, after %s", n+1, what, time.Since(begin).Round(100*time.Millisecond))
+		s.t.Logf("kill %d, %s: it is back, and all tasks commit, after %s", n+1, what, time.Since(begin).Round(100*time.Millisecond))
 	}
-	sent, err = feed.stop()
-	s.must(err)
-	return sent
+	return stopFeed()
 }
 
 // killedStreams belongs to the test's goroutine.
@@ -78,6 +87,7 @@ type killedStreams struct {
 	apps        []*runningApp
 	configs     func(instance int) []string
 	repartition string // the name of the word count's topic
+	newest      bool   // the instances have the newest release of Kafka Streams
 }
 
 func (s *killedStreams) must(err error) {
@@ -92,7 +102,11 @@ func (s *killedStreams) start(i int) {
 	dir := filepath.Join(s.c.Dir, "instance"+strconv.Itoa(i))
 	s.must(os.MkdirAll(dir, 0o755))
 	s.t.Setenv("ROCKSDB_SHAREDLIB_DIR", dir) // a killed instance leaves that library behind
-	a, err := startWith(harness.AppJars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java",
+	jars := harness.AppJars
+	if s.newest {
+		jars = harness.NewestAppJars
+	}
+	a, err := startWith(jars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java",
 		append([]string{strings.Join(s.c.Bootstrap(), ","), killedApp, "exactly_once_v2", dir}, s.configs(i)...)...)
 	s.must(err)
 	s.t.Cleanup(func() {

@@ -34,6 +34,9 @@ type KafkaDist struct {
 var errNeedsJava = errors.New("the e2e tests run real Apache Kafka and need Java 17 or newer with javac, and Maven: " +
 	"install them (Debian, Ubuntu: apt-get install openjdk-17-jdk-headless maven)")
 
+// NewestKafka is the newest release that is tested. Most tests run on that of testdata/pom.xml.
+const NewestKafka = "4.4.0"
+
 var SharedDist = sync.OnceValues(func() (*KafkaDist, error) { return prepareKafka(os.Getenv("E2E_KAFKA")) })
 
 // Kafka returns the release to test against; the first call of a fresh clone

@@ -97,6 +97,7 @@ func (c *Requests) endCoordinator() {
 func (c *Requests) groupSettings() coordinator.Settings {
 	s := c.cfg.GroupSettings()
 	s.LeaderEpochs, s.BothProtocols = c.hasLevel(fsm.LeaderEpochLevel), c.hasLevel(fsm.ShareLevel)
+	s.StaticStreams = c.hasLevel(fsm.StaticStreamsLevel)
 	return s
 }
 

@@ -41,6 +41,7 @@ type Settings struct {
 
 	LeaderEpochs  bool // every node can decode commits with leader epochs: fsm.LeaderEpochLevel
 	BothProtocols bool // a group may mix classic and consumer protocol members: fsm.ShareLevel
+	StaticStreams bool // streams groups may have static members: fsm.StaticStreamsLevel
 
 	Brokers map[string]string // the settings of all brokers together, for groupconfig.Config
 }

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
+	"lockstep/internal/groups/coordinator/streams"
 )
 
 // advance stores what a member reports about itself. If necessary it computes all targets
@@ -30,10 +31,10 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	}
 	next.Away = false
 	h.describe(&next)
-	h.askShutdown(&u.Epochs)
+	h.updateShutdown(e, &u.Epochs)
 	// Compare the topic names only once: a heartbeat that omits them must stay cheap.
 	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern || !sameNames(next.Matches, before.Matches) ||
-		next.Streams != before.Streams
+		!streams.Interchangeable(next.Streams, before.Streams)
 	if (changed || epochMemberBytes(withoutNames(next)) > epochMemberBytes(withoutNames(before))) && !c.membersFit(g, &before, &next) {
 		h.refuse(refused(kerr.GroupMaxSizeReached, "The members and their subscriptions would have more than %d bytes (raft.max_entry_bytes), or lockstep status says that the catalog is full.", c.settings().MaxBytes))
 		return
@@ -161,7 +162,18 @@ func (h *EpochHeartbeat) describe(m *consumers.EpochMember) {
 	}
 	m.ClientID, m.ClientHost, m.Classic = h.Client.ID, h.Client.Host, h.classic
 	if h.streams != nil {
-		m.Streams = h.streams.Update(m.Streams)
+		h.describeThread(m)
+	}
+}
+
+// describeThread is describe for a member of a streams group. One that returns in another process must claim its tasks again,
+// because a thread there may have a copy of one.
+func (h *EpochHeartbeat) describeThread(m *consumers.EpochMember) {
+	before := m.Streams
+	m.Streams = h.streams.Update(before)
+
+	if h.MemberEpoch == epochJoins && before != nil && before.Process != m.Streams.Process {
+		m.Assigned, m.Revoking, m.SinceEpoch = nil, nil, nil
 	}
 }
 

@@ -60,10 +60,14 @@ func (h *EpochHeartbeat) refuseNotCoordinator() {
 // maxShutdownIDBytes is the most bytes stored of the id of a member that requests a shutdown.
 const maxShutdownIDBytes = 200
 
-// askShutdown notes the first member that asks all others to stop.
-func (h *EpochHeartbeat) askShutdown(e *consumers.Epochs) {
+// updateShutdown notes in next the first member that asks all others to stop. The request ends when a member joins after all
+// have stopped: static members that are restarted in time would otherwise be told to stop for ever.
+func (h *EpochHeartbeat) updateShutdown(e *modernGroup, next *consumers.Epochs) {
+	if h.MemberEpoch == epochJoins && next.Shutdown != "" && e.allAway() {
+		next.Shutdown = ""
+	}
 	if h.shutdown {
-		e.Shutdown = cmp.Or(e.Shutdown, h.MemberID[:min(len(h.MemberID), maxShutdownIDBytes)])
+		next.Shutdown = cmp.Or(next.Shutdown, h.MemberID[:min(len(h.MemberID), maxShutdownIDBytes)])
 	}
 }
 
@@ -186,8 +190,8 @@ func (c *Coordinator) leaveEpochs(g *group, m *epochMember, h *EpochHeartbeat) {
 		resp.MemberID, resp.MemberEpoch = &h.MemberID, h.MemberEpoch
 		h.Respond(resp)
 	}
+	h.updateShutdown(g.epochs, &g.epochs.Epochs) // either update commits it
 	if h.MemberEpoch == epochLeaves {
-		h.askShutdown(&g.epochs.Epochs) // the removal commits it
 		c.removeEpochMembers(g, []string{m.ID}, respond, h.refuseNotCoordinator)
 		return
 	}

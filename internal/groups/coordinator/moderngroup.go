@@ -175,9 +175,23 @@ func (e *modernGroup) release(m *epochMember) {
 	}
 }
 
-// isFree reports whether m may take tp, because no other member holds a conflicting claim.
+// isFree reports whether m may take tp, because no other member holds a conflicting claim. A static member that returns
+// inherits the claims of its last member id.
 func (e *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
-	return !slices.ContainsFunc(e.kind.claims(m, tp), func(one claim) bool { return e.owners[one] != "" && e.owners[one] != m.ID })
+	return !slices.ContainsFunc(e.kind.claims(m, tp), func(one claim) bool {
+		owner := e.owners[one]
+		return owner != "" && owner != m.ID && owner != e.static[m.Instance]
+	})
+}
+
+// allAway reports whether every member is a static one that has left.
+func (e *modernGroup) allAway() bool {
+	for _, m := range e.members {
+		if !m.Away {
+			return false
+		}
+	}
+	return true
 }
 
 // sorted returns the members in the order of their ids.

@@ -19,6 +19,7 @@ import (
 func (w *world) upgrade() {
 	s := testSettings
 	s.BothProtocols, s.MaxSize, s.ConsumerMaxSize = true, 100, 100
+	s.StaticStreams = true
 	w.settings.Store(&s)
 	w.catalog.Catalog.FeatureLevel = fsm.ShareLevel
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
@@ -36,7 +37,7 @@ func (c *Coordinator) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, f
 	respond func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)) {
 	h := &EpochHeartbeat{Client: from, respondStreams: respond, shutdown: req.ShutdownApplication,
 		ConsumerGroupHeartbeatRequest: &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.Group, MemberID: req.MemberID,
-			MemberEpoch: req.MemberEpoch, RackID: req.RackID, RebalanceTimeoutMillis: req.RebalanceTimeoutMillis,
+			MemberEpoch: req.MemberEpoch, InstanceID: req.InstanceID, RackID: req.RackID, RebalanceTimeoutMillis: req.RebalanceTimeoutMillis,
 			SubscribedTopicNames: []string{}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}}
 	h.Respond = func(r *kmsg.ConsumerGroupHeartbeatResponse) { // refusals, and members that have left
 		resp := &kmsg.StreamsGroupHeartbeatResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, MemberEpoch: r.MemberEpoch,
@@ -101,6 +102,11 @@ func (s *streamsType) owned(_ *Topics, h *EpochHeartbeat) []fsm.TP {
 }
 
 func (s *streamsType) admit(c *Coordinator, g *group, h *EpochHeartbeat, _ *consumers.EpochMember, _ bool) *refusal {
+	// An older node would end the application as soon as it became the coordinator.
+	if h.InstanceID != nil && h.MemberEpoch == epochJoins && !c.settings().StaticStreams {
+		return refused(kerr.InvalidRequest, "Static membership is not supported until all nodes are upgraded.")
+	}
+
 	if p := s.planFor(c.topics).Admit(h.streams); p != nil {
 		return &refusal{p.Code, p.Message}
 	}

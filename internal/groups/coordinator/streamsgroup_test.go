@@ -34,6 +34,8 @@ func topologyOf(source string) *kmsg.StreamsGroupHeartbeatRequestTopology {
 type streamThread struct {
 	w           *world
 	id, process string
+	instance    *string
+	port        uint16
 	source      string
 	epoch       int32
 	endpoints   int32
@@ -50,10 +52,10 @@ func (w *world) thread(id string) *streamThread {
 
 func (m *streamThread) send() *kmsg.StreamsGroupHeartbeatResponse {
 	req := &kmsg.StreamsGroupHeartbeatRequest{Group: "g", MemberID: m.id, MemberEpoch: m.epoch, RebalanceTimeoutMillis: -1,
-		EndpointInformationEpoch: m.endpoints, ShutdownApplication: m.shutdown}
+		InstanceID: m.instance, EndpointInformationEpoch: m.endpoints, ShutdownApplication: m.shutdown}
 	if m.epoch == epochJoins {
 		req.Topology, req.RebalanceTimeoutMillis, req.ProcessID = topologyOf(m.source), 300_000, &m.process
-		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process, Port: 80}
+		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process, Port: m.port}
 	}
 	if none := []kmsg.TaskIDs{}; !m.reported || m.epoch == epochJoins {
 		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = append(none, m.runs.ActiveTasks...), append(none, m.runs.StandbyTasks...), none
@@ -290,6 +292,7 @@ func (s *oddClient) streamsBeat() {
 		ActiveTasks: mostly(s, none, nil, []kmsg.TaskIDs{{SubtopologyID: s.text("0"), Partitions: []int32{s.number(1)}}}), StandbyTasks: none, WarmupTasks: none,
 		ProcessID: new(s.text("p")), UserEndpoint: &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: s.text("h")},
 		ClientTags: []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: string(s.bytes())}}, ShutdownApplication: mostly(s, false, true)}
+	r.InstanceID = mostly(s, nil, new("static"))
 	if r.MemberEpoch == epochJoins {
 		r.Topology = topologyOf(s.text("orders"))
 		r.Topology.Epoch = s.number(0)

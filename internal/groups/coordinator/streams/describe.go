@@ -34,9 +34,18 @@ func (p *Plan) Describe(members []*consumers.EpochMember) kmsg.StreamsGroupDescr
 	return d
 }
 
+// epochOfStopped is the epoch that Kafka shows for a static member that has left and will return.
+const epochOfStopped = -2
+
 func (t *Topology) describeMember(m *consumers.EpochMember) kmsg.StreamsGroupDescribeResponseGroupMember {
 	d := kmsg.StreamsGroupDescribeResponseGroupMember{MemberID: m.ID, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost,
 		TopologyEpoch: m.Streams.TopologyEpoch, ProcessID: m.Streams.Process, Assignment: t.show(m.Assigned), TargetAssignment: t.show(m.Target)}
+	if m.Instance != "" {
+		d.InstanceID = new(m.Instance)
+	}
+	if m.Away {
+		d.MemberEpoch = epochOfStopped
+	}
 	if m.Rack != "" {
 		d.RackID = new(m.Rack)
 	}

@@ -19,7 +19,7 @@ type Heartbeat struct {
 	Runs *Topology // the member's topology; nil unless it joins
 }
 
-// Read validates the streams-specific fields. It rejects what Kafka 4.3 rejects, with the same messages.
+// Read validates the streams-specific fields. It rejects what Kafka 4.4 rejects, with the same messages.
 func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Rejection) {
 	if problem := cmp.Or(unsupported(req), malformed(req)); problem != "" {
 		return nil, reject(kerr.InvalidRequest, "%s", problem)
@@ -39,16 +39,7 @@ func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Rejection) {
 }
 
 func unsupported(req *kmsg.StreamsGroupHeartbeatRequest) string {
-	switch {
-	case req.InstanceID != nil:
-		return "Static membership is not yet supported."
-	case req.TaskOffsets != nil:
-		return "TaskOffsets are not supported yet."
-	case req.TaskEndOffsets != nil:
-		return "TaskEndOffsets are not supported yet."
-	case len(req.WarmupTasks) > 0:
-		return "WarmupTasks are not supported yet."
-	case req.Topology != nil && slices.ContainsFunc(req.Topology.Subtopologies, func(s subtopology) bool { return len(s.SourceTopicRegex) > 0 }):
+	if req.Topology != nil && slices.ContainsFunc(req.Topology.Subtopologies, func(s subtopology) bool { return len(s.SourceTopicRegex) > 0 }) {
 		return "Regular expressions for source topics are not supported yet."
 	}
 	return ""
@@ -95,6 +86,7 @@ func (h *Heartbeat) Update(before *consumers.StreamsMember) *consumers.StreamsMe
 	}
 	if h.Runs != nil {
 		m.TopologyEpoch = h.Runs.Epoch
+		m.Endpoint = consumers.Endpoint{} // a static member may return without one
 	}
 	if h.ProcessID != nil {
 		m.Process = *h.ProcessID
@@ -108,10 +100,18 @@ func (h *Heartbeat) Update(before *consumers.StreamsMember) *consumers.StreamsMe
 			m.Tags = append(m.Tags, consumers.Tag{Key: tag.Key, Value: tag.Value})
 		}
 	}
-	if before != nil && m.TopologyEpoch == before.TopologyEpoch && m.Process == before.Process && m.Endpoint == before.Endpoint && slices.Equal(m.Tags, before.Tags) {
+	if Interchangeable(before, &m) && m.Endpoint == before.Endpoint {
 		return before
 	}
 	return &m
+}
+
+// Interchangeable reports whether a member may change from a to b without a new assignment. Both may be nil.
+func Interchangeable(a, b *consumers.StreamsMember) bool {
+	if a == b || a == nil || b == nil {
+		return a == b
+	}
+	return a.TopologyEpoch == b.TopologyEpoch && a.Process == b.Process && slices.Equal(a.Tags, b.Tags)
 }
 
 // News is the coordinator's input to a heartbeat response.

@@ -55,7 +55,7 @@ func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
 
 // checkOwned refuses tasks that do not exist.
 func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *Rejection {
-	for _, of := range slices.Concat(req.ActiveTasks, req.StandbyTasks) {
+	for _, of := range slices.Concat(req.ActiveTasks, req.StandbyTasks, req.WarmupTasks) {
 		i, known := p.byID[of.SubtopologyID]
 		if !known {
 			return reject(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", of.SubtopologyID)
