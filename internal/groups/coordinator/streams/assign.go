@@ -15,6 +15,8 @@ type assignor struct {
 	processes []*process
 	had       map[fsm.TP][]*thread // previous owners, by active or standby task
 	copies    map[placement]bool
+	busy      int  // members that had a task
+	moved     bool // an active task has a new owner
 }
 
 // thread is a member. Its Target grows as tasks are given.
@@ -91,6 +93,7 @@ func newAssignor(members []*consumers.EpochMember) *assignor {
 		for _, task := range m.Target {
 			a.had[task] = append(a.had[task], t)
 		}
+		a.busy += min(len(m.Target), 1)
 		m.Target = nil
 	}
 	return a
@@ -103,6 +106,8 @@ func (a *assignor) give(t *thread, task fsm.TP) {
 
 func (a *assignor) assignActive(tasks []fsm.TP) {
 	even, extra := len(tasks)/len(a.threads), len(tasks)%len(a.threads)
+	free := newQueue(a.processes)
+
 	// keep gives each task to one of the candidates that has room, and returns the other tasks.
 	keep := func(tasks []fsm.TP, candidates func(fsm.TP) []*thread) []fsm.TP {
 		return slices.DeleteFunc(tasks, func(task fsm.TP) bool {
@@ -116,21 +121,31 @@ func (a *assignor) assignActive(tasks []fsm.TP) {
 				return false
 			}
 			a.give(t, task)
+			free.update(t)
 			return true
 		})
 	}
 	// Interleave the subtopologies, so that a member that loses tasks keeps some of each.
 	slices.SortStableFunc(tasks, func(a, b fsm.TP) int { return cmp.Compare(a.Partition, b.Partition) })
 	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[task] })
+	a.moved = len(tasks) > 0
 	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[standbyOf(task)] })
-	slices.SortFunc(tasks, fsm.TP.Compare)
+	tasks = keep(tasks, a.nearState)
 
-	free := newQueue(a.processes)
+	slices.SortFunc(tasks, fsm.TP.Compare)
 	for _, task := range tasks {
 		t := a.firstFor(task, free)
 		a.give(t, task)
 		free.update(t)
 	}
+}
+
+// nearState returns the idlest member of each process that had a copy of a task. A process's threads share its state directory.
+func (a *assignor) nearState(task fsm.TP) (idlest []*thread) {
+	for _, t := range slices.Concat(a.had[task], a.had[standbyOf(task)]) {
+		idlest = append(idlest, t.of.threads[0])
+	}
+	return idlest
 }
 
 // firstFor returns the first member of the queue whose process has no copy of a task. Such a process must exist.

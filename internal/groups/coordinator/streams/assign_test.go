@@ -80,7 +80,25 @@ func TestAssignorKeepsItsProperties(t *testing.T) {
 				}
 			}
 			before = now
+			expectAtRest(t, p, members, standbys)
 		}
+	}
+}
+
+// expectAtRest assigns again, which must move nothing.
+func expectAtRest(t *testing.T, p *Plan, members []*consumers.EpochMember, standbys int) {
+	t.Helper()
+	targets := func() (all [][]fsm.TP) {
+		for _, m := range members {
+			all = append(all, m.Target)
+		}
+		return all
+	}
+
+	before := targets()
+	p.Assign(members, standbys)
+	if !slices.EqualFunc(before, targets(), slices.Equal) {
+		t.Fatalf("%v becomes %v without a cause", before, targets())
 	}
 }
 

@@ -23,9 +23,11 @@ func (a *assignor) assignStandby(tasks []fsm.TP, standbys, total int) {
 		return
 	}
 
+	// Each move restores a store, so standbys move only with active tasks, or for a member without work.
+	stay := !a.moved && a.busy >= min(len(a.threads), total)
 	sets := a.standbySets(tasks, standbys)
 	for _, s := range sets {
-		a.keepStandbys(s, func(t *thread) bool { return s.placed[t] < s.even })
+		a.keepStandbys(s, func(t *thread) bool { return stay || s.placed[t] < s.even })
 	}
 
 	most := (total + len(a.threads) - 1) / len(a.threads)
