@@ -54,14 +54,16 @@ func (w *writer) beginDirect(data []byte) (rest []byte, err error) {
 func (w *writer) writeBlocks(data []byte) (rest []byte, err error) {
 	for w.block != nil && len(data) > 0 {
 		taken := min(len(data), blockBytes-len(w.block))
-		w.block, data = append(w.block, data[:taken]...), data[taken:]
+		w.block = append(w.block, data[:taken]...)
+		data = data[taken:]
 		if len(w.block) < blockBytes {
 			break
 		}
 
 		n, err := w.file.Write(w.block)
 		if errors.Is(err, syscall.EINVAL) {
-			w.block, w.cachedOnly = w.block[n:], true
+			w.block = w.block[n:]
+			w.cachedOnly = true
 			return data, w.endDirect()
 		}
 		w.block = w.block[:0]

@@ -3,6 +3,7 @@ package staging
 import (
 	"bytes"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -56,5 +57,39 @@ func TestWritersShareFewBlocks(t *testing.T) {
 		if err := w.flush(); err != nil || blocks.Load() != others {
 			t.Errorf("%d blocks are in use, of which others have %d: %v", blocks.Load(), others, err)
 		}
+	}
+}
+
+// Some file systems accept O_DIRECT, and then refuse a write. An odd position has that effect on most.
+func TestRefusedDirectWriteLosesNothing(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+
+	if err := errors.Join(setDirect(f, true), setDirect(f, false)); err != nil {
+		t.Skipf("not run: the temporary folder has no direct writes: %v", err)
+	}
+
+	want := make([]byte, directAfter+2*blockBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(want) // it never fails
+
+	w := newWriter(f, new(atomic.Int32))
+	if err := w.write(want[:directAfter], nil); err != nil || w.block == nil {
+		t.Fatalf("a large file is not written directly: %v", err)
+	}
+
+	const odd = directAfter - 1
+	if _, err := f.Seek(odd, io.SeekStart); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(w.add(want[odd:]), w.flush()); err != nil {
+		t.Fatal(err)
+	}
+
+	got, err := os.ReadFile(f.Name())
+	if !bytes.Equal(got, want) || w.blocks.Load() != 0 {
+		t.Errorf("%d of %d bytes, or others; %d blocks are in use: %v", len(got), len(want), w.blocks.Load(), err)
 	}
 }
