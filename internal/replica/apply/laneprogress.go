@@ -43,7 +43,7 @@ func (p *laneProgress) blocks(index uint64) bool {
 	return !p.compared || p.oldest > 0 && p.oldest <= index
 }
 
-// laneCopy is a lane's copy from a peer's broker. The lane's mu guards it.
+// laneCopy is a lane's copy from a peer's broker. The lane's mu guards all but flatEnd.
 type laneCopy struct {
 	target        int64         // the lane does not serve before everything below it is copied; 0: nothing to copy
 	err           string        // why the copy is stalled, empty if it is not
