@@ -179,9 +179,7 @@ func sameSettings(own map[string]string, settings []setting) bool {
 
 // OwnTopicConfig returns the settings that were set on the topic itself.
 func (a *Admin) OwnTopicConfig(ctx context.Context, name string) (map[string]string, error) {
-	own, err := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, name, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		return c.Source == kmsg.ConfigSourceDynamicTopicConfig
-	})
+	own, err := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, name, setOnTopic)
 	if err != nil {
 		return nil, fmt.Errorf("read settings of topic %s: %w", name, err)
 	}
@@ -206,6 +204,10 @@ func (a *Admin) AlterConfig(ctx context.Context, kind kmsg.ConfigResourceType, n
 type settingFilter func(kmsg.DescribeConfigsResponseResourceConfig) bool
 
 func anySetting(kmsg.DescribeConfigsResponseResourceConfig) bool { return true }
+
+func setOnTopic(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+	return c.Source == kmsg.ConfigSourceDynamicTopicConfig
+}
 
 // readSettings returns the selected settings of one resource.
 func (a *Admin) readSettings(ctx context.Context, kind kmsg.ConfigResourceType, name string, keep settingFilter) (map[string]string, error) {
@@ -242,6 +244,15 @@ const topicsPerRequest = 500
 // TopicSettings returns the named settings in effect for topics. It leaves out topics that
 // do not exist.
 func (a *Admin) TopicSettings(ctx context.Context, topics, settings []string) (map[string]map[string]string, error) {
+	return a.readTopicSettings(ctx, topics, settings, anySetting)
+}
+
+// OwnTopicConfigs is OwnTopicConfig for many topics. It leaves out topics that do not exist.
+func (a *Admin) OwnTopicConfigs(ctx context.Context, topics []string) (map[string]map[string]string, error) {
+	return a.readTopicSettings(ctx, topics, nil, setOnTopic)
+}
+
+func (a *Admin) readTopicSettings(ctx context.Context, topics, settings []string, keep settingFilter) (map[string]map[string]string, error) {
 	out := make(map[string]map[string]string, len(topics))
 	for part := range slices.Chunk(topics, topicsPerRequest) {
 		resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, part, settings)
@@ -252,7 +263,7 @@ func (a *Admin) TopicSettings(ctx context.Context, topics, settings []string) (m
 			if r.ErrorCode == kerr.UnknownTopicOrPartition.Code {
 				continue
 			}
-			if out[r.ResourceName], err = settingsOf(r, anySetting); err != nil {
+			if out[r.ResourceName], err = settingsOf(r, keep); err != nil {
 				return nil, fmt.Errorf("read topics' settings: topic %s: %w", r.ResourceName, err)
 			}
 		}

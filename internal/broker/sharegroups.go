@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -59,23 +60,20 @@ func (a *Admin) alterShareOffsets(ctx context.Context, req *kmsg.AlterShareGroup
 	return missing, err
 }
 
-// GroupConfigs returns the dynamic configs of each group. A broker that cannot list them has none.
+// GroupConfigs returns the dynamic configs of each group that has some.
 func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string, error) {
-	req := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
-	resp, err := req.RequestWith(ctx, a.caller)
-	if err == nil {
-		err = codeError(resp.ErrorCode, nil)
+	names, err := a.ConfigResources(ctx, kmsg.ConfigResourceTypeGroupConfig)
+	if errors.Is(err, ErrUnsupported) {
+		return a.unlistedGroupConfigs(ctx)
 	}
-	if errors.Is(err, ErrUnsupported) || HasCode(err, kerr.UnsupportedVersion) {
-		return nil, nil
-	} else if err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("list the groups with configs: %w", err)
 	}
+	return a.configsOfGroups(ctx, names)
+}
+
+func (a *Admin) configsOfGroups(ctx context.Context, names []string) (map[string]map[string]string, error) {
 	all := make(map[string]map[string]string)
-	var names []string
-	for _, r := range resp.ConfigResources {
-		names = append(names, r.Name)
-	}
 	for part := range slices.Chunk(names, topicsPerRequest) {
 		resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, part, nil)
 		for i := 0; err == nil && i < len(resources); i++ {
@@ -87,6 +85,8 @@ func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string,
 			return nil, fmt.Errorf("read the configs of groups: %w", err)
 		}
 	}
+
+	maps.DeleteFunc(all, func(_ string, config map[string]string) bool { return len(config) == 0 })
 	return all, nil
 }
 

@@ -42,13 +42,36 @@ var permissive = []setting{
 // timestampDifference is the single timestamp limit before Kafka 3.6. Up to 3.9 it overrides a newer limit set to forever.
 var timestampDifference = setting{kafkaconfig.TimestampDifferenceMaxMs, []string{forever}}
 
+// decompressedLimit is a permissive setting since Kafka 4.4. Any lower value also stops compaction and lookups by time.
+var decompressedLimit = setting{kafkaconfig.MaxDecompressedBytes, []string{kafkaconfig.NoDecompressedLimit}}
+
 // permissiveFor returns the permissive settings under the config names that this broker knows.
 func permissiveFor(broker map[string]string) []setting {
+	all := slices.Clone(permissive)
+	if broker[decompressedLimit.name] != "" {
+		all = append(all, decompressedLimit)
+	}
+
 	knows := func(s setting) bool { return broker["log."+s.name] != "" }
 	if !knows(timestampDifference) {
-		return permissive
+		return all
 	}
-	return slices.DeleteFunc(append(slices.Clone(permissive), timestampDifference), func(s setting) bool { return s.values[0] == forever && !knows(s) })
+	return slices.DeleteFunc(append(all, timestampDifference), func(s setting) bool { return s.values[0] == forever && !knows(s) })
+}
+
+// LearnConfigNames asks the broker which permissive settings it knows. One that refuses to tell gets those of Kafka 4.0.
+func (a *Admin) LearnConfigNames(ctx context.Context) error {
+	node, err := a.nodeID(ctx)
+	var config map[string]string
+	if err == nil {
+		config, err = a.Settings(ctx, node)
+	}
+	if err != nil && !IsPermanent(err) {
+		return err
+	}
+
+	a.permissive.Store(new(permissiveFor(config)))
+	return nil
 }
 
 // withSettings calls do with the settings of a topic, and returns them. If the broker refuses one, it may have been upgraded and
@@ -59,15 +82,9 @@ func (a *Admin) withSettings(ctx context.Context, client map[string]string, do f
 	if !refusedConfig(err) {
 		return settings, err
 	}
-	node, askErr := a.nodeID(ctx)
-	var config map[string]string
-	if askErr == nil {
-		config, askErr = a.Settings(ctx, node)
+	if err := a.LearnConfigNames(ctx); err != nil {
+		return nil, err
 	}
-	if askErr != nil && !IsPermanent(askErr) {
-		return nil, askErr
-	}
-	a.permissive.Store(new(permissiveFor(config)))
 	if now := a.topicSettings(client); !slices.EqualFunc(now, settings, func(a, b setting) bool { return a.name == b.name }) {
 		return now, do(now)
 	}
@@ -106,6 +123,19 @@ func PassedOn(name string) bool { return passedOn[name] }
 // is the broker's default.
 func NeedsSetting(name, value string) bool {
 	return name == kafkaconfig.CleanupPolicy || passedValue(name, value) != value
+}
+
+// Overridden reports whether the catalog keeps a client's topic setting, but neither the nodes nor their brokers act on that value.
+func Overridden(name, value string) bool {
+	switch name {
+	case "preallocate", "unclean.leader.election.enable":
+		return value == "true"
+	case "segment.jitter.ms":
+		return value != "0"
+	case kafkaconfig.SegmentBytes:
+		return passedValue(name, value) != value
+	}
+	return false
 }
 
 // topicSettings returns the settings with which a topic is created, in a fixed order.

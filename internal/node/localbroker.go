@@ -144,6 +144,12 @@ func (b *localBroker) examine(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// The applier configures topics as soon as the broker is up. After a failure here, checkSettings asks again.
+	if err := b.LearnConfigNames(ctx); err != nil {
+		b.log.Debug("the broker's config names are not known yet", "error", err)
+	}
+
 	changed := b.profile.Get() != p
 	b.profile.Set(p)
 	b.setAppendMode(p.AppendMode)

@@ -65,6 +65,16 @@ var changed = []row{
 		change: "The nodes always offer share groups, with 100,000 partitions for all of them together. Use ACLs to limit who has one."},
 	{treatment: Lost, names: `group.share.assignors=simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor`,
 		change: "The nodes have one assignor for share groups, which gives each partition at least two members. Remove the setting."},
+	{treatment: Lost, names: `group.share.dlq.manager.class.name=org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager`,
+		change: "The nodes write dead letters themselves, for each share group that names a topic for them. Remove the setting."},
+	{treatment: Lost, names: `group.streams.assignors=sticky group.streams.rack.aware.assignment.tags group.streams.num.warmup.replicas=0
+		group.streams.acceptable.recovery.lag group.streams.task.offset.interval.ms`,
+		change: "The nodes have one assignor for streams groups, without client tags and warm-up tasks. Applications that need another can use " +
+			"group.protocol=classic."},
+	{treatment: Lost, names: `group.streams.topology.description.plugin.class`,
+		change: "The nodes collect no descriptions of topologies. Call Topology.describe in the applications."},
+	{treatment: Lost, names: `max.decompressed.message.bytes=2147483639`,
+		change: "The nodes limit a decompressed batch to 1 GiB, and no single record. Limit records with max.request.size in the producers."},
 	{treatment: Lost, names: `delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
 		delegation.token.max.lifetime.ms delegation.token.secret.key`,
 		change: "The nodes offer no delegation tokens, and only this broker knows the present ones. Give their clients SCRAM users."},

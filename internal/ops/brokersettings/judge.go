@@ -71,7 +71,7 @@ func (j *judge) noteChanges() {
 		j.note("%s: %s", strings.Join(named[r], ", "), r.change)
 	}
 	if keys := named[&unknown]; keys != nil {
-		j.note("%s: Kafka 2.5 to 4.3 has no such setting, and the new brokers do not get it. If a plug-in or another release reads it, "+
+		j.note("%s: Kafka 2.5 to 4.4 has no such setting, and the new brokers do not get it. If a plug-in or another release reads it, "+
 			"check whether it works behind a node, and copy it yourself.", strings.Join(keys, ", "))
 	}
 	if hidden > 0 {

@@ -77,7 +77,7 @@ func TestJudge(t *testing.T) {
 		"listener.name.out.side.plain.sasl.server.callback.handler.class=a.B":           {note: "plug-in's jar"},
 		"listener.name.out.side.max.connections=5":                                      {note: "one limit for all"},
 		"listener.name.controller.ssl.cipher.suites=X\nconfig.providers.a.class=B":      {},
-		"log.retension.hours=1\nKAFKA_NODE_ID=1":                                        {note: "KAFKA_NODE_ID, log.retension.hours: Kafka 2.5 to 4.3 has no such"},
+		"log.retension.hours=1\nKAFKA_NODE_ID=1":                                        {note: "KAFKA_NODE_ID, log.retension.hours: Kafka 2.5 to 4.4 has no such"},
 		"hunter2.x\nuser_hunter2=\"a\";\nhunter2AAAA==":                                 {note: "parts of a secret: 3."},
 	} {
 		v := judgeText(settings)

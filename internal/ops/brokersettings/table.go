@@ -1,4 +1,4 @@
-// Package brokersettings knows what happens to each setting of Kafka 2.5 to 4.3 when the broker is put behind a node (the
+// Package brokersettings knows what happens to each setting of Kafka 2.5 to 4.4 when the broker is put behind a node (the
 // "move"). Either the setting keeps its effect, or Judge reports what changes and what to do.
 //
 // Notes only quote numeric values, because any other value may be a secret.
@@ -89,7 +89,7 @@ var (
 	limitOfListener = row{treatment: Lost, change: "A node has one limit for all its listeners: set limits.max_connections. " +
 		"Remove this one, because it can only count the node's connections to its broker."}
 	unknown      = row{treatment: Unknown}
-	unknownLogin = row{treatment: Access, change: "Kafka 2.5 to 4.3 has no such setting. If the brokers know users, the new ones get it too: " +
+	unknownLogin = row{treatment: Access, change: "Kafka 2.5 to 4.4 has no such setting. If the brokers know users, the new ones get it too: " +
 		"copy the plug-in that reads it."}
 )
 

@@ -33,6 +33,7 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 		Check{"broker's settings", func(ctx context.Context) []Finding {
 			return brokerSettings(ctx, own.Admin, int64(cfg.Raft.MaxEntryBytes))
 		}},
+		ignoredCheck(ignoredCheckName, own.Admin),
 		profileCheck(examined))
 	if cfg.Broker.AuthorizerHasACLs {
 		checks = append(checks, hostACLCheck(own.Admin, true))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -39,6 +40,11 @@ func Examine(ctx context.Context, cfg configs.Config, others []string) ([]Findin
 	}
 	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
+	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin))
+	for _, id := range slices.Sorted(maps.Keys(l.others)) {
+		checks = append(checks, ignoredCheck(ignoredCheckName+" at "+nodeName(id), l.others[id].Admin))
+	}
+
 	found := runChecks(ctx, checks)
 	err = l.own.close()
 	for _, b := range l.others {

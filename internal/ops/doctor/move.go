@@ -57,7 +57,6 @@ type MovedTopic struct {
 	Batches    int64
 	Fillers    int64             // offsets that no record has
 	Config     map[string]string // topic-level configs
-	Dropped    []string          // settings that the cluster cannot keep
 	Problem    string            // why it cannot be adopted
 	Err        error             // why it could not be read
 
@@ -148,8 +147,6 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 		add(Error, "its message.format.version is "+format, oldFormat, "remove that config with kafka-configs.sh")
 	} else if t.Config["remote.storage.enable"] == "true" {
 		add(Error, "it has tiered storage", "each broker keeps all records on its own disk", "set remote.storage.enable=false with remote.log.delete.on.disable=true, which deletes the remote records, or copy the topic to a new one")
-	} else if len(t.Dropped) > 0 {
-		add(Warning, "the cluster cannot keep "+strings.Join(t.Dropped, ", "), "the topic is adopted without that", "remove it with kafka-configs.sh, and see whether its clients need it")
 	}
 	if most, err := strconv.ParseInt(t.Config[kafkaconfig.MaxMessageBytes], 10, 64); err == nil && most > m.MaxBatchBytes {
 		add(Warning, fmt.Sprintf("max.message.bytes is %d, and the node takes batches of %d", most, m.MaxBatchBytes),

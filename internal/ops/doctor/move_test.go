@@ -75,7 +75,6 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"magic 2":               {topic(MovedTopic{Problem: "is not magic 2"}), Error},
 		"holes":                 {topic(MovedTopic{Problem: "has holes, though it is not compacted"}), Error},
 		"tiered":                {topic(MovedTopic{Config: map[string]string{"remote.storage.enable": "true"}}), Error},
-		"cannot keep x":         {topic(MovedTopic{Dropped: []string{"x"}}), Warning},
 		"max.message.bytes":     {topic(MovedTopic{Config: map[string]string{"max.message.bytes": "2147483648"}}), Warning},
 		"a transaction is open": {topic(MovedTopic{Open: true}), Warning},
 		"transactions.enabled":  {topic(MovedTopic{Transactions: true}), Error},

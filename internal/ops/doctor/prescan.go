@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/progress"
@@ -164,6 +163,5 @@ func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInf
 
 	t.Config, t.Problem, t.Transactions, t.Open = content.Config, content.Problem, content.Transactions, content.Open != ""
 	t.Bytes, t.Batches, t.Fillers = content.Bytes, content.Batches, content.Fillers
-	_, t.Dropped = topicsettings.Adoptable(content.Config)
 	return t
 }

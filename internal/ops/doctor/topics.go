@@ -118,6 +118,7 @@ func topicRules(maxMessage int64) []setting {
 		{kafkaconfig.CompressionType, isNot("producer"), rewrites},
 		{kafkaconfig.TimestampType, isNot("CreateTime"), rewrites},
 		{kafkaconfig.MaxMessageBytes, below(maxMessage), refuses},
+		{kafkaconfig.MaxDecompressedBytes, isNot(kafkaconfig.NoDecompressedLimit), refuses},
 		{kafkaconfig.SegmentBytes, below(maxMessage), refuses},
 		{kafkaconfig.MinInSyncReplicas, above(1), refuses},
 		{kafkaconfig.TimestampBeforeMaxMs, forever, refuses},

@@ -78,6 +78,7 @@ func table(root fs.FS) ([]step, error) {
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
+		newestKafkaSteps(),
 		slipsSteps(),
 		backupSteps(),
 		each(t.matrix, step{"matrix/%", 8 * minute, "", "make matrix ONLY=%"}),
@@ -107,6 +108,16 @@ func (t *tree) shippedSteps() []step {
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
 	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
+}
+
+// newestKafkaSteps repeat, on the release of harness.NewestKafka, the tests that depend most on the broker.
+func newestKafkaSteps() []step {
+	const newest = "E2E_KAFKA=4.4.0 "
+	tests := []string{"TestReplication", "TestTransactions", "TestAdminReplicated", "TestAdoption", "TestWipedBroker", "TestDeletionIsReplicated"}
+
+	return append(each(tests, step{"newest-kafka/%", 3 * minute, kafka, newest + e2e(".", "%")}),
+		step{"newest-kafka/TestSCRAMUsers", 3 * minute, kafka, newest + e2e("auth", "TestSCRAMUsers")},
+		step{"newest-kafka/chaos", 7 * minute, kafka, newest + "make chaos SEED=$((SEED + 4000)) DURATION=2m BROKER=kafka SEGMENTS=1"})
 }
 
 func suiteSteps() []step {

@@ -1,0 +1,37 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/ops/ignored"
+)
+
+const ignoredCheckName = "configs in use"
+
+// ignoredCheck reports the configs of a broker, its groups and its topics that the cluster will not obey, and an untested release.
+func ignoredCheck(name string, b *broker.Admin) Check {
+	return Check{name, func(ctx context.Context) (out []Finding) {
+		infos, listErr := b.Topics(ctx)
+		var names []string
+		for _, t := range infos {
+			if !t.Internal {
+				names = append(names, t.Name)
+			}
+		}
+
+		notes, err := ignored.Find(ctx, b, names)
+		for _, n := range notes {
+			out = append(out, Finding{Severity: Warning, What: n.What, Why: "applications may behave differently than on the broker itself", Next: n.Next})
+		}
+
+		if err := cmp.Or(listErr, err); err != nil {
+			return append(out, unknown("remove that cause, then run doctor again", "not all of them were checked: %v", err)...)
+		}
+		if out == nil {
+			return ok("the cluster obeys all that the broker lists for itself, its groups and the topics to adopt")
+		}
+		return out
+	}}
+}
