@@ -13,6 +13,11 @@ const ShareLevel = kafkawire.ShareLevel
 
 const sharesStateVersion = placesStateVersion + ShareLevel
 
+// DeadLetterLevel is the feature level from which share-partitions keep track of dead letters.
+const DeadLetterLevel = kafkawire.DeadLetterLevel
+
+const deadLettersStateVersion = placesStateVersion + DeadLetterLevel
+
 // StateEpoch returns the position of the last applied entry, as a state epoch.
 func (g *Group) StateEpoch() sharestate.StateEpoch {
 	return sharestate.StateEpoch{Recovery: g.Recovery, Index: g.Index}
@@ -45,11 +50,12 @@ func (g *Group) hasShares() bool {
 	return len(g.SharePartitions) > 0 || g.Catalog != nil && g.Catalog.Consumers.HasShares()
 }
 
-func (g *Group) appendShares(b []byte) []byte {
+func (g *Group) appendShares(b []byte, version byte) []byte {
 	if !g.hasShares() {
 		return b
 	}
-	if b = g.SharePartitions.AppendTo(b); g.Catalog != nil {
+	b = g.SharePartitions.AppendTo(b, version >= deadLettersStateVersion)
+	if g.Catalog != nil {
 		b = g.Catalog.Consumers.AppendShares(b)
 	}
 	return b
@@ -59,7 +65,8 @@ func (g *Group) decodeShares(r *stateReader, version byte) {
 	if r.Err != nil || version < sharesStateVersion || len(r.Rest) == 0 {
 		return
 	}
-	if g.SharePartitions.Read(&r.Reader, g.LogOf); g.Catalog != nil {
+	g.SharePartitions.Read(&r.Reader, version >= deadLettersStateVersion, g.LogOf)
+	if g.Catalog != nil {
 		g.Catalog.Consumers.ReadShares(&r.Reader, g.Catalog.consumersEnv(g.ClockMs))
 	}
 	if !g.hasShares() {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"testing"
 
 	"lockstep/fsm/consumers"
@@ -73,4 +74,24 @@ func TestShareGroupsInTheCatalog(t *testing.T) {
 	if g = inTerm(t, g, Done, Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("s"), Epoch: 3})); len(g.Catalog.Consumers.Configs["s"]) != 2 {
 		t.Error("the configs went with their group")
 	}
+}
+
+func TestDeadLettersStayUntilTheyAreWritten(t *testing.T) {
+	run := func(first, end int64, count int16) []sharestate.Run {
+		return []sharestate.Run{{First: first, End: end, Count: count}}
+	}
+	reset := jobsHead
+	reset.StateEpoch.Index++
+	rejected := sharestate.DeadLetterCount(2, true)
+
+	g := inTerm(t, NewGroup(1), Done, openJobs, Binary(&sharestate.Open{Head: jobsHead}),
+		Binary(&sharestate.Update{Head: jobsHead, Runs: run(0, 9, sharestate.Done), DeadLetters: run(3, 9, rejected)}),
+		Control(KindLogStart, LogStart{TP: jobs, Offset: 15}), Binary(&sharestate.Open{Head: reset}),
+		Binary(&sharestate.Update{Head: reset, DeadLetters: run(3, 5, sharestate.Done)}))
+	g = inTerm(t, g, Rejected, Binary(&sharestate.Drop{Head: reset}), Binary(&sharestate.Update{Head: reset, DeadLetters: run(50, 51, 1)}))
+	if got := g.SharePartitions.Get(reset.Key).DeadLetters; !slices.Equal(got, run(5, 9, rejected)) || g.stateVersion() != deadLettersStateVersion {
+		t.Errorf("%v in version %d", got, g.stateVersion())
+	}
+
+	inTerm(t, g, Done, Binary(&sharestate.Update{Head: reset, DeadLetters: run(5, 9, sharestate.Done)}), Binary(&sharestate.Drop{Head: reset}))
 }

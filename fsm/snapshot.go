@@ -100,7 +100,7 @@ func (g *Group) Encode() []byte {
 			b = g.Catalog.Transactions.AppendTo(b, g.transactionsEnv())
 		}
 	}
-	b = g.appendShares(b)
+	b = g.appendShares(b, version)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	return bytes.Clone(b) // checkpoints are kept, and the estimate may be three times too high
 }
@@ -112,6 +112,8 @@ func (g *Group) stateVersion() byte {
 	switch {
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < EvictionLevel) && g.ProtectsProducers:
 		return evictionStateVersion
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < DeadLetterLevel) && g.SharePartitions.HaveDeadLetters():
+		return deadLettersStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < ShareLevel) && g.hasShares():
 		return sharesStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < TransactionLevel) && g.knowsTransactions():

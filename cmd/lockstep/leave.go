@@ -126,7 +126,8 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) e
 			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
 		}
 		if len(r.Unsupported) > 0 {
-			fmt.Fprintf(w, "! node %d: its broker lacks share groups or some group configs: upgrade it to Kafka 4.3, or delete these share groups and the configs of these groups: %q\n", id, r.Unsupported)
+			fmt.Fprintf(w, "! node %d: its broker lacks share groups or some group configs: upgrade it to Kafka 4.4 and run kafka-features.sh upgrade, "+
+				"or delete those configs, such as errors.deadletterqueue.*; only if it has no share groups at all, delete these too: %q\n", id, r.Unsupported)
 		}
 		if r.Again > 0 {
 			fmt.Fprintf(w, "node %d: its broker will deliver up to %d records again that share groups have acknowledged\n", id, r.Again)

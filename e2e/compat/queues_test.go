@@ -100,7 +100,7 @@ func shareGroupsTool(ctx context.Context, r *compatRun) error {
 }
 
 func featuresTool(ctx context.Context, r *compatRun) error {
-	return r.prints(ctx, `metadata.version.*FinalizedVersionLevel: \d\.\d.*\n.*share.version.*FinalizedVersionLevel: 1`, "org.apache.kafka.tools.FeatureCommand", "describe")
+	return r.prints(ctx, `metadata.version.*FinalizedVersionLevel: \d\.\d.*\n.*share.version.*FinalizedVersionLevel: 2`, "org.apache.kafka.tools.FeatureCommand", "describe")
 }
 
 // springShares has a share listener copy a topic.

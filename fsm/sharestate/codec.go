@@ -18,8 +18,9 @@ import (
 //	runs    count; of each: distance from the end of the one before, length, delivery count
 //	drop    key, epoch, term
 //	open    as drop, then the start
-//	update  as drop, then runs
-//	state   count of share-partitions, sorted by key; of each: key, epoch, start, deleted offsets, runs
+//	update  as drop, then runs, then the runs of dead letters if there are any
+//	state   count of share-partitions, sorted by key; of each: key, epoch, start, deleted offsets, runs,
+//	        and from state version 15 on the runs of dead letters
 
 const (
 	minRunSize            = 3
@@ -79,7 +80,13 @@ func readRuns(r *codec.Reader) (runs []Run) {
 func (a *Open) Body() []byte { return codec.AppendNumbers(a.encode(), a.Start) }
 
 // Body implements Command.
-func (a *Update) Body() []byte { return appendRuns(a.encode(), a.Runs) }
+func (a *Update) Body() []byte {
+	b := appendRuns(a.encode(), a.Runs)
+	if len(a.DeadLetters) > 0 {
+		b = appendRuns(b, a.DeadLetters)
+	}
+	return b
+}
 
 // Body implements Command.
 func (a *Drop) Body() []byte { return a.encode() }
@@ -88,7 +95,18 @@ func (a *Drop) Body() []byte { return a.encode() }
 func ReadOpen(r *codec.Reader) *Open { return &Open{readHead(r), r.Int63("start")} }
 
 // ReadUpdate reads what Body wrote.
-func ReadUpdate(r *codec.Reader) *Update { return &Update{readHead(r), readRuns(r)} }
+func ReadUpdate(r *codec.Reader) *Update {
+	a := &Update{Head: readHead(r), Runs: readRuns(r)}
+	if r.Err != nil || len(r.Rest) == 0 {
+		return a
+	}
+
+	a.DeadLetters = readRuns(r)
+	if len(a.DeadLetters) == 0 {
+		r.Fail("an empty list of dead letters")
+	}
+	return a
+}
 
 // ReadDrop reads what Body wrote.
 func ReadDrop(r *codec.Reader) *Drop { return &Drop{readHead(r)} }
@@ -96,36 +114,44 @@ func ReadDrop(r *codec.Reader) *Drop { return &Drop{readHead(r)} }
 // Size estimates the bytes of AppendTo. It errs on the high side.
 func (qs SharePartitions) Size() (n int) {
 	for k, q := range qs.All() {
-		n += 64 + len(k.Group) + 12*len(q.Runs)
+		n += 64 + len(k.Group) + 12*(len(q.Runs)+len(q.DeadLetters))
 	}
 	return n
 }
 
 // AppendTo encodes all share-partitions.
-func (qs SharePartitions) AppendTo(b []byte) []byte {
+func (qs SharePartitions) AppendTo(b []byte, withDeadLetters bool) []byte {
 	all := maps.Collect(qs.All())
 	b = codec.AppendNumbers(b, int64(len(all)))
 	for _, k := range slices.SortedFunc(maps.Keys(all), Key.Compare) {
 		q := all[k]
 		b = appendRuns(codec.AppendNumbers(q.StateEpoch.AppendTo(k.appendTo(b)), q.Start, q.Deleted), q.Runs)
+		if withDeadLetters {
+			b = appendRuns(b, q.DeadLetters)
+		}
 	}
 	return b
 }
 
 // Read reads what AppendTo wrote. logOf reports false for a partition that is not open.
-func (qs SharePartitions) Read(r *codec.Reader, logOf func(partlog.TP) (Log, bool)) {
+func (qs SharePartitions) Read(r *codec.Reader, withDeadLetters bool, logOf func(partlog.TP) (Log, bool)) {
 	var last Key
 	for i := range r.Each("share-partitions", minSharePartitionSize) {
 		k := readKey(r)
 		q := &SharePartition{StateEpoch: ReadStateEpoch(r), Start: r.Int63("start"), Deleted: r.Int63("deleted offsets"), Runs: readRuns(r)}
+		if withDeadLetters {
+			q.DeadLetters = readRuns(r)
+		}
+
 		log, open := logOf(k.TP)
 		tidy := SharePartition{Start: max(q.Start, log.Start)}
 		tidy.raise(q.Runs)
+		tidy.updateDeadLetters(q.DeadLetters)
 		tidy.truncate(log.End)
 		switch {
 		case i > 0 && last.Compare(k) >= 0:
 			r.Fail("the share-partitions of %s are not sorted", k.TP)
-		case !open || tidy.Start != q.Start || !slices.Equal(tidy.Runs, q.Runs):
+		case !open || tidy.Start != q.Start || !slices.Equal(tidy.Runs, q.Runs) || !slices.Equal(tidy.DeadLetters, q.DeadLetters):
 			r.Fail("a share-partition does not fit the log of %s", k.TP)
 		}
 		qs.put(k, q)

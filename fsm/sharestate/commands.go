@@ -36,7 +36,7 @@ func (qs SharePartitions) All() iter.Seq2[Key, *SharePartition] {
 func (qs SharePartitions) Memory() int {
 	n := 256 * len(qs) // a partition's map
 	for k, q := range qs.All() {
-		n += 110 + len(k.Group) + 24*cap(q.Runs)
+		n += 126 + len(k.Group) + 24*(cap(q.Runs)+cap(q.DeadLetters))
 	}
 	return n
 }
@@ -50,6 +50,8 @@ func (qs SharePartitions) put(k Key, q *SharePartition) {
 
 // Log is a partition's committed log.
 type Log struct{ Start, End int64 }
+
+func (l Log) endsBefore(runs []Run) bool { return len(runs) > 0 && runs[len(runs)-1].End > l.End }
 
 // Head begins every command.
 type Head struct {
@@ -77,15 +79,18 @@ type Open struct {
 type Update struct {
 	Head
 	Runs []Run // in order, without overlap
+	// DeadLetters are added to those of the share-partition, or removed if their Count is Done. From feature level 11 on.
+	DeadLetters []Run
 }
 
-// Drop deletes a share-partition.
+// Drop deletes a share-partition whose dead letters are all written.
 type Drop struct{ Head }
 
 var (
 	errOtherTerm       = errors.New("it was decided in another term")
 	errOtherStateEpoch = errors.New("the share-partition was reset or deleted")
 	errBeyondLog       = errors.New("it names offsets beyond the log end offset")
+	errDeadLetters     = errors.New("the share-partition has dead letters to write")
 )
 
 // Apply applies a command of an entry with that term. After an error nothing has changed.
@@ -97,7 +102,11 @@ func (qs SharePartitions) Apply(term uint64, log Log, c Command) error {
 	q := qs.Get(h.Key)
 	if open, ok := c.(*Open); ok {
 		if q == nil || q.StateEpoch.Before(h.StateEpoch) {
-			qs.put(h.Key, &SharePartition{StateEpoch: h.StateEpoch, Start: min(max(open.Start, log.Start), log.End)})
+			next := &SharePartition{StateEpoch: h.StateEpoch, Start: min(max(open.Start, log.Start), log.End)}
+			if q != nil {
+				next.DeadLetters = q.DeadLetters
+			}
+			qs.put(h.Key, next)
 		}
 		return nil
 	}
@@ -106,11 +115,15 @@ func (qs SharePartitions) Apply(term uint64, log Log, c Command) error {
 	}
 	switch c := c.(type) {
 	case *Update:
-		if n := len(c.Runs); n > 0 && c.Runs[n-1].End > log.End {
+		if log.endsBefore(c.Runs) || log.endsBefore(c.DeadLetters) {
 			return errBeyondLog
 		}
 		q.raise(c.Runs)
+		q.updateDeadLetters(c.DeadLetters)
 	case *Drop:
+		if len(q.DeadLetters) > 0 {
+			return errDeadLetters
+		}
 		if delete(qs[h.TP], h.Group); len(qs[h.TP]) == 0 {
 			delete(qs, h.TP)
 		}

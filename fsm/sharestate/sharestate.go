@@ -37,6 +37,8 @@ type SharePartition struct {
 	Runs []Run
 	// Deleted counts the offsets that left the log before they were done.
 	Deleted int64
+	// DeadLetters are the records whose dead letters are not written yet, in order. They may lie below Start.
+	DeadLetters []Run
 }
 
 // DoneBelow counts the offsets between Start and end that are done.
@@ -51,8 +53,16 @@ func (q *SharePartition) DoneBelow(end int64) (n int64) {
 
 // raise merges runs into q.Runs, keeping each offset's higher delivery count. runs are sorted and do not overlap.
 func (q *SharePartition) raise(runs []Run) {
-	merged := make([]Run, 0, len(q.Runs)+len(runs))
-	old, at := q.Runs, q.Start
+	merged := highest(q.Runs, runs, q.Start)
+	if len(merged) > 0 && merged[0].First == q.Start && merged[0].Count == Done {
+		q.Start, merged = merged[0].End, merged[1:]
+	}
+	q.Runs = merged
+}
+
+// highest returns the higher Count of each offset, beginning at an offset.
+func highest(old, runs []Run, at int64) []Run {
+	merged := make([]Run, 0, len(old)+len(runs))
 	for len(old)+len(runs) > 0 {
 		a, endA := countAt(&old, at)
 		b, endB := countAt(&runs, at)
@@ -66,10 +76,7 @@ func (q *SharePartition) raise(runs []Run) {
 		}
 		at = r.End
 	}
-	if len(merged) > 0 && merged[0].First == q.Start && merged[0].Count == Done {
-		q.Start, merged = merged[0].End, merged[1:]
-	}
-	q.Runs = merged
+	return merged
 }
 
 // countAt returns the delivery count at an offset, and the offset at which it changes. It drops the runs below at.
@@ -93,8 +100,14 @@ func (q *SharePartition) raiseStart(offset int64) {
 
 func (q *SharePartition) truncate(end int64) {
 	q.Start = min(q.Start, end)
-	q.Runs = slices.DeleteFunc(q.Runs, func(r Run) bool { return r.First >= end })
-	if n := len(q.Runs); n > 0 {
-		q.Runs[n-1].End = min(q.Runs[n-1].End, end)
+	q.Runs = below(q.Runs, end)
+	q.DeadLetters = below(q.DeadLetters, end)
+}
+
+func below(runs []Run, end int64) []Run {
+	runs = slices.DeleteFunc(runs, func(r Run) bool { return r.First >= end })
+	if n := len(runs); n > 0 {
+		runs[n-1].End = min(runs[n-1].End, end)
 	}
+	return runs
 }

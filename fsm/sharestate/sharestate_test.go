@@ -15,7 +15,7 @@ var head = Head{Key: Key{"g", partlog.TP{Topic: 1}}, StateEpoch: StateEpoch{0, 5
 func read(raw []byte, log Log) (SharePartitions, error) {
 	return codec.ReadWhole(raw, func(r *codec.Reader) SharePartitions {
 		qs := make(SharePartitions)
-		qs.Read(r, func(partlog.TP) (Log, bool) { return log, true })
+		qs.Read(r, true, func(partlog.TP) (Log, bool) { return log, true })
 		return qs
 	})
 }
@@ -64,7 +64,7 @@ func TestQueueEqualsCountsOfEachOffset(t *testing.T) {
 				}
 			}
 			if err == nil {
-				qs, err = read(qs.AppendTo(nil), log)
+				qs, err = read(qs.AppendTo(nil, true), log)
 			}
 		}
 		if err != nil {
@@ -82,14 +82,14 @@ func TestStampsAndTerms(t *testing.T) {
 		err   error
 		start int64 // -1: no queue
 	}{
-		{&Update{head, done}, errOtherStateEpoch, -1},
+		{&Update{head, done, nil}, errOtherStateEpoch, -1},
 		{&Open{head, 0}, nil, 10},
 		{&Open{head, 50}, nil, 10},
 		{&Open{older, 50}, nil, 10},
-		{&Update{older, done}, errOtherStateEpoch, 10},
-		{&Update{otherTerm, done}, errOtherTerm, 10},
-		{&Update{head, []Run{{10, 101, Done}}}, errBeyondLog, 10},
-		{&Update{head, done}, nil, 30},
+		{&Update{older, done, nil}, errOtherStateEpoch, 10},
+		{&Update{otherTerm, done, nil}, errOtherTerm, 10},
+		{&Update{head, []Run{{10, 101, Done}}, nil}, errBeyondLog, 10},
+		{&Update{head, done, nil}, nil, 30},
 		{&Open{recovered, 1000}, nil, 100},
 		{&Drop{head}, errOtherStateEpoch, 100},
 		{&Drop{recovered}, nil, -1},
@@ -107,20 +107,20 @@ func TestStampsAndTerms(t *testing.T) {
 // What can be read has one encoding, and no command makes a state that cannot be read.
 func FuzzQueues(f *testing.F) {
 	log := Log{10, 100}
-	state := SharePartitions{head.TP: {"g": {StateEpoch: head.StateEpoch, Start: 12, Runs: []Run{{14, 20, 1}}}}}.AppendTo(nil)
-	for _, c := range []Command{&Open{head, 3}, &Update{head, []Run{{5, 15, Done}, {18, 30, 2}}}, &Drop{head}} {
+	state := SharePartitions{head.TP: {"g": {StateEpoch: head.StateEpoch, Start: 12, Runs: []Run{{14, 20, 1}}}}}.AppendTo(nil, true)
+	for _, c := range []Command{&Open{head, 3}, &Update{head, []Run{{5, 15, Done}, {18, 30, 2}}, nil}, &Update{head, nil, []Run{{5, 15, 3}}}, &Drop{head}} {
 		f.Add(state, c.Body())
 	}
 	f.Fuzz(func(t *testing.T, state, body []byte) {
 		qs, err := read(state, log)
 		if err != nil {
 			return
-		} else if !bytes.Equal(qs.AppendTo(nil), state) {
+		} else if !bytes.Equal(qs.AppendTo(nil, true), state) {
 			t.Fatal("the state is encoded differently")
 		}
 		apply := func(c Command, err error) {
 			if err == nil && qs.Apply(2, log, c) == nil {
-				if _, err := read(qs.AppendTo(nil), log); err != nil || !bytes.Equal(c.Body(), body) {
+				if _, err := read(qs.AppendTo(nil, true), log); err != nil || !bytes.Equal(c.Body(), body) {
 					t.Fatalf("after %+v: %v", c, err)
 				}
 			}

@@ -32,6 +32,9 @@ func (c *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) err
 // submitAdoption enters a topic in the catalog (the replicated metadata). Large sets of offsets are sent first, in parts. After
 // an error, the next reservation of a topic id discards the parts.
 func (c *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
+	if err := c.checkDeadLettersKnown(ctx, command.GroupConfigs); err != nil {
+		return err
+	}
 	if err := c.MayEnter(ctx, command.Offsets); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAdoptable, err)
 	}

@@ -109,6 +109,10 @@ func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload
 }
 
 func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
+	if err := c.checkDeadLettersWritten(); err != nil && !o.Backup {
+		return LeaveReport{Error: err.Error()}
+	}
+
 	ctx, cancel := stall.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 

@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/mutant"
 )
@@ -67,7 +68,8 @@ type clusterState struct {
 	*Catalog
 	at      time.Time
 	logs    map[fsm.TP]Log
-	missing error // why some logs are not there
+	missing error          // why some logs are not there
+	shares  map[fsm.TP]Log // for the start offsets of share groups
 }
 
 // clusterState returns a state whose log starts were all read before its catalog. A consumer may commit, and then delete
@@ -117,22 +119,52 @@ func readClusterState(ctx context.Context, cluster Cluster) (c *clusterState, er
 	if mutant.On(mutant.EndsBeforeCatalog) {
 		c.logs, c.missing = cluster.Logs(ctx)
 	}
-	if c.Catalog, err = cluster.Catalog(ctx); err == nil && c.logs == nil {
+
+	c.Catalog, err = cluster.Catalog(ctx)
+	if err == nil && c.hasDeadLetterTopics() {
+		// A start offset refers to dead letters in another partition, whose topic may be new. So it is read before both.
+		early, cancel := context.WithTimeout(ctx, clusterTimeout/4)
+		c.shares, _ = cluster.Logs(early) // shareOffsets makes up for missing partitions
+		cancel()
+
+		c.Catalog, err = cluster.Catalog(ctx)
+	}
+
+	if err == nil && c.logs == nil {
 		c.logs, c.missing = cluster.Logs(ctx)
 	}
+	if c.shares == nil {
+		c.shares = c.logs
+	}
 	return c, err
+}
+
+func (c *Catalog) hasDeadLetterTopics() bool {
+	for _, config := range c.State.GroupConfigs {
+		if config[groupconfig.DeadLetterTopic] != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // shareOffsets returns the share groups' start offsets. A partition whose leader did not respond keeps the last ones.
 func (c *clusterState) shareOffsets(last map[format.GroupPlace]int64) map[format.GroupPlace]int64 {
 	all := cloneMap(last)
 	maps.DeleteFunc(all, func(at format.GroupPlace, _ int64) bool {
-		_, responded := c.logs[fsm.TP(at.Place)]
+		_, responded := c.shares[fsm.TP(at.Place)]
 		return responded || c.State.Topics[at.Topic].Partitions == 0
 	})
-	for tp, log := range c.logs {
-		for _, q := range log.ShareOffsets {
-			all[format.GroupPlace{Group: q.Key, Place: format.Place(tp)}] = q.Value
+
+	// Without any start offset a restored group would skip its backlog, so one that was read late is better than none.
+	for _, logs := range []map[fsm.TP]Log{c.shares, c.logs} {
+		for tp, log := range logs {
+			for _, q := range log.ShareOffsets {
+				at := format.GroupPlace{Group: q.Key, Place: format.Place(tp)}
+				if _, has := all[at]; !has && c.State.Topics[tp.Topic].Partitions > 0 {
+					all[at] = q.Value
+				}
+			}
 		}
 	}
 	return all

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/kafkaconfig"
 )
 
 // HasPermissive reports whether a topic's own config has the overrides that Lockstep sets (permissive) and SetOwnTopicConfig
@@ -26,7 +28,8 @@ func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[stri
 	}
 	config := make(map[string]*string)
 	for n := range has {
-		if passedOn[n] || n == timestampDifference.name || slices.ContainsFunc(permissive, func(s setting) bool { return s.name == n }) {
+		if passedOn[n] || n == timestampDifference.name || n == kafkaconfig.DeadLetterEnable ||
+			slices.ContainsFunc(permissive, func(s setting) bool { return s.name == n }) {
 			config[n] = nil
 		}
 	}

@@ -4,6 +4,7 @@ package kafkaconfig
 const (
 	CleanupPolicy            = "cleanup.policy"
 	CompressionType          = "compression.type"
+	DeadLetterEnable         = "errors.deadletterqueue.group.enable"
 	DeleteRetentionMs        = "delete.retention.ms"
 	MaxCompactionLagMs       = "max.compaction.lag.ms"
 	MaxMessageBytes          = "max.message.bytes"

@@ -131,7 +131,9 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	if n.access, err = n.newAccess(); err != nil {
 		return err
 	}
-	n.connectParts(n.partsConfig(nodeCfg.Groups, output))
+	ofParts := n.partsConfig(nodeCfg.Groups, output)
+	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
+	n.connectParts(ofParts)
 	n.gate = n.newGate()
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,

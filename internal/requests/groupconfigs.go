@@ -30,6 +30,8 @@ func (c *Requests) AlterGroupConfig(ctx context.Context, group string, set map[s
 	switch {
 	case !c.view.AwaitFeatureLevel(ctx, fsm.ShareLevel):
 		return proxy.Errorf(kerr.InvalidRequest, "group configs need every node to be upgraded; lockstep status names their versions")
+	case set[groupconfig.DeadLetterTopic] != "" && !c.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel):
+		return proxy.Errorf(kerr.InvalidConfig, "dead-letter topics need every node to be upgraded; lockstep status names their versions")
 	case len(set) > 0 && c.cfg.GroupSettings().Full && c.GroupConfig(group).Own == nil:
 		return proxy.Errorf(kerr.PolicyViolation, "the cluster has no room for the configs of another group: delete unused groups and their configs")
 	}

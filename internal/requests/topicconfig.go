@@ -63,7 +63,11 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 // leads partitions. before is nil for a new topic.
 func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
 	news := ""
+	level := 1
 	switch policy, own := config[kafkaconfig.CleanupPolicy]; {
+	case config[kafkaconfig.DeadLetterEnable] != "":
+		news = kafkaconfig.DeadLetterEnable
+		level = fsm.DeadLetterLevel
 	case before != nil && broker.NamesCompact(config) != broker.NamesCompact(before):
 		news = "a change to or from cleanup.policy=compact"
 	case own && strings.TrimSpace(policy) == "":
@@ -71,7 +75,7 @@ func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[st
 	case config[kafkaconfig.TimestampType] == "LogAppendTime":
 		news = "message.timestamp.type=LogAppendTime"
 	}
-	if news == "" || c.view.AwaitFeatureLevel(ctx, 1) {
+	if news == "" || c.view.AwaitFeatureLevel(ctx, level) {
 		return nil
 	}
 	return &proxy.KafkaError{Code: kerr.InvalidConfig.Code,

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -177,8 +178,8 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		i.ResourceType, i.ResourceName = res.kind, nameOf(res)
 		a.ResourceType, a.ResourceName = res.kind, nameOf(res)
 		for _, e := range res.edits {
-			if res.kind == kmsg.ConfigResourceTypeTopic && topicsettings.Retired(e.Name) {
-				continue // the node validates it, because Kafka 4 would refuse it
+			if res.kind == kmsg.ConfigResourceTypeTopic && (topicsettings.Retired(e.Name) || e.Name == kafkaconfig.DeadLetterEnable) {
+				continue // the node validates it, because some releases of Kafka would refuse it
 			}
 			i.Configs = append(i.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: e.Name, Op: e.Op, Value: e.Value})
 			a.Configs = append(a.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: e.Name, Value: e.Value})

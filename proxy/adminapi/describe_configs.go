@@ -69,6 +69,7 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 	if err != nil {
 		return nil, r.BrokerFailed(err)
 	}
+	addDeadLetterConfig(r.Cluster.View(), &brokerReq, got)
 	resp.Resources = append(resp.Resources, shownConfigs(r, got.Resources, brokerID, req.IncludeSynonyms)...)
 	return resp, nil
 }

@@ -43,7 +43,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	if v.MetadataVersion > 0 {
 		add("metadata.version", v.MetadataVersion)
 	}
-	add("share.version", on[mayHaveLevel(v, kafkawire.ShareLevel)])
+	add("share.version", on[mayHaveLevel(v, kafkawire.ShareLevel)]+on[mayHaveLevel(v, kafkawire.DeadLetterLevel)])
 	add("streams.version", on[mayHaveLevel(v, kafkawire.StreamsLevel)])
 	add("transaction.version", 1)
 	return resp, nil

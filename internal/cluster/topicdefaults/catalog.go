@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
@@ -127,7 +128,7 @@ func (d *Defaults) record(ctx context.Context) {
 // restore sets the cluster-wide configs that are missing from has, the local broker's dynamic defaults, and reports whether it
 // tried. It never deletes a config, because that could shorten the retention.
 func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bool) {
-	if kept, _, _ := d.readCatalog(); len(missingEdits(kept.Set, has)) == 0 {
+	if kept, _, _ := d.readCatalog(); len(missingEdits(d.knownHere(kept.Set), has)) == 0 {
 		d.refused.Set("")
 		return false
 	}
@@ -138,7 +139,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 		return true
 	}
 	var refused []string
-	for _, edit := range missingEdits(kept.Set, has) { // one by one, so that a rejected config does not block the rest
+	for _, edit := range missingEdits(d.knownHere(kept.Set), has) { // one by one, so that a rejected config does not block the rest
 		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
 		case err == nil:
 			d.cfg.Logger.Info("gave the broker a default of the cluster", "setting", edit.Name)
@@ -150,6 +151,18 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 	}
 	d.refused.Set(strings.Join(refused, ", "))
 	return true
+}
+
+// knownHere leaves out the settings of dead letters if the broker is older than they are. It would accept them and never show
+// them, and so be given them again and again.
+func (d *Defaults) knownHere(set map[string]string) map[string]string {
+	set = maps.Clone(set)
+	for _, name := range []string{groupconfig.DeadLetterPrefix, groupconfig.DeadLetterAutoCreate} {
+		if _, known := d.State().Own[name]; !known {
+			delete(set, name)
+		}
+	}
+	return set
 }
 
 // Warnings returns the messages for lockstep status. Any goroutine.

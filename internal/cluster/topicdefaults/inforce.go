@@ -22,6 +22,16 @@ type report struct {
 	Dynamic map[string]string `json:"dynamic,omitempty"`
 }
 
+// has reports whether the broker is known to have a dynamic default. An empty value is a value too.
+func (r *report) has(name, value string) bool {
+	if r == nil {
+		return false
+	}
+
+	own, set := r.Dynamic[name]
+	return set && own == value
+}
+
 // knowledge is the input for computing the defaults: kept is the catalog's copy (Set: cluster-wide dynamic configs; InForce:
 // the effective values), and nodes has each broker's settings.
 type knowledge struct {
@@ -52,7 +62,7 @@ func (k knowledge) settingsOf(node int32) map[string]string {
 	maps.Copy(out, k.nodes[node])
 	for name, value := range k.kept.Set {
 		r := k.reports[node]
-		if topics, ok := synonyms.TopicSettingOf(name); ok && (r == nil || r.Dynamic[name] != value) {
+		if topics, ok := synonyms.TopicSettingOf(name); ok && !r.has(name, value) {
 			out[topics] = strings.TrimSpace(value)
 		}
 	}

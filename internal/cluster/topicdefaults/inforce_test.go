@@ -95,3 +95,11 @@ func TestEdited(t *testing.T) {
 		t.Errorf("after a reset: %+v", d)
 	}
 }
+
+func TestEmptyDeadLetterPrefixHoldsWithOlderBrokers(t *testing.T) {
+	const prefix = "errors.deadletterqueue.topic.name.prefix"
+	all, _ := knowing(fsm.Defaults{Set: map[string]string{prefix: ""}}, "retention.ms", "5", "5", "5").defaults()
+	if value, set := all[prefix]; !set || value != "" {
+		t.Errorf("the defaults are %v", all)
+	}
+}

@@ -36,7 +36,7 @@ type acquisition struct {
 // acquire locks the lowest available records for a request, as far as they were read ahead, and reports whether there
 // were any. It starts the next read.
 func (q *served) acquire(f *fetch, most int64) bool {
-	a := acquisition{q: q, f: f, most: min(most, f.records), room: q.rules.maxLocks - q.undone.inFlight()}
+	a := acquisition{q: q, f: f, most: min(most, f.records), room: q.room()}
 	for i := range q.undone {
 		if s := &q.undone[i]; s.available() && !a.takeFrom(s) {
 			break

@@ -42,7 +42,7 @@ func (m *Manager) backlogs() (all []monitor.Backlog) {
 }
 
 func (q *served) hasBacklog() bool {
-	readable, room := q.of.committedLog(q.rules.committed).readable, q.undone.inFlight() < q.rules.maxLocks
+	readable, room := q.of.committedLog(q.rules.committed).readable, q.room() > 0
 	return slices.ContainsFunc(q.undone, func(s stretch) bool { return s.available() && s.First < readable && (s.count > 0 || room) })
 }
 

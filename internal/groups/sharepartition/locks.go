@@ -31,6 +31,8 @@ func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, respond 
 			q.expireAt(until)
 		case proxy.AckRelease:
 			s.release(part, q.rules.limit)
+		case proxy.AckReject:
+			s.giveUp(part, true)
 		default:
 			s.done(part.offsets)
 		}

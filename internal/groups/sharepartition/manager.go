@@ -17,6 +17,7 @@ import (
 	"lockstep/fsm/sharestate"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/deadletter"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/timesearch"
@@ -30,6 +31,8 @@ type Config struct {
 	Self    int32
 	Broker  Broker
 	Applier Applier
+	// DeadLetters reaches the dead-letter topics.
+	DeadLetters deadletter.Cluster
 	// ReadAheadBytes bounds the batches in memory, of all partitions together.
 	ReadAheadBytes int
 	// Linearizable makes a quorum check before each delivery, instead of relying on the leader's read lease.
@@ -64,6 +67,7 @@ type View interface {
 // Requests confirms that what this node reads is current (requests.Requests).
 type Requests interface {
 	CatalogCurrent(ctx context.Context) error
+	UpToDate(ctx context.Context) error
 	ConfirmLeader(ctx context.Context, group uint32) error
 	GroupConfig(group string) groupconfig.Config
 }
@@ -77,7 +81,8 @@ type Manager struct {
 	requests Requests
 	metrics  metrics
 	report   watch.Value[report]
-	arrivals sync.Map // *arrival by logEnd
+	arrivals sync.Map      // *arrival by logEnd
+	rounds   chan struct{} // has an element for each round of dead letters that is under way
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -91,6 +96,7 @@ type Manager struct {
 	chunks     list.List // of *chunk; the one that was used last is at the back
 	chunkBytes int
 	losses     map[sharestate.Key]*losses
+	writers    map[sharestate.Key]*letterWriter
 }
 
 // askTimeout bounds a request to other nodes. It outlasts an election, and ends before clients' timeouts.
@@ -99,7 +105,8 @@ const askTimeout = 4 * time.Second
 // New returns a Manager that serves nothing until Open. It registers its peer call, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, v View, r Requests) *Manager {
 	m := &Manager{cfg: cfg, log: cfg.Logger.Named("queues"), node: n, view: v, requests: r, metrics: newMetrics(),
-		partitions: make(map[fsm.TP]*partition), losses: make(map[sharestate.Key]*losses)}
+		partitions: make(map[fsm.TP]*partition), losses: make(map[sharestate.Key]*losses),
+		writers: make(map[sharestate.Key]*letterWriter), rounds: make(chan struct{}, roundsAtOnce)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodSharePositions, peercall.Handler("a request for share-partitions", m.handlePositions))
 	return m

@@ -59,17 +59,33 @@ func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map
 				continue
 			}
 			p := proxy.SharePosition{Topic: o.topic, Partition: k.TP.Partition, Start: o.start.Offset, Lag: -1}
-			if q := s.SharePartitions.Get(k); q != nil && !q.StateEpoch.Before(o.start.StateEpoch) {
+			q := s.SharePartitions.Get(k)
+			if q != nil && !q.StateEpoch.Before(o.start.StateEpoch) {
 				p.Start, p.Done = q.Start, q.DoneBelow(log.End)
 			}
 			if p.Start != consumers.Undecided {
 				p.Start = max(p.Start, log.Start)
 				p.Lag = max(log.End-p.Start-p.Done, 0)
+				includeDeadLetters(&p, q, log)
 			}
 			all[k] = p
 		}
 	})
 	return all
+}
+
+// includeDeadLetters shows records as unfinished while their dead letters are unwritten, as Kafka does. A backup and
+// lockstep leave carry only the start offset, so these records are delivered again there, and not lost.
+func includeDeadLetters(p *proxy.SharePosition, q *sharestate.SharePartition, log sharestate.Log) {
+	if q == nil {
+		return
+	}
+
+	if first, n := q.DeadLettersFrom(log.Start); n > 0 {
+		p.Start = min(p.Start, first)
+		p.Lag = min(p.Lag+n, log.End-p.Start)
+		p.Done = log.End - p.Start - p.Lag
+	}
 }
 
 // LedPositions returns a share group's positions (all groups' if name is nil) in a Raft group that this node leads. They reflect

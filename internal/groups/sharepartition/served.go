@@ -45,6 +45,8 @@ type served struct {
 	undone undone        // nil until loaded, and after end
 	start  int64         // as last read from the state machine
 
+	deadLetters int64 // that are unwritten, likewise
+
 	waiting  []*fetch // the oldest first
 	missed   missed
 	users    int // sessions
@@ -174,6 +176,7 @@ func (q *served) current() bool {
 		stored := s.SharePartitions.Get(q.Key)
 		if same = same && stored != nil && stored.StateEpoch == q.StateEpoch && stored.Start >= q.start; same {
 			q.start = stored.Start
+			_, q.deadLetters = stored.DeadLettersFrom(0)
 			q.undone.dropBelow(q.start)
 		}
 	})
@@ -182,6 +185,9 @@ func (q *served) current() bool {
 	}
 	return same
 }
+
+// room returns how many records may get their first delivery. Unwritten dead letters count as locks, which bounds their state.
+func (q *served) room() int64 { return q.rules.maxLocks - q.undone.inFlight() - q.deadLetters }
 
 // end unloads the share-partition: it drops the locks and fails the waiting requests. It is idempotent.
 func (q *served) end() {

@@ -17,7 +17,7 @@ import (
 
 const (
 	upkeepEvery = 2 * time.Second
-	// stuckAfter is how long reads may fail before status says so.
+	// stuckAfter is how long reads or dead letters may fail before status says so.
 	stuckAfter = 30 * time.Second
 )
 
@@ -59,6 +59,7 @@ func (m *Manager) upkeep() {
 				continue
 			}
 			m.dropOutdated(g, at)
+			m.resumeDeadLetters(g)
 			for k, p := range positionsIn(g, entries) {
 				lag[monitor.ShownGroup(k.Group)] += max(p.Lag, 0)
 			}
@@ -77,7 +78,9 @@ func (m *Manager) dropOutdated(g *raftnode.Group, reached sharestate.StateEpoch)
 	term := termOf(g)
 	g.Read(func(s *fsm.Group) {
 		for k, q := range s.SharePartitions.All() {
-			heads = append(heads, sharestate.Head{Key: k, StateEpoch: q.StateEpoch, Term: term})
+			if len(q.DeadLetters) == 0 {
+				heads = append(heads, sharestate.Head{Key: k, StateEpoch: q.StateEpoch, Term: term})
+			}
 		}
 	})
 	m.node.Catalog().Read(func(s *fsm.Group) {
@@ -137,6 +140,7 @@ func (m *Manager) newReport(lag map[string]int64) (r report) {
 			break
 		}
 	}
+	r.problems = append(r.problems, m.stuckDeadLetters()...)
 	return r
 }
 

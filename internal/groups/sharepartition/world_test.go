@@ -37,13 +37,14 @@ type world struct {
 	compacted bool
 	waiters   []func()
 	reading   func() // is called in each read
+	dead      deadLetterTopic
 }
 
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{reading: func() {}}
 		w.Rig = clustertest.Linked(t, func(c *clustertest.Config) {
-			c.Offsets.SharePartitions = sharepartition.Config{Broker: w, Applier: w, ReadAheadBytes: 64 << 10}
+			c.Offsets.SharePartitions = sharepartition.Config{Broker: w, Applier: w, DeadLetters: deadLetterCluster{w}, ReadAheadBytes: 64 << 10}
 		})
 		w.LevelIs(w.Members[1], fsm.FeatureLevel)
 		w.topic = w.Create(w.Members[2], "jobs", 2)

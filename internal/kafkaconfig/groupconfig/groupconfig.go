@@ -69,6 +69,9 @@ var choices = map[string][]string{
 	OffsetReset:    {"latest", "earliest"},
 	IsolationLevel: {"read_uncommitted", "read_committed"},
 	Renewal:        {"true", "false"},
+
+	DeadLetterCopy:  {"false", "true"},
+	DeadLetterTopic: {""}, // or any name
 }
 
 // Names returns all configs, sorted.
@@ -81,7 +84,7 @@ func Type(name string) kmsg.ConfigType {
 	switch _, number := numbers[name]; {
 	case number:
 		return kmsg.ConfigTypeInt
-	case name == Renewal:
+	case name == Renewal, name == DeadLetterCopy:
 		return kmsg.ConfigTypeBoolean
 	case choices[name] != nil:
 		return kmsg.ConfigTypeString
@@ -99,7 +102,7 @@ func boundSetting(name, bound string) string {
 
 // BrokerSettings returns the brokers' settings that a Config reads.
 func BrokerSettings() []string {
-	all := []string{maxSessions}
+	all := []string{maxSessions, DeadLetterPrefix, DeadLetterAutoCreate}
 	for kind := range maxMembers {
 		all = append(all, maxMembersSetting(kind))
 	}
@@ -163,6 +166,10 @@ func (c Config) MaxSessions() int { return number(c.Brokers[maxSessions], 2_000)
 // Read validates a value, and returns it as it is stored.
 func (c Config) Read(name, value string) (string, error) {
 	value = strings.TrimSpace(value)
+	if name == DeadLetterTopic {
+		return readDeadLetterTopic(value)
+	}
+
 	switch Type(name) {
 	case 0:
 		return "", fmt.Errorf("unknown group config name: %.100s", name)

@@ -8,6 +8,7 @@ func TestRead(t *testing.T) {
 		{LockDuration, " +1000 ", "1000"}, {LockDuration, "999", ""}, {LockDuration, "60001", ""}, {DeliveryLimit, "2.5", ""},
 		{Renewal, "FALSE", "false"}, {IsolationLevel, "read_committed", "read_committed"}, {IsolationLevel, "by_duration:P1D", ""},
 		{OffsetReset, "by_duration:P1D", "by_duration:P1D"}, {OffsetReset, "none", ""}, {"streams.num.standby.replicas", "3", ""}, {"retention.ms", "1", ""},
+		{DeadLetterTopic, " jobs ", "jobs"}, {DeadLetterTopic, "__jobs", ""}, {DeadLetterCopy, "TRUE", "true"}, {DeadLetterCopy, "1", ""},
 	} {
 		if got, err := c.Read(tc.name, tc.value); got != tc.stored || (err != nil) != (got == "") {
 			t.Errorf("%s=%q: %q, %v", tc.name, tc.value, got, err)

@@ -27,6 +27,7 @@ var definitions = map[string]definition{
 	"compression.type":                        {"producer", oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer")},
 	"compression.zstd.level":                  {"3", number(-131072, 22)},
 	"delete.retention.ms":                     {"86400000", number(0, math.MaxInt64)},
+	"errors.deadletterqueue.group.enable":     {"false", boolean},
 	"file.delete.delay.ms":                    {"60000", number(0, math.MaxInt64)},
 	"flush.messages":                          {forever, number(1, math.MaxInt64)},
 	"flush.ms":                                {forever, number(0, math.MaxInt64)},

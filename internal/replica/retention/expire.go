@@ -37,7 +37,8 @@ type partitionLog struct {
 	stable    int64      // committed
 	compacted bool
 
-	transactions bool // the log has had transactions
+	transactions bool  // the log has had transactions
+	deadLetter   int64 // see firstDeadLetter
 }
 
 // piece is a stretch of a log that ends at an offset, and its size.
@@ -54,6 +55,7 @@ type readings struct {
 
 	waitingSinceMs int64 // since when retention waits for a peer to copy the log; 0: it does not
 	advancedMs     int64 // when that peer was last seen to make progress
+	heldSinceMs    int64 // since when it waits for a dead letter; 0: it does not
 }
 
 type sizing struct {

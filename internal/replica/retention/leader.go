@@ -97,7 +97,7 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 			spans = []fsm.Span{fsm.UnreadSpan(p.NextOffset, s.ClockMs)}
 		}
 		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans,
-			stable: p.StableOffset(), transactions: p.HadTransactions() || o.Adopted.Unhashed(tp.Partition) > 0})
+			stable: p.StableOffset(), deadLetter: firstDeadLetter(s, tp), transactions: p.HadTransactions() || o.Adopted.Unhashed(tp.Partition) > 0})
 	}
 	return logs
 }
@@ -111,6 +111,10 @@ func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
 	}
 	x.compacted = l.e.cfg.Applier.Compacted(x.tp.Topic)
 	start, readErr := x.newStart(ctx)
+	if x.waitsForDeadLetter(start, l.e.cfg.Copies) {
+		start = x.deadLetter
+		readErr = nil // reading on would delete no more
+	}
 	if x.waitsForClock() {
 		l.needsClock.Store(true)
 	}
