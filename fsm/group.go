@@ -37,11 +37,12 @@ type Result struct {
 	Code    int16  // Kafka error code if Rejected
 	Message string // why, if Rejected
 
-	TP         TP     // KindAppend, KindLogStart, KindTruncate
-	BaseOffset int64  // Appended, Duplicate; KindLogStart: the log start offset; KindTruncate: the log end offset
-	Count      int32  // Appended, Duplicate: how many offsets the batch takes
-	Hash       uint64 // Done of KindTruncate: Partition.Hash of the log below BaseOffset
-	Sequence   int32  // Done of KindTruncate: the applier's next sequence
+	TP         TP    // KindAppend, KindLogStart, KindTruncate
+	BaseOffset int64 // Appended, Duplicate; KindLogStart: the log start offset; KindTruncate: the log end offset
+	Count      int32 // Appended, Duplicate: how many offsets the batch takes
+	LogStart   int64 // Appended, Duplicate: the partition's log start offset
+
+	Truncated partlog.HashPoint // Done of KindTruncate: the new end of the log
 
 	Transaction *TransactionResult // of commands about transactions
 

@@ -99,7 +99,7 @@ func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 	if !ok {
 		return g.notOpen(a.tp)
 	}
-	r := Result{TP: a.tp, BaseOffset: p.NextOffset, PartCount: int32(a.parts())}
+	r := Result{TP: a.tp, BaseOffset: p.NextOffset, LogStart: p.LogStart, PartCount: int32(a.parts())}
 	for i := range a.parts() {
 		s := a.sender(i)
 		part := p.judge(s, r.EndOffset(), g.ClockMs)

@@ -73,7 +73,7 @@ func (p *Partition) setEnd(end partlog.Position) {
 
 // admit validates a client's batch. If the verdict is Appended, the caller must append it.
 func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
-	r := Result{Kind: KindAppend, TP: p.TP}
+	r := Result{Kind: KindAppend, TP: p.TP, LogStart: p.LogStart}
 	if why := invalidReason(b, false); why != "" {
 		r.Verdict, r.Code, r.Message = Rejected, kerr.InvalidRecord.Code, why
 		return r

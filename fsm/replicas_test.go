@@ -118,7 +118,7 @@ func applyTo(t *testing.T, g *Group, index uint64, data []byte) Applied {
 
 // show formats a result without its pointers.
 func show(r *Result) string {
-	return fmt.Sprint(r.Kind, r.Verdict, r.Code, r.Message, r.TP, r.BaseOffset, r.Count, r.Hash,
+	return fmt.Sprint(r.Kind, r.Verdict, r.Code, r.Message, r.TP, r.BaseOffset, r.Count, r.LogStart, r.Truncated,
 		r.Partitions, r.Topic, r.FirstProducerID)
 }
 

@@ -94,7 +94,8 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 	if !ok {
 		return g.notOpen(a.tp)
 	}
-	r, b := Result{TP: a.tp}, a.batch
+	r := Result{TP: a.tp, LogStart: p.LogStart}
+	b := a.batch
 	code, why := p.transactions.refuses(a.Transaction)
 	if invalid := invalidReason(b, true); invalid != "" {
 		code, why = kerr.InvalidRecord.Code, invalid

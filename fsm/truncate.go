@@ -107,7 +107,8 @@ func (g *Group) truncate(a *Truncate) Result {
 	if r.Verdict != Rejected {
 		p.truncate(a, g.Index)
 		g.SharePartitions.Fit(a.TP, p.log())
-		r.BaseOffset, r.Hash, r.Sequence = p.NextOffset, p.Hash, p.Sequence
+		r.BaseOffset = p.NextOffset
+		r.Truncated = partlog.HashPoint{Offset: p.NextOffset, Hash: p.Hash, Sequence: p.Sequence}
 	}
 	r.TP = a.TP
 	return r

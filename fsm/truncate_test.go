@@ -61,7 +61,7 @@ func TestTruncateRestoresThePartition(t *testing.T) {
 	m.expectRejected("another partition", Control(KindTruncate, c), kerr.UnknownTopicOrPartition.Code)
 
 	r := m.applyOne(m.truncateAt(index, refused, want.Hash))
-	if r.Verdict != Done || r.TP != testTP || r.BaseOffset != 5 || r.Hash != want.Hash {
+	if r.Verdict != Done || r.TP != testTP || r.BaseOffset != 5 || r.Truncated.Hash != want.Hash {
 		t.Fatalf("%+v", r)
 	}
 	p := m.Partitions[testTP]

@@ -43,6 +43,8 @@ type brokerWaiter struct {
 	batch   committedBatch
 	since   time.Time // when it was committed
 
+	logStart int64 // the partition's log start offset at the commit
+
 	// guarded by the mu of brokerWaiters
 	notHere     bool      // the local broker will never confirm the batch
 	remoteSince time.Time // when it began to wait for a remote broker; zero if it does not
@@ -168,7 +170,7 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 			continue
 		}
 		for _, a := range w.appends {
-			a.acknowledge()
+			a.acknowledge(w.logStart)
 		}
 	}
 }

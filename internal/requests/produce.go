@@ -68,8 +68,8 @@ func (a *pendingAppend) respond(r proxy.AppendResult) {
 	}
 }
 
-func (a *pendingAppend) acknowledge() {
-	a.respond(proxy.AppendResult{BaseOffset: a.Result.BaseOffset, LogStartOffset: -1})
+func (a *pendingAppend) acknowledge(logStart int64) {
+	a.respond(proxy.AppendResult{BaseOffset: a.Result.BaseOffset, LogStartOffset: logStart})
 }
 
 // unknown responds for a batch that is or may be in the log. REQUEST_TIMED_OUT is the only error for that: after any
@@ -182,14 +182,15 @@ func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stor
 			continue
 		}
 		end := b.Result.BaseOffset + int64(b.Batch.Count())
-		ga.respondWhenVisible(&brokerWaiter{appends: []*pendingAppend{a}, since: now, batch: committedBatch{TP: r.TP, End: end, At: r.At}}, func() {})
+		original := committedBatch{TP: r.TP, End: end, At: r.At}
+		ga.respondWhenVisible(&brokerWaiter{appends: []*pendingAppend{a}, since: now, batch: original, logStart: r.LogStart}, func() {})
 	}
 	if r.Verdict != fsm.Appended {
 		stored()
 		return
 	}
 	batch := committedBatch{TP: r.TP, End: r.EndOffset(), At: r.At}
-	ga.respondWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind != fsm.KindAppendMerged, since: now, batch: batch}, stored)
+	ga.respondWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind != fsm.KindAppendMerged, since: now, batch: batch, logStart: r.LogStart}, stored)
 }
 
 // respondWhenVisible responds once this node's broker has the committed batch.
@@ -213,7 +214,7 @@ func (ga *groupAppends) respondWhenVisible(w *brokerWaiter, stored func()) {
 				continue
 			}
 			ga.c.stages.visible.Observe(waited)
-			a.acknowledge()
+			a.acknowledge(w.logStart)
 		}
 	})
 	if ga.group.Leading.Get() == nil {

@@ -270,7 +270,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	if !ok {
 		return
 	}
-	c := backlog.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
+	c := backlog.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Truncated.Hash, Known: true, Sequence: r.Truncated.Sequence}
 	// Persist first: after a restart the truncation must be known before the broker gets later batches.
 	stored, _ := f.a.notes.truncations.Get(r.TP)
 	if all, news := stored.With(c); news {
