@@ -111,6 +111,9 @@ type Partition struct {
 	Replicas []int32 // members that hold it, as many as its creator asked for
 	ISR      []int32 // the in-sync replicas among them
 
+	// NextLeader is the node that leads a new partition as soon as its broker has created it, else 0. Leader is -1 until then.
+	NextLeader int32
+
 	// A witness is in neither list, but its Raft log keeps every record until the brokers have it.
 	WitnessIsReplica bool // the creator asked for more replicas than Replicas has
 	WitnessInSync    bool
@@ -121,6 +124,15 @@ type Partition struct {
 	Full bool
 	// AwaitsCopy is set if a replica that new records need is being copied, and its node has no room for more of them.
 	AwaitsCopy bool
+}
+
+// ShownLeader returns the leader that clients are told, -1 if none. As in Kafka a new partition has one at once: some clients
+// reject a whole Metadata response for one partition without a leader.
+func (p *Partition) ShownLeader() int32 {
+	if p.NextLeader != 0 {
+		return p.NextLeader
+	}
+	return p.Leader
 }
 
 // Copies counts the in-sync replicas and all replicas, a witness included.
@@ -160,6 +172,11 @@ type TopicSpec struct {
 // group, and its broker has every committed batch of the partition.
 func (v *View) Leads(t *Topic, partition int32) bool {
 	return t.Has(partition) && t.Partitions[partition].Leader == v.Self
+}
+
+// Creates reports whether this node leads a partition as soon as its broker has created it.
+func (v *View) Creates(t *Topic, partition int32) bool {
+	return t.Has(partition) && t.Partitions[partition].NextLeader == v.Self
 }
 
 // NoTopicID stands for no id in requests and responses.

@@ -129,7 +129,7 @@ func (c *Cluster) CreateTopic(via *Node, topic string, partitions int32) {
 }
 
 // WaitLed returns when every running proxy announces a leader for every
-// partition.
+// partition, and the leaders serve them.
 func (c *Cluster) WaitLed(topic string, partitions int32) {
 	c.T.Helper()
 	WaitFor(c.T, "leaders of "+topic, 30*time.Second, func(ctx context.Context) error {
@@ -137,7 +137,11 @@ func (c *Cluster) WaitLed(topic string, partitions int32) {
 			if !n.Running() {
 				continue
 			}
-			if _, err := PartitionLeaders(ctx, n, topic, partitions); err != nil {
+			leaders, err := PartitionLeaders(ctx, n, topic, partitions)
+			if err != nil {
+				return err
+			}
+			if err := n.serves(ctx, topic, LedBy(leaders, n.ID)); err != nil {
 				return err
 			}
 		}

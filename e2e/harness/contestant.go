@@ -143,12 +143,20 @@ func (k *Contestant) Topic(ctx context.Context, name string, partitions int) err
 		if got := len(resp.Topics[0].Partitions); got != partitions {
 			return fmt.Errorf("%d partitions so far", got)
 		}
+
+		var led []int32
 		for _, p := range resp.Topics[0].Partitions {
 			if p.Leader < 0 || p.ErrorCode != 0 {
 				return fmt.Errorf("partition %d has no leader", p.Partition)
 			}
+			led = append(led, p.Partition)
 		}
-		return nil
+
+		starts, err := logStartsRequest(name, led).RequestWith(ctx, cl)
+		if err != nil {
+			return err
+		}
+		return firstUnserved(starts)
 	})
 }
 

@@ -75,7 +75,7 @@ func electionProblem(v *proxy.View, topic string, partition int32, kind int8) *p
 	switch {
 	case wrong != nil:
 		return wrong
-	case p.Leader >= 0:
+	case p.ShownLeader() >= 0:
 		return proxy.Errorf(kerr.ElectionNotNeeded, "the partition has a leader; the nodes move it to the preferred one by themselves")
 	case kind == uncleanElection:
 		return proxy.Errorf(kerr.EligibleLeadersNotAvailable, "no node can lead the partition now; the nodes elect a leader as soon as a majority is up")

@@ -80,19 +80,27 @@ func hasAll(asked Partitions) func(*proxy.View) bool {
 // ViewServing is ViewWith, and also waits for the partitions that this node is about to lead.
 // look returns the present View.
 func (r *Request) ViewServing(look func() *proxy.View, asked Partitions) *proxy.View {
+	return r.ViewServingWithin(catchUpTimeout, look, asked)
+}
+
+// ViewServingWithin is ViewServing for a request that may have less time to wait for its partitions.
+func (r *Request) ViewServingWithin(limit time.Duration, look func() *proxy.View, asked Partitions) *proxy.View {
 	ready := func(v *proxy.View) bool {
 		for topic, partition := range asked {
-			if t := v.Topics[topic]; t.Has(partition) && !v.Leads(t, partition) && r.Cluster.AboutToLead(t.At(partition)) {
+			if t := v.Topics[topic]; t.Has(partition) && !v.Leads(t, partition) && !v.Creates(t, partition) && r.Cluster.AboutToLead(t.At(partition)) {
 				return false
 			}
 		}
 		return true
 	}
 	v := r.viewFor(r.Context, look, hasAll(asked))
-	if ready(v) {
+	if ready(v) && AllCreated(asked)(v) {
 		return v
 	}
-	r.AwaitView(catchUpTimeout, ready)
+
+	deadline := time.Now().Add(min(limit, catchUpTimeout))
+	r.AwaitView(time.Until(deadline), ready)
+	r.awaitCreated(time.Until(deadline), look(), asked)
 	return r.viewFor(r.Context, look, hasAll(asked))
 }
 

@@ -46,6 +46,8 @@ type Conn struct {
 
 	Permissions rights.Client
 	topicNames  map[[16]byte]string // see NamesOf
+
+	waitedInVain time.Time // see awaitCreated
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader

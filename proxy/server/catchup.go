@@ -2,11 +2,13 @@ package server
 
 import (
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // The busiest APIs check the current View first, and wait for a newer one (ViewServing) only if they would fail.
@@ -16,17 +18,48 @@ import (
 // After the process was suspended, View hides this node's leaderships for a moment. That could reject one of several
 // pipelined requests, and so reorder their records. Changed hides nothing, and Raft checks leadership when the batch is
 // proposed.
-func (r *request) viewToProduce(req *kmsg.ProduceRequest) *proxy.View {
-	v, _ := r.Cluster.Changed()
+func (p *produceState) viewToProduce(req *kmsg.ProduceRequest) *proxy.View {
+	v := p.r.newestView()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
 			if _, code := v.Serves(t.Topic, t.Partitions[j].Partition); code != 0 {
-				cluster := r.Cluster
-				return r.ViewServing(func() *proxy.View { v, _ := cluster.Changed(); return v }, client.PartitionsOf(req))
+				return p.awaitPartitions(req)
 			}
 		}
 	}
+	return v
+}
+
+func (r *request) newestView() *proxy.View {
+	v, _ := r.Cluster.Changed()
+	return v
+}
+
+// awaitPartitions waits for the partitions that this node is about to lead. It leaves half of the request's time for the commit.
+// A producer with acks=0 cannot retry, so its request waits for as long as the broker creates a partition.
+func (p *produceState) awaitPartitions(req *kmsg.ProduceRequest) *proxy.View {
+	asked := client.PartitionsOf(req)
+	v := p.r.ViewServingWithin(time.Until(p.deadline)/2, p.r.newestView, asked)
+	if p.acks != 0 || p.refused != nil || client.AllCreated(asked)(v) {
+		return v
+	}
+
+	allowed := p.r.May().Topics(p.r.Context, topicsOf(req))
+	created := client.AllCreated(func(yield func(string, int32) bool) {
+		for topic, partition := range asked {
+			if allowed.May(rights.Write, topic).Yes() && !yield(topic, partition) {
+				return
+			}
+		}
+	})
+
+	limit := time.Now().Add(maxProduceWait)
+	for !created(v) && p.r.AwaitView(time.Until(limit), created) {
+		v = p.r.ViewServing(p.r.newestView, asked) // on a busy machine a View may lack this node's leaderships for a moment
+	}
+
+	p.deadline = time.Now().Add(defaultProduceWait)
 	return v
 }
 

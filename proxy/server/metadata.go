@@ -157,8 +157,8 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	mt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(t.Partitions))
 	for i, p := range t.Partitions {
 		mp := kmsg.NewMetadataResponseTopicPartition()
-		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.Leader, t.LeaderEpoch(int32(i))
-		if _, ok := nodes[p.Leader]; !ok {
+		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.ShownLeader(), t.LeaderEpoch(int32(i))
+		if _, ok := nodes[mp.Leader]; !ok {
 			mp.Leader, mp.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 		}
 		mp.Replicas, mp.ISR = p.Replicas, p.ISR // shared with the View, which is immutable

@@ -73,7 +73,7 @@ func handleProduce(r *request) error {
 	if err := p.checkTransaction(req); err != nil {
 		return err
 	}
-	v := r.viewToProduce(req)
+	v := p.viewToProduce(req)
 	allowed := r.May().Topics(r.Context, topicsOf(req))
 	for i, t := range req.Topics {
 		may := allowed.May(rights.Write, t.Topic)

@@ -111,6 +111,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.Leading, rep.Term = true, l.Term
 	rep.Log.FullFollowers = g.FullFollowers()
 	rep.NotReady = c.ownNotReady(g, l)
+	rep.Creating = c.ownCreating(g, rep.NotReady, &rep)
 	rep.ReconciledIndex = c.changes.ReconciledIndex(g.ID)
 	rep.Servers = make(map[int32]bool)
 	for _, s := range g.Servers() {

@@ -81,6 +81,8 @@ type GroupReport struct {
 	DueIndex uint64 `json:"due_index,omitempty"`
 	// Adopted counts the partitions with adopted or restored records that Missing has looked at.
 	Adopted int `json:"adopted,omitempty"`
+	// Creating are those of NotReady that only wait for the leader's broker to create them. Older builds send none.
+	Creating partitionSet `json:"creating,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
 }

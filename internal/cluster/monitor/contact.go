@@ -147,7 +147,11 @@ func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		v.Replicas = max(v.Replicas, int32(len(replicas)))
 		from.leaders, from.groupISR = append(from.leaders, leader), append(from.groupISR, isr)
 		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
-		from.notReady, from.full = append(from.notReady, c.notReadyIn(g, leader, report)...), append(from.full, disksFull(g.ID, known))
+		from.full = append(from.full, disksFull(g.ID, known))
+
+		notReady, creating := c.notReadyIn(g, leader, report)
+		from.notReady = append(from.notReady, notReady...)
+		from.creating = append(from.creating, creating)
 	}
 	if cutOff {
 		c.listUnreachablePeers(v.Nodes, last, known, s.Leaders)

@@ -1,37 +1,53 @@
 package monitor
 
 import (
+	"maps"
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
 )
 
-// BeingCreated counts those of a view's unserved partitions that have no records yet, and only wait for their leader's broker
-// to create them. That is no fault until the leader reports them as missing. Any goroutine.
-func (c *Monitor) BeingCreated(s *Published) (n int) {
-	known := c.Known()
-	for _, tp := range s.topics.inputs.notReady {
-		groups := s.topics.routes[tp.Topic]
-		if tp.Partition < 0 || int(tp.Partition) >= len(groups) {
-			continue
-		}
+// partitionSet has ascending partitions by topic id.
+type partitionSet map[uint64][]int32
 
-		group := groups[tp.Partition]
-		leader := known[s.Leaders[group]]
-		if !Serves(leader) || leader.Groups[group].Missing.mayInclude(tp) {
-			continue
-		}
-
-		c.node.Group(group).Read(func(g *fsm.Group) {
-			if p := g.Partitions[tp]; p == nil || p.NextOffset == 0 {
-				n++
-			}
-		})
-	}
-	return n
+func (s partitionSet) has(tp fsm.TP) bool {
+	_, found := slices.BinarySearch(s[tp.Topic], tp.Partition)
+	return found
 }
 
-// mayInclude is true for every partition if m is nil, as from an older build.
-func (m *MissingReport) mayInclude(tp fsm.TP) bool {
-	return m == nil || m.All || slices.Contains(m.Partitions[tp.Topic], tp.Partition)
+func (s partitionSet) equal(other partitionSet) bool { return maps.EqualFunc(s, other, slices.Equal) }
+
+// ownCreating picks, from a group's sorted partitions that are not ready, those that only wait for the local broker to create
+// them. They have never had a record. Such a partition is listed as missing once it is stuck or damaged. Any goroutine.
+func (c *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupReport) partitionSet {
+	if len(notReady) == 0 || !c.ownBroker().servesClients() {
+		return nil
+	}
+	if rep.Missing.All && rep.Incomplete > 0 { // the faulty ones are not listed
+		return nil
+	}
+
+	faulty := partitionSet(rep.Missing.Partitions)
+	creating := make(partitionSet)
+	g.Read(func(s *fsm.Group) {
+		for _, tp := range notReady {
+			if p := s.Partitions[tp]; p != nil && p.NextOffset == 0 && !faulty.has(tp) {
+				creating[tp.Topic] = append(creating[tp.Topic], tp.Partition)
+			}
+		}
+	})
+	return creating
+}
+
+// BeingCreated counts those of the unserved partitions that only wait for their leader's broker to create them. That is no fault.
+func (s *Published) BeingCreated() (n int) {
+	for _, t := range s.View.Topics {
+		for i, p := range t.Partitions {
+			if p.NextLeader > 0 && p.NextLeader == s.Leaders[s.topics.routes[t.ID][i]] {
+				n++
+			}
+		}
+	}
+	return n
 }

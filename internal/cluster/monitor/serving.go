@@ -4,13 +4,11 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/raft/raftnode"
 	"lockstep/proxy"
 )
 
-// Peers name this node as the leader of every partition in its Raft groups, unless it has reported the partition as not ready.
-// For a new partition that is one heartbeat too early, and peers may also publish a new leadership before this node does.
-// AboutToLead detects these cases, so that clients wait instead of getting an error.
+// Metadata names the leader of a new partition before its broker has created it, and peers may publish a new leadership before
+// this node does. AboutToLead detects these cases, so that clients wait instead of getting an error.
 
 // AboutToLead implements proxy.Cluster.
 func (c *Monitor) AboutToLead(p proxy.TopicPartition) bool {
@@ -22,14 +20,12 @@ func (c *Monitor) AboutToLead(p proxy.TopicPartition) bool {
 	if l == nil {
 		return false
 	}
-	required, inherited := l.Required[tp]
-	return c.applier.Ready(tp, required) || !inherited && unwritten(g, tp)
-}
+	if c.applier.Ready(tp, l.Required[tp]) {
+		return true
+	}
 
-// unwritten says whether a partition has never had a record.
-func unwritten(g *raftnode.Group, tp fsm.TP) (is bool) {
-	g.Read(func(s *fsm.Group) { is = s.Partitions[tp] != nil && s.Partitions[tp].NextOffset == 0 })
-	return is
+	own := c.LastKnown(c.cfg.Self)
+	return own != nil && c.ownCreating(g, []fsm.TP{tp}, &own.Groups[g.ID]).has(tp)
 }
 
 // growingTopics returns the sorted names of the topics with new partitions that Metadata does not show yet.

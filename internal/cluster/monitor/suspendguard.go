@@ -141,7 +141,8 @@ func withoutOwnLeaders(full *proxy.View) *proxy.View {
 		copied := *t
 		copied.Partitions = slices.Clone(t.Partitions)
 		for n, p := range t.Partitions {
-			if p.Leader == v.Self {
+			if p.ShownLeader() == v.Self {
+				copied.Partitions[n].NextLeader = 0
 				copied.Partitions[n].Leader = -1
 			}
 		}

@@ -66,6 +66,8 @@ type topicInputs struct {
 	lacks         []incompleteReplica
 	full          []bool   // by group: see disksFull
 	held          []fsm.TP // see heldForSpools
+
+	creating []partitionSet // by group: see GroupReport.Creating
 }
 
 func (f *topicInputs) same(old *topicInputs) bool {
@@ -73,7 +75,8 @@ func (f *topicInputs) same(old *topicInputs) bool {
 		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
 		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady) &&
 		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed) && slices.Equal(f.members, old.members) &&
-		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks) && slices.Equal(f.full, old.full) && slices.Equal(f.held, old.held)
+		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks) && slices.Equal(f.full, old.full) && slices.Equal(f.held, old.held) &&
+		slices.EqualFunc(f.creating, old.creating, partitionSet.equal)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -219,18 +222,19 @@ func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[stri
 	return out
 }
 
-// notReadyIn lists the partitions of a group that its leader cannot serve: as the leader
-// announced them or, if this node leads the group, as they are now.
-func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, report *GroupReport) []fsm.TP {
+// notReadyIn lists the partitions of a group that its leader cannot serve, and those of them that are being created: as the
+// leader announced them or, if this node leads the group, as they are now.
+func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, report *GroupReport) ([]fsm.TP, partitionSet) {
 	switch {
 	case report == nil:
-		return nil
+		return nil, nil
 	case leader == c.cfg.Self:
 		if l := g.Leading.Get(); l != nil {
-			return c.ownNotReady(g, l)
+			notReady := c.ownNotReady(g, l)
+			return notReady, c.ownCreating(g, notReady, report)
 		}
 	}
-	return report.NotReady
+	return report.NotReady, report.Creating
 }
 
 // catalogMark is the catalog index that this node must apply before it may report a topic as unknown: the applied index in the
@@ -274,10 +278,13 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		}
 		tp := fsm.TP{Topic: t.ID, Partition: int32(n)}
 		if _, bad := slices.BinarySearchFunc(f.notReady, tp, fsm.TP.Compare); bad {
+			if int(g) < len(f.creating) && f.creating[g].has(tp) {
+				p.NextLeader = p.Leader
+			}
 			p.Leader = -1
 		}
-		p.ISR = f.receivingNodes(p.ISR, g, tp, p.Leader)
-		if few := limitReplicas(p.Replicas, int(t.Replicas), p.Leader); len(few) < len(p.Replicas) {
+		p.ISR = f.receivingNodes(p.ISR, g, tp, p.ShownLeader())
+		if few := limitReplicas(p.Replicas, int(t.Replicas), p.ShownLeader()); len(few) < len(p.Replicas) {
 			p.Replicas, p.ISR = few, intersect(p.ISR, few)
 		}
 		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))

@@ -193,7 +193,7 @@ func (c *Reporter) Status() Cluster {
 	}
 	out.addSafety(safety.Observe(c.node, announced, s.View.CatalogReady), c.monitor.LastAnnouncements())
 	out.NotReady = s.Unserved()
-	if out.NotReady > c.monitor.BeingCreated(s) {
+	if out.NotReady > s.BeingCreated() {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}
 	out.ShareGroups = c.shareGroups()
