@@ -23,7 +23,9 @@ import (
 // then give the committed records, and no others.
 func TestTransactions(t *testing.T) {
 	const topic, copies, partitions = "orders", "copies", 3
-	c := harness.NewCluster(t)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Prepare: func(_ *testing.T, n *harness.Node) {
+		n.Broker.Settings = append(n.Broker.Settings, "transaction.abort.timed.out.transaction.cleanup.interval.ms=500")
+	}})
 	c.CreateTopic(c.Node(1), topic, partitions)
 	c.CreateTopic(c.Node(1), copies, 1)
 
@@ -34,7 +36,7 @@ func TestTransactions(t *testing.T) {
 	if err := p.EndTransaction(p.ctx, kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	late := newTransactor(t, c, "late", kgo.TransactionTimeout(2*time.Second))
+	late := newTransactor(t, c, "late", kgo.TransactionTimeout(1500*time.Millisecond))
 	late.write(topic, partitions, "timed out")
 	p.write(topic, partitions, "fenced")
 	next := newTransactor(t, c, "orders")

@@ -35,8 +35,9 @@ var (
 func keepFor(age time.Duration) check.Settings { return check.Settings{Delete: true, Age: age} }
 func keepBytes(n int) check.Settings           { return check.Settings{Delete: true, Bytes: n} }
 
-// eagerKafka makes Kafka delete and compact within a second.
+// eagerKafka makes Kafka delete and compact within a second, and the nodes abort a transaction as soon after its timeout.
 var eagerKafka = []string{"log.retention.check.interval.ms=500", "log.initial.task.delay.ms=500", "log.cleaner.backoff.ms=1000",
+	"transaction.abort.timed.out.transaction.cleanup.interval.ms=500",
 	"log.cleaner.min.cleanable.ratio=0.001", "log.segment.delete.delay.ms=1000", shares.ShortLocks}
 
 // eagerEmbedded does so for embedded brokers, before they have topics.

@@ -316,7 +316,7 @@ func (k *pointKills) finish(ctx context.Context, checker *check.Checker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	k.tx.finish(ctx, 30*time.Second)
+	k.tx.finish(ctx, 40*time.Second)
 	if err := k.l.finishProducing(ctx); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}

@@ -94,7 +94,7 @@ func (m *mutantRun) finish(checker *check.Checker, quarantineExpected bool) {
 		m.d.finish(ctx, 20*time.Second, true)
 	}
 	if m.tx != nil {
-		m.tx.finish(ctx, 10*time.Second)
+		m.tx.finish(ctx, 20*time.Second) // beyond an abandoned transaction's timeout and the cleanup interval
 	}
 	if err := within(5*time.Second, func(ctx context.Context) error { return m.l.finishProducing(ctx) }); err != nil {
 		m.l.fatal("producers got no answer: %v", err)

@@ -15,7 +15,7 @@ import (
 
 const (
 	// idleAfter is how long a consumer group without a committed generation counts as non-empty after a member was last active.
-	// Offset retention is extended by the same time.
+	// Every retention of offsets is extended by the same time. That also covers the ten minutes between Kafka's checks.
 	idleAfter = 30 * time.Minute
 	// expireEvery is how often the catalog's leader lets offsets expire.
 	expireEvery = time.Minute
@@ -53,11 +53,12 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	retention := c.view.Keeping().Offsets
-	c.expireUnsubscribed(co, retention)
+
 	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
+	retention := c.view.Keeping().Offsets + quiet
+	c.expireUnsubscribed(co, retention)
 	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
-		consumers.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
+		consumers.ExpireOffsets{RetentionMs: retention.Milliseconds(), QuietMs: quiet.Milliseconds()})
 	return err
 }
 

@@ -1,6 +1,8 @@
 package requests
 
 import (
+	"math"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
@@ -42,6 +44,11 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 }
 
 func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
+	grace := idleAfter.Milliseconds()
+	if retentionMs >= 0 && retentionMs < math.MaxInt64-grace {
+		retentionMs += grace
+	}
+
 	commit := consumers.OffsetCommit{Group: req.Group, RetentionMs: retentionMs, Offsets: make([]consumers.OffsetToCommit, len(offsets))}
 	for i, o := range offsets {
 		commit.Offsets[i] = consumers.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: consumers.LeaderEpochOf(o.LeaderEpoch)}

@@ -19,13 +19,15 @@ import (
 type consumer struct {
 	id         string
 	generation int32
+
+	subscription []byte
 }
 
 func (m *consumer) join(t *testing.T, c *coordinator.Coordinator) {
 	t.Helper()
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group, req.ProtocolType, req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 3, "billing", "consumer", 60_000, 60_000
-	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
+	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: m.subscription}}
 	joined := make(chan *kmsg.JoinGroupResponse, 1)
 	c.Join(req, coordinator.Client{ID: "app"}, func(r *kmsg.JoinGroupResponse) { joined <- r })
 	r := <-joined

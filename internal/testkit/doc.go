@@ -2,6 +2,6 @@
 // operator's mistakes, brokertest, stagingtest and weakbroker play brokers, treetest checks the tree and the manual, testrun shows the
 // progress of make test, and nightly runs the long checks. The product never imports it.
 //
-// This folder may import adopt, broker, cluster, demo, fsm, groups, kafkawire, node, proxy, raft, replica, requests, segment,
-// sys, transactions.
+// This folder may import adopt, broker, cluster, demo, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica, requests,
+// segment, sys, transactions.
 package testkit

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/watch"
 )
 
@@ -144,7 +145,9 @@ func (c *Transactions) forgetIdle(ctx context.Context) {
 	if !some {
 		return
 	}
-	if _, err := c.submit(ctx, fsm.KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: c.forgetAfter().Milliseconds()}); err != nil {
+
+	idle := c.forgetAfter() + c.cleanupInterval(synonyms.TransactionRemoveInterval, removeInterval)
+	if _, err := c.submit(ctx, fsm.KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: idle.Milliseconds()}); err != nil {
 		c.log.Debug("cannot forget unused transactional ids now", "error", err)
 	}
 }

@@ -134,7 +134,7 @@ var (
 	openDesc      = desc("transactions_open", "On the coordinator: transactions that are open or ending.")
 	idsDesc       = desc("transactional_ids", "On the coordinator: transactional ids in the catalog.")
 	endedDesc     = desc("transactions_ended_total", "Transactions that this node ended as the coordinator.", "outcome")
-	timeoutsDesc  = desc("transaction_timeouts_total", "Transactions that it aborted at their timeout.")
+	timeoutsDesc  = desc("transaction_timeouts_total", "Transactions that it aborted after their timeout.")
 	forgottenDesc = desc("transactional_ids_forgotten_early_total", "Transactional ids that it forgot because of transactions.max_ids.")
 	endingDesc    = desc("transaction_ending_seconds", "On the coordinator: the longest time that a decided transaction has waited for its markers, 0 if none waits.")
 	oldestDesc    = desc("transaction_oldest_open_seconds", "On a Raft group's leader: the age of the oldest transaction that holds back a stable offset, 0 if there is none.", "group")

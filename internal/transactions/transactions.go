@@ -27,6 +27,9 @@ type Config struct {
 	MaxCommandBytes int // raft.max_entry_bytes
 	Logger          hclog.Logger
 
+	// BrokerSettings returns the brokers' settings that are in force. It must not block. A witness has none.
+	BrokerSettings func() map[string]string
+
 	// Overrides for tests; 0 selects endWait, stuckAfter and forgetAfter.
 	EndWait, StuckAfter, ForgetAfter time.Duration
 }

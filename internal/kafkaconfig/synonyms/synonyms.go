@@ -34,6 +34,8 @@ var topicDefaults = map[string][]brokerSetting{
 	GroupMaxSize:                      {{name: GroupMaxSize}},
 	GroupMinSession:                   {{name: GroupMinSession}},
 	TransactionMaxTimeout:             {{name: TransactionMaxTimeout}},
+	TransactionAbortInterval:          {{name: TransactionAbortInterval}},
+	TransactionRemoveInterval:         {{name: TransactionRemoveInterval}},
 	"compression.zstd.level":          {{name: "compression.zstd.level"}},
 	"delete.retention.ms":             {{name: "log.cleaner.delete.retention.ms"}},
 	"file.delete.delay.ms":            {{name: "log.segment.delete.delay.ms"}},
@@ -76,6 +78,12 @@ const RetentionCheckInterval = "log.retention.check.interval.ms"
 
 // TransactionMaxTimeout is the largest transaction.timeout.ms of a producer.
 const TransactionMaxTimeout = "transaction.max.timeout.ms"
+
+// How often Kafka looks for transactions that have timed out, and for transactional ids that have expired.
+const (
+	TransactionAbortInterval  = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
+	TransactionRemoveInterval = "transaction.remove.expired.transaction.cleanup.interval.ms"
+)
 
 // Limits of consumer groups.
 const (

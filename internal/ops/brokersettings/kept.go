@@ -26,6 +26,9 @@ var kept = []row{
 		group.share.record.lock.duration.ms group.share.session.timeout.ms group.streams.assignment.interval.ms
 		group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms group.streams.max.size
 		group.streams.num.standby.replicas group.streams.session.timeout.ms`},
+	// The nodes add these to a transaction's timeout, and to the expiry of its id.
+	{treatment: Copied, names: `transaction.abort.timed.out.transaction.cleanup.interval.ms
+		transaction.remove.expired.transaction.cleanup.interval.ms`},
 	// ForKafka4 turns this into its two successors.
 	{treatment: Node, names: `log.message.timestamp.difference.max.ms`},
 	// A broker does not start if the values above are outside these bounds. They bound group configs too.
@@ -90,8 +93,7 @@ var kept = []row{
 	{treatment: Idle, names: `offsets.commit.required.acks offsets.commit.timeout.ms offsets.load.buffer.size offsets.topic.compression.codec
 		offsets.topic.num.partitions offsets.topic.replication.factor offsets.topic.segment.bytes group.coordinator.append.linger.ms
 		group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes group.coordinator.new.enable
-		group.coordinator.threads transaction.abort.timed.out.transaction.cleanup.interval.ms
-		transaction.remove.expired.transaction.cleanup.interval.ms transaction.state.log.load.buffer.size transaction.state.log.min.isr
+		group.coordinator.threads transaction.state.log.load.buffer.size transaction.state.log.min.isr
 		transaction.state.log.num.partitions transaction.state.log.replication.factor transaction.state.log.segment.bytes
 		add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms producer.id.expiration.check.interval.ms`},
 	// Read only by tiered storage (reported under remote.log.storage.system.enable) and the broker's share coordinator.

@@ -84,6 +84,9 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		a, cfg.Auto.Foreign = parts.NoApplier(n), nil
 	}
 	cfg.Transactions.Self, cfg.Transactions.Logger = cfg.Self, cfg.Logger
+	if cfg.Transactions.BrokerSettings == nil {
+		cfg.Transactions.BrokerSettings = promptCleanup
+	}
 	return parts.Connect(parts.Config{
 		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
