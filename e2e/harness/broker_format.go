@@ -4,6 +4,7 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -31,6 +32,9 @@ func (c *checkpoint) format(ctx context.Context, b *Broker, conf string) error {
 		}
 		var err error
 		c.data, err = os.ReadFile(filepath.Join(b.DataDir(), checkpointFile))
+		if errors.Is(err, os.ErrNotExist) { // Kafka 4.4 writes none, so each of its brokers needs the tool
+			return nil
+		}
 		return err
 	}
 	if err := os.Mkdir(b.DataDir(), 0o755); err != nil {
