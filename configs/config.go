@@ -39,6 +39,7 @@ type Config struct {
 
 	writtenDataDir string // the relative data_dir from the file, if anchorDataDir made it absolute
 	fillsAppends   bool   // raft.max_append_entries was not set
+	padsEntries    bool   // raft.max_entry_bytes was not set
 }
 
 type Node struct {
@@ -234,7 +235,6 @@ func Default() Config {
 			CommitTimeout:      50 * time.Millisecond,
 			MaxInflightEntries: 8,
 			BatchBytes:         usualBatchBytes,
-			MaxEntryBytes:      8 * MiB,
 			Log: RaftLog{
 				SegmentBytes:   32 * MiB,
 				StoreTimeout:   5 * time.Second,
@@ -289,6 +289,10 @@ func (c Config) Resolve() Config {
 	}
 	if c.Raft.Listen == "" {
 		c.Raft.Listen = c.Raft.Advertise
+	}
+	if c.Raft.MaxEntryBytes == 0 {
+		c.Raft.MaxEntryBytes = UsualEntryBytes
+		c.padsEntries = true
 	}
 	c.fitLimits()
 	if c.Raft.MaxAppendEntries == 0 {

@@ -38,7 +38,28 @@ func (c Config) ApplierBytes() int64 {
 
 // LargestBatch returns the largest record batch that the node accepts, whatever a topic allows.
 func (c Config) LargestBatch() Size {
-	return min(c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes-entryHeadroom)
+	return min(c.LargestEntry(), c.Limits.MaxFrameBytes-entryHeadroom)
+}
+
+// UsualEntryBytes is what the memory budget counts for an entry if raft.max_entry_bytes is not set.
+const UsualEntryBytes = 8 * MiB
+
+// LargestEntry returns raft.max_entry_bytes if it was set. Otherwise one batch may take the memory of a whole AppendEntries.
+func (c Config) LargestEntry() Size {
+	if !c.padsEntries {
+		return c.Raft.MaxEntryBytes
+	}
+
+	entries := Size(clamp(c.Raft.MaxAppendEntries, 1, maxRaftEntries))
+	return min(entries*c.Raft.MaxEntryBytes, c.Raft.Log.SegmentBytes, MaxEntryBytesCeiling)
+}
+
+// PadAboveBytes returns the size above which an entry must count as several, 0 if no batch is that large.
+func (c Config) PadAboveBytes() int {
+	if c.LargestEntry() <= c.Raft.MaxEntryBytes {
+		return 0
+	}
+	return int(c.Raft.MaxEntryBytes)
 }
 
 // ReadAheadBytes returns the memory for the batches that are read for share groups.
@@ -67,7 +88,7 @@ func (c Config) maxFittingAppendEntries() int {
 // The automatic limits, if the memory budget has room for them.
 const (
 	usualApplierBytes     = 64 * MiB
-	leastApplierBytes     = 8 * MiB // room for one entry of the largest size
+	leastApplierBytes     = 8 * MiB // room for one entry of UsualEntryBytes
 	usualInflightBytes    = 256 * MiB
 	usualConnectionBytes  = 32 * MiB
 	smallestInflightBytes = 8 * MiB // Validate refuses a budget that is too small for this

@@ -247,8 +247,9 @@ raft:
   batch_bytes: 1MiB
 
   # The largest log entry, at most 30MiB. A larger batch is refused with
-  # MESSAGE_TOO_LARGE.
-  max_entry_bytes: 8MiB
+  # MESSAGE_TOO_LARGE. 0 counts as 8MiB, but lets a larger batch take the place of
+  # several entries, if all brokers take it: 30MiB with the other defaults.
+  max_entry_bytes: 0
 
   # The size of one file of the wal log store. Each Raft group preallocates it.
   # At least max_entry_bytes, at most 1GiB.

@@ -7,7 +7,7 @@ import (
 )
 
 func TestSharedSettings(t *testing.T) {
-	c := Default()
+	c := Default().Resolve()
 	c.Backup.To = "/backup"
 	page, err := os.ReadFile("../docs/reference/shared-settings.md")
 	if err != nil {

@@ -357,11 +357,11 @@ func (c Config) validateMemory(p *problems) {
 func (c Config) validateRest(p *problems) {
 	t := c.Topics
 	between(p, "topics.num_partitions", t.NumPartitions, 0, maxPartitions)
-	largest := min(c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes) - entryHeadroom
+	largest := min(c.LargestEntry(), c.Limits.MaxFrameBytes) - entryHeadroom
 	if t.MaxMessageBytes < 1 {
 		p.add("topics.max_message_bytes", t.MaxMessageBytes, "too small", "set it to at least 1")
 	} else if t.MaxMessageBytes > largest {
-		p.add("topics.max_message_bytes", t.MaxMessageBytes, fmt.Sprintf("with the %[3]v that go with it, a batch of this size must fit both raft.max_entry_bytes %[1]v and limits.max_frame_bytes %[2]v", c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes, entryHeadroom), fmt.Sprintf("lower it to at most %v, or raise the smaller of the two", largest))
+		p.add("topics.max_message_bytes", t.MaxMessageBytes, fmt.Sprintf("with the %[3]v that go with it, a batch of this size must fit both raft.max_entry_bytes %[1]v and limits.max_frame_bytes %[2]v", c.LargestEntry(), c.Limits.MaxFrameBytes, entryHeadroom), fmt.Sprintf("lower it to at most %v, or raise the smaller of the two", largest))
 	}
 	between(p, "topics.retention_check_interval", t.RetentionCheckInterval, 0, 24*time.Hour)
 	c.validateAdopt(p)

@@ -100,7 +100,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"idle", []string{"limits.idle_timeout=1ms"}, []string{"limits.idle_timeout"}},
 		{"partial", []string{"limits.partial_request_timeout=1ms"}, []string{"limits.partial_request_timeout"}},
 		{"partitions", []string{"topics.num_partitions=-1"}, []string{"topics.num_partitions"}},
-		{"message", []string{"topics.max_message_bytes=8MiB"}, []string{"topics.max_message_bytes", "lower it to at most 8188KiB"}},
+		{"message", []string{"topics.max_message_bytes=30MiB"}, []string{"topics.max_message_bytes", "lower it to at most 30716KiB"}},
 		{"message none", []string{"topics.max_message_bytes=0"}, []string{"topics.max_message_bytes", "too small"}},
 		{"reads", []string{"reads=stale"}, []string{"reads", "use one of leader, linearizable"}},
 		{"transactional ids", []string{"transactions.max_ids=0"}, []string{"transactions.max_ids", "at least 1"}},
@@ -278,10 +278,26 @@ func TestMemoryBudgetRefuses(t *testing.T) {
 	}
 }
 
+func TestLargestBatchIsWhatTheBudgetCarries(t *testing.T) {
+	for set, want := range map[string]struct{ batch, padAbove Size }{
+		"raft.max_entry_bytes=0":      {30 * MiB, 8 * MiB},
+		"raft.groups=8":               {24 * MiB, 8 * MiB},
+		"raft.segment_bytes=16MiB":    {16 * MiB, 8 * MiB},
+		"limits.memory_budget=256MiB": {8 * MiB, 0},
+		"raft.max_entry_bytes=8MiB":   {8 * MiB, 0},
+	} {
+		c := mustLoad(t, minimal, []string{set}, nil)
+		if c.LargestBatch() != want.batch || Size(c.PadAboveBytes()) != want.padAbove {
+			t.Errorf("%s: batches of %v, padded above %d", set, c.LargestBatch(), c.PadAboveBytes())
+		}
+	}
+}
+
 func TestReplicationBytes(t *testing.T) {
 	c := Default()
 	c.Raft.Peers = make([]Peer, 3)
 	c.Raft.MaxAppendEntries = 4
+	c.Raft.MaxEntryBytes = 8 * MiB
 	// 3 groups, 2 followers, 2 requests in flight to each, 4 entries of 8 MiB.
 	if got, want := c.ReplicationBytes(), int64(3*2*2*4*8<<20); got != want {
 		t.Errorf("got %d, want %d", got, want)

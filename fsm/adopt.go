@@ -105,6 +105,8 @@ type AdoptTopic struct {
 	LastProducer int64    `json:"last_producer,omitempty"` // the highest client producer id in the topic's logs
 
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // from ShareLevel on
+
+	Factor int32 `json:"factor,omitempty"` // CatalogTopic.Factor; from DeclaredLevel on
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -196,6 +198,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if (a.KnownAs != nil || a.LastProducer != 0) && c.FeatureLevel < WitnessLevel {
 		return belowWitnessLevel()
 	}
+	if a.Factor != 0 && c.FeatureLevel < DeclaredLevel {
+		return belowDeclaredLevel()
+	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {
 			return rejected(kerr.InvalidRequest.Code, "partition %d of topic %q: %s", i, a.Name, why)
@@ -203,7 +208,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	}
 	delete(c.names.reserved.names, a.Topic)
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
-	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs}
+	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs, Factor: a.Factor}
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
 	c.names.ids[t.Name] = t.ID

@@ -51,10 +51,12 @@ type CatalogTopic struct {
 	KnownAs *KnownAs `json:"known_as,omitempty"` // the topic id and leader epochs that those brokers' clients have
 
 	// From feature level 1 on.
-	Replicas  int32 `json:"replicas,omitempty"`  // per partition, as clients see them; 0: all nodes
+	Replicas  int32 `json:"replicas,omitempty"`  // the highest replication factor that it has had; 0: all nodes
 	Recreated bool  `json:"recreated,omitempty"` // a deleted topic had the same name
 
 	Losses []Loss `json:"losses,omitempty"` // from MajorityLevel on; replaced, never modified
+
+	Factor int32 `json:"factor,omitempty"` // shown to clients in place of Replicas; from DeclaredLevel on
 }
 
 // CatalogNode is a node in the catalog.
@@ -226,13 +228,10 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r, changed = c.topicClosed(a)
 	case *CreatePartitions:
 		r = c.createPartitions(a)
+	case *ReassignTopic:
+		r = c.reassignTopic(a)
 	case *AllocateProducers:
-		if a.Count < 1 || a.Count > 1_000_000 {
-			return rejected(kerr.InvalidRequest.Code, "a block has 1 to 1000000 producer ids")
-		}
-		r.FirstProducerID = c.counters.nextProducer
-		c.counters.nextProducer += a.Count
-		changed = false
+		r, changed = c.allocateProducers(a), false
 	case *AssignCoordinators:
 		changed = c.assignCoordinators(a)
 	case *TakeRebuild:
@@ -266,6 +265,16 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		c.Version = index
 	}
 	return r
+}
+
+func (c *Catalog) allocateProducers(a *AllocateProducers) Result {
+	if a.Count < 1 || a.Count > 1_000_000 {
+		return rejected(kerr.InvalidRequest.Code, "a block has 1 to 1000000 producer ids")
+	}
+
+	first := c.counters.nextProducer
+	c.counters.nextProducer += a.Count
+	return Result{FirstProducerID: first}
 }
 
 func rejected(code int16, format string, args ...any) Result {

@@ -29,7 +29,8 @@ import (
 //	10 the catalog keeps the offsets whose loss was accepted, and the notes of the backup;
 //	   offsets are adopted in parts; a restore keeps users and quotas; streams groups; deleted offsets are remembered
 //	11 the catalog says whether brokers must have an authorizer; idle producers are evicted to free memory
-//	   share-partitions keep track of dead letters
+//	   share-partitions keep track of dead letters;
+//	   reassignments; topics keep the configs of Kafka 3
 const FeatureLevel = 11
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.

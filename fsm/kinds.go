@@ -71,6 +71,7 @@ const (
 	KindDrainNode          Kind = 93
 	KindNoteBackup         Kind = 110
 	KindLoseOffsets        Kind = 89
+	KindReassignTopic      Kind = 39
 
 	// Consumer groups.
 	KindCommitOffsets     Kind = 40
@@ -179,6 +180,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindDrainNode:          decodeJSON[DrainNode],
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 	KindNoteBackup:         decodeJSON[BackupNotes],
+	KindReassignTopic:      decodeJSON[ReassignTopic],
 
 	KindCommitOffsets:     decodeBinary(consumers.ReadCommitOffsets),
 	KindDeleteGroup:       decodeJSON[consumers.DeleteGroup],

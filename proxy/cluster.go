@@ -45,6 +45,9 @@ type Cluster interface {
 	// groups have them.
 	CreatePartitions(ctx context.Context, name string, total int32) error
 
+	// ReassignTopic sets the replication factor that clients see, and returns when View shows it.
+	ReassignTopic(ctx context.Context, topic *Topic, factor int32) error
+
 	// AlterTopicConfig changes a topic's settings. It returns when every Raft group has the new
 	// ones and View shows them. change gets a copy of the settings, and returns the new ones or
 	// a *KafkaError. If another client changes them at the same time, it is called again.

@@ -108,8 +108,13 @@ type Topic struct {
 // Partition is the state of one partition.
 type Partition struct {
 	Leader   int32   // -1 if there is none that clients can trust
-	Replicas []int32 // members that hold it, as many as its creator asked for
+	Replicas []int32 // members that hold it
 	ISR      []int32 // the in-sync replicas among them
+
+	// Shown is nil unless the topic's replication factor is below the number of Replicas.
+	Shown *ShownReplicas
+	// MostRequired caps min.insync.replicas, as the replication factor does in Kafka. 0 is no cap.
+	MostRequired int
 
 	// NextLeader is the node that leads a new partition as soon as its broker has created it, else 0. Leader is -1 until then.
 	NextLeader int32
@@ -135,7 +140,18 @@ func (p *Partition) ShownLeader() int32 {
 	return p.Leader
 }
 
-// Copies counts the in-sync replicas and all replicas, a witness included.
+// ShownReplicas are those of a partition's replicas that clients see. Nothing but responses depends on them.
+type ShownReplicas struct{ Replicas, ISR []int32 }
+
+// AsShown returns the replicas and the in-sync replicas that clients see.
+func (p *Partition) AsShown() (replicas, isr []int32) {
+	if p.Shown == nil {
+		return p.Replicas, p.ISR
+	}
+	return p.Shown.Replicas, p.Shown.ISR
+}
+
+// Copies counts the in-sync replicas, and all that min.insync.replicas may require. Both include a witness.
 func (p *Partition) Copies() (inSync, all int) {
 	inSync, all = len(p.ISR), len(p.Replicas)
 	if p.WitnessInSync {
@@ -146,6 +162,9 @@ func (p *Partition) Copies() (inSync, all int) {
 	}
 	if p.Replacing {
 		all = max(all, 2)
+	}
+	if p.MostRequired > 0 {
+		all = min(all, p.MostRequired)
 	}
 	return inSync, all
 }

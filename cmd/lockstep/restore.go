@@ -16,6 +16,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
@@ -205,6 +206,9 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
 		var configs []string
 		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
+			if name == kafkaconfig.InheritedPolicy {
+				continue
+			}
 			configs = append(configs, name+"="+strings.Trim(fmt.Sprintf("%.60q", topic.Config[name]), `"`))
 		}
 		if p.Segments && (p.CopySegments || p.CopySeconds == 0) {

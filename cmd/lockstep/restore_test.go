@@ -73,6 +73,8 @@ func restoreDeleted(t *testing.T, witness int32, weak ...weakbroker.Weakness) {
 	c.createTopic(1, "empty", 2)
 	want := c.produce(c.client(c.kafka(1)), "orders", "old", 3, 5)
 	c.commit("shop", "orders", 2)
+	c.request(1, &kmsg.AlterPartitionAssignmentsRequest{AllowReplicationFactorChange: true, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}}}}})
 	c.prints(2, backupCommand, []string{"now"}, 0, `the point of \S+ is complete \(node 1\)`)
 	c.prints(2, restoreCommand, []string{"--topic", "orders", "--yes"}, 1, `topic orders exists, and a restore overwrites nothing`)
 	c.prints(2, restoreCommand, []string{"--all", "--yes"}, 1, `needs a cluster without topics`)
@@ -88,6 +90,9 @@ func restoreDeleted(t *testing.T, witness int32, weak ...weakbroker.Weakness) {
 	c.prints(2, restoreCommand, []string{"--topic", "orders", "--yes"}, 0, `restored; `)
 	c.prints(2, restoreCommand, []string{"--topic", "empty", "--yes"}, 0, `empty +2 +0 `)
 	c.prints(1, restoreCommand, []string{"--topic", "orders", "--at", time.Now().Add(-time.Hour).Format(time.RFC3339), "--as", "x/y"}, 2, `is no topic's name`)
+	if shown, _ := c.nodes[2].app.Monitor().View().Topics["orders"].Partitions[0].AsShown(); len(shown) != 1 {
+		t.Errorf("the topic had replication factor 1, and shows the replicas %v", shown)
+	}
 	if r := c.next("shop", "orders"); r.Offset != 2 {
 		t.Errorf("the consumer group goes on at offset %d", r.Offset)
 	}

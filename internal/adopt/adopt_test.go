@@ -47,7 +47,7 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 			r.Sees(m, "the topic led", func(s *monitor.Published) bool { return clustertest.Leads(s, "old", 0) > 0 })
 			r.Holds(m, 0, "its state", func(g *fsm.Group) bool {
 				top := g.Catalog.TopicByName("old")
-				return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.Adopted.Sources[0] == "old-77" &&
+				return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.ShownFactor() == 1 && top.Adopted.Sources[0] == "old-77" &&
 					g.Catalog.Consumers.Groups["g"] != nil && g.Catalog.Consumers.Groups["g"].Offsets[fsm.TP{Topic: top.ID}].Offset == 2
 			})
 			r.Holds(m, (uint32(got.TopicID)-1)%clustertest.Groups, "a partition that begins at offset 5", func(g *fsm.Group) bool {

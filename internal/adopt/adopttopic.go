@@ -77,7 +77,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 	if err := p.decide(c.node.WithBroker(c.node.Catalog().Voters())); err != nil {
 		return nil, err
 	}
-	config, dropped := topicsettings.Adoptable(p.scan.Config)
+	config, dropped := topicsettings.Adoptable(p.scan.ConfigToAdopt())
 	if err := c.checkTopicKnown(ctx, p.scan, config); err != nil {
 		return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, err)
 	}
@@ -97,6 +97,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
 	r := &p.result
 	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
+	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
 	if c.node.FeatureLevel() >= fsm.WitnessLevel {
 		command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
 	}

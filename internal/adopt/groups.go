@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/transport"
 )
@@ -45,6 +46,12 @@ func (c *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) er
 			}
 		}
 	}
+
+	if !c.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
+		command.Factor = 0
+		command.Config = synonyms.ForKafka4(command.Config)
+	}
+
 	_, err := c.submit(ctx, fsm.KindAdoptTopic, command)
 	return err
 }

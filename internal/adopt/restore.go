@@ -46,6 +46,7 @@ type Restored struct {
 	Name         string
 	Ends         []int64 // by partition
 	Config       map[string]string
+	Factor       int32 // as in fsm.CatalogTopic
 	Offsets      []fsm.AdoptedOffset
 	GroupConfigs []consumers.GroupConfig // restored together with it
 	Epochs       []int32                 // as in fsm.KnownAs
@@ -211,6 +212,7 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	}
 	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
+	command.Factor = t.Factor
 	command.Adopted.Discard = c.unfinishedCopies(ctx, t.Name)
 	if t.Epochs != nil {
 		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}

@@ -114,7 +114,7 @@ func copyCatalog(g *fsm.Group) format.State {
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue
 		}
-		copied := format.Topic{Name: t.Name, Partitions: t.Opened, Config: t.Config}
+		copied := format.Topic{Name: t.Name, Partitions: t.Opened, Config: t.Config, Factor: t.ShownFactor()}
 		if t.KnownAs != nil {
 			copied.Epochs = t.KnownAs.Epochs
 		}

@@ -16,7 +16,7 @@ func TestDefaultsOfBrokersThatAreNotKafka(t *testing.T) {
 		_, addr := brokertest.New(t)
 		got, err := newAdmin(t, brokertest.Weaken(t, addr, c.weak...)).TopicDefaults(brokertest.Context(t))
 		lenient := got["message.timestamp.after.max.ms"] == synonyms.NoLimit && got[synonyms.BeforeKafka4] != ""
-		if err != nil || (got[synonyms.RetentionUnknown] != "") != c.unknown || lenient != c.lenient {
+		if err != nil || (got[synonyms.RetentionUnknown] != "") != c.unknown || lenient != c.lenient || (got[synonyms.RequestBytes] == "") != c.unknown {
 			t.Errorf("%v: %v, %v", c.weak, got, err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 // HasPermissive reports whether a topic's own config has the overrides that Lockstep sets (permissive) and SetOwnTopicConfig
@@ -26,6 +27,11 @@ func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[stri
 	if err != nil {
 		return nil, err
 	}
+
+	if !slices.ContainsFunc(a.topicSettings(nil), func(s setting) bool { return s.name == timestampDifference.name }) {
+		own = synonyms.ForKafka4(own)
+	}
+
 	config := make(map[string]*string)
 	for n := range has {
 		if passedOn[n] || n == timestampDifference.name || n == kafkaconfig.DeadLetterEnable ||

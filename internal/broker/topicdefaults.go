@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,6 +14,9 @@ import (
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 )
+
+// usualRequestBytes is the default of Kafka, and of Redpanda, which does not describe it.
+const usualRequestBytes = "104857600"
 
 // TopicDefaults returns the broker's default topic configs, by topic config name. Extra keys (package synonyms) say where the
 // timestamp limits and the retention come from.
@@ -49,6 +53,9 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 				defaults[name] = synonyms.NoLimit
 			}
 		}
+	}
+	if truthful {
+		defaults[synonyms.RequestBytes] = cmp.Or(config["socket.request.max.bytes"], usualRequestBytes)
 	}
 	if !truthful || defaults[kafkaconfig.RetentionMs] == "" {
 		defaults[synonyms.RetentionUnknown] = "true"

@@ -48,12 +48,13 @@ func TestDefaultsSayWhereLimitsOfTimestampsComeFrom(t *testing.T) {
 		{after, kmsg.ConfigSourceStaticBrokerConfig, map[string]string{after: "5"}},
 	} {
 		c.want["retention.ms"] = "9"
+		c.want[synonyms.RequestBytes] = "7"
 		cluster, addr := brokertest.New(t)
 		cluster.ControlKey(int16(kmsg.DescribeConfigs), func(r kmsg.Request) (kmsg.Response, error, bool) {
 			asked, resp := r.(*kmsg.DescribeConfigsRequest).Resources[0], r.ResponseKind().(*kmsg.DescribeConfigsResponse)
 			resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
 				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "log." + c.name, Value: new("5"), Source: c.source},
-					{Name: "broker.id", Value: new("1")}, {Name: "log.retention.ms", Value: new("9")}}}}
+					{Name: "broker.id", Value: new("1")}, {Name: "socket.request.max.bytes", Value: new("7")}, {Name: "log.retention.ms", Value: new("9")}}}}
 			return resp, nil, true
 		})
 		if got, err := newAdmin(t, addr).TopicDefaults(brokertest.Context(t)); err != nil || !maps.Equal(got, c.want) {

@@ -19,3 +19,13 @@ const (
 	TimestampDifferenceMaxMs = "message.timestamp.difference.max.ms" // both limits in one, up to Kafka 3.9
 	TimestampType            = "message.timestamp.type"
 )
+
+// The other configs of topics that Kafka 4 has dropped.
+const (
+	DownConversion = "message.downconversion.enable"
+	FormatVersion  = "message.format.version"
+)
+
+// InheritedPolicy is a key among a topic's configs that no client sees. It has the cleanup.policy which an adoption or a
+// restore took from the default and made the topic's own, because its logs have gaps.
+const InheritedPolicy = "lockstep.inherited.cleanup.policy"

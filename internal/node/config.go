@@ -47,7 +47,7 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 		ClusterID: cfg.Cluster.ID, NodeID: cfg.Node.ID, DataDir: cfg.DataDir, Version: version,
 		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join, Founders: cfg.Raft.Founders,
 		Groups: uint32(cfg.Raft.Groups), LogStore: cfg.Raft.LogStore,
-		Appends:            raftnode.AppendLimits{Entries: cfg.Raft.MaxAppendEntries, FillBytes: cfg.FillAppendBytes()},
+		Appends:            raftnode.AppendLimits{Entries: cfg.Raft.MaxAppendEntries, FillBytes: cfg.FillAppendBytes(), PadAbove: cfg.PadAboveBytes()},
 		EntryBytes:         int(min(cfg.Raft.BatchBytes, cfg.Raft.MaxEntryBytes)),
 		MaxInFlightEntries: cfg.Raft.MaxInflightEntries, SegmentBytes: int(cfg.Raft.Log.SegmentBytes),
 		Timing: raftnode.Timing{
@@ -104,7 +104,7 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 			PartialRequestTimeout:   cfg.Limits.PartialRequestTimeout,
 		},
 		Topics: server.Topics{AutoCreate: cfg.Topics.AutoCreateTopicsEnable, NumPartitions: int32(cfg.Topics.NumPartitions),
-			MaxMessageBytes: int(cfg.Topics.MaxMessageBytes), LargestBatch: int(cfg.LargestBatch())},
+			MaxMessageBytes: int(cfg.Topics.MaxMessageBytes)},
 		Logger: log.Named("kafka"),
 	}
 	for _, l := range cfg.Listeners {
@@ -143,9 +143,10 @@ func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
-			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.savedFindings, output.findings},
+			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings, output.findings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
+			LargestBatch:     n.largestBatch,
 			GroupSettings:    n.coordinatorSettings,
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), EncryptUsers: n.access.Encrypt, Logger: n.log},
 		Controller:      control,

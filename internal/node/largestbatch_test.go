@@ -1,21 +1,56 @@
 package node
 
 import (
+	"strings"
 	"testing"
 
-	"github.com/hashicorp/go-hclog"
-
 	"lockstep/configs"
+	"lockstep/fsm"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-func TestProxyKnowsTheLargestBatch(t *testing.T) {
-	for set, want := range map[string]int{"raft.max_entry_bytes=12MiB": 12 << 20, "limits.max_frame_bytes=4MiB": 4<<20 - 4<<10} {
-		cfg, err := configs.Read("", []string{set}, nil)
+func TestBatchLimitIsWhatEveryNodeAndBrokerCarries(t *testing.T) {
+	const unset, kafka = "raft.max_entry_bytes=0", "104857600"
+
+	for _, c := range []struct {
+		set     string
+		level   int
+		request string // of the second broker
+		bytes   configs.Size
+		advice  string
+	}{
+		{unset, fsm.DeclaredLevel, kafka, 30 * configs.MiB, "raft.max_entry_bytes cannot be higher"},
+		{unset, fsm.DeclaredLevel - 1, kafka, 8 * configs.MiB, "upgrade the other nodes"},
+		{unset, fsm.DeclaredLevel, "", 8 * configs.MiB, "if the broker of node 2"},
+		{unset, fsm.DeclaredLevel, "16777216", 15 * configs.MiB, "socket.request.max.bytes on the broker of node 2"},
+		{"raft.max_entry_bytes=12MiB", fsm.DeclaredLevel - 1, "", 12 * configs.MiB, "raise raft.max_entry_bytes"},
+		{"limits.max_frame_bytes=4MiB", fsm.DeclaredLevel, kafka, 4092 * configs.KiB, "raise limits.max_frame_bytes"},
+	} {
+		cfg, err := configs.Read("", []string{c.set}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := proxyConfig(cfg, hclog.NewNullLogger(), nil, new(localBroker)).Topics.LargestBatch; got != want {
-			t.Errorf("%s: %d, want %d", set, got, want)
+
+		brokers := map[int32]map[string]string{1: {synonyms.RequestBytes: kafka}, 2: {synonyms.RequestBytes: c.request}}
+		if got := clusterBatchLimit(cfg, c.level, brokers); got.bytes != c.bytes || !strings.Contains(got.advice, c.advice) {
+			t.Errorf("%+v: %+v", c, got)
 		}
+	}
+}
+
+func TestTopicsThatAllowMoreThanTheNodesAreNamed(t *testing.T) {
+	topics := map[uint64]*fsm.CatalogTopic{
+		1: {Name: "fits", Config: map[string]string{"max.message.bytes": "100"}},
+		2: {Name: "large", Config: map[string]string{"max.message.bytes": "101"}},
+		3: {Name: "plain"},
+	}
+
+	for byDefault, want := range map[string]string{"100": "topic large allows them: do this", "101": "topic large and 1 more"} {
+		if got := (batchLimit{100, "do this"}).warnings(topics, byDefault); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("with a default of %s: %q", byDefault, got)
+		}
+	}
+	if got := (batchLimit{bytes: 101}).warnings(topics, "101"); got != nil {
+		t.Errorf("all fit: %q", got)
 	}
 }

@@ -95,18 +95,32 @@ func (c *Requests) AppendIn(t partlog.Transaction, topic *proxy.Topic, partition
 	c.append(&t, topic, partition, batch, deadline, done)
 }
 
+// sizeProblem says why a batch is too large for the nodes, "" if it is not.
+func (c *Requests) sizeProblem(size int) string {
+	limit := c.cfg.MaxBatchBytes
+	advice := "raise raft.max_entry_bytes"
+	if size > limit && c.cfg.LargestBatch != nil {
+		limit, advice = c.cfg.LargestBatch()
+	}
+
+	if size <= limit {
+		return ""
+	}
+	return fmt.Sprintf("the batch has %d bytes, and the nodes take %d: %s", size, limit, advice)
+}
+
 func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	g := c.view.GroupOf(topic.ID, partition)
-	switch size := len(batch.Batch); {
+	switch tooLarge := c.sizeProblem(len(batch.Batch)); {
 	case g == nil:
 		refuse(kerr.UnknownTopicOrPartition.Code, "")
 		return
-	case size > c.cfg.MaxBatchBytes:
-		refuse(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", size, c.cfg.MaxBatchBytes))
+	case tooLarge != "":
+		refuse(kerr.MessageTooLarge.Code, tooLarge)
 		return
 	case !c.cfg.StateSize.AdmitsBatch(g, tp, batch.Batch.Sender()) && g.Leading.Get() != nil:
 		refuse(kerr.NotEnoughReplicas.Code, "the cluster has no memory for another producer until idle ones are evicted; see lockstep status")

@@ -30,6 +30,9 @@ type Config struct {
 	MaxBatchBytes int              // a larger batch is refused before it is proposed
 	StateSize     *statesize.Meter // refuses new producers while the replicated state is at its limit
 
+	// LargestBatch may allow more than MaxBatchBytes, and says what would allow yet more. It may be nil.
+	LargestBatch func() (bytes int, advice string)
+
 	// GroupSettings returns the local broker's settings for consumer groups.
 	GroupSettings func() coordinator.Settings
 	// OffsetsRetention is how long offsets are kept after the consumer group's last commit and

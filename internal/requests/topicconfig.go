@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/proxy"
 )
 
@@ -37,6 +38,7 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 		if err := c.CheckSettingsKnown(ctx, t.Config, config); err != nil {
 			return err
 		}
+		config = c.knownToAll(ctx, config)
 		if maps.Equal(config, t.Config) {
 			return c.awaitConfigured(ctx, t.ID, t.Revision)
 		}
@@ -57,6 +59,15 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 			return errClosing
 		}
 	}
+}
+
+// knownToAll returns a topic's configs under names that every node obeys.
+func (c *Requests) knownToAll(ctx context.Context, config map[string]string) map[string]string {
+	converted := synonyms.ForKafka4(config)
+	if maps.Equal(converted, config) || c.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
+		return config
+	}
+	return converted
 }
 
 // CheckSettingsKnown refuses settings that an older build in the cluster would ignore when it

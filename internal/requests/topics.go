@@ -93,7 +93,7 @@ func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error 
 	if err := c.CheckSettingsKnown(ctx, nil, spec.Config); err != nil {
 		return err
 	}
-	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: c.cfg.Groups, Config: spec.Config}
+	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: c.cfg.Groups, Config: c.knownToAll(ctx, spec.Config)}
 	if c.node.FeatureLevel() >= 1 {
 		t.Replicas = spec.Replicas
 	}

@@ -268,7 +268,7 @@ func (c *configChange) alterTopics(ctx context.Context, topics []*alteredResourc
 // changed returns a topic's settings after the edits.
 func (c *configChange) changed(config map[string]string, edits []proxy.SettingEdit) (map[string]string, *proxy.KafkaError) {
 	if c.replace {
-		config = make(map[string]string)
+		config = c.r.Settings.Undeclared(config)
 	}
 	topicsettings.ForgetDifference(config, edits)
 	for _, e := range edits {

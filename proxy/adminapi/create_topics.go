@@ -206,6 +206,9 @@ func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsReq
 		}
 	}
 	for _, c := range t.Configs {
+		if p := topicsettings.Reserved(c.Name); p != nil {
+			return spec, p
+		}
 		if c.Value == nil {
 			return spec, proxy.Errorf(kerr.InvalidConfig, "topic setting %q has no value", c.Name)
 		}

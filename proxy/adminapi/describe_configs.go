@@ -2,13 +2,13 @@ package adminapi
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -70,13 +70,15 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 		return nil, r.BrokerFailed(err)
 	}
 	addDeadLetterConfig(r.Cluster.View(), &brokerReq, got)
-	resp.Resources = append(resp.Resources, shownConfigs(r, got.Resources, brokerID, req.IncludeSynonyms)...)
+	resp.Resources = append(resp.Resources, shownConfigs(r, req, got.Resources, brokerID)...)
 	return resp, nil
 }
 
 // shownConfigs rewrites the broker's results with this node's id and the cluster's values.
-func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseResource, brokerID string, synonyms bool) []kmsg.DescribeConfigsResponseResource {
+func shownConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest, resources []kmsg.DescribeConfigsResponseResource, brokerID string) []kmsg.DescribeConfigsResponseResource {
 	v := r.Cluster.View()
+	asked := askedConfigs(req)
+
 	for i := range resources {
 		res := &resources[i]
 		if isBroker(res.ResourceType) && res.ResourceName == brokerID && brokerID != "" {
@@ -85,19 +87,34 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 		switch {
 		case res.ResourceType == kmsg.ConfigResourceTypeBroker:
 			describeBroker(r.Settings, v, res)
-			showEffectiveSizeLimit(r.Settings, res, "message.max.bytes")
 		case res.ResourceName == proxy.OffsetsTopic && res.ErrorCode == kerr.UnknownTopicOrPartition.Code: // a broker may lack it
 			res.ErrorCode, res.ErrorMessage = 0, nil
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
-			describeTopic(r.Settings, v, res)
+			describeTopic(r.Settings, v, res, asked[res.ResourceName])
 		}
-		if !synonyms {
+		if !req.IncludeSynonyms {
 			for i := range res.Configs {
 				res.Configs[i].ConfigSynonyms = nil
 			}
 		}
 	}
 	return resources
+}
+
+// askedConfigs returns the configs that a request names, by topic. No name means all.
+func askedConfigs(req *kmsg.DescribeConfigsRequest) map[string]map[string]bool {
+	asked := make(map[string]map[string]bool)
+	for _, res := range req.Resources {
+		if res.ResourceType != kmsg.ConfigResourceTypeTopic || len(res.ConfigNames) == 0 {
+			continue
+		}
+
+		asked[res.ResourceName] = make(map[string]bool)
+		for _, name := range res.ConfigNames {
+			asked[res.ResourceName][name] = true
+		}
+	}
+	return asked
 }
 
 // hideOtherBrokerErrors gives other nodes' resources the authorization error if the client may not describe brokers.
@@ -125,7 +142,7 @@ func configErrorResult(kind kmsg.ConfigResourceType, name string, p *proxy.Kafka
 }
 
 // describeTopic replaces the configs of the broker's copy of a topic by the replicated configs.
-func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
+func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource, asked map[string]bool) {
 	t := v.Shown(res.ResourceName)
 	if t == nil {
 		*res = configErrorResult(res.ResourceType, res.ResourceName, v.MissingTopic(res.ResourceName))
@@ -135,50 +152,49 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 		*res = configErrorResult(res.ResourceType, res.ResourceName, proxy.Errorf(kerr.NotController, "the broker has not reported its default topic configs yet"))
 		return
 	}
+
+	// A broker lists only the configs that its release has.
+	for _, name := range slices.Sorted(maps.Keys(t.Config)) {
+		_, declared := s.Declared(t, name)
+		listed := slices.ContainsFunc(res.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return c.Name == name })
+		if declared && !listed && (asked == nil || asked[name]) {
+			res.Configs = append(res.Configs, kmsg.DescribeConfigsResponseResourceConfig{Name: name})
+		}
+	}
+
 	for i := range res.Configs {
 		describeSetting(s, t, &res.Configs[i])
-	}
-	showEffectiveSizeLimit(s, res, kafkaconfig.MaxMessageBytes)
-}
-
-// showEffectiveSizeLimit lowers a size limit, and its synonyms, to the limit that really applies to producers.
-func showEffectiveSizeLimit(s *topicsettings.Effective, res *kmsg.DescribeConfigsResponseResource, name string) {
-	for i := range res.Configs {
-		c := &res.Configs[i]
-		if c.Name != name || c.Value == nil {
-			continue
-		}
-		c.Value = new(s.Met(*c.Value))
-		for j, syn := range c.ConfigSynonyms {
-			if syn.Value != nil {
-				c.ConfigSynonyms[j].Value = new(s.Met(*syn.Value))
-			}
-		}
 	}
 }
 
 // describeSetting describes one config as Kafka's ConfigHelper does: the topic's own value first, then its synonyms. If the
 // cluster's default differs from the local broker's, the cluster's default is reported.
 func describeSetting(s *topicsettings.Effective, t *proxy.Topic, c *kmsg.DescribeConfigsResponseResourceConfig) {
-	if !topicsettings.Known(c.Name) {
+	own, declared := s.Declared(t, c.Name)
+	if !declared && !topicsettings.Known(c.Name) && !topicsettings.Retired(c.Name) {
 		return
 	}
 	c.ConfigSynonyms = slices.DeleteFunc(c.ConfigSynonyms, func(syn kmsg.DescribeConfigsResponseResourceConfigConfigSynonym) bool {
 		return syn.Source == kmsg.ConfigSourceDynamicTopicConfig
 	})
-	value := s.Default(c.Name)
-	if s.LocalDefault(c.Name) != value {
+
+	value := s.Get(t, c.Name)
+	if declared {
+		value = s.Default(c.Name)
+	}
+
+	if topicsettings.Retired(c.Name) {
+		value = retiredDefault(c)
+	} else if s.LocalDefault(c.Name) != value {
 		behind := c.Name
 		if len(c.ConfigSynonyms) > 0 {
 			behind = c.ConfigSynonyms[0].Name
 		}
 		c.ConfigSynonyms = []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{synonym(behind, value, kmsg.ConfigSourceStaticBrokerConfig)}
 	}
-	if own, ok := t.Config[c.Name]; ok {
+
+	if declared {
 		value = own
-		if read, problem := topicsettings.Read(c.Name, own); problem == "" { // older entries hold it as the client typed it
-			value = read
-		}
 		c.ConfigSynonyms = slices.Insert(c.ConfigSynonyms, 0, synonym(c.Name, value, kmsg.ConfigSourceDynamicTopicConfig))
 	}
 	c.Value, c.Source = kmsg.StringPtr(value), kmsg.ConfigSourceDefaultConfig
@@ -186,6 +202,14 @@ func describeSetting(s *topicsettings.Effective, t *proxy.Topic, c *kmsg.Describ
 		c.Source = c.ConfigSynonyms[0].Source
 	}
 	c.IsDefault = c.Source == kmsg.ConfigSourceDefaultConfig
+}
+
+// retiredDefault returns the local broker's default of a config that Kafka 4 has dropped. The cluster has none.
+func retiredDefault(c *kmsg.DescribeConfigsResponseResourceConfig) string {
+	if len(c.ConfigSynonyms) > 0 && c.ConfigSynonyms[0].Value != nil {
+		return *c.ConfigSynonyms[0].Value
+	}
+	return topicsettings.RetiredDefault(c.Name)
 }
 
 func synonym(name, value string, source kmsg.ConfigSource) kmsg.DescribeConfigsResponseResourceConfigConfigSynonym {

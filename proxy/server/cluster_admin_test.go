@@ -93,9 +93,10 @@ func TestReassignments(t *testing.T) {
 		want      int16
 	}{
 		{"orders", 0, []int32{1, 2}, true, 0},
-		{"orders", 0, []int32{2, 1}, true, kerr.InvalidReplicaAssignment.Code},
+		{"orders", 0, []int32{2, 1}, true, 0},
 		{"orders", 0, []int32{1, 3}, false, kerr.InvalidReplicaAssignment.Code},
-		{"orders", 0, []int32{1, 2, 3}, true, kerr.InvalidReplicaAssignment.Code},
+		{"orders", 0, []int32{1, 2, 3}, true, kerr.InvalidReplicationFactor.Code}, // more than hold it
+		{"orders", 0, []int32{1}, false, kerr.InvalidReplicationFactor.Code},
 		{"orders", 0, []int32{1, 2, 3}, false, kerr.InvalidReplicationFactor.Code},
 		{"orders", 0, []int32{}, true, kerr.InvalidReplicaAssignment.Code},
 		{"orders", 0, []int32{1, 9}, true, kerr.InvalidReplicaAssignment.Code},

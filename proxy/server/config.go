@@ -163,7 +163,6 @@ type Topics struct {
 	AutoCreate      bool
 	NumPartitions   int32 // 0: the brokers'
 	MaxMessageBytes int
-	LargestBatch    int // that the cluster takes, whatever a topic allows; 0: no such limit
 }
 
 // ErrServerClosed is returned by Listen and Serve after Shutdown or Close.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -79,6 +80,10 @@ func (f *fetchState) redirectToRack(rack string) {
 	for i, id := range f.r.Cluster.ReadReplicas(rack, keys) {
 		p := led[i]
 		if _, live := nodes[id]; !live || id == f.view.Self {
+			continue
+		}
+		// Java ignores a replica that Metadata does not list, and would come back after every Fetch.
+		if shown, _ := p.topic.Partitions[p.partition].AsShown(); c.clientState.java && !slices.Contains(shown, id) {
 			continue
 		}
 		// Only the leader can tell whether an offset beyond the end is out of range.

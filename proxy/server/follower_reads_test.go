@@ -72,6 +72,23 @@ func TestPreferredReadReplica(t *testing.T) {
 	}
 }
 
+func TestJavaIsSentOnlyToAShownReplica(t *testing.T) {
+	f := newRacks(t, nil)
+	if err := f.cluster.ReassignTopic(t.Context(), f.cluster.View().Topics["orders"], 1); err != nil {
+		t.Fatal(err)
+	}
+
+	for software, want := range map[string]int32{"apache-kafka-java": -1, "librdkafka": 2} {
+		c := f.dial()
+		do[*kmsg.ApiVersionsResponse](c, 3, &kmsg.ApiVersionsRequest{ClientSoftwareName: software, ClientSoftwareVersion: "1"})
+
+		resp := do[*kmsg.FetchResponse](c, 12, withRack("r2", fetchOf(longPoll, fetchPart{name: "orders"})))
+		if got := resp.Topics[0].Partitions[0].PreferredReadReplica; got != want {
+			t.Errorf("%s is sent to %d, want %d", software, got, want)
+		}
+	}
+}
+
 func countPartitions(resp *kmsg.FetchResponse) (n int) {
 	for _, t := range resp.Topics {
 		n += len(t.Partitions)

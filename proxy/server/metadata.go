@@ -161,8 +161,8 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 		if _, ok := nodes[mp.Leader]; !ok {
 			mp.Leader, mp.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 		}
-		mp.Replicas, mp.ISR = p.Replicas, p.ISR // shared with the View, which is immutable
-		for _, id := range p.Replicas {
+		mp.Replicas, mp.ISR = p.AsShown() // shared with the View, which is immutable
+		for _, id := range mp.Replicas {
 			if !slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.ID == id && n.Alive }) {
 				mp.OfflineReplicas = append(mp.OfflineReplicas, id)
 			}

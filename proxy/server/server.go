@@ -70,7 +70,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		requests:  memory.NewRequests(cfg.Limits.MaxInflightBytes, int64(cfg.Limits.MaxFrameBytes)),
 		responses: memory.NewResponses(int64(cfg.Limits.MaxResponseBytes)),
 		conns:     make(map[*conn]struct{}),
-		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes, LargestBatch: cfg.Topics.LargestBatch},
+		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
 		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
 	}

@@ -7,17 +7,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sizeFixture takes batches of 2,000,000 bytes, before brokers that would take more.
+// sizeFixture has brokers that allow larger batches than any node takes.
 func sizeFixture(t *testing.T) *fixture {
 	large := map[string]string{"max.message.bytes": "50000000"}
-	f := newFixture(t, func(c *Config) { c.Topics.LargestBatch, c.Brokers = 2_000_000, fakeSettings{all: large} })
+	f := newFixture(t, func(c *Config) { c.Brokers = fakeSettings{all: large} })
 	f.createTopic("adopted", 1, large)
 	f.createTopic("plain", 1, nil)
 	f.createTopic("small", 1, map[string]string{"max.message.bytes": "300"})
 	return f
 }
 
-func TestDescribedSizeLimitIsTheOneThatHolds(t *testing.T) {
+func TestSizeLimitReadsBackAsSet(t *testing.T) {
 	f := sizeFixture(t)
 	f.broker.ControlKey(int16(kmsg.DescribeConfigs), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		f.broker.KeepControl()
@@ -28,7 +28,7 @@ func TestDescribedSizeLimitIsTheOneThatHolds(t *testing.T) {
 		return resp, nil, true
 	})
 	c := f.dial()
-	for name, want := range map[string]string{"adopted": "2000000", "plain": "2000000", "small": "300", "1": "2000000"} {
+	for name, want := range map[string]string{"adopted": "50000000", "plain": "50000000", "small": "300", "1": "50000000"} {
 		res := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{"max.message.bytes"}}
 		if name == "1" {
 			res.ResourceType, res.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{"message.max.bytes"}

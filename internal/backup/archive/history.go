@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lockstep/internal/backup/format"
+	"lockstep/internal/kafkaconfig"
 )
 
 // Event is the creation, change or deletion of a topic, seen between two points (restore points).
@@ -168,7 +169,12 @@ func configChanges(old, now map[string]string) string {
 		}
 	}
 	for name := range old {
-		if _, set := now[name]; !set {
+		_, set := now[name]
+		switch {
+		case set:
+		case name == kafkaconfig.InheritedPolicy:
+			all = append(all, "cleanup.policy is no longer the inherited one")
+		default:
 			all = append(all, name+" is not set")
 		}
 	}

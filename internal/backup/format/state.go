@@ -41,11 +41,12 @@ type Topic struct {
 	Name       string            `json:"name"`
 	Partitions int32             `json:"partitions"`
 	Config     map[string]string `json:"config,omitempty"`
-	Epochs     []int32           `json:"epochs,omitempty"` // the leader epochs that clients saw
+	Epochs     []int32           `json:"epochs,omitempty"`             // the leader epochs that clients saw
+	Factor     int32             `json:"replication_factor,omitempty"` // that clients saw; 0: all nodes
 }
 
 func (t Topic) equal(o Topic) bool {
-	return t.Name == o.Name && t.Partitions == o.Partitions && maps.Equal(t.Config, o.Config) && slices.Equal(t.Epochs, o.Epochs)
+	return t.Name == o.Name && t.Partitions == o.Partitions && t.Factor == o.Factor && maps.Equal(t.Config, o.Config) && slices.Equal(t.Epochs, o.Epochs)
 }
 
 // Place names a partition.

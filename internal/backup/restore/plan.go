@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
@@ -204,8 +205,14 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 			continue
 		}
 		config := maps.Clone(differ)
+		for name := range synonyms.ForKafka4(was.Config) {
+			delete(config, name) // a default must not override the topic's own limit of timestamps
+		}
 		maps.Copy(config, was.Config)
 		maps.Copy(config, p.Request.Config)
+		if _, set := p.Request.Config[kafkaconfig.CleanupPolicy]; set {
+			delete(config, kafkaconfig.InheritedPolicy)
+		}
 		config, dropped := topicsettings.Adoptable(config)
 		t := Topic{ID: id, Name: cmp.Or(p.Request.As, was.Name), Partitions: was.Partitions, Groups: len(groups[id]), Config: config}
 		if len(dropped) > 0 {
@@ -225,8 +232,13 @@ func (p *Plan) pinCompaction(here Setting) {
 		return
 	}
 
+	policy := here.Defaults[kafkaconfig.CleanupPolicy]
 	for i := range p.Topics {
-		config := map[string]string{kafkaconfig.CleanupPolicy: here.Defaults[kafkaconfig.CleanupPolicy]}
+		if _, own := p.Topics[i].Config[kafkaconfig.CleanupPolicy]; own {
+			continue
+		}
+
+		config := map[string]string{kafkaconfig.CleanupPolicy: policy, kafkaconfig.InheritedPolicy: policy}
 		maps.Copy(config, p.Topics[i].Config)
 		p.Topics[i].Config = config
 	}

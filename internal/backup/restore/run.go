@@ -227,7 +227,8 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 
 func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	r, p, s := a.Restorer, a.plan, a.state
-	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.configs, Epochs: s.Topics[t.ID].Epochs}
+	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.configs,
+		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].Factor}
 	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerDistance
 	}

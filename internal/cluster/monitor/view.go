@@ -284,9 +284,10 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 			p.Leader = -1
 		}
 		p.ISR = f.receivingNodes(p.ISR, g, tp, p.ShownLeader())
-		if few := limitReplicas(p.Replicas, int(t.Replicas), p.ShownLeader()); len(few) < len(p.Replicas) {
-			p.Replicas, p.ISR = few, intersect(p.ISR, few)
+		if few := limitReplicas(p.Replicas, int(t.ShownFactor()), p.ShownLeader()); len(few) < len(p.Replicas) {
+			p.Shown = &proxy.ShownReplicas{Replicas: few, ISR: intersect(p.ISR, few)}
 		}
+		p.MostRequired = int(t.Replicas)
 		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
 		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.receivingNodes(f.members, g, tp, p.Leader)) >= 2
 		p.Replacing, p.Full = f.replacing && t.Replicas != 1, int(g) < len(f.full) && f.full[g]

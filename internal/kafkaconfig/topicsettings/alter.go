@@ -18,17 +18,24 @@ import (
 func ReadAll(config map[string]string) (map[string]string, *proxy.KafkaError) {
 	out := make(map[string]string, len(config))
 	for _, name := range slices.Sorted(maps.Keys(config)) {
-		read, problem := Read(name, config[name])
-		if Retired(name) {
-			read, problem = readBy(retired[name], name, config[name])
-		}
+		read, problem := readStored(name, config[name])
 		if problem != "" {
 			return nil, proxy.Errorf(kerr.InvalidConfig, "%s", problem)
 		}
 		out[name] = read
 	}
-	replaceRetired(out)
 	return out, conflict(out)
+}
+
+// readStored is Read for every key that a topic's configs may have.
+func readStored(name, value string) (read, problem string) {
+	switch {
+	case Retired(name):
+		return readBy(retired[name].read, name, value)
+	case name == kafkaconfig.InheritedPolicy:
+		return readBy(policies, name, value)
+	}
+	return Read(name, value)
 }
 
 // conflict says which of a topic's settings contradict each other, or returns nil
@@ -48,7 +55,7 @@ func conflict(config map[string]string) *proxy.KafkaError {
 func Adoptable(own map[string]string) (kept map[string]string, dropped []string) {
 	kept = make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(own)) {
-		if _, problem := Read(name, own[name]); problem != "" {
+		if _, problem := readStored(name, own[name]); problem != "" {
 			dropped = append(dropped, name)
 			continue
 		}
@@ -71,6 +78,13 @@ var listSettings = map[string]bool{
 // Edit applies one operation of IncrementalAlterConfigs (KIP-339).
 func (e *Effective) Edit(config map[string]string, edit proxy.SettingEdit) *proxy.KafkaError {
 	name := edit.Name
+	if p := Reserved(name); p != nil {
+		return p
+	}
+	if name == kafkaconfig.CleanupPolicy {
+		delete(config, kafkaconfig.InheritedPolicy)
+	}
+
 	if edit.Op == kmsg.IncrementalAlterConfigOpDelete {
 		delete(config, name)
 		return nil

@@ -115,11 +115,18 @@ func noRemoteStorage(v string) (string, string) {
 	return v, problem
 }
 
+// smallDouble is how Java prints a number below 0.001.
+var smallDouble = regexp.MustCompile(`^[1-9]\.[0-9]+E-[0-9]+$`)
+
 func fraction(v string) (string, string) {
 	f, err := strconv.ParseFloat(strings.TrimRight(v, "dDfF"), 64)
 	if err != nil || !(f >= 0 && f <= 1) {
 		return "", "must be a number between 0 and 1"
 	}
+	if f < 0.001 && smallDouble.MatchString(v) {
+		return v, ""
+	}
+
 	read := strconv.FormatFloat(f, 'f', -1, 64)
 	if !strings.Contains(read, ".") {
 		read += ".0"

@@ -15,11 +15,13 @@ type Effective struct {
 	Brokers         proxy.BrokerSettings
 	NumPartitions   int32 // of the node's configuration; 0 if it sets none
 	MaxMessageBytes int   // of the node's configuration; MaxMessageBytes if it sets none
-	LargestBatch    int   // the node's batch size limit, whatever a topic allows; 0 if there is none
 }
 
 // Get returns the value for a topic, "" for a setting that Kafka does not know.
 func (e *Effective) Get(t *proxy.Topic, name string) string {
+	if value, applies := differenceFor(t.Config, name); applies {
+		return value
+	}
 	if value, ok := t.Config[name]; ok {
 		return value
 	}

@@ -1,7 +1,6 @@
 package topicsettings
 
 import (
-	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -10,17 +9,20 @@ import (
 	"lockstep/proxy"
 )
 
-// retired are the topic settings that Kafka 4 removed, with Kafka 3's parsers. They are accepted so that existing applications
-// keep working. The timestamp limit is converted to the two settings that replace it. The others have no effect, because all
+// retired are the topic settings that Kafka 4 removed, with Kafka 3's parsers. Topics keep them, so that existing applications
+// keep working. The timestamp limit stands in for the two settings that replace it. The others have no effect, because all
 // batches are stored in the newest format.
-var retired = map[string]func(string) (value, problem string){
-	kafkaconfig.TimestampDifferenceMaxMs: number(0, math.MaxInt64),
-	"message.downconversion.enable":      boolean,
-	"message.format.version":             release,
+var retired = map[string]definition{
+	kafkaconfig.TimestampDifferenceMaxMs: {forever, number(0, math.MaxInt64)},
+	kafkaconfig.DownConversion:           {"true", boolean},
+	kafkaconfig.FormatVersion:            {"3.0-IV1", release},
 }
 
 // Retired reports whether only brokers before Kafka 4 know a topic setting.
-func Retired(name string) bool { return retired[name] != nil }
+func Retired(name string) bool { return retired[name].read != nil }
+
+// RetiredDefault returns Kafka 3's default of a retired setting.
+func RetiredDefault(name string) string { return retired[name].fallback }
 
 var releaseName = regexp.MustCompile(`^[0-9]+(\.[0-9]+){1,3}(-IV[0-9]+)?$`)
 
@@ -32,8 +34,11 @@ func release(v string) (string, string) {
 }
 
 // ForgetDifference runs before edits. If one sets or deletes message.timestamp.difference.max.ms, it removes the before and after
-// limits that an earlier value was converted to, which it recognizes by their being equal.
+// limits that an older build converted it to, which it recognizes by their being equal.
 func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
+	if _, kept := config[kafkaconfig.TimestampDifferenceMaxMs]; kept {
+		return
+	}
 	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == kafkaconfig.TimestampDifferenceMaxMs }) {
 		return
 	}
@@ -43,12 +48,13 @@ func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
 	}
 }
 
-// replaceRetired removes the retired settings. As in Kafka 3.6, the old timestamp limit replaces each unlimited new one.
-func replaceRetired(config map[string]string) {
-	for _, name := range []string{kafkaconfig.TimestampAfterMaxMs, kafkaconfig.TimestampBeforeMaxMs} {
-		if both, set := config[kafkaconfig.TimestampDifferenceMaxMs]; set && (config[name] == "" || config[name] == forever) {
-			config[name] = both
-		}
+// differenceFor returns a topic's old timestamp limit if it applies to a setting. As in Kafka 3.6, it replaces each
+// unlimited new one.
+func differenceFor(config map[string]string, name string) (value string, applies bool) {
+	if name != kafkaconfig.TimestampAfterMaxMs && name != kafkaconfig.TimestampBeforeMaxMs {
+		return "", false
 	}
-	maps.DeleteFunc(config, func(name, _ string) bool { return Retired(name) })
+
+	both, set := config[kafkaconfig.TimestampDifferenceMaxMs]
+	return both, set && (config[name] == "" || config[name] == forever)
 }

@@ -45,7 +45,7 @@ func (j *judge) fitBatch(key string, batch configs.Size) {
 		return
 	}
 	needed := min(max((batch+configs.MiB-1)/configs.MiB*configs.MiB, usualLargeEntry), configs.MaxEntryBytesCeiling)
-	for entry := needed; entry > configs.Default().Raft.MaxEntryBytes; entry -= configs.MiB {
+	for entry := needed; entry > configs.UsualEntryBytes; entry -= configs.MiB {
 		set := "raft.max_entry_bytes=" + entry.String()
 		if size := j.largestBatch(append([]string{set}, j.move.Sets...)...); size > largest {
 			largest, best = size, set
@@ -90,5 +90,5 @@ func (j *judge) largestBatch(more ...string) configs.Size {
 	if err != nil || !fits {
 		return 0
 	}
-	return cfg.LargestBatch()
+	return min(cfg.LargestBatch(), cfg.Raft.MaxEntryBytes) // more than this depends on the brokers and the number of nodes
 }

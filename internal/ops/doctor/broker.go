@@ -80,6 +80,9 @@ func settings(maxMessage int64) []setting {
 		{"socket.request.max.bytes", below(maxMessage + 1<<20), Finding{Severity: Error,
 			Why:  "the largest batch that this node takes does not fit into a request to the broker",
 			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600") + ", or lower raft.max_entry_bytes on all nodes"}},
+		{"socket.request.max.bytes", func(v string) bool { return !below(maxMessage+1<<20)(v) && below(31<<20)(v) }, Finding{Severity: Warning,
+			Why:  "unless raft.max_entry_bytes is set, topics may have batches of 30 MiB, which this broker could not take",
+			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600")}},
 	}
 }
 

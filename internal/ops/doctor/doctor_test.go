@@ -83,6 +83,7 @@ func TestBroker(t *testing.T) {
 	} {
 		has(t, planted{nodes: alone, settings: map[string]string{name: want.value}}.find(t), want.Severity, name+" is "+want.value)
 	}
+	has(t, planted{nodes: alone, settings: map[string]string{"socket.request.max.bytes": "20000000"}}.find(t), Warning, "socket.request.max.bytes is 20000000")
 	has(t, planted{nodes: alone, quotas: map[string]float64{"producer_byte_rate": 1024}}.find(t), Warning, "producer_byte_rate is 1024 for lockstep's own connection")
 	has(t, planted{nodes: map[int32]string{1: "10.0.0.1:9092"}}.find(t), Warning, "other machines")
 	has(t, planted{nodes: map[int32]string{1: "here:9092"}}.find(t), Error, "where clients reach this node")

@@ -150,7 +150,7 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	}
 	if most, err := strconv.ParseInt(t.Config[kafkaconfig.MaxMessageBytes], 10, 64); err == nil && most > m.MaxBatchBytes {
 		add(Warning, fmt.Sprintf("max.message.bytes is %d, and the node takes batches of %d", most, m.MaxBatchBytes),
-			"producers of larger ones would be refused", "raise raft.max_entry_bytes (up to 30MiB) and limits.max_frame_bytes on all nodes, or keep producers below that with max.request.size")
+			"producers of larger ones would be refused", "keep producers below that with max.request.size; or, if it is below 30MiB, raise raft.max_entry_bytes and limits.max_frame_bytes on all nodes")
 	}
 	return out
 }

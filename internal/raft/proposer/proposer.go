@@ -28,6 +28,7 @@ import (
 type Config struct {
 	EntryBytes  int // target size of an entry; only a single large command exceeds it
 	MaxInFlight int // entries
+	PadAbove    int // bytes that the memory budget counts for an entry; 0: no padding
 
 	// Apply gives an entry to Raft. It returns the entry's term, 0 if that is not certain.
 	Apply func(entry []byte) (f raft.ApplyFuture, term uint64)
@@ -201,7 +202,7 @@ func (pr *Proposer) send(ctx context.Context, proposals []*proposal) {
 	entry, proposals := pr.encode(proposals)
 	failpoint.Hit(failpoint.ProposeBefore)
 	pr.cfg.Outcomes.beginProposal()
-	future, term := pr.cfg.Apply(entry)
+	future, term := pr.applyPadded(entry)
 	failpoint.Hit(failpoint.ProposeAfter)
 	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].size() > pr.cfg.EntryBytes}
 	linger := pr.beginLinger(proposals)

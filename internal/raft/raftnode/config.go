@@ -54,6 +54,7 @@ type Config struct {
 type AppendLimits struct {
 	Entries   int // that Raft asks for at once
 	FillBytes int // a request up to this size may have more entries (default 0)
+	PadAbove  int // a larger entry counts as several (default 0: none does)
 }
 
 // LocalBroker is the node's Kafka broker. Its records show whether data_dir is stale or lost.

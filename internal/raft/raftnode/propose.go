@@ -14,7 +14,7 @@ const defaultOutcomeTimeout = 5 * time.Second
 
 // newProposer connects a proposer to the group.
 func (g *Group) newProposer() *proposer.Proposer {
-	return proposer.New(proposer.Config{EntryBytes: g.n.cfg.EntryBytes, MaxInFlight: g.n.cfg.MaxInFlightEntries,
+	return proposer.New(proposer.Config{EntryBytes: g.n.cfg.EntryBytes, MaxInFlight: g.n.cfg.MaxInFlightEntries, PadAbove: g.n.cfg.Appends.PadAbove,
 		Apply: g.applyEntry, Outcomes: &g.machine.outcomes, LeadingSince: g.leadingSince, LogFull: g.logFull,
 		ObserveWait: func(d time.Duration) { g.n.queued.Observe(d.Seconds()) }, Logger: g.log})
 }

@@ -9,15 +9,14 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/kafkawire"
 )
 
 // Content is the result of scanning a whole topic on a broker for its adoption (import into the cluster).
 type Content struct {
-	CopyID       string                  `json:"uuid"`             // see CopyID
-	Config       map[string]string       `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
+	CopyID       string                  `json:"uuid"`               // see CopyID
+	Config       map[string]string       `json:"config,omitempty"`   // the topic's own settings, and its cleanup.policy
+	Declared     map[string]string       `json:"declared,omitempty"` // see ConfigToAdopt
 	Partitions   []fsm.AdoptedPartition  `json:"partitions"`
 	Offsets      []fsm.AdoptedOffset     `json:"offsets,omitempty"`       // committed offsets of consumer groups
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
@@ -125,17 +124,9 @@ func (s *Scanner) Inspect(ctx context.Context, name string) (*Content, error) {
 
 func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic uint64) (out *Content, err error) {
 	out = &Content{KnownAs: fsm.KnownAs{ID: info.UUID, Epochs: info.Epochs}}
-	if out.Config, err = s.b.OwnTopicConfig(ctx, info.Name); err != nil {
-		return nil, err
-	}
-	synonyms.SplitTimestampDifference(out.Config, "")
-	all, err := s.b.TopicConfig(ctx, info.Name)
+	compacted, err := s.readConfig(ctx, info.Name, out)
 	if err != nil {
 		return nil, err
-	}
-	compacted := broker.NamesCompact(all)
-	if compacted {
-		out.Config[kafkaconfig.CleanupPolicy] = all[kafkaconfig.CleanupPolicy]
 	}
 
 	read, err := (&topicRead{s: s, info: info, topic: topic, compacted: compacted || s.restored.Gaps}).all(ctx)

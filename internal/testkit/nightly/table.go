@@ -20,7 +20,7 @@ import (
 type step struct {
 	name    string
 	guess   time.Duration // its time, until the record knows better
-	needs   string        // programs, "root" and engine
+	needs   string        // programs, $VARIABLES, "root" and engine
 	command string        // for the shell; $SEED is the seed of the call
 }
 
@@ -68,6 +68,7 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
 			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
+			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 " + kafka, e2e("compat", "TestAnsibleComesToRest")},
 			{"cutoff/lockstep", 12 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, "python3 " + kafka, "make cutoff ONLY='native/(peers|power)'"},
 			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
@@ -165,6 +166,7 @@ var both = []string{"embedded", "kafka"}
 var ownSteps = []string{
 	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
+	"TestAnsibleComesToRest",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 
@@ -228,6 +230,9 @@ func (s step) missing() string {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 			defer cancel()
 			return exec.CommandContext(ctx, "docker", "version").Run() == nil
+		}
+		if name, ok := strings.CutPrefix(need, "$"); ok {
+			return os.Getenv(name) != ""
 		}
 		_, err := exec.LookPath(need)
 		return err == nil

@@ -114,6 +114,7 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 		}
 	}
 	maps.Copy(own, o.Config)
+	delete(own, kafkaconfig.InheritedPolicy)
 	if own[kafkaconfig.MinInSyncReplicas] != "1" { // a single broker may refuse every write with more
 		delete(own, kafkaconfig.MinInSyncReplicas)
 	}

@@ -1,0 +1,18 @@
+package synonyms
+
+import (
+	"maps"
+
+	"lockstep/internal/kafkaconfig"
+)
+
+// ForKafka4 returns a topic's configs with the same effect, under the names that Kafka 4 and older nodes know.
+func ForKafka4(config map[string]string) map[string]string {
+	out := maps.Clone(config)
+	SplitTimestampDifference(out, "")
+
+	delete(out, kafkaconfig.DownConversion)
+	delete(out, kafkaconfig.FormatVersion)
+	delete(out, kafkaconfig.InheritedPolicy)
+	return out
+}

@@ -1,0 +1,73 @@
+package requests_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/testkit/clustertest"
+	"lockstep/proxy"
+)
+
+func TestReassignmentChangesOnlyWhatIsShown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		m := r.Members[2]
+		r.LevelIs(m, fsm.FeatureLevel)
+		if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "t", Partitions: 6, Replicas: 2}); err != nil {
+			t.Fatal(err)
+		}
+
+		r.Stop(3)
+		r.Sees(m, "two copies of every partition", func(s *monitor.Published) bool {
+			return !slices.ContainsFunc(s.View.Topics["t"].Partitions, func(p proxy.Partition) bool {
+				inSync, _ := p.Copies()
+				return inSync != 2 || p.Leader < 0 || p.Leader == 3
+			})
+		})
+
+		for _, step := range []struct{ factor, required int }{{1, 2}, {3, 3}} {
+			if err := m.Cluster.ReassignTopic(r.Ctx(), m.Cluster.View().Topics["t"], int32(step.factor)); err != nil {
+				t.Fatal(err)
+			}
+
+			for _, p := range m.Cluster.View().Topics["t"].Partitions {
+				shown, _ := p.AsShown()
+				if inSync, required := p.Copies(); len(shown) != step.factor || len(p.Replicas) != 3 || inSync != 2 || required != step.required {
+					t.Errorf("%+v: %v are shown of %+v", step, shown, p)
+				}
+			}
+		}
+	})
+}
+
+func TestDeclarationsWaitForEveryBuild(t *testing.T) {
+	t.Parallel()
+	for _, level := range []int{fsm.DeclaredLevel - 1, fsm.DeclaredLevel} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.NewRig(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - level })
+			r.Start(1, 2, 3)
+			m := r.Members[1]
+			r.LevelIs(m, level)
+
+			config := map[string]string{"message.timestamp.difference.max.ms": "5"}
+			if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "t", Partitions: 1, Config: config}); err != nil {
+				t.Fatal(err)
+			}
+
+			topic := m.Cluster.View().Topics["t"]
+			older := level < fsm.DeclaredLevel
+			if converted := topic.Config["message.timestamp.after.max.ms"] == "5"; converted != older {
+				t.Errorf("level %d: %v", level, topic.Config)
+			}
+			if err := m.Cluster.ReassignTopic(r.Ctx(), topic, 1); strings.Contains(fmt.Sprint(err), "upgrade the others") != older {
+				t.Errorf("level %d: %v", level, err)
+			}
+		})
+	}
+}
