@@ -98,7 +98,7 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 	if err := s.addOffsets(ctx, out, name, info.Partitions); err != nil {
 		return nil, err
 	}
-	configs, err := s.b.GroupConfigs(ctx)
+	configs, err := s.groupConfigs(ctx)
 	for group, config := range configs {
 		out.GroupConfigs = append(out.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
 	}

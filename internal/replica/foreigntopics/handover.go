@@ -85,5 +85,22 @@ func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err err
 	if err == nil {
 		h.finalOffsets.Store(&offsets)
 	}
-	return func() { h.finalOffsets.Store(nil) }, nil
+
+	// After an error each scan asks again, and reports it.
+	if configs, err := h.b.GroupConfigs(ctx); err == nil {
+		h.finalConfigs.Store(&configs)
+	}
+
+	return func() {
+		h.finalOffsets.Store(nil)
+		h.finalConfigs.Store(nil)
+	}, nil
+}
+
+// groupConfigs returns the configs of all groups. A handover reads them once, because Kafka 4.0 is asked about every group.
+func (s *Scanner) groupConfigs(ctx context.Context) (map[string]map[string]string, error) {
+	if all := s.finalConfigs.Load(); all != nil {
+		return *all, nil
+	}
+	return s.b.GroupConfigs(ctx)
 }

@@ -51,6 +51,7 @@ type Scanner struct {
 	restored RestoredLogs // see ScanRestored
 
 	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.AbortAndReadOffsets
+	finalConfigs atomic.Pointer[map[string]map[string]string]    // by group; likewise
 }
 
 // New returns the scanner of a node's broker.
