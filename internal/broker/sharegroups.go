@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/kafkaconfig/groupconfig"
 )
 
 // shareProtocol is the protocol type of share groups.
@@ -91,8 +93,17 @@ func (a *Admin) configsOfGroups(ctx context.Context, names []string) (map[string
 }
 
 // ReplaceGroupConfig gives a group these configs and no others. It returns ErrUnsupported if the broker does
-// not know one of them.
+// not know one of them, or would not obey it.
 func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map[string]string) error {
+	if config[groupconfig.DeadLetterTopic] != "" {
+		switch level, err := a.featureLevel(ctx, "share.version"); {
+		case err != nil:
+			return fmt.Errorf("ask whether the broker writes dead letters: %w", err)
+		case level < 2: // an upgraded broker keeps its level, and accepts the config all the same
+			return ErrUnsupported
+		}
+	}
+
 	res := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
 	for name, value := range config {
 		res.Configs = append(res.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: name, Value: &value})
@@ -114,12 +125,16 @@ func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map
 
 // MetadataVersion returns the broker's level of the feature metadata.version, 0 if it reports none.
 func (a *Admin) MetadataVersion(ctx context.Context) (int16, error) {
+	return a.featureLevel(ctx, "metadata.version")
+}
+
+func (a *Admin) featureLevel(ctx context.Context, name string) (int16, error) {
 	resp, err := a.askVersions(ctx)
 	if err != nil {
 		return 0, err
 	}
 	for _, f := range resp.FinalizedFeatures {
-		if f.Name == "metadata.version" {
+		if f.Name == name {
 			return f.MaxVersionLevel, nil
 		}
 	}

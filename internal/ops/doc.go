@@ -2,6 +2,6 @@
 // init, with kafkaconf, brokersettings, container, relay, kubemove and whereis. doctor and verify implement the commands of the
 // same name, roster implements members set, and fillers leave --log-dir. ignored finds the configs that a cluster will not obey.
 //
-// This folder may import adopt, backup, broker, cluster, configs, fsm, kafkaconfig, kafkawire, node, raft, replica, security,
+// This folder may import adopt, backup, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, node, raft, replica, security,
 // segment, sys.
 package ops

@@ -123,7 +123,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
 		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
 	} else {
-		moved = append(moveChecks(m), ignoredCheck(ignoredCheckName, own.Admin))
+		moved = append(moveChecks(m), ignoredCheck(ignoredCheckName, own.Admin), deadLettersCheck(own.Admin))
 		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(examined))
 		if cfg.Broker.AuthorizerHasACLs {
 			checks = append(checks, hostACLCheck(own.Admin, true))

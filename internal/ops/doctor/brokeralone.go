@@ -34,6 +34,7 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 			return brokerSettings(ctx, own.Admin, int64(cfg.Raft.MaxEntryBytes))
 		}},
 		ignoredCheck(ignoredCheckName, own.Admin),
+		deadLettersCheck(own.Admin),
 		profileCheck(examined))
 	if cfg.Broker.AuthorizerHasACLs {
 		checks = append(checks, hostACLCheck(own.Admin, true))
