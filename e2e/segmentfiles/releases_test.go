@@ -25,7 +25,7 @@ import (
 
 // TestReleases is what a release must pass before package staging writes files for it.
 func TestReleases(t *testing.T) {
-	for _, release := range []string{"3.9.1", "4.0.0", "4.1.1", "4.2.0", "4.3.1"} {
+	for _, release := range []string{"3.9.1", "4.0.0", "4.1.1", "4.2.0", "4.3.1", "4.4.0"} {
 		t.Run(release, func(t *testing.T) {
 			s := newScene(newKafka(t, release))
 			s.formatKRaft()
@@ -108,9 +108,9 @@ func (s *scene) loadAll() {
 
 // dump gives Kafka's own tool files that no broker has opened.
 func (s *scene) dump(files []string) {
-	class := "kafka.tools.DumpLogSegments"
-	if strings.Contains(s.t.Name(), "/4.3") {
-		class = "org.apache.kafka.tools.DumpLogSegments"
+	class := "org.apache.kafka.tools.DumpLogSegments"
+	if regexp.MustCompile(`/(3|4\.[0-2])\.`).MatchString(s.t.Name()) {
+		class = "kafka.tools.DumpLogSegments"
 	}
 
 	out := s.tool(class, "--deep-iteration", "--files", strings.Join(files, ","))

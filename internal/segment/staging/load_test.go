@@ -257,7 +257,9 @@ func TestOtherReleasesAreOff(t *testing.T) {
 	run(t, func(r *rig) {
 		vendor := kversion.V4_0_0()
 		vendor.SetMaxKeyVersion(10000, 0)
-		for _, r.broker.Versions = range []*kversion.Versions{kversion.V3_7_0(), kversion.V4_4_0(), vendor} {
+		newer := kversion.V4_4_0()
+		newer.SetMaxKeyVersion(lastAPI+1, 0)
+		for _, r.broker.Versions = range []*kversion.Versions{kversion.V3_7_0(), newer, vendor} {
 			r.restart()
 			r.wantUnusable("KRaft")
 		}

@@ -21,10 +21,11 @@ var testedReleases = map[fingerprint]string{
 	{-1, 2, 13, 18, 10, 13, 4, 5, 4}: "4.1",
 	{-1, 2, 13, 18, 11, 13, 4, 5, 4}: "4.2",
 	{-1, 2, 13, 18, 11, 13, 4, 5, 5}: "4.3",
+	{-1, 2, 13, 18, 11, 13, 5, 6, 5}: "4.4",
 }
 
 // lastAPI is the highest key of those releases. A broker with a higher one is newer, or a vendor's own.
-const lastAPI = int16(kmsg.DeleteShareGroupOffsets)
+const lastAPI = int16(kmsg.UnregisterController)
 
 // TestedRelease returns the release of a broker that offers these APIs, or "" if it gets no segment files.
 func TestedRelease(offered []kmsg.ApiVersionsResponseApiKey) string {
@@ -54,7 +55,7 @@ func (a *Area) checkRelease(ctx context.Context) (string, error) {
 
 	release := TestedRelease(offered)
 	if release == "" {
-		return "", failure("segment files are tested only with Apache Kafka 3.9 to 4.3 in KRaft mode, and the broker is another kind or release")
+		return "", failure("segment files are tested only with Apache Kafka 3.9 to 4.4 in KRaft mode, and the broker is another kind or release")
 	}
 	return release, nil
 }
