@@ -30,7 +30,8 @@ import (
 //	   offsets are adopted in parts; a restore keeps users and quotas; streams groups; deleted offsets are remembered
 //	11 the catalog says whether brokers must have an authorizer; idle producers are evicted to free memory
 //	   share-partitions keep track of dead letters;
-//	   reassignments; topics keep the configs of Kafka 3
+//	   reassignments; topics keep the configs of Kafka 3;
+//	   static members of streams groups
 const FeatureLevel = 11
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.

@@ -34,7 +34,8 @@ func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[stri
 
 	config := make(map[string]*string)
 	for n := range has {
-		if passedOn[n] || n == timestampDifference.name || n == kafkaconfig.DeadLetterEnable ||
+		if passedOn[n] || n == timestampDifference.name || n == decompressedLimit.name ||
+			n == kafkaconfig.DeadLetterEnable ||
 			slices.ContainsFunc(permissive, func(s setting) bool { return s.name == n }) {
 			config[n] = nil
 		}

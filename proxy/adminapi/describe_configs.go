@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -162,6 +163,10 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 		}
 	}
 
+	// A tool that copies a topic's configs could not set these.
+	res.Configs = slices.DeleteFunc(res.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return c.Name == kafkaconfig.MaxDecompressedBytes || c.Name == "remote.copy.lag.ms" || c.Name == "remote.copy.lag.bytes"
+	})
 	for i := range res.Configs {
 		describeSetting(s, t, &res.Configs[i])
 	}

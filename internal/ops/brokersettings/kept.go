@@ -41,6 +41,8 @@ var kept = []row{
 		group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
 		group.streams.max.standby.replicas group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms
 		group.streams.min.session.timeout.ms`},
+	// The nodes read these from their brokers, for dead letters.
+	{treatment: Copied, names: `errors.deadletterqueue.auto.create.topics.enable errors.deadletterqueue.topic.name.prefix`},
 	// Each broker compacts its own logs.
 	{treatment: Copied, names: `log.cleaner.enable`},
 	// Settings of a broker's process and its KRaft controller.
@@ -113,6 +115,10 @@ var kept = []row{
 		share.coordinator.state.topic.min.isr share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
 		share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
 		share.coordinator.write.timeout.ms group.share.initialize.retry.interval.ms group.share.persister.class.name`},
+	// When tiered storage uploads, on which thread an assignor runs, and the bounds of configs that the nodes do not have.
+	{treatment: Idle, names: `log.remote.copy.lag.bytes log.remote.copy.lag.ms group.consumer.assignor.offload.enable
+		group.share.assignor.offload.enable group.streams.assignor.offload.enable group.streams.max.warmup.replicas
+		group.streams.min.task.offset.interval.ms`},
 	// Only a broker with ZooKeeper reads these. It keeps them, and the new brokers have KRaft.
 	{treatment: Own, names: `zookeeper.clientCnxnSocket zookeeper.connect zookeeper.connection.timeout.ms zookeeper.max.in.flight.requests
 		zookeeper.metadata.migration.enable zookeeper.metadata.migration.min.batch.size zookeeper.session.timeout.ms zookeeper.set.acl zookeeper.sync.time.ms
