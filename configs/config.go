@@ -71,6 +71,7 @@ type Broker struct {
 	AuthorizerHasACLs bool          `yaml:"authorizer_has_acls"`
 	RequestTimeout    time.Duration `yaml:"request_timeout"`
 	UnreachableAfter  time.Duration `yaml:"unreachable_after"`
+	ForwardClients    string        `yaml:"forward_clients"`
 	LogDirs           []string      `yaml:"log_dirs"`
 	TrustAfter        time.Duration `yaml:"trust_after"`
 	WaitAtStart       time.Duration `yaml:"wait_at_start"`
@@ -202,6 +203,13 @@ const (
 	AdoptAll  = "all"
 )
 
+// Values of broker.forward_clients.
+const (
+	ForwardNone     = "none"
+	ForwardLoopback = "loopback"
+	ForwardLocal    = "local"
+)
+
 // Values of recovery.rebuild.
 const (
 	RebuildAuto   = "auto"
@@ -225,7 +233,7 @@ const (
 func Default() Config {
 	return Config{
 		Broker: Broker{SecurityProtocol: ProtocolPlaintext, ClientSecurityProtocol: ProtocolPlaintext, AuthorizerHasACLs: true,
-			RequestTimeout: 30 * time.Second, UnreachableAfter: time.Second},
+			RequestTimeout: 30 * time.Second, UnreachableAfter: time.Second, ForwardClients: ForwardNone},
 		Raft: Raft{
 			Groups:             3,
 			LogStore:           LogStoreWAL,

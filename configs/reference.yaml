@@ -162,6 +162,13 @@ broker:
   # other nodes, and Metadata lists only the other nodes.
   unreachable_after: 1s
 
+  # Without its broker a node cannot check logins or ACLs, so a client that knows only
+  # this node cannot bootstrap. These clients are then forwarded to another node: none,
+  # loopback, or local (the networks of this node's interfaces). That node sees this
+  # machine's address, so use local only in a container's own networks. Nobody is
+  # forwarded while an ACL names a host.
+  forward_clients: none
+
   # The broker's log directories (log.dirs), as this node sees them. The node flushes
   # what the broker has acknowledged to disk with syncfs, and can truncate the start of
   # the Raft log soon after. Not needed if the node can read them at the path that the

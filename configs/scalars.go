@@ -32,6 +32,7 @@ var choices = map[string][]string{
 	"recovery.rebuild":                {RebuildAuto, RebuildManual},
 	"recovery.replace":                {ReplaceAuto, ReplaceManual},
 	"ssl.client_auth":                 {ClientAuthNone, ClientAuthRequested, ClientAuthRequired},
+	"broker.forward_clients":          {ForwardNone, ForwardLoopback, ForwardLocal},
 	"broker.security_protocol":        protocols,
 	"broker.client_security_protocol": protocols,
 	"broker.sasl.mechanism":           {MechanismPlain, MechanismScramSHA256, MechanismScramSHA512},

@@ -192,6 +192,7 @@ func (c Config) validateBroker(p *problems) {
 	}
 	between(p, "broker.request_timeout", c.Broker.RequestTimeout, 100*time.Millisecond, time.Hour)
 	between(p, "broker.unreachable_after", c.Broker.UnreachableAfter, 100*time.Millisecond, time.Hour)
+	p.oneOf("broker.forward_clients", c.Broker.ForwardClients)
 	between(p, "broker.wait_at_start", c.Broker.WaitAtStart, 0, time.Hour)
 	if c.Broker.TrustAfter != 0 {
 		between(p, "broker.trust_after", c.Broker.TrustAfter, time.Second, 24*time.Hour)

@@ -10,7 +10,7 @@ import (
 	"lockstep/proxy/server"
 )
 
-// limitClients applies allowed_clients (the address allowlist) to each listener.
+// limitClients applies allowed_clients (the address allowlist) to each listener, and broker.forward_clients.
 func (n *Node) limitClients(cfg *server.Config) {
 	n.allowed = allowlist.New(allowlist.Config{Hosts: n.memberHosts, Logger: cfg.Logger})
 	for i, l := range cfg.Listeners {
@@ -18,6 +18,7 @@ func (n *Node) limitClients(cfg *server.Config) {
 			cfg.Listeners[i].Admits = n.allowed.Admits(allowlist.Rule(who))
 		}
 	}
+	cfg.Admission.Forwards = forwarding(n.cfg.Broker.ForwardClients, n.allowed, n.raft.Catalog().Read)
 	opening := cfg.Admission.AwaitOpening
 	cfg.Admission.AwaitOpening = func(ctx context.Context) {
 		n.allowed.AwaitFirst(ctx)

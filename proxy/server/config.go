@@ -92,6 +92,9 @@ type Admission struct {
 
 	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.
 	Refuses func() (bool, <-chan struct{})
+
+	// Forwards, if not nil, says whether a client may be passed to another node while this one's broker is down. It must not wait.
+	Forwards func(client net.Addr) bool
 }
 
 // ReadDefects are bugs of the local broker that the node hides from consumers.

@@ -13,6 +13,7 @@ type clientSlots struct {
 	fetchSessions     *fetchsession.Cache
 	shares            *shareapi.API
 	refusedConnection watch.Recent // at Limits.MaxConnections
+	forwarded         int          // connections that lead to another node; guarded by Server.mu
 }
 
 // LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.

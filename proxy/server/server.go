@@ -170,6 +170,8 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 		nc.Close()
 		return
 	}
+	other, forwards := s.forwardTarget(nc.RemoteAddr(), l)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refuses, _ := s.cfg.Admission.Refuses() // under the lock, so that disconnectRefused misses no connection
@@ -177,11 +179,21 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 		nc.Close()
 		return
 	}
-	if len(s.conns) >= s.cfg.Limits.MaxConnections {
+	if len(s.conns)+s.slots.forwarded >= s.cfg.Limits.MaxConnections {
 		s.slots.refusedConnection.Note()
 		nc.Close()
 		s.notices.warn("", "connections", "refused a client: too many connections", "listener", l.Name,
 			"remote", nc.RemoteAddr().String(), "limit", s.cfg.Limits.MaxConnections)
+		return
+	}
+	if forwards {
+		s.slots.forwarded++
+		s.wg.Go(func() {
+			s.forward(nc, l, other)
+			s.mu.Lock()
+			s.slots.forwarded--
+			s.mu.Unlock()
+		})
 		return
 	}
 	c := newConn(s, nc, l)
