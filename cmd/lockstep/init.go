@@ -15,7 +15,7 @@ import (
 )
 
 // operatorDir is the default of --dir.
-const operatorDir = "lockstep-cluster"
+const operatorDir = setup.OperatorDir
 
 func initCommand() *cobra.Command {
 	var o setup.Options
@@ -53,6 +53,7 @@ cluster's CA: keep it, on none of the machines.`,
 			defer cancel()
 			if source.Offline, source.Engine = source.Offline || o.New, container.Docker; !source.Offline {
 				o.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
+				o.Source.InUse = setup.PortInUse
 			}
 			b, err := setup.ReadBroker(ctx, source)
 			if err != nil {
@@ -63,7 +64,7 @@ cluster's CA: keep it, on none of the machines.`,
 	}
 	initFlags(cmd, &o, &source)
 	certs.add(cmd)
-	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand())
+	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand(), initUpdateCommand(), initTryCommand())
 	return cmd
 }
 
@@ -75,8 +76,7 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; needed if it has users or keystores")
 	f.StringVar(&source.Kind, "broker-kind", "", "what the broker is: "+strings.Join(setup.BrokerKinds(), ", ")+"; default: what its file or its responses show")
 	f.StringVar(&source.Service, "service", "", "the broker's service or container, if --broker-config has several")
-	f.StringVar(&o.Image, "image", "lockstep:"+strings.NewReplacer("+", "_", "~", "-").Replace(version), "the nodes' image, for a broker in a container; default: lockstep, with this version as its tag")
-	f.Lookup("image").DefValue = "" // the manual is the same for every build
+	f.StringVar(&o.Image, "image", container.NodeImage, "the nodes' image, for a broker in a container; one without a slash is made on each machine")
 	f.StringVar(&o.BrokerImage, "broker-image", "", "the image of new brokers, for a broker in a container; default: "+container.DefaultImage)
 	f.StringVar(&source.Address, "broker", "", "where the broker listens now, host:port; default: from --broker-config, or 127.0.0.1:9092")
 	f.StringVar(&source.CommandConfig, "command-config", "", "properties of a client that may describe the broker's configs, as for Kafka's tools")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -26,20 +27,26 @@ With --broker-config it adds the broker's lines to that file instead, and keeps 
 ends with .before-lockstep. If that broker's storage is empty, it is formatted.
 
 It replaces the package's empty configuration. If any other file exists and differs, it changes
-nothing.`
+nothing.
+
+For a node in a container it makes the image from this program. Without FOLDER it does only
+that, for the installed node: the first step of an upgrade.`
 
 func initInstallCommand() *cobra.Command {
-	var o setup.InstallOptions
+	o := setup.InstallOptions{Program: ownProgram, Engine: container.Docker}
 	var group string
 	var anyMachine bool
 	cmd := &cobra.Command{
-		Use:   "install FOLDER",
+		Use:   "install [FOLDER]",
 		Short: "Put a node's folder in place on its machine",
 		Long:  installHelp,
 		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties
   sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1`,
-		Args: cobra.ExactArgs(1),
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return installProgram(cmd, o)
+			}
 			o.Folder, o.Group = args[0], -1
 			if o.NewBroker.Kafka == "" && (cmd.Flags().Changed("unit") || cmd.Flags().Changed("log-dir")) {
 				return errors.New("--unit and --log-dir need --kafka")
@@ -64,12 +71,12 @@ func initInstallCommand() *cobra.Command {
 					return fmt.Errorf("--group: %w", err)
 				}
 			}
-			o.Program, o.Engine = "/proc/self/exe", container.Docker
 			return printSteps(cmd.OutOrStdout())(setup.Install(o))
 		},
 	}
 	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the lines to")
 	newBrokerFlags(cmd, &o.NewBroker)
+	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
 	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
@@ -78,6 +85,19 @@ func initInstallCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("certificates", "kafka")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
 	return cmd
+}
+
+func installProgram(cmd *cobra.Command, o setup.InstallOptions) error {
+	config, _ := configFile(cmd)
+	if config == "" || slices.ContainsFunc([]string{"kafka", "broker-config", "certificates", "force", "group", "unit", "log-dir", "user"}, cmd.Flags().Changed) {
+		return errors.New("name the node's folder, such as lockstep-cluster/node-1")
+	}
+	if os.Geteuid() != 0 {
+		return failed(errors.New("only root can replace the containers' program: use sudo"))
+	}
+
+	o.Group = container.NodeGroup
+	return printSteps(cmd.OutOrStdout())(setup.InstallProgram(config, o))
 }
 
 func newBrokerFlags(cmd *cobra.Command, b *setup.NewBroker) {

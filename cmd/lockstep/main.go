@@ -50,7 +50,7 @@ machine they are seldom needed: the defaults come from its configuration.`,
 	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
 	addGroup(root, "Bring data in and out", adoptCommand(), backupCommand(), restoreCommand(), leaveCommand())
 	addGroup(root, "Repair (these can lose records)", rebuildCommand(), savedCommand(), acceptLossCommand(), recoverCommand())
-	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), relayCommand(), takeoverCommand(), manCommand())
+	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), relayCommand(), mirrorCommand(), takeoverCommand(), manCommand())
 	root.SetHelpCommandGroupID(otherCommands)
 	root.SetCompletionCommandGroupID(otherCommands)
 	root.AddCommand(testCommands()...)

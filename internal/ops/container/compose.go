@@ -28,7 +28,7 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 		started, engineErr = s.Engine.containers(ctx, "label="+labelProject, notOneOff)
 		started = slices.DeleteFunc(started, func(c *Broker) bool { return !slices.Contains(c.Files, file) })
 	}
-	p, err := findProject(ctx, file, started)
+	p, err := findProject(ctx, file, "", started)
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +98,7 @@ func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 			b.inline[path.Join("/", cmp.Or(config.Target, config.Source))] = text
 		}
 	}
+	b.hosts = slices.Collect(maps.Keys(s.ExtraHosts))
 	b.Names = distinct(s.Name, s.ContainerName, s.Hostname)
 	return b
 }

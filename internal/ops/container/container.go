@@ -2,8 +2,10 @@
 // the Compose files that put a node in front of it.
 //
 // The broker's service keeps its name, its networks and its health check. A TCP relay in its container forwards its old ports to
-// the node, which takes over the published ports. The two share no network namespace: a restart of the namespace's owner would
-// disconnect the other container, and after a reboot Docker starts them in any order.
+// the node, which takes over the published ports, and shares its names.
+//
+// The two share no network namespace: a restart of the namespace's owner would disconnect the other container, and after a
+// reboot Docker starts them in any order.
 package container
 
 import (
@@ -45,6 +47,7 @@ type Broker struct {
 
 	baseImage string            // the base image of its Dockerfile
 	inline    map[string]string // files whose text is in the Compose file
+	hosts     []string          // the names in its extra_hosts
 	restarts  bool              // it has a restart policy
 	running   *running          // nil if Docker was not queried
 }
@@ -142,7 +145,7 @@ func choose(all []*Broker, service string) (*Broker, error) {
 	var names []string
 	var found []*Broker
 	for _, b := range all {
-		if b.Service == service || service == "" && b.looksLikeBroker() {
+		if b.Service == service || service == "" && b.looksLikeBroker() && !slices.ContainsFunc(all, b.isJobOf) {
 			found, names = append(found, b), append(names, fmt.Sprintf("%q", b.Service))
 		}
 	}
@@ -165,15 +168,28 @@ func (b *Broker) looksLikeBroker() bool {
 	if slices.Equal(settings.List(keyRoles), []string{"controller"}) {
 		return false
 	}
-	if b.running != nil && b.running.java != "" {
-		return true
-	}
-	start := strings.Join(slices.Concat(b.start()), " ")
-	if img := b.family(); img != nil && strings.Contains(start, strings.Join(img.command, " ")) || b.call() != nil {
-		return true
-	}
 	// With a command of its own, a known image usually runs ZooKeeper or one of Kafka's tools.
-	return b.hasVariables() && !strings.Contains(start, "zookeeper-server-start")
+	return b.startsBroker() || b.hasVariables() && !strings.Contains(b.startLine(), "zookeeper-server-start")
+}
+
+func (b *Broker) startLine() string { return strings.Join(slices.Concat(b.start()), " ") }
+
+// startsBroker reports whether the container's process or command is known to be a broker's.
+func (b *Broker) startsBroker() bool {
+	if b.running != nil && b.running.java != "" || b.call() != nil {
+		return true
+	}
+	img := b.family()
+	return img != nil && strings.Contains(b.startLine(), strings.Join(img.command, " "))
+}
+
+// isJobOf reports whether a service only shares a broker's variables: it depends on that broker, and runs something else.
+func (b *Broker) isJobOf(other *Broker) bool {
+	if b.Project == nil || b.startsBroker() {
+		return false
+	}
+	_, waits := b.Project.model.Services[b.Service].DependsOn[other.Service]
+	return waits && other.looksLikeBroker() && (b.Image != other.Image || b.startLine() != other.startLine())
 }
 
 // Moved reports whether the broker stands behind a node.

@@ -126,6 +126,8 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	for want, text := range map[string]string{
 		"none of its containers":  "services: {web: {image: nginx}}",
 		`"a", "b"`:                "services: {a: {image: apache/kafka}, b: {image: apache/kafka}}",
+		"COMPOSE_FILE=":           "services: {a: {image: apache/kafka, depends_on: [elsewhere]}}",
+		`"c", "d"`:                "services: {c: {image: apache/kafka}, d: {image: apache/kafka, depends_on: [c]}}",
 		"before 2.5":              "services: {a: {image: 'confluentinc/cp-kafka:5.4.1'}}",
 		"is not known":            "services: {kafka: {image: own}}",
 		"sets its listeners":      queue("apache/kafka", "    command: [sh, -c, 'KAFKA_LISTENERS=x /etc/kafka/docker/run']\n"),
@@ -145,6 +147,13 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	}
 	if Describes([]byte("listeners=PLAINTEXT://:9092\n# services:\n")) {
 		t.Error("a server.properties is taken for a Compose file")
+	}
+}
+
+func TestJobWithTheBrokersVariablesIsNoBroker(t *testing.T) {
+	job := "  topics:\n    image: apache/kafka\n    command: kafka-topics.sh --create\n    depends_on: [queue]\n    environment:" + single
+	if b, _, err := read(t, writeFiles(t, "compose.yaml", queue("apache/kafka", job)), ""); err != nil || b.Service != "queue" {
+		t.Errorf("%+v, %v", b, err)
 	}
 }
 

@@ -92,6 +92,7 @@ type running struct {
 	hostname             string
 	labels               map[string]string
 	autoRemove           bool
+	extraHosts           []string
 	options, healthCheck map[string]any
 	// zooKeeper is the settings file of a ZooKeeper in the same container.
 	zooKeeper kafkaconf.Properties
@@ -204,7 +205,7 @@ func (e Engine) MakeImage(ctx context.Context, name string, program []byte) erro
 	if err := errors.Join(append(errs, w.Close())...); err != nil {
 		return err
 	}
-	args := []string{"import"}
+	args := []string{"import", "--change", "LABEL " + labelProgram + "=" + programHash(program)}
 	for _, line := range imageLines {
 		args = append(args, "--change", line)
 	}

@@ -85,7 +85,7 @@ func TestProjectIsTheOwners(t *testing.T) {
 		t.Chdir(dir)
 		b := readWith(t, file, nil)
 		if script := string(b.MoveScript(moveOf(t, b))); b.Project.Name != "shop" || b.Project.Dir != top || b.Keeping() != "" ||
-			!strings.Contains(script, "COMPOSE_FILE=stack/compose.yaml:compose.lockstep.yaml >>.env") {
+			!strings.Contains(script, "entry=COMPOSE_FILE=stack/compose.yaml:compose.lockstep.yaml\n") {
 			t.Errorf("in %s: %+v\n%s", dir, b.Project, script)
 		}
 	}

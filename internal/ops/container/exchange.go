@@ -27,14 +27,16 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 	if m.Broker.Image == "" {
 		words = slices.Concat(b.start())
 	}
-	if s.Entrypoint, s.Command = words[:1], words[1:]; !b.HostNetwork {
-		s.relay(m, words)
+	s.Entrypoint, s.Command = words[:1], words[1:]
+	if !b.HostNetwork {
+		s.Command = words
+		s.relay(m)
 	}
 	health := map[string]any{"test": []string{"CMD", "bash", "-c", fmt.Sprintf("exec 3<>/dev/tcp/%s/%d", m.Broker.At.Host, m.Broker.At.Port)},
 		"interval": "5s", "start_period": "180s"} // the old one may need the old image's tools
 	changes := map[string]any{"image": s.Image, "stop_grace_period": s.StopGrace, "entrypoint": s.Entrypoint, "command": s.Command,
-		"environment": replaced(s.Environment), "volumes": replaced(s.Volumes), "healthcheck": replaced(health)}
-	for _, key := range []string{"build", "pull_policy", "platform", "user", "working_dir", "depends_on", "links", "env_file", "volumes_from", "configs", "secrets", "read_only"} {
+		"environment": replaced(s.Environment), "volumes": replaced(s.Volumes), "healthcheck": replaced(health), "depends_on": replaced(b.onNode())}
+	for _, key := range []string{"build", "pull_policy", "platform", "user", "working_dir", "links", "env_file", "volumes_from", "configs", "secrets", "read_only"} {
 		changes[key] = reset()
 	}
 	if s.GroupAdd != nil {

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/types"
-
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -22,6 +20,8 @@ type Move struct {
 	Unset           []string
 	ClusterID       string   // with which its storage was formatted
 	Files           []string // of the node's directory
+	Secrets         string   // the one of Files that is not public, or empty
+	Machines        []string // the names of all
 	// Host paths: Relay is the lockstep binary, Copies the directory that receives log directories which are on no volume, and
 	// Starter the patched start script that First may return.
 	Relay, Copies, Starter string
@@ -29,7 +29,7 @@ type Move struct {
 	DoctorFlags []string
 }
 
-// relayProgram is where Move.Relay is mounted in the broker's container.
+// relayProgram is where Move.Relay is mounted in the containers.
 const relayProgram = "/.lockstep"
 
 // File returns the name of the first machine's Compose file in its folder.
@@ -58,43 +58,65 @@ func (b *Broker) needsStarter() bool {
 
 // First returns the Compose file for the existing broker's machine, and the text of Move.Starter if it needs one.
 func (b *Broker) First(m Move) (file, starter []byte, err error) {
-	p, head := newProject(m.Node, b.HostNetwork), fileHead
-	node, s := p.Services[NodeService], &service{Environment: environment{movedMark: new("yes")}}
-	p.Services[b.Service], node.DependsOn = s, map[string]any{b.Service: condition(types.ServiceConditionStarted)}
-	if len(b.Files) == 0 {
+	p := b.connected(m)
+	if starter, err = b.setStart(p, m); err != nil {
+		return nil, nil, err
+	}
+
+	head := fileHead
+	if len(b.Files) > 0 {
+		head += "# Without this file, Compose would give the broker its ports back, and clients would write past the node.\n" +
+			"# Run lockstep init update after each change to the project's files.\n"
+	}
+	file, err = encode(head, p)
+	return file, starter, err
+}
+
+// connected returns the first machine's services, without the broker's command and settings.
+func (b *Broker) connected(m Move) *project {
+	p := newProject(m.Node, b.HostNetwork)
+	s := &service{Environment: environment{movedMark: new("yes")}}
+	p.Services[b.Service] = s
+
+	if len(b.Files) == 0 && b.running != nil {
 		b.describe(p, s)
-	} else {
-		head += "# Without this file, Compose would give the broker its ports back, and clients would write past the node.\n"
-		b.addDependents(p)
 	}
 	if !b.restarts {
 		s.Restart = restarting
 	}
+	b.connect(p, m)
+	return p
+}
+
+// setStart adds the broker's command, settings and mounts. It returns the text of Move.Starter if it needs one.
+func (b *Broker) setStart(p *project, m Move) (starter []byte, _ error) {
+	s := p.Services[b.Service]
 	words, args, err := b.setLines(s, m)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
+
 	if b.needsStarter() {
 		starter = []byte(strings.ReplaceAll(b.running.starterText, startsKafka, startsKafka+" "+Command(args...)))
 		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Starter, Target: b.running.starter, ReadOnly: true})
 	}
-	words = formatOnce(words, m.ClusterID)
 	m.keepRecords(p, s)
 	s.mountFiles(m.Files)
+
+	words = formatOnce(words, m.ClusterID)
 	if !b.HostNetwork {
-		b.setNetworks(p, m)
-		s.relay(m, words)
+		s.Command = words
 	} else if !slices.Equal(words, slices.Concat(b.start())) {
 		s.Entrypoint, s.Command = words[:1], words[1:]
 	}
-	file, err = encode(head, p)
-	return file, starter, err
+	return starter, nil
 }
 
 // describe writes the full service definition, for a container of docker run that has no Compose file to override.
 func (b *Broker) describe(p *project, s *service) {
 	p.Name, s.Options, s.HealthCheck = b.Project.Name, b.running.options, b.running.healthCheck
 	s.Image, s.Hostname, s.User, s.WorkingDir, s.Entrypoint, s.Command = b.Image, b.Hostname, b.User, b.WorkingDir, b.Entrypoint, b.Command
+	s.ExtraHosts = slices.Clone(b.running.extraHosts)
 	for name, value := range b.Env {
 		s.Environment[name] = &value
 	}
@@ -109,22 +131,6 @@ func (b *Broker) describe(p *project, s *service) {
 	}
 }
 
-// addDependents makes the services that depend on the broker depend on the node too.
-func (b *Broker) addDependents(p *project) {
-	for _, s := range b.Project.services() {
-		if s.Name == b.Service {
-			p.Services[NodeService].Profiles = s.Profiles
-		}
-		if on, waits := s.DependsOn[b.Service]; waits && on.Condition != types.ServiceConditionCompletedSuccessfully {
-			same := condition(on.Condition)
-			if !on.Required {
-				same["required"] = false
-			}
-			p.Services[s.Name] = &service{DependsOn: map[string]any{NodeService: same}}
-		}
-	}
-}
-
 // keepRecords mounts the copied log directories, and names anonymous volumes, which docker compose down would orphan.
 func (m Move) keepRecords(p *project, s *service) {
 	for _, dir := range m.Records.copied {
@@ -136,57 +142,6 @@ func (m Move) keepRecords(p *project, s *service) {
 			p.Volumes[name], s.Volumes = resource{Name: kept.Source, External: true}, append(s.Volumes, Mount{Type: volume, Source: name, Target: kept.Target})
 		}
 	}
-}
-
-// setNetworks adds the node to the broker's networks, and moves the listeners' published ports to it.
-func (b *Broker) setNetworks(p *project, m Move) {
-	node, s := p.Services[NodeService], p.Services[b.Service]
-	p.Networks[privateNetwork] = resource{Internal: true} // the broker keeps its gateway
-	ofNode := map[string]Network{privateNetwork: {Aliases: []string{nodeHost}}}
-	ofBroker := map[string]Network{privateNetwork: {Aliases: []string{BrokerHost}}}
-	for name, place := range b.Networks {
-		if ofNode[name], ofBroker[name] = (Network{}), (Network{}); b.Project.owns(name) { // other projects may use the machine's name
-			ofNode[name] = Network{Aliases: distinct(m.Alias)}
-		}
-		if len(b.Files) == 0 {
-			place.Aliases = distinct(slices.Concat(place.Aliases, b.Names)...)
-			ofBroker[name] = place
-		}
-	}
-	ports, others := m.ownPorts(), slices.Clone(b.Ports)
-	for _, l := range m.Listeners {
-		old := slices.DeleteFunc(slices.Clone(others), func(p Port) bool { return !p.Is(l.Port) })
-		others = slices.DeleteFunc(others, func(p Port) bool { return p.Is(l.Port) })
-		if l.Private || b.Published(l.Port).Port == 0 {
-			// Mappings to other ports of the machine stay.
-			old = append(slices.DeleteFunc(old, func(p Port) bool { return p.Published == "" || p.Published == l.port().Published }), l.port())
-		}
-		ports = append(ports, old...)
-	}
-	node.Networks, node.Ports, s.Networks = ofNode, ports, ofBroker
-	if len(b.Files) > 0 {
-		s.NetworkMode, s.Ports = reset(), replaced(append([]Port{}, others...))
-	} else if len(others) > 0 {
-		s.Ports = others
-	}
-	// With two networks, the image's scripts may advertise the private address to JMX clients.
-	if b.Env["KAFKA_JMX_PORT"] != "" && b.Env["KAFKA_JMX_HOSTNAME"] == "" {
-		s.Environment["KAFKA_JMX_HOSTNAME"] = &b.Service
-	}
-}
-
-// relay makes lockstep relay the entrypoint. It forwards the broker's old ports to the node, and runs the command in words.
-func (s *service) relay(m Move, words []string) {
-	s.Entrypoint = []string{relayProgram, "relay", "--to", nodeHost, "--beside", m.Broker.At.String()}
-	for _, l := range m.Listeners {
-		at := kafkaconf.Endpoint{Port: l.Port}
-		if l.Loopback {
-			at.Host = "127.0.0.1"
-		}
-		s.Entrypoint = append(s.Entrypoint, "--listen", at.String())
-	}
-	s.Entrypoint, s.Command = append(s.Entrypoint, "--"), words
-	s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Relay, Target: relayProgram, ReadOnly: true})
 }
 
 // setLines applies the new settings as flags, variables or --override, depending on the image. It returns the command line, and

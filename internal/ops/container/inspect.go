@@ -87,7 +87,11 @@ func (c *inspected) broker() *Broker {
 		Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, Env: map[string]string{}, Networks: map[string]Network{},
 		HostNetwork: c.HostConfig.NetworkMode == "host", WorkingDir: c.Config.WorkingDir,
 		running: &running{id: c.ID, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels,
-			autoRemove: c.HostConfig.AutoRemove, options: c.options(), healthCheck: c.healthCheck()}}
+			autoRemove: c.HostConfig.AutoRemove, options: c.options(), healthCheck: c.healthCheck(), extraHosts: c.HostConfig.ExtraHosts}}
+	for _, entry := range c.HostConfig.ExtraHosts {
+		name, _, _ := strings.Cut(entry, ":")
+		b.hosts = append(b.hosts, name)
+	}
 	if b.HostNetwork {
 		b.Hostname = "" // the machine's
 	}
@@ -126,10 +130,8 @@ func (c *inspected) options() map[string]any {
 	for _, u := range host.Ulimits {
 		limits[u.Name], all["ulimits"] = map[string]int64{"soft": u.Soft, "hard": u.Hard}, limits
 	}
-	for name, list := range map[string][]string{"extra_hosts": host.ExtraHosts, "dns": host.DNS} {
-		if len(list) > 0 {
-			all[name] = list
-		}
+	if len(host.DNS) > 0 {
+		all["dns"] = host.DNS
 	}
 	if host.Memory > 0 {
 		all["mem_limit"] = strconv.FormatInt(host.Memory, 10)

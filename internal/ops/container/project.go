@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/errdefs"
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lockstep/internal/ops/kafkaconf"
@@ -34,15 +36,15 @@ type Project struct {
 }
 
 // findProject returns the Compose project that includes file. The labels of the started containers show how it was launched. That
-// must match exactly: a different name or directory is a different project, with empty volumes.
-func findProject(ctx context.Context, file string, started []*Broker) (*Project, error) {
+// must match exactly: a different name or directory is a different project, with empty volumes. The file without is left out.
+func findProject(ctx context.Context, file, without string, started []*Broker) (*Project, error) {
 	var names []string
 	for _, c := range started {
 		names = append(names, c.running.labels[labelProject])
 	}
 	names = distinct(names...)
 	for _, dir := range usualDirs(file) {
-		p, err := plainProject(ctx, dir, file)
+		p, err := plainProject(ctx, dir, file, without)
 		if err != nil && names == nil {
 			return nil, err
 		}
@@ -90,28 +92,44 @@ func usualDirs(file string) (dirs []string) {
 	return append(dirs, own)
 }
 
-// plainProject returns the project that docker compose finds in dir, nil if that does not have the file.
-func plainProject(ctx context.Context, dir, file string) (*Project, error) {
-	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv)
-	if err != nil { // the file's own .env is read again, with its error
-		return nil, nil //nolint:nilerr,nilnil // another folder's .env is not this project's
+// plainFiles returns the files that docker compose reads in dir, and its variables. byName includes the files with default names.
+func plainFiles(dir string, byName bool) (files []string, env types.Mapping) {
+	envFiles := kafkaconf.Split(os.Getenv("COMPOSE_ENV_FILES"), ",")
+	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv)
+	if err != nil { // the project's own .env is read again, with its error
+		return nil, nil
 	}
-	p := &Project{Dir: dir, plain: true}
-	if listed := o.Environment[consts.ComposeFilePath]; listed != "" {
-		for name := range strings.SplitSeq(listed, separator(o.Environment)) {
-			if !filepath.IsAbs(name) {
-				name = filepath.Join(dir, name)
-			}
-			p.files = append(p.files, filepath.Clean(name))
+
+	files = listedFiles(dir, o.Environment)
+	if files == nil && byName && cli.WithDefaultConfigPath(o) == nil {
+		files = o.ConfigPaths
+	}
+	return files, o.Environment
+}
+
+// listedFiles returns the files in COMPOSE_FILE.
+func listedFiles(dir string, env types.Mapping) (files []string) {
+	for _, name := range kafkaconf.Split(env[consts.ComposeFilePath], separator(env)) {
+		if !filepath.IsAbs(name) {
+			name = filepath.Join(dir, name)
 		}
-	} else if dir == filepath.Dir(file) && cli.WithDefaultConfigPath(o) == nil {
-		p.files = o.ConfigPaths
+		files = append(files, filepath.Clean(name))
 	}
+	return files
+}
+
+// plainProject returns the project that docker compose finds in dir, nil if that does not have the file.
+func plainProject(ctx context.Context, dir, file, without string) (*Project, error) {
+	files, env := plainFiles(dir, dir == filepath.Dir(file))
+	if without != "" && files != nil {
+		files = filesBeside(dir, without)
+	}
+	p := &Project{Dir: dir, plain: true, files: files}
 	if !slices.Contains(p.files, file) {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	// Compose reads the .env of the current directory, and then that beside the first file.
-	if err := p.load(ctx, cli.WithEnv(o.Environment.Values()), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+	if err := p.load(ctx, cli.WithEnv(env.Values()), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -123,6 +141,9 @@ func (p *Project) load(ctx context.Context, options ...cli.ProjectOptionsFn) err
 	o, err := cli.NewProjectOptions(p.files, append(options, cli.WithProfiles([]string{"*"}))...)
 	if err == nil {
 		p.model, err = o.LoadProject(ctx)
+	}
+	if errors.Is(err, errdefs.ErrInvalid) && len(p.files) == 1 {
+		err = fmt.Errorf("%w; if the project has several files, name them all, as in %s=a.yaml:b.yaml", err, consts.ComposeFilePath)
 	}
 	if err != nil {
 		return fmt.Errorf("read it as Compose does: %w", err)

@@ -42,12 +42,14 @@ func (b *Broker) Installed() string {
 			return filepath.Join(p.Dir, name)
 		}
 	}
-	return filepath.Join(p.Dir, "compose.lockstep.yaml")
+	return filepath.Join(p.Dir, namedFile)
 }
 
 // Keeping returns what the operator must do so that docker compose keeps loading the installed file, or "".
-func (b *Broker) Keeping() string {
-	file := Command(b.Installed())
+func (b *Broker) Keeping() string { return b.keeping(b.Installed()) }
+
+func (b *Broker) keeping(installed string) string {
+	file := Command(installed)
 	switch {
 	case len(b.Files) == 0:
 		return "From the move on, manage the broker with docker compose --file " + file + ". Do not start the old container again."
@@ -71,6 +73,7 @@ func (b *Broker) begin(purpose string) *script {
 	w.line(`folder=$(cd -- "$(dirname -- "$0")" && pwd)`)
 	w.line("cd %s", p.Dir)
 	w.line("file=%s", b.Installed())
+	w.line("service=%s", b.Service)
 	args := slices.Concat([]string{"docker", "compose", "--project-name", p.Name}, p.flags)
 	for _, file := range p.files {
 		args = append(args, "--file", file)
@@ -86,38 +89,61 @@ func (b *Broker) MoveScript(m Move) []byte {
 	w.line(`inspect() { docker inspect --format "$1" "$old"; }`)
 	w.line(`run() { inspect '` + runMark + `{{.Id}} {{.State.StartedAt}}'; }`)
 	w.line(`root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }`)
+	// docker compose ps --all would list the containers of docker compose run too.
+	w.line(`container() { docker ps --all --quiet --no-trunc --filter %s --filter `+notOneOff+` --filter "label=`+labelService+`=$1"; }`, "label="+labelProject+"="+b.Project.Name)
+	w.line(`limit=${MOVE_TIMEOUT:-600}`)
+	w.line(`case $limit in *[!0-9]* | 0?*) fail "MOVE_TIMEOUT must be a number of seconds" ;; esac`)
+	b.keep(w, m)
+	b.undo(w, m)
 	w.line("\nif [ ! -e \"$file\" ]; then")
 	b.checks(w, m)
 	b.checkRecords(w, m)
 	w.doctor(m)
 	b.replace(w, m)
 	w.line("else # a second run only starts the containers")
+	b.startAgain(w, m)
+	w.line("fi\n")
+	w.line(`echo "The move now stays. If the node does not come to serve, see ` + wayBack + `"`)
+	w.line(`compose exec -T ` + NodeService + ` lockstep status --wait 24h </dev/null ||`)
+	w.line(`  fail "the node does not serve yet: read the logs of both containers, and docs/reference/containers.md"`)
+	return []byte(w.String())
+}
+
+const wayBack = "docs/reference/containers.md#the-way-back"
+
+const startBoth = `compose up --detach --no-deps --timeout 120 "$service" ` + NodeService
+
+// keep writes the function that makes the move last.
+func (b *Broker) keep(w *script, m Move) {
+	w.line("\nkeep() {")
+	if len(b.Files) == 0 && !b.running.autoRemove {
+		w.line(`  if run >/dev/null 2>&1; then docker update --restart no "$old"; fi`)
+	}
+	w.register(b.EnvLine())
+	w.line(`  root install -m 600 -o "$(id -u)" "$file" %s ||`, KeptCopy(m.Config))
+	w.line(`    echo "warning: the override has no copy: sudo lockstep init install makes one"`)
+	w.line("}")
+}
+
+// startAgain writes the commands of a second run. They replace no container that may have the only copy of records.
+func (b *Broker) startAgain(w *script, m Move) {
 	w.line(`grep -q '^ *` + movedMark + `:' "$file" || fail "$file exists, so nothing is changed: run lockstep init again"`)
+	w.line(`old=$(sed -n 's/^` + runMark + `\([^ ]*\) .*/\1/p' "$file")`)
 	if m.Records.copied != nil {
-		w.line(`old=$(sed -n 's/^` + runMark + `\([^ ]*\) .*/\1/p' "$file")`)
 		w.line(`if last=$(run 2>/dev/null) && ! grep -Fqx -e "$last" "$file"; then`)
 		w.line(`  fail "the old container has run since its records were copied: if the node has never run, move $file and" %s "away, and run this again"`, m.Copies)
 		w.line("fi")
 	}
-	w.line("fi")
-	if p := b.Project; p.plain && filepath.Base(b.Installed()) == "compose.lockstep.yaml" {
-		var names []string
-		for _, file := range append(slices.Clone(p.files), b.Installed()) {
-			if name, err := filepath.Rel(p.Dir, file); err == nil {
-				file = name
-			}
-			names = append(names, file)
-		}
-		value := strings.Join(names, separator(p.model.Environment))
-		if Command(value) != value {
-			value = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`).Replace(value) + `"`
-		}
-		w.line(`grep -Fqsx -e %[1]s .env || printf '\n%%s\n' %[1]s >>.env`, consts.ComposeFilePath+"="+value)
+
+	if len(b.Files) > 0 {
+		w.line(`now=$(container "$service")`)
+		w.line(`if [ -n "$now" ] && [ "$now" != "$old" ]; then`)
+		w.line(`  docker inspect --format '{{.State.Status}} {{.Config.Env}}' "$now" | grep -q -e '^created ' -e ` + movedMark + `= ||`)
+		w.line(`    fail "the broker has run without the override, so nothing is changed: run lockstep init update"`)
+		w.line("fi")
 	}
-	w.line("\ncompose up --detach --no-deps --timeout 120 %s "+NodeService, b.Service)
-	w.line(`compose exec -T ` + NodeService + ` lockstep status --wait 24h </dev/null ||`)
-	w.line(`  fail "the node does not serve yet: read the logs of both containers, and docs/reference/containers.md"`)
-	return []byte(w.String())
+	w.line("keep")
+	w.line(startBoth)
 }
 
 const (
@@ -136,7 +162,14 @@ func (b *Broker) checks(w *script, m Move) {
 	}
 	w.line(`host=$(inspect '{{.Config.Hostname}}')`)
 	w.line(`[ -e %s ] || fail "run lockstep init install first"`, m.Config)
-	w.line(`docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, m.Image)
+	if InRegistry(m.Image) {
+		w.line(`docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, m.Image)
+	} else {
+		w.line(`docker image inspect %s >/dev/null || fail "run lockstep init install first"`, m.Image)
+	}
+	if b.EnvLine() != "" {
+		w.line(`[ ! -e .env ] || [ -w .env ] || fail "$PWD/.env must get a line, so nothing is changed: run this as a user who may write it"`)
+	}
 	if b.running == nil && b.Entrypoint == nil {
 		w.line(`started=$(inspect '{{.Path}}{{range .Args}} {{.}}{{end}}')`)
 		w.line(`[ "${started#/__cacert_entrypoint.sh }" = %s ] ||`, strings.TrimRight(strings.Join(slices.Concat(b.start()), " "), "\n"))
@@ -175,7 +208,7 @@ func (w *script) doctor(m Move) {
 	w.line("fi")
 }
 
-// replace writes commands that stop the broker and create the new containers, and restart the old one on failure.
+// replace writes commands that try the new containers, and then put them in the place of the old one.
 func (b *Broker) replace(w *script, m Move) {
 	copies := m.Records.copied != nil
 	if copies {
@@ -188,31 +221,30 @@ func (b *Broker) replace(w *script, m Move) {
 	w.line(`trap 'rm -f "$file.new"' EXIT`)
 	w.line(`(umask 077 && { sed "s/`+oldHostname+`/$host/g" "$folder"/%s && run; } >"$file.new")`, b.File())
 	w.line(`before --file "$file.new" config --quiet`)
+	b.try(w, m)
 	if f := b.image().flags; f != nil {
 		for _, words := range f.before {
 			fmt.Fprintf(w, "docker exec \"$old\" %s\n", Command(words...))
 		}
 	}
-	undo := `rm -f "$file.new"; if run >/dev/null 2>&1; then rm -f "$file"; docker start "$old"; `
-	if copies {
-		undo += `root rm -rf "$copies" "$copies.part"; `
-	}
-	w.line("trap '" + undo + "fi' EXIT")
+	w.line("\nnode_started=")
+	w.line("trap undo EXIT")
 	w.line(`docker stop -t 120 "$old"`)
 	if copies {
 		b.copyOut(w, m)
 	}
 	w.line(`mv "$file.new" "$file"`)
 	w.line("compose up --no-start --no-deps %s "+NodeService, b.Service)
-	if len(b.Files) == 0 && !b.running.autoRemove {
-		w.line(`docker update --restart no "$old"`)
-	}
+	w.line("node_started=yes")
+	w.line(startBoth)
+	w.WriteString(awaitNode)
 	w.line("trap - EXIT")
+	w.line("keep")
 }
 
 // copyOut writes commands that copy out the log directories which would be deleted with the container.
 func (b *Broker) copyOut(w *script, m Move) {
-	const failed = `fail "the records were not copied, and the broker starts again as it was"`
+	const failed = `fail "the records were not copied"`
 	for _, dir := range m.Records.copied {
 		w.line(`root mkdir -p "$copies.part"%s`, dir)
 		// The trailing /. makes cp follow a symlink.
@@ -237,7 +269,8 @@ func (b *Broker) copyOut(w *script, m Move) {
 func (b *Broker) ExchangeScript(m Move) []byte {
 	w := b.begin("Replaces the first broker by an empty Apache Kafka, while clients continue. Its arguments go to lockstep exchange begin.")
 	w.line(`node() { compose exec -T ` + NodeService + ` lockstep "$@" </dev/null; }`)
-	w.line(`[ -e "$file" ] || fail "run ` + MoveScript + ` first"`)
+	w.line(`grep -qs '^ *` + movedMark + `:' "$file" || fail "$file is not the override: run ` + MoveScript + ` first, or correct the files at the top of this script"`)
+	w.line(`compose config "$service" >/dev/null || fail "if the broker's service is renamed, rename it in this script and in ` + ExchangeFile + ` too"`)
 	w.line("\n# A second run only starts the new broker, and waits.")
 	w.line(`if ! grep -Fqx -e %s "$file"; then`, exchangeMark)
 	w.line(`  docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, b.imageName(m.Broker.Image))
@@ -249,6 +282,7 @@ func (b *Broker) ExchangeScript(m Move) []byte {
 	w.line(`  compose rm --force %s # or the new container would inherit mounts; volumes stay`, b.Service)
 	w.line(`  mv "$file.new" "$file"`)
 	w.line("fi")
+	w.line(`[ ! -w %[1]s ] || cat "$file" >%[1]s`, KeptCopy(m.Config))
 	w.line("\n# The node restarts if it gets the new broker's volume. Wait until it responds.")
 	w.line("compose up --detach --no-deps %s "+NodeService, b.Service)
 	w.line("for _ in $(seq 300); do node members list >/dev/null 2>&1 && break; sleep 1; done")

@@ -14,9 +14,20 @@ import (
 const fakeDocker = `#!/bin/sh
 echo "$*" >>"$RECORDS/asked"
 case "$*" in *" cp bus:"*) tar -c -C "$RECORDS/logs" . ;; esac
+if [ -e "$RECORDS/crashes" ]; then # Compose removes the old container, and a new one exits
+  case "$*" in
+  *"--no-start"*) : >"$RECORDS/replaced" ;;
+  *StartedAt*) [ ! -e "$RECORDS/replaced" ] || exit 1 ;;
+  *"status --ready"*) exit 1 ;;
+  *RestartCount*) echo "restarting 1" && exit ;;
+  esac
+fi
 case "$*" in
 *"$FAIL"*) exit 1 ;;
-*" ps "*) echo c1 ;;
+*" ps "* | "ps "*) echo c1 ;;
+"top "*) printf 'PID UID COMMAND\n1 4 run.sh\n7 1001 java kafka.Kafka x\n9 5 sleep\n' ;;
+"cp - "*) tar -x -C "$RECORDS" ;;
+*State.Status*) echo running ;;
 *Hostname*) echo 4f1c ;;
 *StartedAt*) echo "# It replaces c1 $(cat "$RECORDS/started")" ;;
 *.Source*) echo "shop_data /var" ;;
@@ -30,16 +41,23 @@ type scripted struct {
 	b    *Broker
 	m    Move
 	home string
+	said string // by the last run
 }
 
 const withoutVolume = "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: /tmp/logs}}}"
 
-func newScripted(t *testing.T, text string) *scripted {
-	file := writeFiles(t, "it's $here/compose.yaml", text)
-	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "lockstep", fakeDocker, "sudo", "#!/bin/sh\nexec \"$@\"",
+func newScripted(t *testing.T, text string, others ...string) *scripted {
+	file := writeFiles(t, append([]string{"it's $here/compose.yaml", text}, others...)...)
+	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "lockstep", fakeDocker, "chown", fakeDocker, "sleep", "#!/bin/sh",
+		"date", `#!/bin/sh`+"\n"+`echo $(($(wc -l <"$RECORDS/asked") * 10))`, "sudo", "#!/bin/sh\nexec \"$@\"",
 		"logs/0.log", "records", "logs/meta.properties", "", "started", "at noon"))}
 	s.m = moveOf(t, s.b)
-	s.m.Config, s.m.Copies = file, filepath.Join(t.TempDir(), "the copies")
+	s.m.Config = writeFiles(t, "lockstep.yaml", "")
+	s.m.Copies = filepath.Join(t.TempDir(), "the copies")
+	s.m.Relay = writeFiles(t, "relay", "")
+	s.m.Secrets = writeFiles(t, "secrets", "")
+	s.m.Files = []string{s.m.Secrets}
+	s.m.Machines = []string{"kafka-2.example"}
 	first, _, err := s.b.First(s.m)
 	exchange, otherErr := s.b.Exchange(s.m)
 	if err != nil || otherErr != nil {
@@ -50,7 +68,7 @@ func newScripted(t *testing.T, text string) *scripted {
 			t.Fatal(err)
 		}
 	}
-	for _, name := range []string{"docker", "lockstep", "sudo"} {
+	for _, name := range []string{"docker", "lockstep", "chown", "sleep", "date", "sudo"} {
 		if err := os.Chmod(filepath.Join(s.home, name), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +82,9 @@ func (s *scripted) run(script, fail string, succeeds bool, args ...string) (aske
 	_ = os.Remove(filepath.Join(s.home, "asked"))
 	cmd := exec.CommandContext(s.Context(), "sh", append([]string{filepath.Join(s.home, script)}, args...)...)
 	cmd.Env = []string{"PATH=" + s.home + ":" + os.Getenv("PATH"), "RECORDS=" + s.home, "FAIL=" + fail}
-	if out, err := cmd.CombinedOutput(); (err == nil) != succeeds {
+	out, err := cmd.CombinedOutput()
+	s.said = string(out)
+	if (err == nil) != succeeds {
 		s.Fatalf("%s, where %s fails: %v\n%s", script, fail, err, out)
 	}
 	log, _ := os.ReadFile(filepath.Join(s.home, "asked"))
@@ -132,4 +152,88 @@ func TestMoveScriptPassesItsArgumentsToTheDoctor(t *testing.T) {
 	s := newScripted(t, withoutVolume)
 	s.run(MoveScript, "--command-config admin.properties", false, "--command-config", "admin.properties")
 	s.run(MoveScript, "doctor --config", true, "--without-doctor")
+}
+
+func TestFailedTrialStopsNothing(t *testing.T) {
+	s := newScripted(t, withoutVolume)
+	for _, fail := range []string{"--publish 29092:9092", "--resolve kafka-2.example", "1001 " + s.m.Secrets, "--user 1001", "--read " + s.m.Secrets} {
+		if asked, installed := s.run(MoveScript, fail, false); installed != "" || strings.Contains(asked, "stop ") {
+			t.Errorf("where %s fails:\n%s", fail, asked)
+		}
+	}
+}
+
+func (s *scripted) crashing() *scripted {
+	if err := os.WriteFile(filepath.Join(s.home, "crashes"), nil, 0o600); err != nil {
+		s.Fatal(err)
+	}
+	return s
+}
+
+func TestMoveIsUndoneIfAContainerExits(t *testing.T) {
+	s := newScripted(t, withoutVolume).crashing()
+	asked, installed := s.run(MoveScript, "nothing", false)
+
+	records, _ := os.ReadFile(filepath.Join(s.home, "tmp/logs/0.log"))
+	if installed != "" || string(records) != "records" || !strings.Contains(asked, " logs ") || !strings.Contains(asked, "start c1") || !strings.Contains(s.said, "keeps exiting") {
+		t.Errorf("the container has %q after\n%s\n%s", records, asked, s.said)
+	}
+}
+
+func TestMoveStaysUnlessUndoingItIsSafe(t *testing.T) {
+	for _, fail := range []string{"--unused", "stop lockstep", "cp - "} {
+		s := newScripted(t, withoutVolume).crashing()
+		asked, installed := s.run(MoveScript, fail, false)
+
+		records, _ := os.ReadFile(s.m.Copies + "/tmp/logs/0.log")
+		if installed == "" || string(records) != "records" || strings.Contains(asked, "start c1") {
+			t.Errorf("where %s fails:\n%s\n%s", fail, asked, s.said)
+		}
+	}
+}
+
+func TestUndoneMoveKeepsWhatANewContainerWouldChange(t *testing.T) {
+	for text, want := range map[string]string{
+		withoutVolume: "",
+		"services: {a: {image: wurstmeister/kafka}}": "hostname: " + oldHostname,
+		"services: {a: {image: own, command: [sh, -c, 'kafka-storage.sh format -t $(k random-uuid); kafka-server-start.sh kraft']}}": "--ignore-formatted -t c2hvcA",
+		strings.Replace(ofDockerRun, `"Memory"`, `"AutoRemove": true, "Memory"`, 1):                                                  `published: "29092"`,
+	} {
+		b := readWith(t, writeFiles(t, "compose.yaml", text), nil)
+		back, err := b.Back(moveOf(t, b))
+		if err != nil || (back == nil) != (want == "") || !strings.Contains(string(back), want) {
+			t.Errorf("want %q: %v\n%s", want, err, back)
+		}
+
+		p := &Project{files: append(b.Files, writeFiles(t, BackFile, string(back)))}
+		if err := p.load(t.Context()); back != nil && err != nil {
+			t.Errorf("%v:\n%s", err, back)
+		}
+	}
+}
+
+func TestMoveTellsOfEnvAndHidesTheOverrideFromGit(t *testing.T) {
+	s := newScripted(t, withoutVolume, "it's $here/compose.override.yaml", "services: {}", "it's $here/.env", "A=1")
+	git := func(args ...string) string {
+		out, err := exec.CommandContext(t.Context(), "git", append([]string{"-C", filepath.Dir(s.b.Project.Dir)}, args...)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return string(out)
+	}
+	git("init")
+	git("add", "--all")
+
+	_, installed := s.run(MoveScript, "nothing", true)
+	if !strings.Contains(s.said, ".env: COMPOSE_FILE=") || !strings.Contains(s.said, "git tracks .env") {
+		t.Errorf("the script says:\n%s", s.said)
+	}
+	if kept, _ := os.ReadFile(KeptCopy(s.m.Config)); string(kept) != installed {
+		t.Errorf("the copy has %q", kept)
+	}
+
+	git("add", "--all")
+	if files := git("ls-files"); strings.Contains(files, namedFile) {
+		t.Errorf("git takes\n%s", files)
+	}
 }

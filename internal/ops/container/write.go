@@ -33,6 +33,10 @@ const (
 	// movedMark is the environment variable that marks a broker as being behind a node.
 	movedMark  = "BEHIND_LOCKSTEP"
 	restarting = "unless-stopped"
+
+	configVariable = "LOCKSTEP_CONFIG"
+	// forwardVariable sets broker.forward_clients. An older image ignores a variable, and would refuse the key.
+	forwardVariable = "LOCKSTEP_BROKER_FORWARD_CLIENTS"
 )
 
 // Node is what one machine runs.
@@ -70,6 +74,7 @@ type resource struct {
 
 type service struct {
 	Image       string         `yaml:"image,omitempty"`
+	PullPolicy  string         `yaml:"pull_policy,omitempty"`
 	Hostname    string         `yaml:"hostname,omitempty"`
 	User        string         `yaml:"user,omitempty"`
 	GroupAdd    []string       `yaml:"group_add,omitempty,flow"`
@@ -83,6 +88,7 @@ type service struct {
 	Environment environment    `yaml:"environment,omitempty"`
 	NetworkMode any            `yaml:"network_mode,omitempty"`
 	Networks    any            `yaml:"networks,omitempty"`
+	ExtraHosts  []string       `yaml:"extra_hosts,omitempty"`
 	Ports       any            `yaml:"ports,omitempty"`
 	Volumes     []Mount        `yaml:"volumes,omitempty"`
 	HealthCheck map[string]any `yaml:"healthcheck,omitempty"`
@@ -114,8 +120,14 @@ func (t tagged) MarshalYAML() (any, error) {
 
 func newProject(n Node, hostNetwork bool) *project {
 	p := &project{Services: map[string]*service{NodeService: nodeService(n)}, Networks: map[string]resource{}, Volumes: map[string]resource{nodeVolume: {}}}
+	node := p.Services[NodeService]
+	if !InRegistry(n.Image) {
+		node.PullPolicy = "never"
+	}
+
 	if hostNetwork {
-		p.Services[NodeService].NetworkMode = "host"
+		node.NetworkMode = "host"
+		node.Environment[forwardVariable] = new("loopback") // its networks have other machines
 	} else if n.Broker != nil {
 		p.Networks[privateNetwork] = resource{}
 	}
@@ -130,10 +142,14 @@ func encode(head string, value any) ([]byte, error) {
 		return nil, fmt.Errorf("write a Compose file: %w", err)
 	}
 	escapeDollars(&root)
+	return write(head, &root)
+}
+
+func write(head string, root *yaml.Node) ([]byte, error) {
 	out := bytes.NewBufferString(head)
 	encoder := yaml.NewEncoder(out)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(&root); err != nil {
+	if err := encoder.Encode(root); err != nil {
 		return nil, fmt.Errorf("write a Compose file: %w", err)
 	}
 	err := encoder.Close()
@@ -154,7 +170,7 @@ func nodeService(n Node) *service {
 	dir := path.Dir(n.Config)
 	return &service{Image: n.Image, Command: []string{"serve", "--config", n.Config}, Restart: restarting,
 		StopGrace:   "45s", // to hand over leadership first
-		Environment: environment{"LOCKSTEP_CONFIG": &n.Config},
+		Environment: environment{configVariable: &n.Config, forwardVariable: new("local")},
 		Volumes:     []Mount{{Type: bind, Source: dir, Target: dir, ReadOnly: true}, {Type: volume, Source: nodeVolume, Target: DataDir}},
 		HealthCheck: map[string]any{"test": []string{"CMD", "lockstep", "status", "--ready", "--config", n.Config},
 			"interval": "5s", "timeout": "5s", "retries": 6, "start_period": "180s"}}

@@ -17,7 +17,7 @@ func Run(words []string) (int, error) {
 	cmd := exec.Command(words[0], words[1:]...) //nolint:noctx // only a signal ends it
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("start the broker: %w", err)
+		return 0, fmt.Errorf("start the container's command: %w; if its image has changed, run lockstep init update in its project", err)
 	}
 	ended := make(chan syscall.WaitStatus, 1)
 	go func() { ended <- waitFor(cmd.Process.Pid) }()

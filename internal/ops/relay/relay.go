@@ -1,6 +1,6 @@
 // Package relay is a TCP proxy that runs in a broker's container, and forwards the broker's old ports to the node. So the
 // container's name, localhost inside it and its health check all reach the cluster. Clients use it only to bootstrap: the nodes
-// advertise their own addresses.
+// advertise their own addresses. Mirror does the reverse for the container's other ports.
 package relay
 
 import (
@@ -28,19 +28,19 @@ type Relay struct {
 	listeners []net.Listener
 }
 
-// Listen binds addrs, each of which is forwarded to the same port on the host node. It first waits until the broker listens,
-// because health checks take an open port to mean that the broker is up. It leaves the broker's own address unbound, because some
-// brokers cannot change their port.
+// Listen binds addrs, each of which is forwarded to the same port on the host node. It first waits until the broker and the node
+// listen, because health checks take an open port to mean that clients may start. It leaves the broker's own address unbound,
+// because some brokers cannot change their port.
 func Listen(ctx context.Context, addrs []string, node, broker string) (*Relay, error) {
-	for {
-		if c, err := dial(ctx, broker); err == nil {
-			_ = c.Close() // nothing was sent
-			break
-		}
-		if !watch.Pause(ctx, pause) {
-			return nil, ctx.Err()
-		}
+	var ofNode []string
+	for _, addr := range addrs {
+		_, port, _ := net.SplitHostPort(addr) // a malformed address is never reached
+		ofNode = append(ofNode, net.JoinHostPort(node, port))
 	}
+	if !awaitAny(ctx, broker) || !awaitAny(ctx, ofNode...) {
+		return nil, ctx.Err()
+	}
+
 	r := &Relay{node: node}
 	for _, addr := range addrs {
 		parts, err := beside(ctx, addr, broker)
@@ -57,6 +57,21 @@ func Listen(ctx context.Context, addrs []string, node, broker string) (*Relay, e
 		}
 	}
 	return r, nil
+}
+
+// awaitAny waits until one of the addresses takes a connection. It returns false if ctx ends first.
+func awaitAny(ctx context.Context, addrs ...string) bool {
+	for {
+		for _, addr := range addrs {
+			if c, err := dial(ctx, addr); err == nil {
+				_ = c.Close() // nothing was sent
+				return true
+			}
+		}
+		if !watch.Pause(ctx, pause) {
+			return false
+		}
+	}
 }
 
 func dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -93,29 +108,35 @@ func (r *Relay) close() {
 func (r *Relay) Serve(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, l := range r.listeners {
-		all.Go(func() {
-			for {
-				switch client, err := l.Accept(); {
-				case err == nil:
-					all.Go(func() { r.pass(ctx, client) })
-				case errors.Is(err, net.ErrClosed):
-					return
-				default: // out of files
-					watch.Pause(ctx, pause)
-				}
-			}
-		})
+		all.Go(func() { accept(ctx, l, func(client net.Conn) { pass(ctx, client, r.node) }) })
 	}
 	<-ctx.Done()
 	r.close()
 	all.Wait()
 }
 
-// pass proxies one connection. If the node is unreachable it closes the connection, and the Kafka client retries.
-func (r *Relay) pass(ctx context.Context, client net.Conn) {
+// accept serves a listener until it is closed and its connections have ended.
+func accept(ctx context.Context, l net.Listener, serve func(net.Conn)) {
+	var all sync.WaitGroup
+	defer all.Wait()
+
+	for {
+		switch client, err := l.Accept(); {
+		case err == nil:
+			all.Go(func() { serve(client) })
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // out of files
+			watch.Pause(ctx, pause)
+		}
+	}
+}
+
+// pass proxies one connection to the same port of host. If that is unreachable it closes the connection, and the client retries.
+func pass(ctx context.Context, client net.Conn, host string) {
 	defer client.Close()
 	at, _ := client.LocalAddr().(*net.TCPAddr) // all listeners are TCP
-	node, err := dial(ctx, net.JoinHostPort(r.node, strconv.Itoa(at.Port)))
+	node, err := dial(ctx, net.JoinHostPort(host, strconv.Itoa(at.Port)))
 	if err != nil {
 		return
 	}

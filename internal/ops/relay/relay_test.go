@@ -29,6 +29,7 @@ func serve(t *testing.T, front, back string) (stop func()) {
 		t.Fatal(err)
 	}
 	defer broker.Close()
+	defer listen(t, back).Close()
 	r, err := Listen(t.Context(), []string{front}, host, broker.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -39,6 +40,15 @@ func serve(t *testing.T, front, back string) (stop func()) {
 	stop = func() { cancel(); <-ended }
 	t.Cleanup(stop)
 	return stop
+}
+
+func listen(t *testing.T, addr string) net.Listener {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	return l
 }
 
 func connect(t *testing.T, addr string) *net.TCPConn {
@@ -93,6 +103,18 @@ func TestNoPortIsOpenBeforeTheBrokers(t *testing.T) {
 	defer cancel()
 	if _, err := Listen(ctx, []string{front}, "node", broker); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("without a broker: %v", err)
+	}
+}
+
+func TestNoPortIsOpenBeforeTheNodes(t *testing.T) {
+	front, back := pair(t)
+	node, _, _ := net.SplitHostPort(back)
+	broker := listen(t, testaddr.New().Free(t))
+
+	ctx, cancel := context.WithTimeout(t.Context(), pause)
+	defer cancel()
+	if _, err := Listen(ctx, []string{front}, node, broker.Addr().String()); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("without a node: %v", err)
 	}
 }
 

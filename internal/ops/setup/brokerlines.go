@@ -134,7 +134,7 @@ func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) k
 	logIn(ownListener)
 	lines["sasl.mechanism.inter.broker.protocol"] = configs.MechanismPlain
 	if p.Shared[keyAuthorizer] != "" {
-		lines["super.users"] = strings.TrimLeft(strings.TrimRight(p.Shared["super.users"], "; ")+";User:"+p.User, ";")
+		lines["super.users"] = withSuperUser(p.Shared["super.users"], p.User)
 		if !inService {
 			logIn(controllers[0].Name)
 			lines["sasl.mechanism.controller.protocol"] = configs.MechanismPlain
@@ -148,6 +148,10 @@ func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) k
 		}
 	}
 	return lines
+}
+
+func withSuperUser(others, user string) string {
+	return strings.TrimLeft(strings.TrimRight(others, "; ")+";User:"+user, ";")
 }
 
 func isSecret(key string) bool {

@@ -84,15 +84,11 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 	m := container.Move{Node: node, Records: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
 		Relay: p.path(n, "usr/local/lib/lockstep/relay"), Copies: p.path(n, "var/lib/lockstep-records"), Starter: p.installed(n, starterFile),
 		DoctorFlags: c.source.scriptFlags()}
-	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
-		if conflicts(key, c.settings, lines) {
-			m.Unset = append(m.Unset, key)
-		}
+	for _, n := range p.Nodes {
+		m.Machines = append(m.Machines, n.Name)
 	}
-	if c.Broker.TakesArguments() {
-		if secrets := moveSecrets(lines, c.settings, p.installed(n, secretsFile)); secrets != nil {
-			t[secretsFile], m.Files = secrets, append(m.Files, p.installed(n, secretsFile))
-		}
+	if secrets := fitLines(c.Broker, &m, p.installed(n, secretsFile)); secrets != nil {
+		t[secretsFile] = secrets
 	}
 	if p.bridged() {
 		on.Relay, on.Broker, on.Hosts = m.Relay, new(c.Broker.Place()), map[int]string{}
@@ -107,6 +103,13 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 	}
 	if t[c.Broker.File()] = file; starter != nil {
 		t[starterFile] = starter
+	}
+	back, err := c.Broker.Back(m)
+	if err != nil {
+		return err
+	}
+	if back != nil {
+		t[container.BackFile] = back
 	}
 	t[container.MoveScript], t[container.ExchangeScript] = c.Broker.MoveScript(m), c.Broker.ExchangeScript(m)
 	t[container.ExchangeFile], err = c.Broker.Exchange(m)
@@ -124,18 +127,19 @@ func (s Source) scriptFlags() (flags []string) {
 	return flags
 }
 
+const secretsProvider = "lockstep"
+
 // moveSecrets replaces the secrets in lines with FileConfigProvider references, and returns that file's content, or nil.
 func moveSecrets(lines, own kafkaconf.Properties, file string) (text []byte) {
-	const provider = "lockstep"
 	for _, key := range slices.Sorted(maps.Keys(lines)) {
 		if isSecret(key) {
 			text = append(text, kafkaconf.Line(key, lines[key])+"\n"...)
-			lines[key] = "${" + provider + ":" + file + ":" + key + "}"
+			lines[key] = "${" + secretsProvider + ":" + file + ":" + key + "}"
 		}
 	}
 	if text != nil {
-		lines[kafkaconf.KeyProviders] = strings.Join(append(own.List(kafkaconf.KeyProviders), provider), ",")
-		lines[kafkaconf.KeyProviders+"."+provider+".class"] = "org.apache.kafka.common.config.provider.FileConfigProvider"
+		lines[kafkaconf.KeyProviders] = strings.Join(append(own.List(kafkaconf.KeyProviders), secretsProvider), ",")
+		lines[kafkaconf.KeyProviders+"."+secretsProvider+".class"] = "org.apache.kafka.common.config.provider.FileConfigProvider"
 	}
 	return text
 }
@@ -153,11 +157,19 @@ func (p *Plan) programToCopy() []string {
 	return []string{`"$(command -v lockstep)"`}
 }
 
+// sudo returns what precedes a command that needs root. The steps for containers are not run as root.
+func (p *Plan) sudo() string {
+	if p.Containers == nil {
+		return ""
+	}
+	return "sudo "
+}
+
 // startContainers shows the commands on the machine of a new node.
-func (w *page) startContainers(n Node) {
+func (w *page) startContainers(p *Plan, n Node) {
 	w.head("On %s:", n.Name)
 	w.command("sudo ./lockstep init install %s", n.Folder())
-	w.command("docker compose --file %s up --detach", filepath.Join(n.Folder(), container.WholeFile))
+	w.command("sudo docker compose --file %s up --detach", shellWord(p.installed(n, container.WholeFile)))
 }
 
 // moveContainer shows the commands on the existing broker's machine.

@@ -53,31 +53,15 @@ func (in *installer) prepareContainers() error {
 			in.changes[i].mode = 0o755
 		}
 	}
+	if file := filepath.Join(in.Folder, container.WholeFile); exists(file) && !exists(filepath.Join(in.Folder, container.MoveScript)) {
+		if err := in.placeCompose(file); err != nil {
+			return err
+		}
+	}
 	if in.Program == "" {
 		return nil
 	}
-	has, engineErr := in.Engine.HasImage(context.Background(), m.Image)
-	// An image name with a slash refers to a registry, so the image is pulled instead of built.
-	makes := engineErr == nil && !has && !strings.Contains(m.Image, "/")
-	if engineErr != nil {
-		in.notes = append(in.notes, fmt.Sprintf("The engine was not asked for the image %s: %v. Run this command again when it responds.", shellWord(m.Image), engineErr))
-	}
-	if !makes && m.Relay == "" {
-		return nil
-	}
-	program, err := staticProgram(in.Program)
-	if err != nil {
-		return err
-	}
-	if old, _ := os.ReadFile(m.Relay); m.Relay != "" && !bytes.Equal(old, program) {
-		in.changes = append(in.changes, change{path: m.Relay, data: program, mode: 0o755, uid: -1, gid: -1})
-	}
-	if makes {
-		if err := in.Engine.MakeImage(context.Background(), m.Image, program); err != nil {
-			return fmt.Errorf("nothing is changed: make the image %s: %w", m.Image, err)
-		}
-	}
-	return nil
+	return in.placeProgram(m)
 }
 
 // staticProgram reads the lockstep binary, which must be statically linked to run in any container.
@@ -88,7 +72,7 @@ func staticProgram(file string) ([]byte, error) {
 	}
 	f, err := elf.NewFile(bytes.NewReader(program))
 	if err != nil || slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
-		return nil, errors.New("nothing is changed: containers need a static lockstep for Linux, and this one is not: use that of make build, or of the package")
+		return nil, errors.New("containers need a static lockstep for Linux, and this one is not: use that of make build, or of the package")
 	}
 	return program, nil
 }

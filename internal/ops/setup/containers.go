@@ -96,6 +96,12 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 		if keeping := c.Keeping(); keeping != "" {
 			notes = append(notes, keeping)
 		}
+		if line := c.EnvLine(); line != "" {
+			notes = append(notes, fmt.Sprintf("%s adds %s to the project's .env. Without that line clients write past the node.", container.MoveScript, line))
+		}
+		if len(c.Files) > 0 {
+			notes = append(notes, "After each change to the project's files, run lockstep init update before docker compose up.")
+		}
 	}
 	for key, file := range b.Settings {
 		if strings.HasSuffix(key, "store.location") {
@@ -175,10 +181,13 @@ func (p *Plan) publish(c *container.Broker) {
 	p.Containers.Aliased = aliased && !blocked && !slices.ContainsFunc(p.Nodes, func(n Node) bool { return c.Mentions(n.Name) })
 }
 
-// freePort returns the first port, starting at own, that is not yet published on the first machine.
+// freePort returns the first port, starting at own, that is neither published nor in use on the first machine.
 func (p *Plan) freePort(c *container.Broker, own int) (port int) {
 	for port = own; port < 65535; port++ {
 		taken := slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Published == port || port != own && l.Bound.Port == port })
+		if inUse := p.Containers.source.InUse; inUse != nil {
+			taken = taken || inUse(port)
+		}
 		if !taken && c.Publisher(port) == "" && port != p.RaftPort && port != p.AdminPort {
 			break
 		}

@@ -44,7 +44,7 @@ volumes: {records: {}}
 
 func newComposeSite(t *testing.T, text string) *site {
 	s := newSite(t, "")
-	s.Image, s.Source.File = "lockstep:1", write(t, filepath.Join(t.TempDir(), "compose.yaml"), text)
+	s.Image, s.Source.File = container.NodeImage, write(t, filepath.Join(t.TempDir(), "compose.yaml"), text)
 	return s
 }
 
@@ -69,7 +69,7 @@ func TestMoveOfAContainer(t *testing.T) {
 	s := newComposeSite(t, shopCompose).create()
 	first := loadCompose(t, s.Source.File, s.file(1, "compose.override.yaml"))
 	node, broker := first.Services["lockstep"], first.Services["queue"]
-	if _, waits := first.Services["web"].DependsOn["lockstep"]; !waits || !slices.Equal(published(node), []string{"7400", "7501", "0.0.0.0:29092", "9092"}) {
+	if _, waits := broker.DependsOn["lockstep"]; !waits || !slices.Equal(published(node), []string{"7400", "7501", "0.0.0.0:29092", "9092"}) {
 		t.Errorf("the node lacks the broker's ports, or nobody waits for it: %+v", node)
 	}
 	if !slices.Equal(published(broker), []string{"127.0.0.1:9999"}) || !slices.Equal(slices.Sorted(maps.Keys(broker.Networks)), []string{"default", "lockstep-private"}) ||
@@ -84,7 +84,7 @@ func TestMoveOfAContainer(t *testing.T) {
 	if cfg := s.config(1); cfg.Broker.BootstrapServer != "lockstep-broker:39092" || cfg.DataDir != "/var/lib/lockstep" || cfg.Listeners[0].Address() != "0.0.0.0:29092" {
 		t.Errorf("the first node: %+v", cfg)
 	}
-	for _, want := range []string{"lockstep doctor\n", "node-1/move.sh\n", "node-1/exchange.sh\n", `"PLAINTEXT" stays private`} {
+	for _, want := range []string{"lockstep doctor\n", "lockstep init update", "node-1/move.sh\n", "node-1/exchange.sh\n", `"PLAINTEXT" stays private`} {
 		if !strings.Contains(s.steps, want) {
 			t.Errorf("the steps lack %q:\n%s", want, s.steps)
 		}
@@ -217,7 +217,8 @@ func TestContainerThatMustNotMove(t *testing.T) {
 func TestOverrideOfTheUserStays(t *testing.T) {
 	s := newComposeSite(t, shopCompose)
 	write(t, filepath.Join(filepath.Dir(s.Source.File), "compose.override.yaml"), "services: {web: {restart: always}}")
-	if script := string(must(os.ReadFile(s.create().file(1, "move.sh")))); !strings.Contains(script, "COMPOSE_FILE=compose.yaml:compose.override.yaml:compose.lockstep.yaml >>.env") {
+	if script := string(must(os.ReadFile(s.create().file(1, "move.sh")))); !strings.Contains(script, "COMPOSE_FILE=compose.yaml:compose.override.yaml:compose.lockstep.yaml\n") ||
+		!strings.Contains(s.steps, "to the project's .env") {
 		t.Error(script)
 	}
 }
@@ -231,5 +232,54 @@ func TestNodeIsAddedToAnOlderPlan(t *testing.T) {
 	if broker := services["lockstep-broker"]; broker.Image != "apache/kafka:4.1.0" || *broker.Environment["KAFKA_NUM_PARTITIONS"] != "6" ||
 		!slices.Equal(published(services["lockstep"]), []string{"7400", "7501", "9092"}) || s.access(4) != "://kafka-4.example:9092" {
 		t.Errorf("%+v, %s", services, s.access(4))
+	}
+}
+
+func TestPortOfAnotherProgramIsPassedOver(t *testing.T) {
+	s := newComposeSite(t, shopCompose)
+	s.Source.InUse = func(port int) bool { return port == 29092 || port == 9092 }
+
+	node := loadCompose(t, s.create().file(2, "compose.yaml")).Services["lockstep"]
+	if got := published(node); !slices.Equal(got, []string{"7400", "7501", "0.0.0.0:29093", "9092"}) {
+		t.Errorf("the node publishes %q", got)
+	}
+}
+
+func TestOnlyAnImageOfARegistryIsPulled(t *testing.T) {
+	for image, want := range map[string]string{container.NodeImage: "never", "registry.example/lockstep:2": ""} {
+		s := newComposeSite(t, shopCompose)
+		s.Image = image
+		s.create()
+
+		for _, files := range [][]string{{s.Source.File, s.file(1, "compose.override.yaml")}, {s.file(2, "compose.yaml")}} {
+			if got := loadCompose(t, files...).Services["lockstep"].PullPolicy; got != want {
+				t.Errorf("%s in %s has the policy %q", image, files, got)
+			}
+		}
+	}
+}
+
+func TestKeysStayOutOfGit(t *testing.T) {
+	s := newComposeSite(t, shopCompose).create()
+	file := filepath.Join(s.Dir, ".gitignore")
+	if !strings.HasSuffix(string(must(os.ReadFile(file))), "\n*\n") || os.Remove(file) != nil {
+		t.Fatal("git would take the keys")
+	}
+
+	must(Renew(s.Dir, s.Certificates))
+	if !exists(file) {
+		t.Error("an older directory gets new keys, and no .gitignore")
+	}
+}
+
+func TestStepsForContainersRunAsPrinted(t *testing.T) {
+	s := newComposeSite(t, shopCompose)
+	s.Root = ""
+	steps := s.create().steps + must(Renew(s.Dir, s.Certificates))
+
+	for _, want := range []string{"sudo lockstep members set", "sudo docker compose --file /etc/lockstep/compose.yaml up", "sudo ./lockstep init install node-ID --certificates"} {
+		if !strings.Contains(steps, want) {
+			t.Errorf("the steps lack %q:\n%s", want, steps)
+		}
 	}
 }

@@ -22,7 +22,13 @@ const (
 	ownCA      = "ca.pem"
 	ownCAKey   = "ca.key"
 	readmeFile = "README.txt"
+	ignoreFile = ".gitignore"
 )
+
+// OperatorDir is the default output directory.
+const OperatorDir = "lockstep-cluster"
+
+const ignoreAll = "# This directory has keys.\n*\n"
 
 // Certificates says how certificates are issued.
 type Certificates struct {
@@ -179,7 +185,7 @@ func (p *Plan) encode() ([]byte, error) {
 
 // newSecrets generates the CA, and the keys and the token that all nodes share.
 func newSecrets(p *Plan, c Certificates) (tree, signers, error) {
-	files := tree{tokenFile: []byte(secret() + "\n"), scramFile: []byte(secret() + "\n")}
+	files := tree{tokenFile: []byte(secret() + "\n"), scramFile: []byte(secret() + "\n"), ignoreFile: []byte(ignoreAll)}
 	if p.makesBackupKey() {
 		files[backupKeyFile] = []byte(secret() + "\n")
 	}

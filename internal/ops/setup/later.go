@@ -109,7 +109,7 @@ func Add(dir, name string, witness bool, c Certificates) (string, error) {
 	if err := folder.create(place, func(staged string) error { return p.checkConfig(n, staged) }); err != nil {
 		return "", err
 	}
-	if err := apply(tree{planFile: plan}.changes(dir), 0o700); err != nil {
+	if err := apply(append(tree{planFile: plan}.changes(dir), ignoreKeys(dir)...), 0o700); err != nil {
 		return "", errors.Join(err, os.RemoveAll(place))
 	}
 	return p.addSteps(dir, n, folder, notes), nil
@@ -153,5 +153,13 @@ func Renew(dir string, c Certificates) (string, error) {
 		notes = append(notes, "The certificates for clients are not renewed: pass --listener-ca and --listener-ca-key, or replace "+listenerCert+" and its key yourself.")
 	}
 	end := time.Now().Add(min(c.Life, time.Until(d.ca.Leaf.NotAfter)))
-	return renewSteps(dir, renewed, end, notes), apply(files.changes(dir), 0o700)
+	return p.renewSteps(dir, renewed, end, notes), apply(append(files.changes(dir), ignoreKeys(dir)...), 0o700)
+}
+
+// ignoreKeys returns the .gitignore that a directory of 1.0.0 lacks.
+func ignoreKeys(dir string) []change {
+	if !exists(filepath.Join(dir, ownCAKey)) || exists(filepath.Join(dir, ignoreFile)) {
+		return nil
+	}
+	return tree{ignoreFile: []byte(ignoreAll)}.changes(dir)
 }

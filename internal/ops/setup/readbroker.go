@@ -26,6 +26,8 @@ type Source struct {
 	// Engine queries Docker about a broker in a container. It may be nil.
 	Engine  container.Engine
 	Offline bool // read only File, and the cluster id in its log directory
+	// InUse reports whether a program of this machine has a port. It may be nil.
+	InUse func(port int) bool
 }
 
 // Broker is what is known of the first broker.

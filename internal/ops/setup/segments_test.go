@@ -91,6 +91,8 @@ func TestRerunGivesAnEarlierBrokerNoSegments(t *testing.T) {
 // segmentsIn returns what a project's node has for segment files: the key, its groups and its broker's volumes.
 func segmentsIn(p *types.Project, broker string) string {
 	node := p.Services["lockstep"]
+	node.Volumes = slices.DeleteFunc(slices.Clone(node.Volumes), func(v types.ServiceVolumeConfig) bool { return v.Target == "/.lockstep" })
+
 	var shared []string
 	for _, mine := range node.Volumes {
 		for _, its := range p.Services[broker].Volumes {

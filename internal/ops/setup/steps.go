@@ -85,7 +85,7 @@ func (w *page) brokerLines(whose, path string, raw []byte) {
 // start shows the commands on the machine of a node whose broker is new.
 func (w *page) start(p *Plan, n Node) {
 	if p.Containers != nil {
-		w.startContainers(n)
+		w.startContainers(p, n)
 		return
 	}
 	if n.Witness {
@@ -166,7 +166,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 			last += fmt.Sprintf(" --witness %d", others[i].ID)
 		}
 	}
-	w.command("%s %s", p.program(first), last)
+	w.command("%s %s", p.sudo()+p.program(first), last)
 	w.exchange(p, o.Dir)
 	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place that is none of these machines. Whoever has its %s can be any node, and lockstep init add and renew need it.", shellWord(o.Dir), ownCAKey)))
 	return w.String()
@@ -209,7 +209,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.copy(dir, n, p.programToCopy()...)
 	w.start(p, n)
 	w.head("Then, on a machine of the cluster:")
-	w.command("%s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
+	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	if len(p.Nodes) == 2 {
 		notes = append(notes, fmt.Sprintf("Add this node to raft.peers of node %d. If that one loses its data_dir, it finds the cluster only there.", p.Nodes[0].ID))
 	}
@@ -217,15 +217,19 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	return w.String()
 }
 
-func renewSteps(dir string, nodes []Node, end time.Time, notes []string) string {
+func (p *Plan) renewSteps(dir string, nodes []Node, end time.Time, notes []string) string {
 	w := new(page)
 	w.line("The folders in %s have new certificates, valid until %s.", shellWord(dir), end.UTC().Format(time.DateOnly))
 	w.head("Copy them:")
 	for _, n := range nodes {
-		w.copy(dir, n)
+		w.copy(dir, n, p.programToCopy()...)
 	}
 	w.head("On each machine, in any order. No node needs a restart:")
-	w.command("lockstep init install node-ID --certificates")
+	program := "lockstep"
+	if p.Containers != nil {
+		program = "sudo ./lockstep"
+	}
+	w.command("%s init install node-ID --certificates", program)
 	w.notes(notes)
 	return w.String()
 }
@@ -238,13 +242,13 @@ func (in *installer) steps() string {
 	for _, c := range in.changes {
 		w.line("wrote %s", shellWord(c.path))
 	}
-	if len(in.changes) == 0 {
+	if len(in.changes) == 0 && in.did == nil {
 		w.line("Everything is in place already.")
 	}
 	switch {
 	case in.Certificates:
 		w.line("The node uses the certificates for new connections.")
-	case IsForCompose(in.Folder):
+	case in.Folder == "" || IsForCompose(in.Folder):
 		w.line("Nothing is started or restarted yet.")
 	case in.brokerFile != "" && (in.inService() || in.hasRun()):
 		w.head("Nothing is stopped or started yet. Next, with the name of the old broker's unit:")

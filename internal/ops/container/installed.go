@@ -1,0 +1,288 @@
+package container
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Installed is the Compose file that move.sh has put into a project, and that project as it is now. The file itself says what the
+// move has decided, so the folders of lockstep init are not needed.
+type Installed struct {
+	Path   string
+	Broker *Broker // as the user's files have it
+	Notes  []string
+
+	first    document
+	exchange *document // nil before the exchange
+	replaces []byte    // the line with runMark
+	service  string    // the broker's name in the file
+	restored bool      // it was read from the kept copy
+}
+
+var (
+	movedLine = regexp.MustCompile(`(?m)^ *` + movedMark + `:`)
+	runLine   = regexp.MustCompile(`(?m)^` + runMark + `.*\n`)
+)
+
+// ReadInstalled reads the moved project of the current directory. service is the broker's, if it has been renamed.
+func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Installed, error) {
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+
+	in := &Installed{Path: filepath.Join(dir, namedFile), restored: true}
+	source := KeptCopy(config)
+	for _, name := range append([]string{namedFile}, cli.DefaultOverrideFileNames...) {
+		raw, err := kafkaconf.ReadFile(name)
+		if errors.Is(err, os.ErrPermission) {
+			return nil, fmt.Errorf("%w: run this as the user who runs docker compose", err)
+		}
+		if movedLine.Match(raw) {
+			in.Path = filepath.Join(dir, name)
+			in.restored = false
+			source = in.Path
+			break
+		}
+	}
+
+	raw, err := kafkaconf.ReadFile(source)
+	if err != nil {
+		return nil, fmt.Errorf("%s has no Compose file of %s, and its copy cannot be read: %w; run this in the project of the first machine", dir, MoveScript, err)
+	}
+	if err := in.parse(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", source, err)
+	}
+
+	if in.standsAlone() {
+		err = in.readAlone(ctx, source)
+	} else {
+		err = in.readProject(ctx, e, cmp.Or(service, in.service))
+	}
+	if err == nil {
+		err = in.checkProject(ctx, e)
+	}
+	if err == nil && in.restored {
+		err = in.placeCopy()
+	}
+	return in, err
+}
+
+func (in *Installed) parse(raw []byte) (err error) {
+	in.replaces = runLine.Find(raw)
+	first, second, exchanged := bytes.Cut(runLine.ReplaceAll(raw, nil), []byte("\n"+exchangeMark+"\n"))
+	if in.first, err = parseDocument(first); err != nil {
+		return err
+	}
+
+	if exchanged {
+		in.exchange = new(document)
+		if *in.exchange, err = parseDocument(second); err != nil {
+			return err
+		}
+	}
+
+	services := in.first.at("services")
+	for _, name := range services.keys() {
+		if services.at(name).at("environment").has(movedMark) {
+			in.service = name
+		}
+	}
+	if in.service == "" || !services.has(NodeService) {
+		return errors.New("it lacks the broker's service or the node's: restore it")
+	}
+	return nil
+}
+
+// standsAlone reports whether the broker came from docker run. The file then describes all of it.
+func (in *Installed) standsAlone() bool {
+	return in.first.has("name") && in.first.service(in.service).has("image")
+}
+
+// FollowsProject reports whether the broker starts as the user's files say.
+func (in *Installed) FollowsProject() bool { return in.exchange == nil && !in.standsAlone() }
+
+func (in *Installed) readAlone(ctx context.Context, file string) error {
+	p := &Project{files: []string{file}}
+	if err := p.load(ctx, cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+		return err
+	}
+
+	in.Broker = fromService(p.model, p.model.Services[in.service])
+	in.Broker.Project = &Project{Name: p.Name, Dir: filepath.Dir(in.Path)}
+	delete(in.Broker.Networks, privateNetwork)
+	return nil
+}
+
+func (in *Installed) readProject(ctx context.Context, e Engine, service string) error {
+	started, err := e.containers(ctx, "label="+labelProject, notOneOff)
+	if err != nil {
+		return fmt.Errorf("%w: run this as a user of docker", err)
+	}
+
+	p, err := in.findProject(ctx, started)
+	if err != nil {
+		return err
+	}
+	s, found := p.model.Services[service]
+	if !found {
+		return fmt.Errorf("%s has no service %q: name the broker's with --service, or the project's files in %s", Command(p.files...), service, consts.ComposeFilePath)
+	}
+	if _, taken := p.model.Services[NodeService]; taken {
+		return fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)
+	}
+
+	b := fromService(p.model, s)
+	b.Files = p.files
+	b.Project = p
+	in.Broker = b
+	if b.HostNetwork != (in.first.service(NodeService).at("network_mode").Value == "host") {
+		return fmt.Errorf("the network_mode of the service %q has changed, and the nodes' addresses depend on it: set it as it was", service)
+	}
+
+	for _, c := range started {
+		if labels := c.running.labels; labels[labelProject] == p.Name && labels[labelService] == service {
+			if err := in.checkContainer(c); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findProject returns the user's files, without the installed one.
+func (in *Installed) findProject(ctx context.Context, started []*Broker) (*Project, error) {
+	dir := filepath.Dir(in.Path)
+	files, _ := plainFiles(dir, true)
+	listed := slices.Contains(files, in.Path)
+	gone := func(file string) bool { return file == in.Path || missing(file) }
+	files = filesBeside(dir, in.Path)
+
+	// Other projects may run from the same files.
+	if i := slices.IndexFunc(started, func(c *Broker) bool { return slices.Contains(c.Files, in.Path) }); i >= 0 {
+		name := started[i].running.labels[labelProject]
+		started = slices.DeleteFunc(slices.Clone(started), func(c *Broker) bool { return c.running.labels[labelProject] != name })
+	}
+
+	var own []*Broker
+	for _, c := range started {
+		ours := slices.Contains(c.Files, in.Path) || len(files) > 0 && slices.Contains(c.Files, files[0])
+		c.Files = slices.DeleteFunc(c.Files, gone)
+		if ours && len(c.Files) > 0 && os.Getenv(consts.ComposeFilePath) == "" {
+			own = append(own, c)
+		}
+	}
+	if own != nil && !(listed && slices.Contains(files, own[0].Files[0])) {
+		files = own[0].Files
+	}
+
+	unknown := fmt.Errorf("the project's files are not known: name them in %s, as in %[1]s=a.yaml:b.yaml lockstep init update", consts.ComposeFilePath)
+	if len(files) == 0 {
+		return nil, unknown
+	}
+
+	p, err := findProject(ctx, files[0], in.Path, own)
+	if err == nil && own == nil && !listed && !in.restored && p.loadsOverride() {
+		return nil, unknown // the override would have the usual name, so the project is run with --file
+	}
+	return p, err
+}
+
+// checkContainer refuses to go on if the broker's next container would have other records than its current one.
+func (in *Installed) checkContainer(c *Broker) error {
+	if !c.Moved() {
+		return in.checkBypass(c)
+	}
+
+	exchanged := slices.ContainsFunc(c.Mounts, func(m Mount) bool { return strings.HasSuffix(m.Source, "_lockstep-"+brokerVolume) })
+	if exchanged && in.restored && in.exchange == nil {
+		return fmt.Errorf("the override's copy is from before the exchange: append %s of the node's folder to %s beside the node's configuration", ExchangeFile, OverrideFile)
+	}
+	return nil
+}
+
+// bypassAdvice is for a broker whose records would be out of the node's sight in its next container.
+const bypassAdvice = "the broker has run without the override, and on other storage than the override's. " +
+	"Its next container would not have what clients wrote meanwhile, so nothing is changed: follow docs/operating/compose-project.md#a-forgotten-override"
+
+// checkBypass looks at a container of the broker that was made without the installed file.
+func (in *Installed) checkBypass(c *Broker) error {
+	elsewhere := in.exchange != nil || strings.Contains(in.Broker.image().logDir, "HOSTNAME") && in.Broker.Hostname == "" && c.Env["KAFKA_LOG_DIRS"] == ""
+	for _, m := range in.recordMounts() {
+		elsewhere = elsewhere || !slices.ContainsFunc(c.Mounts, func(has Mount) bool { return has.Source == m.Source })
+	}
+	if elsewhere {
+		return errors.New(bypassAdvice)
+	}
+
+	in.Notes = append(in.Notes, "The broker runs without the override, so clients write past the node. After docker compose up, lockstep saved lists what they wrote.")
+	return nil
+}
+
+// recordMounts returns the mounts with which the move has kept the records, with the engine's names of the volumes.
+func (in *Installed) recordMounts() (all []Mount) {
+	for _, item := range in.first.service(in.service).at("volumes").items() {
+		if source := item.at("source").text(); strings.Contains(source, "lockstep-records") {
+			name := in.first.at("volumes").at(source).at("name").text()
+			all = append(all, Mount{Source: cmp.Or(name, source), Target: item.at("target").text()})
+		}
+	}
+	return all
+}
+
+// checkProject refuses another project than the moved one. There the file would start a node without state.
+func (in *Installed) checkProject(ctx context.Context, e Engine) error {
+	name := in.Broker.Project.Name
+	if _, err := e(ctx, nil, "volume", "inspect", name+"_"+nodeVolume); err != nil {
+		return fmt.Errorf("the project %q has no node: %w; run this in the project that was moved, with its %s", name, err, consts.ComposeProjectName)
+	}
+	return nil
+}
+
+// placeCopy chooses where the kept copy goes.
+func (in *Installed) placeCopy() error {
+	in.Path = in.Broker.Installed()
+	if _, err := os.Lstat(in.Path); err == nil {
+		return fmt.Errorf("%s is in the override's place: run this in its folder, or move it away", in.Path)
+	}
+	return nil
+}
+
+// Register makes Compose read the written file, and keeps that out of git. It returns what it has changed.
+func (in *Installed) Register(ctx context.Context) (string, error) {
+	p := in.Broker.Project
+	files, _ := plainFiles(p.Dir, true)
+
+	var envLine string
+	if keeping := in.Broker.keeping(in.Path); keeping != "" {
+		in.Notes = append(in.Notes, keeping)
+	} else if !slices.Equal(distinct(files...), distinct(append([]string{in.Path}, p.files...)...)) {
+		envLine = p.envLine(in.Path)
+	}
+
+	w := new(script)
+	w.line("file=%s", in.Path)
+	w.register(envLine)
+
+	cmd := exec.CommandContext(ctx, "sh", "-euc", w.String())
+	cmd.Dir = p.Dir
+	said, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s is written, but Compose may not read it: %s: %w; mend that, and run this again", in.Path, bytes.TrimSpace(said), err)
+	}
+	return string(said), nil
+}
