@@ -9,7 +9,7 @@ acknowledged() {
   awk -F '[":,{}]+' '/"producer_send_success".*}$/ {
     for (i = 2; i < NF; i++) field[$i] = $(i + 1)
     print "Partition:" field["partition"] "\tOffset:" field["offset"] "\t" field["value"]
-  }' "$ledger/producer"
+  }' "${1:-$ledger/producer}"
 }
 
 # missing FILE prints the records of $dir/expected that the file lacks.
@@ -24,7 +24,7 @@ applications_go_on() {
   await 300 "the consumer has read all of $dir/expected" has_all "$ledger/consumer"
 }
 
-check_never_restarted() {
+stage_undisturbed() {
   local app
   for app in producer consumer; do
     (($(wc -l <"$ledger/$app.starts") == 1)) || wrong "the $app has been restarted; it started at $(paste -sd , "$ledger/$app.starts")"
@@ -45,4 +45,12 @@ check_once() {
   twice=$(cut -f 3 "$1" | sort | uniq -d | sed -n 1,3p)
   [[ -z $lost ]] || wrong "acknowledged records are lost or at another offset; the first: $lost"
   [[ -z $twice ]] || wrong "records are there twice; the first: $twice"
+}
+
+# check_latecomers FILE looks for the values that short-lived producers have written. Saved records have new offsets.
+check_latecomers() {
+  local lost
+  [[ -e $dir/latecomers ]] || return 0
+  lost=$(cut -f 3 "$1" | sort | comm -13 - <(sort "$dir/latecomers") | sed -n 1,3p)
+  [[ -z $lost ]] || wrong "acknowledged records are lost; the first: $lost"
 }

@@ -1,7 +1,9 @@
 # A broker with KRaft whose records are in its container. One listener is private, one is published.
+# The machines reach no registry, so images that they have are not pulled.
 services:
   bus:
     image: apache/kafka:4.3.1
+    pull_policy: missing
     ports: ["19700:9700"]
     environment:
       KAFKA_NODE_ID: 1
@@ -24,13 +26,22 @@ services:
     restart: unless-stopped
   producer:
     image: apache/kafka:4.3.1
+    pull_policy: missing
     command: [/opt/apps/run, producer]
     volumes: ["/opt/apps:/opt/apps:ro", "./ledger:/ledger"]
     depends_on: {bus: {condition: service_healthy}}
     restart: unless-stopped
   consumer:
     image: apache/kafka:4.3.1
+    pull_policy: missing
     command: [/opt/apps/run, consumer]
     volumes: ["/opt/apps:/opt/apps:ro", "./ledger:/ledger"]
+    depends_on: [bus]
+    restart: unless-stopped
+  mailer:
+    image: apache/kafka:4.3.1
+    pull_policy: missing
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
     depends_on: [bus]
     restart: unless-stopped

@@ -1,0 +1,51 @@
+# A broker with KRaft and an authorizer, whose controller binds the service's name.
+# The machines reach no registry, so images that they have are not pulled.
+services:
+  bus:
+    image: apache/kafka:4.3.1
+    pull_policy: missing
+    volumes: ["records:/var/lib/kafka/data"]
+    environment:
+      KAFKA_NODE_ID: 1
+      KAFKA_PROCESS_ROLES: broker,controller
+      KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
+      KAFKA_CONTROLLER_QUORUM_VOTERS: 1@bus:9093
+      KAFKA_LISTENERS: PLAINTEXT://:9092,CONTROLLER://bus:9093
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://bus:9092
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+      KAFKA_INTER_BROKER_LISTENER_NAME: PLAINTEXT
+      KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
+      KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 1
+      KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: 1
+      KAFKA_NUM_PARTITIONS: ${PARTITIONS}
+      KAFKA_LOG_DIRS: /var/lib/kafka/data
+      KAFKA_AUTHORIZER_CLASS_NAME: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+      KAFKA_SUPER_USERS: User:ANONYMOUS
+      KAFKA_JMX_PORT: 9999
+      KAFKA_JMX_HOSTNAME: bus
+      KAFKA_HEAP_OPTS: -Xmx384m
+      KAFKA_JVM_PERFORMANCE_OPTS: -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
+    healthcheck: {test: [CMD, bash, -c, "exec 3<>/dev/tcp/localhost/9092"], interval: 3s, timeout: 10s, start_period: 300s}
+    restart: unless-stopped
+  producer:
+    image: apache/kafka:4.3.1
+    pull_policy: missing
+    command: [/opt/apps/run, producer]
+    volumes: ["/opt/apps:/opt/apps:ro", "./ledger:/ledger"]
+    depends_on: {bus: {condition: service_healthy}}
+    restart: unless-stopped
+  consumer:
+    image: apache/kafka:4.3.1
+    pull_policy: missing
+    command: [/opt/apps/run, consumer]
+    volumes: ["/opt/apps:/opt/apps:ro", "./ledger:/ledger"]
+    depends_on: [bus]
+    restart: unless-stopped
+  mailer:
+    image: apache/kafka:4.3.1
+    pull_policy: missing
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
+    depends_on: [bus]
+    restart: unless-stopped
+volumes: {records: {}}
