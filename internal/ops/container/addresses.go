@@ -23,13 +23,7 @@ func (b *Broker) startsFirst() bool {
 // nodeAddresses returns static addresses for the node if other services of a network have some. The node starts early, and the
 // engine reserves no address for a container that does not run.
 func (p *Project) nodeAddresses(network string) (own Network) {
-	var static []string
-	for _, s := range p.services() {
-		if place := s.Networks[network]; place != nil {
-			static = append(static, place.Ipv4Address, place.Ipv6Address)
-		}
-	}
-
+	static := p.staticAddresses(network)
 	for _, pool := range p.model.Networks[network].Ipam.Config {
 		subnet, err := netip.ParsePrefix(pool.Subnet)
 		if err != nil || !slices.ContainsFunc(parseAddresses(static), subnet.Contains) {
@@ -49,6 +43,29 @@ func (p *Project) nodeAddresses(network string) (own Network) {
 		}
 	}
 	return own
+}
+
+func (p *Project) staticAddresses(network string) (static []string) {
+	for _, s := range p.services() {
+		if place := s.Networks[network]; place != nil {
+			static = append(static, place.Ipv4Address, place.Ipv6Address)
+		}
+	}
+	return static
+}
+
+// rulesOut reports whether text is an address that the node cannot get in a network, as after a release with another subnet.
+func (p *Project) rulesOut(network, text string) bool {
+	addr, err := netip.ParseAddr(text)
+	if err != nil || !p.owns(network) {
+		return false
+	}
+
+	inSubnet := slices.ContainsFunc(p.model.Networks[network].Ipam.Config, func(pool *types.IPAMPool) bool {
+		subnet, err := netip.ParsePrefix(pool.Subnet)
+		return err == nil && subnet.Contains(addr)
+	})
+	return !inSubnet || slices.Contains(parseAddresses(p.staticAddresses(network)), addr)
 }
 
 func parseAddresses(texts []string) (all []netip.Addr) {
@@ -73,6 +90,10 @@ func lastAddress(subnet netip.Prefix) netip.Addr {
 func checkPorts(model *types.Project) error {
 	everywhere := func(p Port) bool { return p.HostIP == "" || p.HostIP == "0.0.0.0" }
 	for name, s := range model.Services {
+		if !s.HasProfile(model.Services[NodeService].Profiles) {
+			continue // it may be an alternative to the broker
+		}
+
 		for _, p := range servicePorts(s) {
 			same := func(own Port) bool {
 				return own.Published == p.Published && (own.HostIP == p.HostIP || everywhere(own) || everywhere(p))

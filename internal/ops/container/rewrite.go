@@ -80,7 +80,9 @@ func (in *Installed) rewriteNode(fresh mapping) {
 
 	for _, name := range node.at("networks").keys() {
 		old := node.at("networks").at(name)
-		others := slices.DeleteFunc(old.keys(), func(key string) bool { return key == "aliases" })
+		others := slices.DeleteFunc(old.keys(), func(key string) bool {
+			return key == "aliases" || in.Broker.Project.rulesOut(name, old.at(key).Value)
+		})
 		fresh.at("networks").at(name).take(old, others...)
 	}
 	node.take(fresh, "depends_on", "profiles", "networks", "entrypoint")
