@@ -347,7 +347,7 @@ recovery:
   # Whether the node writes a new replica as segment files into its broker's log
   # directories (see broker.log_dirs), for the broker to load. That is faster than
   # Produce, and takes no time for offsets whose records are gone. It needs Apache Kafka
-  # 3.9 to 4.3 in KRaft mode, and permission to create files there. Otherwise the node
+  # 3.9 to 4.4 in KRaft mode, and permission to create files there. Otherwise the node
   # uses Produce, and status says why.
   write_segments: false
 

@@ -36,7 +36,7 @@ func TestSettingsTableIsKafkas(t *testing.T) {
 	table := brokersettings.Names()
 	known := []string{"super.users", "allow.everyone.if.no.acl.found"} // the authorizer reads these itself
 	known = append(known, onlyKafka2...)
-	for _, d := range []*harness.KafkaDist{dist, older} {
+	for _, d := range []*harness.KafkaDist{harness.KafkaRelease(t, harness.NewestKafka), dist, older} {
 		var messages strings.Builder
 		cmd := exec.CommandContext(t.Context(), dist.Java, "-XX:TieredStopAtLevel=1", "-cp", d.Libs+"/*", "testdata/BrokerSettings.java")
 		cmd.Stderr = &messages
@@ -54,9 +54,9 @@ func TestSettingsTableIsKafkas(t *testing.T) {
 		known = append(known, names...)
 	}
 	for _, name := range table {
-		// With E2E_KAFKA another release stands in for one of the table's two.
+		// With E2E_KAFKA another release stands in for one of the table's three.
 		if !slices.Contains(known, name) && harness.EnvOr("E2E_KAFKA", "") == "" {
-			t.Errorf("the table has %s, and neither release does", name)
+			t.Errorf("the table has %s, and no release does", name)
 		}
 	}
 }

@@ -204,12 +204,29 @@ func printOutcomes(w io.Writer, outcomes []adopted) error {
 	for _, one := range outcomes {
 		one.print(w)
 	}
+	printIgnored(w, outcomes)
+
 	if len(outcomes) == 0 {
 		_, err := fmt.Fprintln(w, "there was no topic to adopt")
 		return err
 	}
 	_, err := fmt.Fprintln(w, "lockstep status shows the progress of the copies; lockstep status --wait 1h waits for them")
 	return err
+}
+
+// printIgnored prints each line once, because the topics of a broker share most.
+func printIgnored(w io.Writer, outcomes []adopted) {
+	var lines []string
+	for _, one := range outcomes {
+		if one.Result != nil {
+			lines = append(lines, one.Result.Ignored...)
+		}
+	}
+
+	slices.Sort(lines)
+	for _, line := range slices.Compact(lines) {
+		fmt.Fprintf(w, "! %s\n", line)
+	}
 }
 
 func (one adopted) print(w io.Writer) {

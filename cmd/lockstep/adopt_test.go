@@ -36,7 +36,7 @@ func adoptServer(t *testing.T, silent map[int32]string) (addr string, asked *[]s
 			_ = enc.Encode(map[string]string{"error": "say which with --from"})
 		default:
 			_ = enc.Encode(map[string]any{"result": adopt.AdoptResult{Topic: name, Partitions: 4, Offsets: 90, Sources: []int32{2},
-				Copying: []int32{1, 3}, Aside: []int32{5}, Groups: 7, Dropped: []string{"a.b"}}})
+				Copying: []int32{1, 3}, Aside: []int32{5}, Groups: 7, Dropped: []string{"a.b"}, Ignored: []string{"node 2: c.d"}}})
 		}
 	}))
 	t.Cleanup(s.Close)
@@ -88,6 +88,14 @@ func TestAdoptSaysWhatItDidNotDo(t *testing.T) {
 		if code != 0 || !strings.Contains(said.String()+out, c.want) {
 			t.Errorf("exit %d, %v: %s%s; want %q", code, err, &said, out, c.want)
 		}
+	}
+}
+
+func TestAdoptNamesAnIgnoredConfigOnce(t *testing.T) {
+	addr, _ := adoptServer(t, nil)
+	out, code, err := runCommand(adoptCommand(), "--admin", addr, "one", "none")
+	if code != 0 || strings.Count(out, "! node 2: c.d\n") != 1 {
+		t.Errorf("exit %d, %v: %s", code, err, out)
 	}
 }
 

@@ -104,7 +104,7 @@ func (s *killedStreams) start(i int) {
 	s.t.Setenv("ROCKSDB_SHAREDLIB_DIR", dir) // a killed instance leaves that library behind
 	jars := harness.AppJars
 	if s.newest {
-		jars = harness.NewestAppJars
+		jars = newestStreamsJars
 	}
 	a, err := startWith(jars, dir, "instance "+strconv.Itoa(i), "compat/apps/StreamsApp.java",
 		append([]string{strings.Join(s.c.Bootstrap(), ","), killedApp, "exactly_once_v2", dir}, s.configs(i)...)...)

@@ -14,6 +14,8 @@ import (
 	"lockstep/e2e/harness/shares"
 )
 
+var newestStreamsJars = harness.JarsOf("streams", "compat/apps/streams/pom.xml", "kafka.version")
+
 // TestStaticStreamsMembers stops one of two instances with group.instance.id, kills the coordinator, and starts the instance
 // again. It has its tasks back without a rebalance, and every count is exact.
 func TestStaticStreamsMembers(t *testing.T) {

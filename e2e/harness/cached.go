@@ -3,7 +3,6 @@
 package harness
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -45,11 +44,6 @@ func Cached(name string, key []byte, fill func(into string) error) (string, erro
 
 // JarsOf fetches the jars that a pom names, once. Their version is a property of it.
 func JarsOf(name, file, property string) func() (*KafkaDist, error) {
-	return jarsAt("", name, file, property)
-}
-
-// jarsAt is JarsOf with another kafka.version, unless that is empty.
-func jarsAt(version, name, file, property string) func() (*KafkaDist, error) {
 	return sync.OnceValues(func() (*KafkaDist, error) {
 		brokers, err := SharedDist()
 		if err != nil {
@@ -67,8 +61,8 @@ func jarsAt(version, name, file, property string) func() (*KafkaDist, error) {
 		if m == nil {
 			return nil, fmt.Errorf("read %s: no %s in it", pom, property)
 		}
-		d := &KafkaDist{Version: cmp.Or(version, string(m[1])), Java: brokers.Java, Conf: brokers.Conf}
-		d.Libs, err = Cached(name+version, text, func(into string) error {
+		d := &KafkaDist{Version: string(m[1]), Java: brokers.Java, Conf: brokers.Conf}
+		d.Libs, err = Cached(name, text, func(into string) error {
 			d.Libs = into
 			return d.FetchJars(pom)
 		})
@@ -78,6 +72,3 @@ func jarsAt(version, name, file, property string) func() (*KafkaDist, error) {
 
 // AppJars are those of Kafka Streams, Kafka Connect and MirrorMaker 2.
 var AppJars = JarsOf("apps", "compat/apps/pom.xml", "kafka.version")
-
-// NewestAppJars are the AppJars of NewestKafka.
-var NewestAppJars = jarsAt(NewestKafka, "apps", "compat/apps/pom.xml", "kafka.version")

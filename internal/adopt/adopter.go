@@ -25,6 +25,9 @@ type Config struct {
 	TakeOver *TakeOver
 	// Broker reports on the local broker. Any goroutine.
 	Broker func() monitor.BrokerReport
+	// Ignored returns a line for each config of the local broker, its groups and a topic that the cluster will not obey. It may be
+	// nil. Any goroutine.
+	Ignored func(ctx context.Context, topic string) []string
 	// Offsets is the local broker's consumer group API; nil: it has none.
 	Offsets        OffsetBroker
 	Shares         ShareBroker
@@ -96,6 +99,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 	c.takenOver = make(chan struct{})
 	if brokers != nil {
 		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, c.Adopt
+		brokers.ignored = cfg.Ignored
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -44,6 +44,8 @@ type AdoptResult struct {
 	AbortedOn  []int32  `json:"aborted_on,omitempty"`       // nodes on whose broker open transactions were aborted
 
 	ShareDoubts []broker.ShareDoubt `json:"share_doubts,omitempty"`
+	// Ignored has a line for each config of the source broker, its groups and the topic that the cluster will not obey.
+	Ignored []string `json:"ignored,omitempty"`
 }
 
 // Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker whose copy may be equal. It
@@ -112,6 +114,7 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	if len(r.Dropped) > 0 {
 		c.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
 	}
+	c.reportIgnored(p)
 	for _, d := range r.ShareDoubts {
 		c.log.Warn("the broker does not tell exactly where a share group stands", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
 	}
@@ -208,7 +211,8 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
 		return c.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
-			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source})
+			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source,
+			Ignored: id == p.source && c.asksForIgnored(p.request)})
 	})
 	p.scan = contents[p.source]
 	switch err := errs[p.source]; {

@@ -43,6 +43,7 @@ type BrokerTopics struct {
 	awaitAll bool                                                      // wait for all founding nodes' brokers; see unlisted
 	tookOver bool                                                      // a founder that has its broker's clients
 	adopt    func(context.Context, AdoptRequest) (*AdoptResult, error) // Adopter.Adopt
+	ignored  func(context.Context, string) []string                    // Config.Ignored
 
 	restoring watch.Value[[]string] // sorted; see restore.go
 }
@@ -72,6 +73,8 @@ type scanQuery struct {
 	// ByGroup: it can decode scanResponse.ByGroup. NoOffsets: it takes the committed offsets from another broker.
 	ByGroup   bool `json:"by_group,omitempty"`
 	NoOffsets bool `json:"no_offsets,omitempty"`
+	// Ignored asks for Content.Ignored.
+	Ignored bool `json:"ignored,omitempty"`
 }
 
 // handleScan reads a topic on the local broker, and sets Problem if the requesting build is too old to adopt it.
@@ -92,6 +95,10 @@ func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 		content.Problem = "is read by share groups: upgrade all nodes first"
 	case q.Senders && c.tookOver: // producer ids of different brokers collide, so only the founder's are kept
 		content.KeepSenders()
+	}
+
+	if err == nil && q.Ignored && c.ignored != nil {
+		content.Ignored = c.ignored(ctx, q.Name)
 	}
 	return content, err
 }

@@ -8,6 +8,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/node/prescanfile"
+	"lockstep/internal/ops/ignored"
 	"lockstep/internal/replica/foreigntopics"
 )
 
@@ -26,6 +27,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker}).Continuing(prescan)
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own, prescan), n.handBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
+	cfg.Adopter.Ignored = func(ctx context.Context, topic string) []string { return ignored.Lines(ctx, n.broker.Admin, topic) }
 	// The proxy is created after the monitor.
 	cfg.Monitor.Limits = append(cfg.Monitor.Limits, func() (problems, warnings []string) { return n.proxy.LimitsReached() })
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)

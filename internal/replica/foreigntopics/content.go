@@ -21,6 +21,8 @@ type Content struct {
 	Offsets      []fsm.AdoptedOffset     `json:"offsets,omitempty"`       // committed offsets of consumer groups
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
 	ShareDoubts  []broker.ShareDoubt     `json:"share_doubts,omitempty"`
+	// Ignored has a line for each config that the cluster will not obey. The adoption fills it in.
+	Ignored []string `json:"ignored,omitempty"`
 	// LogAppendTime says that some records have the broker's time (LogAppendTime).
 	LogAppendTime bool `json:"stamped,omitempty"`
 	// Transactions says that the topic has transactions or fillers (placeholder batches), so new replicas get only its committed
