@@ -16,6 +16,7 @@ var ofClients = []string{
 	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
 	"internal/groups/offsetslog/encode.go", // its batches are in no log, and have no producer
 	"internal/replica/saved/produce.go",    // produces as a client does
+	"internal/groups/deadletter/letter.go", // so do dead letters
 	"internal/segment/producers.go",        // Kafka's own state of any producer
 	"internal/segment/staging/examine.go",  // loads a scratch topic
 }
