@@ -23,7 +23,7 @@ services:
       KAFKA_SUPER_USERS: User:ANONYMOUS
       KAFKA_JMX_PORT: 9999
       KAFKA_JMX_HOSTNAME: bus
-      KAFKA_HEAP_OPTS: -Xmx384m
+      KAFKA_HEAP_OPTS: -Xmx384m -XX:TieredStopAtLevel=1
       KAFKA_JVM_PERFORMANCE_OPTS: -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
     healthcheck: {test: [CMD, bash, -c, "exec 3<>/dev/tcp/localhost/9092"], interval: 3s, timeout: 10s, start_period: 300s}
     restart: unless-stopped

@@ -21,7 +21,7 @@ services:
       --override num.partitions=3
     environment:
       JMX_PORT: 9999
-      KAFKA_HEAP_OPTS: -Xmx384m
+      KAFKA_HEAP_OPTS: -Xmx384m -XX:TieredStopAtLevel=1
       KAFKA_JVM_PERFORMANCE_OPTS: -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
     volumes: ["records:/var/lib/kafka/data"]
     depends_on: [keeper]
