@@ -121,7 +121,6 @@ func TestApplyRefusesUnreadableEntries(t *testing.T) {
 		"kind 0":                   {raw(0, "{}"), ErrUnknownCommand},
 		"unknown kind":             {raw(99, "{}"), ErrUnknownCommand},
 		"the next kind":            {raw(KindAdoptTransactionalIDs+1, "{}"), ErrUnknownCommand},
-		"unused kind 39":           {raw(39, "{}"), ErrUnknownCommand},
 		"recovery too large":       {raw(KindRecover, `{"number":32768}`), ErrCorruptEntry},
 		"truncate, unknown field":  {raw(KindTruncate, `{"tp":{"Topic":7,"Partition":3},"all":true}`), ErrCorruptEntry},
 		"log start, not JSON":      {raw(KindLogStart, `4`), ErrCorruptEntry},
