@@ -1,7 +1,11 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -38,7 +42,7 @@ func TestShareSessionsStayWithinTheirMemory(t *testing.T) {
 
 // Each response has 8 MiB, and the client reads none.
 func TestOneLargeResponseAtATime(t *testing.T) {
-	f := newFixture(t, noAuthorizer)
+	f := newFixtureOn(t, fixedBuffers{}, noAuthorizer)
 	req := &kmsg.FindCoordinatorRequest{Version: 4}
 	for n := range 256 {
 		req.CoordinatorKeys = append(req.CoordinatorKeys, fmt.Sprintf("%032000d", n))
@@ -55,4 +59,18 @@ func TestOneLargeResponseAtATime(t *testing.T) {
 	if sent > 3 {
 		t.Errorf("the node has taken %d requests", sent)
 	}
+}
+
+// fixedBuffers is TCP whose servers have small receive buffers. The kernel would let them grow until they hold several large requests.
+type fixedBuffers struct{ tcp }
+
+func (fixedBuffers) Listen(ctx context.Context, addr string) (net.Listener, error) {
+	config := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
+		var refused error
+		err := socket.Control(func(fd uintptr) {
+			refused = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 128<<10)
+		})
+		return errors.Join(err, refused)
+	}}
+	return config.Listen(ctx, "tcp", addr)
 }
