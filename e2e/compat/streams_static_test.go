@@ -25,6 +25,7 @@ func TestStaticStreamsMembers(t *testing.T) {
 	}})
 	s := newKilledStreams(t, c)
 	s.newest = true
+	s.repartition = "KSTREAM-AGGREGATE-STATE-STORE-0000000004-repartition"
 	s.configs = func(i int) []string {
 		return []string{"group.protocol=streams", fmt.Sprint("group.instance.id=instance", i), "transaction.timeout.ms=60000"}
 	}
