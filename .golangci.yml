@@ -290,13 +290,13 @@ linters:
         backup-reading:
           list-mode: lax
           files: ["${base-path}/internal/backup/format/**", "${base-path}/internal/backup/store/**", "${base-path}/internal/backup/archive/**"]
-          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/sys/durable, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/kafkawire]
+          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/sys/durable, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/internal/kafkaconfig, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "a backup is read without a cluster, and its format must not follow the state machine's"}
         container:
           list-mode: lax
           files: ["${base-path}/internal/ops/container/**"]
-          allow: [lockstep/internal/ops/kafkaconf]
+          allow: [lockstep/internal/ops/kafkaconf, lockstep/internal/ops/relay]
           deny:
             - {pkg: lockstep/, desc: "container knows images and Compose, and nothing of nodes"}
         whereis:

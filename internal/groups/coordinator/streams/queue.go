@@ -49,7 +49,7 @@ func (t *thread) compare(o *thread) int {
 }
 
 // compare prefers the process with the idlest thread, and then the one with fewer tasks for each thread.
-func (p *process) compare(o *process) int { //nolint:unused // byLoad calls it through its type parameter
+func (p *process) compare(o *process) int {
 	return cmp.Or(p.threads[0].compareLoad(o.threads[0]),
 		cmp.Compare(p.tasks*len(o.threads), o.tasks*len(p.threads)), cmp.Compare(p.id, o.id))
 }
