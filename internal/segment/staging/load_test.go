@@ -147,13 +147,17 @@ func TestBrokerThatDoesNotLoad(t *testing.T) {
 
 func TestUnwantedFoldersAreNotLoaded(t *testing.T) {
 	for name, change := range map[string]func(*rig){
-		"another owner":  func(r *rig) { r.key.Owner = "topic-2" },
-		"discarded":      func(r *rig) { r.check(r.area.Discard(r.key)) },
-		"lost data_dir":  func(r *rig) { r.cfg.DataDir = r.TempDir() },
-		"damaged note":   func(r *rig) { r.check(os.Truncate(r.area.notePath(r.area.topic(r.key).id), 9)) },
-		"turned off":     func(r *rig) { r.cfg.Enabled = false },
-		"wiped broker":   func(r *rig) { r.broker.Wipe() },
-		"a newer broker": func(r *rig) { r.broker.Versions = kversion.V4_4_0() },
+		"another owner": func(r *rig) { r.key.Owner = "topic-2" },
+		"discarded":     func(r *rig) { r.check(r.area.Discard(r.key)) },
+		"lost data_dir": func(r *rig) { r.cfg.DataDir = r.TempDir() },
+		"damaged note":  func(r *rig) { r.check(os.Truncate(r.area.notePath(r.area.topic(r.key).id), 9)) },
+		"turned off":    func(r *rig) { r.cfg.Enabled = false },
+		"wiped broker":  func(r *rig) { r.broker.Wipe() },
+		"a newer broker": func(r *rig) {
+			newer := kversion.V4_4_0()
+			newer.SetMaxKeyVersion(lastAPI+1, 0)
+			r.broker.Versions = newer
+		},
 		"a lost file": func(r *rig) {
 			r.broker.Restart()
 			l := r.area.topic(r.key).log(1)
