@@ -143,7 +143,8 @@ func TestDeletionIsReplicated(t *testing.T) {
 	d.write("raised", kgo.Record{Value: []byte("stays"), Timestamp: expires.Add(-time.Hour)})
 	d.WaitBrokersHold(d.Nodes, "raised", map[int32]int64{0: 1})
 	away.StopProxy(t)
-	if d.alter("raised", "retention.ms", "-1"); time.Now().After(expires) {
+	d.alter("raised", "retention.ms", "-1")
+	if time.Now().After(expires) {
 		t.Fatal("the machine is too slow: the record has expired before the retention was raised")
 	}
 

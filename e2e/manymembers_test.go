@@ -239,7 +239,8 @@ func (m *manyMembers) heartbeats(ctx context.Context) (stop func() (*harness.Lat
 				req.Version, req.Group, req.MemberID, req.Generation = 2, one.group, one.id, one.generation
 				begin := time.Now()
 				resp, err := manyAsk[*kmsg.HeartbeatResponse](one, req)
-				if all.Add(time.Since(begin)); err != nil || resp.ErrorCode != 0 {
+				all.Add(time.Since(begin))
+				if err != nil || resp.ErrorCode != 0 {
 					refused.Add(1)
 				}
 			}

@@ -181,7 +181,8 @@ func sharesBeside(t *testing.T, c *harness.Cluster, topics ...string) (finish fu
 		t.Helper()
 		err := g.Finish(ctx)
 		r := checker.Finish()
-		if t.Logf("the share group: %s", r.Counts.Queues); err != nil || r.Verdict() == check.Failed || r.Counts.Queues.Accepted == 0 {
+		t.Logf("the share group: %s", r.Counts.Queues)
+		if err != nil || r.Verdict() == check.Failed || r.Counts.Queues.Accepted == 0 {
 			t.Errorf("the share group: %v\n%s", err, r.String())
 		}
 	}

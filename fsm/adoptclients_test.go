@@ -151,7 +151,8 @@ func TestEndFencesWhatIsLateOfAMovedProducer(t *testing.T) {
 			}
 			l.is("the next transaction", c.unasked(movedTP), nil)
 			l.is("late offsets", late.stage("g", movedTP, 9), fenced)
-			if late.end(commit); c.known().State != txnids.TransactionOpen {
+			late.end(commit)
+			if c.known().State != txnids.TransactionOpen {
 				t.Error("a late EndTxn has ended the next transaction")
 			}
 			if _, code := l.ids().Verify("a", late.ProducerEpoch, movedTP); code == 0 {
@@ -188,7 +189,8 @@ func TestWhoGetsARaisedEpoch(t *testing.T) {
 
 func TestMovedProducerRepeatsItsCommit(t *testing.T) {
 	l, c := moved(t, txnids.Committed|txnids.EpochAhead, 4)
-	if l.is("the commit in the second protocol", c.end(true), nil); c.Epoch != 5 {
+	l.is("the commit in the second protocol", c.end(true), nil)
+	if c.Epoch != 5 {
 		t.Errorf("it gets epoch %d", c.Epoch)
 	}
 	l, c = moved(t, txnids.Committed, 5)

@@ -29,7 +29,8 @@ func TestDeletedOffsetsAreRemembered(t *testing.T) {
 		}
 		for n := range 40 {
 			commit.Group = fmt.Sprint(n, strings.Repeat("g", 2000))
-			if apply(1, CommitCommand([]consumers.OffsetCommit{commit})); n < 20 {
+			apply(1, CommitCommand([]consumers.OffsetCommit{commit}))
+			if n < 20 {
 				apply(1, Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte(commit.Group), Epoch: 1, Partitions: partitions}))
 			}
 		}
@@ -49,7 +50,8 @@ func TestDeletedOffsetsAreRemembered(t *testing.T) {
 			}
 		}
 		g.ClockMs += consumers.DeletionsKeptMs
-		if apply(0, Control(KindExpireOffsets, consumers.ExpireOffsets{})); len(g.Catalog.Consumers.Deleted) > 0 {
+		apply(0, Control(KindExpireOffsets, consumers.ExpireOffsets{}))
+		if len(g.Catalog.Consumers.Deleted) > 0 {
 			t.Error("deletions outlast a day")
 		}
 	}

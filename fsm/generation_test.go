@@ -39,7 +39,8 @@ func (m *machine) reread() {
 	r := newReader(b)
 	c := newCatalog()
 	c.FeatureLevel, c.Topics = m.Catalog.FeatureLevel, m.Catalog.Topics
-	if c.Consumers.Read(&r.Reader, c.consumersEnv(m.ClockMs)); r.End() != nil {
+	c.Consumers.Read(&r.Reader, c.consumersEnv(m.ClockMs))
+	if r.End() != nil {
 		m.t.Fatal(r.Err)
 	}
 	if !reflect.DeepEqual(c.Consumers.Groups, m.Catalog.Consumers.Groups) {

@@ -63,7 +63,8 @@ func TestLateStartsInTheState(t *testing.T) {
 	if version := state[len(stateMagic)]; version != 9 || !bytes.Contains(state, flagged) {
 		t.Errorf("version %d: %x", version, state)
 	}
-	if m.send(batchSpec{pid: pid, seq: 3}); m.Encode()[len(stateMagic)] != accessStateVersion {
+	m.send(batchSpec{pid: pid, seq: 3})
+	if m.Encode()[len(stateMagic)] != accessStateVersion {
 		t.Error("a late start that was used is kept")
 	}
 	for i := range int64(2 * maxLateStarts) {

@@ -66,7 +66,8 @@ func (r *stateReader) transactions(p *Partition) {
 		last = t.Producer
 		ts.put(t)
 	}
-	if ts.findOpen(); !ts.any() || len(ts.open) > MaxProducers-1 {
+	ts.findOpen()
+	if !ts.any() || len(ts.open) > MaxProducers-1 {
 		r.Fail("%s has no transactions behind their flag, or too many", p.TP)
 	}
 }

@@ -174,7 +174,8 @@ func (s encodedGroups) machine() *Group {
 	c.Topics[1] = &CatalogTopic{ID: 1, Name: "orders", State: TopicLive, Groups: []uint32{0}, Opened: 1}
 	if s != "" {
 		r := newReader([]byte(s))
-		if c.Consumers.Read(&r.Reader, c.consumersEnv(0)); r.End() != nil {
+		c.Consumers.Read(&r.Reader, c.consumersEnv(0))
+		if r.End() != nil {
 			panic(r.Err)
 		}
 	}

@@ -206,7 +206,8 @@ func (m *transactionModel) step() {
 		if c.outcome == partlog.Undecided {
 			c.outcome = partlog.Commit + partlog.Outcome(m.rand.IntN(2))
 		}
-		if m.run(endOf(c.txn, c.outcome, m.completedBelow())); n < 13 { // it is answered
+		m.run(endOf(c.txn, c.outcome, m.completedBelow()))
+		if n < 13 { // it is answered
 			m.safe, m.ended = len(m.log), append(m.ended, c.txn)
 		}
 	case n < 17 && len(m.ended) > 0:

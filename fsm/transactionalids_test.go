@@ -49,7 +49,8 @@ func TestLifeOfATransaction(t *testing.T) {
 	}
 	for _, late := range []Command{Control(KindAbortTransaction, txnids.AbortTransaction{Number: 1}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: 1}),
 		Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: 2})} {
-		if l.step(late); p.known().State != txnids.TransactionOpen {
+		l.step(late)
+		if p.known().State != txnids.TransactionOpen {
 			t.Fatalf("%s ends an open transaction 2", late.Body)
 		}
 	}
@@ -72,7 +73,8 @@ func TestSuccessorFences(t *testing.T) {
 	l.is("beside an open transaction", next.init(), kerr.ConcurrentTransactions)
 	l.is("while it is aborted", next.init(), kerr.ConcurrentTransactions)
 	l.is("the old one commits", old.decide(true), kerr.ProducerFenced)
-	if old.complete(); old.known().Outcome != partlog.Abort {
+	old.complete()
+	if old.known().Outcome != partlog.Abort {
 		t.Fatalf("%+v", old.known())
 	}
 	l.is("the old one asks for an epoch", old.init(), kerr.ProducerFenced)
@@ -108,7 +110,8 @@ func TestProducerAsksForItsNextEpoch(t *testing.T) {
 				t.Errorf("%s: %+v, then %+v, want %+v", what, first.ProducerEpoch, again.ProducerEpoch, want)
 			}
 			l.is(what+", its transaction", first.add(inOrders), nil)
-			if late.init(); first.known().State != txnids.TransactionOpen {
+			late.init()
+			if first.known().State != txnids.TransactionOpen {
 				t.Errorf("%s: a late repeat aborts the next transaction", what)
 			}
 			first.decide(true)
@@ -184,7 +187,8 @@ func TestEndedBelowAndTurns(t *testing.T) {
 	completedBelow(3)
 	a.known().Current.Turn = partlog.Turns - 2
 	for _, want := range []partlog.Writer{{Producer: a.known().Current.Producer, Turn: partlog.Turns - 1}, partlog.NewWriter(uint64(seedA) + 4)} {
-		if a.add(inOrders); a.known().Current.Writer != want {
+		a.add(inOrders)
+		if a.known().Current.Writer != want {
 			t.Errorf("%+v, want %+v", a.known().Current, want)
 		}
 		a.decide(true)
@@ -201,7 +205,8 @@ func TestTransactionalIDsAreForgotten(t *testing.T) {
 		for id := range l.ids().All() {
 			names = append(names, id.Name[:1])
 		}
-		if slices.Sort(names); strings.Join(names, "") != want {
+		slices.Sort(names)
+		if strings.Join(names, "") != want {
 			t.Fatalf("the ids are %v, want %s", names, want)
 		}
 	}
@@ -233,7 +238,8 @@ func TestSwitchOfTransactions(t *testing.T) {
 	l := newLedger(t)
 	open, idle, late := l.producer("a"), l.producer("b"), l.caller("c")
 	open.add(inOrders)
-	if l.step(Control(KindSwitchTransactions, txnids.SwitchTransactions{WhyOff: "broker"})); l.Catalog.Version != l.Index {
+	l.step(Control(KindSwitchTransactions, txnids.SwitchTransactions{WhyOff: "broker"}))
+	if l.Catalog.Version != l.Index {
 		t.Error("views do not notice")
 	}
 	l.is("a new producer", late.init(), kerr.CoordinatorNotAvailable)
@@ -284,17 +290,20 @@ func TestRecoveryFencesTransactionalProducers(t *testing.T) {
 	l.step(Control(KindFinishRecovery, txnids.FinishRecovery{Recovery: 2, Differences: make([]string, 99)}))
 	for _, p := range []caller{idle, open} {
 		old := p.Producer
-		if l.is("afterwards", p.init(), nil); p.Producer == old {
+		l.is("afterwards", p.init(), nil)
+		if p.Producer == old {
 			t.Errorf("%s keeps its producer id, whose epochs the catalog may have lost", p.ID)
 		}
-		if p.add(inOrders); p.known().Current.Number>>counterBits != 2 || p.known().Current.Producer == before.Producer || p.known().Current.Turn != 0 {
+		p.add(inOrders)
+		if p.known().Current.Number>>counterBits != 2 || p.known().Current.Producer == before.Producer || p.known().Current.Turn != 0 {
 			t.Errorf("%+v follows %+v", p.known().Current, before)
 		}
 	}
 	if n := len(l.ids().Differences); n != maxDifferences {
 		t.Errorf("%d differences", n)
 	}
-	if l.after(5, Control(KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: 5})); l.ids().Differences != nil {
+	l.after(5, Control(KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: 5}))
+	if l.ids().Differences != nil {
 		t.Error("differences stay for ever")
 	}
 }

@@ -23,7 +23,8 @@ func ConsumerVersion(b []byte) int16 {
 
 func readConsumer(b []byte, shape []field, into interface{ ReadFrom([]byte) error }) error {
 	w := shapeWalk{reader: reader{buf: b}, version: ConsumerVersion(b)}
-	if w.fields(shape, false); w.version < 0 || w.err != nil || into.ReadFrom(b) != nil {
+	w.fields(shape, false)
+	if w.version < 0 || w.err != nil || into.ReadFrom(b) != nil {
 		return fmt.Errorf("read %T: %w", into, ErrMalformed)
 	}
 	return nil

@@ -103,12 +103,14 @@ func (w *fetchWalk) keepOnly(keep []bool) []byte {
 		}
 		for _, stays := range own {
 			from = w.pos
-			if w.responsePartition(nil); stays {
+			w.responsePartition(nil)
+			if stays {
 				out = append(out, w.buf[from:w.pos]...)
 			}
 		}
 		from = w.pos
-		if w.skipTags(); n > 0 {
+		w.skipTags()
+		if n > 0 {
 			out = append(out, w.buf[from:w.pos]...)
 		}
 	}

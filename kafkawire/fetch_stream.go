@@ -32,7 +32,8 @@ func MayStream(version int16, head []byte) bool {
 // then.
 func (s FetchStream) Pass(to io.Writer, from io.Reader, size int, buf []byte) error {
 	w := &window{to: to, from: from, buf: buf, left: size, flexible: s.Version >= 12}
-	if w.next(4); s.Version >= 7 { // throttle time
+	w.next(4)
+	if s.Version >= 7 { // throttle time
 		if fields := w.next(6); fields != nil { // error code, session id
 			binary.BigEndian.PutUint32(fields[2:], uint32(s.SessionID))
 		}
@@ -45,10 +46,12 @@ func (s FetchStream) Pass(to io.Writer, from io.Reader, size int, buf []byte) er
 		}
 		w.tags()
 	}
-	if w.tags(); w.left > 0 {
+	w.tags()
+	if w.left > 0 {
 		w.fail("bytes after the end")
 	}
-	if w.flush(); w.err != nil {
+	w.flush()
+	if w.err != nil {
 		return fmt.Errorf("pass a fetch response on: %w", w.err)
 	}
 	return nil
@@ -120,7 +123,8 @@ func (w *window) peek(n int) []byte {
 		w.fail("length out of bounds")
 	}
 	if w.end-w.pos < n {
-		if w.flush(); w.err == nil {
+		w.flush()
+		if w.err == nil {
 			var read int
 			read, w.err = io.ReadAtLeast(w.from, w.buf[w.end:min(len(w.buf), w.left)], n-w.end)
 			w.end += read

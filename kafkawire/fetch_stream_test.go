@@ -154,7 +154,8 @@ func batchesOfEpoch(epoch int32) (records []byte) {
 
 func TestSetEpochs(t *testing.T) {
 	got := batchesOfEpoch(-1)
-	if SetEpochs(got, 4); !bytes.Equal(got, batchesOfEpoch(4)) {
+	SetEpochs(got, 4)
+	if !bytes.Equal(got, batchesOfEpoch(4)) {
 		t.Errorf("%x", got)
 	}
 }

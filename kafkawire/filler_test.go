@@ -219,7 +219,8 @@ func TestAppendBatchKeepsTheTimestampType(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ShowAppendTime(again); Batch(again).TimestampTypeAppend() != stamped || Batch(again).Codec() != codecGzip {
+		ShowAppendTime(again)
+		if Batch(again).TimestampTypeAppend() != stamped || Batch(again).Codec() != codecGzip {
 			t.Errorf("stamped by the leader: %t; shown with attributes %#x", stamped, Batch(again).Attributes())
 		}
 	}

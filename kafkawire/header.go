@@ -32,7 +32,8 @@ func buildHeaderForms() (table [kmsg.MaxKey + 1]headerForm) {
 		}
 		form := headerForm{known: true, maxVersion: req.MaxVersion()}
 		for ; form.firstFlexible <= form.maxVersion; form.firstFlexible++ {
-			if req.SetVersion(form.firstFlexible); req.IsFlexible() {
+			req.SetVersion(form.firstFlexible)
+			if req.IsFlexible() {
 				break
 			}
 		}

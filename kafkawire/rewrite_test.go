@@ -98,7 +98,8 @@ func TestStampedByTheLeader(t *testing.T) {
 				t.Errorf("%s: %d records, the last %+v", c.name, len(records), records[len(records)-1])
 			}
 			shown := bytes.Clone(b)
-			if ShowAppendTime(shown); !Batch(shown).ChecksumOK() || !Batch(shown).TimestampTypeAppend() || Batch(shown).Attributes()&^0xf != 0 {
+			ShowAppendTime(shown)
+			if !Batch(shown).ChecksumOK() || !Batch(shown).TimestampTypeAppend() || Batch(shown).Attributes()&^0xf != 0 {
 				t.Errorf("%s: shown with attributes %#x, checksum right: %t", c.name, Batch(shown).Attributes(), Batch(shown).ChecksumOK())
 			}
 		}
@@ -154,7 +155,8 @@ func TestBrokersOwnTimes(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if ShowAppendTime(b); !b.TimestampTypeAppend() || b.MaxTimestamp() != stamped || !b.ChecksumOK() {
+		ShowAppendTime(b)
+		if !b.TimestampTypeAppend() || b.MaxTimestamp() != stamped || !b.ChecksumOK() {
 			t.Errorf("%s: shown with attributes %#x, checksum right: %t", c.name, b.Attributes(), b.ChecksumOK())
 		}
 	}

@@ -105,7 +105,8 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 
 	c.awaitOutput(1, acceptLossCommand, nil, 0, `audit/0 +2-2 +no +when another broker has copied it +no`, `accept-loss --admin \S+ -- audit/0:2-2\n`)
 	c.awaitOutput(1, membersCommand, []string{"replace", "2"}, 0)
-	if c.produce(c.client(c.kafka(1)), "orders", "sound", 1, 1); trim {
+	c.produce(c.client(c.kafka(1)), "orders", "sound", 1, 1)
+	if trim {
 		c.fillUntilTrimmed(1, "orders")
 	}
 	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `other offsets`)

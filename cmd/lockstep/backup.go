@@ -48,7 +48,8 @@ the last point, that one is named. lockstep backup verify also reads the objects
 				bar := progress.Start(cmd.ErrOrStderr(), "backup")
 				bar.Set(0, 0, "waiting for a complete point")
 				taken, err := client.BackupNow(ctx, addr, full)
-				if bar.Done(); err != nil {
+				bar.Done()
+				if err != nil {
 					return err
 				}
 				return printResult(cmd.OutOrStdout(), f.output, taken, printTaken)
@@ -160,7 +161,8 @@ then: that shows that the key and the credentials outlive the cluster.`,
 			return direct.read(cmd, func(ctx context.Context, a *archive.Archive) error {
 				bar := progress.Start(cmd.ErrOrStderr(), "verify")
 				r, err := a.Verify(ctx, cluster, bar.Set)
-				if bar.Done(); err != nil {
+				bar.Done()
+				if err != nil {
 					return err
 				}
 				verdict := r.Verdict(time.Now(), maxAge)

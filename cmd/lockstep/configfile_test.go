@@ -36,7 +36,8 @@ func TestCommandsFindTheConfigurationInOneOrder(t *testing.T) {
 		t.Setenv(configVariable, variable)
 		try("of_flag", "--config", flag)
 		try("of_variable")
-		if t.Setenv(configVariable, ""); slices.Contains([]string{"serve", "doctor", "recover", "backup verify"}, line) {
+		t.Setenv(configVariable, "")
+		if slices.Contains([]string{"serve", "doctor", "recover", "backup verify"}, line) {
 			try("of_installed") // the others can do without it
 		}
 	}

@@ -21,7 +21,8 @@ func emptyFillers(cmd *cobra.Command, dirs []string, output string) error {
 	for _, dir := range dirs {
 		bar := progress.Start(cmd.ErrOrStderr(), "leave")
 		r, err := fillers.Empty(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })
-		if bar.Done(); err != nil {
+		bar.Done()
+		if err != nil {
 			return failed(err)
 		}
 		results = append(results, r)

@@ -137,7 +137,8 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	bar := progress.Start(stderr, "restore")
 	bar.Set(0, 0, "reading the store")
 	plan, err := client.PlanRestore(ctx, addr, f.request)
-	if bar.Done(); err != nil {
+	bar.Done()
+	if err != nil {
 		return err
 	}
 	if err := checkOlderNode(f.request, plan); err != nil {
@@ -175,7 +176,8 @@ func checkOlderNode(o restore.Request, p *restore.Plan) error {
 			ignored = append(ignored, flag)
 		}
 	}
-	if slices.Sort(ignored); len(ignored) > 0 {
+	slices.Sort(ignored)
+	if len(ignored) > 0 {
 		return fmt.Errorf("node %d runs an older build, which ignores %s: %s", p.Node, strings.Join(ignored, " and "), next)
 	}
 	if p.Rules == nil && p.Users+p.Quotas > 0 {

@@ -104,7 +104,8 @@ func (m *securedMove) tool(name string, args ...string) string {
 func (m *securedMove) doctor(args ...string) {
 	m.t.Helper()
 	out, err := harness.RunTool(m.ctx, harness.LockstepBinary(m.t), append([]string{"doctor"}, args...)...)
-	if m.t.Log(out); err != nil {
+	m.t.Log(out)
+	if err != nil {
 		m.t.Error("the doctor finds errors")
 	}
 }

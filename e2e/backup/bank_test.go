@@ -85,7 +85,8 @@ func TestBank(t *testing.T) {
 		drill.audit(at, true)
 		drill.delete("ledger", teller(0), teller(1), teller(2))
 	}
-	if t.Logf("%d of %d points were restored, with %d different numbers of transfers", want, len(points), len(moved)); len(moved) < want/2 {
+	t.Logf("%d of %d points were restored, with %d different numbers of transfers", want, len(points), len(moved))
+	if len(moved) < want/2 {
 		t.Error("the bank stood still: nothing was shown")
 	}
 }

@@ -99,7 +99,8 @@ func TestKillAtEveryStepOfARestore(t *testing.T) {
 			t.Logf("kill %d: the command ends with %v", nth, <-done) // the node goes on either way
 		case err = <-done:
 			if !wire.arm("", 0, nil) {
-				if s.must(err); resumed < 5 {
+				s.must(err)
+				if resumed < 5 {
 					t.Errorf("only %d restores were resumed", resumed)
 				}
 				t.Logf("%d kills; %d restores were resumed", nth-1, resumed)
@@ -110,7 +111,8 @@ func TestKillAtEveryStepOfARestore(t *testing.T) {
 			s.must(<-killed)
 			n.StartProxy(t)
 		}
-		if s.WaitHealthy(); len(n.LogLines("restoring from the backup")) == resumed {
+		s.WaitHealthy()
+		if len(n.LogLines("restoring from the backup")) == resumed {
 			continue // the kill came while it made its plan
 		}
 		resumed++

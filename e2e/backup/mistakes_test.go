@@ -69,7 +69,8 @@ func (s *site) holds(topic string, partitions int32, acks []acknowledged, before
 			s.t.Fatalf("%s/%d lacks %s, which was acknowledged at %s", topic, a.Partition, text(a.Record), a.at)
 		}
 	}
-	if s.t.Logf("%s has %d of %d acknowledged records again", topic, there, len(acks)); there == 0 {
+	s.t.Logf("%s has %d of %d acknowledged records again", topic, there, len(acks))
+	if there == 0 {
 		s.t.Fatal("nothing was shown")
 	}
 }
@@ -88,7 +89,8 @@ func (s *site) continues(topic string, committed map[int32]int64) {
 		}
 		return len(first) == len(committed)
 	})
-	if java.Stop(s.t); !maps.Equal(first, committed) {
+	java.Stop(s.t)
+	if !maps.Equal(first, committed) {
 		s.t.Errorf("Java continues %s at %v, and had committed %v", topic, first, committed)
 	}
 }

@@ -269,7 +269,8 @@ func (b *backupBench) idle() {
 		addr, err := b.c.LeaderAddr(ctx, "scale-0000", 0, 10)
 		b.must(err)
 		_, code, err := harness.RawProduce(ctx, addr, "scale-0000", 0, harness.FixedBatch(""))
-		if b.must(err); code != 0 {
+		b.must(err)
+		if code != 0 {
 			b.t.Fatal(harness.CodeName(code))
 		}
 	}

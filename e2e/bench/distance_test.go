@@ -191,7 +191,8 @@ func (b *bench) ledNear(ctx context.Context, l *topicLog) (partitions []int32) {
 			partitions = append(partitions, p.Partition)
 		}
 	}
-	if slices.Sort(partitions); len(partitions) == 0 {
+	slices.Sort(partitions)
+	if len(partitions) == 0 {
 		b.t.Fatalf("%s: the far machine leads all of %s", l.side.What, l.name)
 	}
 	return partitions

@@ -54,7 +54,8 @@ func (b *farBucket) transfer(bytes int64) time.Duration {
 }
 
 func (b *farBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if harness.Pause(r.Context(), b.roundTrip); r.Header.Get("Expect") != "" { // the body waits for a round trip of its own
+	harness.Pause(r.Context(), b.roundTrip)
+	if r.Header.Get("Expect") != "" { // the body waits for a round trip of its own
 		harness.Pause(r.Context(), b.roundTrip)
 	}
 	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/far"), "/")

@@ -35,7 +35,8 @@ func (b *bench) accept(s *side, row report.Row) report.Sample {
 		begin := time.Now()
 		w.add(func(cl *kgo.Client, _ kgo.Fetches) {
 			asked := time.Now()
-			if cl.MarkAcks(kgo.AckAccept); cl.FlushAcks(w.ctx) == nil {
+			cl.MarkAcks(kgo.AckAccept)
+			if cl.FlushAcks(w.ctx) == nil {
 				took.Add(time.Since(asked))
 			}
 		}, kgo.ShareMaxRecordsStrict(), w.mustBeConfirmed())
@@ -98,7 +99,8 @@ func (b *bench) hang(s *side, row report.Row) report.Sample {
 	var others atomic.Int64
 	for i := range 4 {
 		w.add(func(_ *kgo.Client, got kgo.Fetches) {
-			if harness.Pause(w.ctx, time.Duration(got.NumRecords())*time.Millisecond/5); i > 0 {
+			harness.Pause(w.ctx, time.Duration(got.NumRecords())*time.Millisecond/5)
+			if i > 0 {
 				others.Add(int64(got.NumRecords()))
 			} else if hangs.Load() {
 				<-w.ctx.Done()

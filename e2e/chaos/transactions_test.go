@@ -228,7 +228,8 @@ func (x *transactions) sendPlain(p int32, leader *harness.KeptConn) {
 			x.row(check.Committed, rows[i].By, "")
 			continue
 		}
-		if leader.Close(); got.Kind == check.Fail {
+		leader.Close()
+		if got.Kind == check.Fail {
 			x.row(check.Aborted, rows[i].By, got.Text)
 		}
 	}

@@ -115,7 +115,8 @@ func (c *Checker) shareRow(k tp, e Event) {
 	switch q := p.sharePartition; e.Kind {
 	case Delivered:
 		q.deliveries[e.Offset] = append(q.deliveries[e.Offset], e.Delivery)
-		if c.r.Counts.Queues.count(e.Delivery); e.Broken {
+		c.r.Counts.Queues.count(e.Delivery)
+		if e.Broken {
 			c.r.add("misdelivered", "%s got a lock on %d of %s/%d, which is no producer's record", e.By, e.Offset, k.topic, k.partition)
 		}
 	case NoResponse:

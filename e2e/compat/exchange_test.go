@@ -137,7 +137,8 @@ func TestExchangeWithLogins(t *testing.T) {
 	r.leaveZooKeeper("again")
 	for _, addr := range []string{firstBroker, survivor} {
 		resp, err := harness.RawCall[*kmsg.DeleteTopicsResponse](t.Context(), addr, &kmsg.DeleteTopicsRequest{Version: 3, TimeoutMillis: 10_000, TopicNames: []string{"empty"}})
-		if check(t, err); resp.Topics[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		check(t, err)
+		if resp.Topics[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			t.Errorf("ANONYMOUS may only read, and deleting a topic at %s gives %v", addr, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
 		}
 	}
@@ -171,7 +172,8 @@ func (r *exchangeRun) leaveZooKeeper(phase string) {
 	r.first.run("sudo lockstep status --wait 2m && sudo lockstep verify")
 	for name, h := range r.hosts {
 		log, err := os.ReadFile(filepath.Join(h.dir, "var/log/lockstep-kafka/server.log"))
-		if check(t, err); h.units["kafka"] != nil || h.units["lockstep-kafka"].Exited() || !strings.Contains(string(log), "Kafka version: "+harness.Kafka(t).Version) {
+		check(t, err)
+		if h.units["kafka"] != nil || h.units["lockstep-kafka"].Exited() || !strings.Contains(string(log), "Kafka version: "+harness.Kafka(t).Version) {
 			t.Errorf("%s does not run Kafka %s alone", name, harness.Kafka(t).Version)
 		}
 	}

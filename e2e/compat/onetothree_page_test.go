@@ -97,7 +97,8 @@ func guideSteps(t *testing.T) []pageStep {
 	for _, step := range steps {
 		lines += len(step.lines)
 	}
-	if t.Logf("%d lines", lines); lines > mostLines {
+	t.Logf("%d lines", lines)
+	if lines > mostLines {
 		t.Fatalf("%s has %d lines of commands, want at most %d", guidePage, lines, mostLines)
 	}
 	short, _ := readSteps(t, "../README.md")

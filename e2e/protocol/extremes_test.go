@@ -132,13 +132,15 @@ func (x *extremes) transactions() {
 	for n, usual := range requests(new(transactor)) {
 		for i := range changesOf(usual) {
 			p := newTransactor(x.t.Context(), x.leader("a transaction"), fmt.Sprint("x", x.sent))
-			if p.must(p.add(extremeTopic, 0), p.addGroup(group), p.produce(extremeTopic, 0, 0)); p.err != nil {
+			p.must(p.add(extremeTopic, 0), p.addGroup(group), p.produce(extremeTopic, 0, 0))
+			if p.err != nil {
 				x.t.Fatal(p.err)
 			}
 			req := requests(p)[n]
 			change := changesOf(req)[i]
 			change.apply()
-			if x.send(kmsg.NameForKey(req.Key())+", "+change.name, req); i%2 == 0 {
+			x.send(kmsg.NameForKey(req.Key())+", "+change.name, req)
+			if i%2 == 0 {
 				x.send("a commit after "+change.name, p.end(true))
 			}
 		}

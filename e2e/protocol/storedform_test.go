@@ -69,7 +69,8 @@ func TestStoredForm(t *testing.T) {
 	}
 	s := &storedForm{t: t, ctx: ctx, c: c, plain: plain}
 	for name := range storedTopics {
-		if c.WaitLed(name, 1); name != killedTopic && name != oddTopic {
+		c.WaitLed(name, 1)
+		if name != killedTopic && name != oddTopic {
 			s.compare(name)
 		}
 	}

@@ -78,7 +78,8 @@ type deleting struct {
 }
 
 func (s *State) deleteOffset(env Env, group string, tp partlog.TP) {
-	if delete(s.Groups[group].Offsets, tp); env.Deletions && s.deleting.bytes <= MaxDeletionsBytes {
+	delete(s.Groups[group].Offsets, tp)
+	if env.Deletions && s.deleting.bytes <= MaxDeletionsBytes {
 		k := OffsetKey{group, env.TopicName(tp.Topic), tp.Partition}
 		s.deleting = deleting{append(s.deleting.keys, k), s.deleting.bytes + k.Bytes()}
 	}

@@ -124,7 +124,8 @@ func (qs SharePartitions) Apply(term uint64, log Log, c Command) error {
 		if len(q.DeadLetters) > 0 {
 			return errDeadLetters
 		}
-		if delete(qs[h.TP], h.Group); len(qs[h.TP]) == 0 {
+		delete(qs[h.TP], h.Group)
+		if len(qs[h.TP]) == 0 {
 			delete(qs, h.TP)
 		}
 	}

@@ -274,7 +274,8 @@ func (a *DecideTransaction) applyTo(env Env, ts *Transactions) Result {
 		return refusal(kerr.InvalidRequest)
 	}
 	t := ts.byName[a.ID]
-	if t.resolveEpochAhead(a.ProducerEpoch, true); a.Raises && t.isRetriedBump(a, env.Recovery) {
+	t.resolveEpochAhead(a.ProducerEpoch, true)
+	if a.Raises && t.isRetriedBump(a, env.Recovery) {
 		t.timedOut = false
 		return Result{ProducerEpoch: t.ProducerEpoch}
 	}

@@ -128,7 +128,8 @@ func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
 		t.Error(r.Generations[0].Problems)
 	}
 	w.nowMs += 2 * testKeep.Milliseconds()
-	if w.tend(u); len(must(a.List(t.Context(), "")).Unfinished) != 0 {
+	w.tend(u)
+	if len(must(a.List(t.Context(), "")).Unfinished) != 0 {
 		t.Error("it stays for ever")
 	}
 }

@@ -259,7 +259,8 @@ func (k *keeper) delete(ctx context.Context, points []archive.Point) error {
 			deletes.Go(func() error { return k.u.archive.Store.Delete(step, p.String()) })
 		}
 		err := deletes.Wait()
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return err
 		}
 		points = points[:n]

@@ -45,7 +45,8 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 		"a record changes, within the day": {func(m *memory) { m.flip(m.names()[1]) },
 			func(w *world, u *Uploader) *Uploader {
 				w.pass(24 * time.Hour)
-				if w.tend(u); !u.Report().Incomplete || u.Report().VerifiedMs != 0 {
+				w.tend(u)
+				if !u.Report().Incomplete || u.Report().VerifiedMs != 0 {
 					w.t.Errorf("once it is read back: %+v", u.Report())
 				}
 				return u
@@ -63,7 +64,8 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 				u := threePoints(w, a)
 				u.cfg.Keep = 100 * time.Hour
 				w.catchUp(u)
-				if c.harm(m); u.Report().VerifiedMs == 0 {
+				c.harm(m)
+				if u.Report().VerifiedMs == 0 {
 					t.Errorf("before: %+v", u.Report())
 				}
 				u = c.then(w, u)
@@ -109,7 +111,8 @@ func TestEmptiedDirectoryIsAnError(t *testing.T) {
 				t.Errorf("%+v, and %d objects", r, len(m.objects))
 			}
 			u.fullDue.Store(true)
-			if w.catchUp(u); w.check(a, w.lastPoint(a)) != nil || u.Report().Incomplete {
+			w.catchUp(u)
+			if w.check(a, w.lastPoint(a)) != nil || u.Report().Incomplete {
 				t.Errorf("after backup now --full: %+v", u.Report())
 			}
 		})
@@ -163,7 +166,8 @@ func TestNothingIsDeletedBeforeItsSuccessorIsReadBack(t *testing.T) {
 	m.flip(second.String())
 	for _, want := range [][]int{{1, 2}, {1, 2, 3}, {3}} {
 		w.nowMs += 2 * testKeep.Milliseconds()
-		if w.tend(u); !slices.Equal(generations(), want) {
+		w.tend(u)
+		if !slices.Equal(generations(), want) {
 			t.Fatalf("the generations are %v, want %v", generations(), want)
 		}
 	}

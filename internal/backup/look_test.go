@@ -99,13 +99,15 @@ func TestDamageEndsWhenItsObjectCanBeReadAgain(t *testing.T) {
 	other := format.Keys{"another key, which only one node has, by mistake"}
 	wrong := newUploader(&archive.Archive{Store: m, Keys: other}, w)
 	for range 2 {
-		if w.tend(wrong); len(wrong.Report().Damage) != 1 {
+		w.tend(wrong)
+		if len(wrong.Report().Damage) != 1 {
 			t.Fatalf("%+v", wrong.Report())
 		}
 	}
 	a.Keys = slices.Concat(testKeys, other)
 	u := newUploader(a, w)
-	if w.tend(u); u.Report().Damage != nil {
+	w.tend(u)
+	if u.Report().Damage != nil {
 		t.Errorf("with both keys: %q", u.Report().Damage)
 	}
 }
@@ -119,7 +121,8 @@ func TestWarningLastsAsLongAsTheLostPoints(t *testing.T) {
 	u.noteDamage(last.Generation, last.Time().Add(-2*testKeep), errAway)
 	clear(m.objects)
 	for _, want := range []int{1, 0} {
-		if w.tend(u); len(u.Report().Damage) != want {
+		w.tend(u)
+		if len(u.Report().Damage) != want {
 			t.Errorf("%q, want %d", u.Report().Damage, want)
 		}
 		w.nowMs += testKeep.Milliseconds()
@@ -134,7 +137,8 @@ func TestProofIsOfOneStore(t *testing.T) {
 	moved.objects = maps.Clone(m.objects)
 	u := newUploader(b, w)
 	u.cfg.Store = "another"
-	if w.catchUp(u); u.Report().VerifiedMs != 0 {
+	w.catchUp(u)
+	if u.Report().VerifiedMs != 0 {
 		t.Errorf("%+v", u.Report())
 	}
 }

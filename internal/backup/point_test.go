@@ -111,7 +111,8 @@ func TestSeveralObjectsAreInFlight(t *testing.T) {
 		}
 		w.catchUp(newUploader(a, w))
 	})
-	if w.checkAll(a); s.most.Load() != format.InFlight || s.early.Load() {
+	w.checkAll(a)
+	if s.most.Load() != format.InFlight || s.early.Load() {
 		t.Errorf("%d objects at once; a complete point beside others: %v", s.most.Load(), s.early.Load())
 	}
 }
@@ -139,7 +140,8 @@ func TestRetentionThatPassesTheUploaderIsCounted(t *testing.T) {
 	}
 	w.logs[plain].start = stored + 4
 	w.catchUp(u)
-	if w.checkAll(a); u.Report().Unstored != 4 {
+	w.checkAll(a)
+	if u.Report().Unstored != 4 {
 		t.Errorf("%+v", u.Report())
 	}
 }

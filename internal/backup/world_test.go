@@ -297,7 +297,8 @@ func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repa
 	if w.meanwhile != nil {
 		w.meanwhile()
 	}
-	if w.stir(); w.down[node] {
+	w.stir()
+	if w.down[node] {
 		return repair.Stretch{}, errors.New("it is down")
 	}
 	w.reads++

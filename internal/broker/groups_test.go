@@ -58,7 +58,8 @@ func TestOccupiedGroups(t *testing.T) {
 	joinGroup(t, ctx, a, "g")
 	joinGroup(t, ctx, a, "other")
 	groups, err := a.OccupiedGroups(ctx)
-	if slices.Sort(groups); err != nil || !slices.Equal(groups, []string{"g", "other"}) {
+	slices.Sort(groups)
+	if err != nil || !slices.Equal(groups, []string{"g", "other"}) {
 		t.Fatalf("%v, %v", groups, err)
 	}
 }

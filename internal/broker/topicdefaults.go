@@ -60,7 +60,8 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	if !truthful || defaults[kafkaconfig.RetentionMs] == "" {
 		defaults[synonyms.RetentionUnknown] = "true"
 	}
-	if slices.Sort(unset); earlier || !isKafka {
+	slices.Sort(unset)
+	if earlier || !isKafka {
 		defaults[synonyms.BeforeKafka4] = "true"
 	} else if len(unset) > 0 {
 		defaults[synonyms.Unset] = strings.Join(unset, ",")

@@ -114,7 +114,8 @@ func TestAbortFindsTheCoordinatorsEpoch(t *testing.T) {
 	c.ControlKey(int16(kmsg.WriteTxnMarkers), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		answer := kmsg.WriteTxnMarkersResponseMarkerTopicPartition{}
-		if last.Store(req.(*kmsg.WriteTxnMarkersRequest).Markers[0].CoordinatorEpoch); last.Load() < 3 {
+		last.Store(req.(*kmsg.WriteTxnMarkersRequest).Markers[0].CoordinatorEpoch)
+		if last.Load() < 3 {
 			answer.ErrorCode = kerr.TransactionCoordinatorFenced.Code
 		}
 		resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
@@ -171,7 +172,8 @@ func TestTimestampsAreLetInByTheBrokersOwnNames(t *testing.T) {
 				got = append(got, s.name)
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, names) {
+		slices.Sort(got)
+		if !slices.Equal(got, names) {
 			t.Errorf("a broker with %v gets %v", names, got)
 		}
 	}

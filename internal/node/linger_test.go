@@ -17,11 +17,13 @@ func TestLingerOnlyWhileAnotherNodeLeads(t *testing.T) {
 		t.Error("lingering batches without a leader")
 	}
 	for _, id := range []int32{2, 0, 1, 3} {
-		if leader.Set(id); <-allowed != (id > 1) {
+		leader.Set(id)
+		if <-allowed != (id > 1) {
 			t.Errorf("wrong with leader %d", id)
 		}
 	}
-	if stop(); <-allowed {
+	stop()
+	if <-allowed {
 		t.Error("lingering batches on a node that stops")
 	}
 }

@@ -89,7 +89,8 @@ func TestNoEpochIsRaisedWithoutATakeover(t *testing.T) {
 			c.write(1)
 			r.is("the commit", c.endAndRaise(true), nil)
 		}
-		if r.ends(0, 4); c.sequences[1] != 2 {
+		r.ends(0, 4)
+		if c.sequences[1] != 2 {
 			t.Error("the producer was told to begin its sequence again")
 		}
 	})

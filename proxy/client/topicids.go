@@ -12,7 +12,8 @@ func (r *Request) NamesOf(ids [][16]byte) (names []string, unknown int16) {
 	names = make([]string, len(ids))
 	if v := r.Cluster.View(); !r.findNames(v, ids, names) {
 		v = r.ViewFor(r.Context, func(*proxy.View) bool { return false })
-		if r.findNames(v, ids, names); v.MayLackID() {
+		r.findNames(v, ids, names)
+		if v.MayLackID() {
 			return names, kerr.NotLeaderForPartition.Code
 		}
 	}

@@ -199,7 +199,8 @@ func TestIncrementalAnswersShowWhatFullOnesDo(t *testing.T) {
 			}
 			leftOut += len(c.wants) - len(got)
 		}
-		if c.cache.Close(&c.client); c.cache.Usage() != (Usage{}) {
+		c.cache.Close(&c.client)
+		if c.cache.Usage() != (Usage{}) {
 			t.Fatalf("seed %d: left %+v", seed, c.cache.Usage())
 		}
 	}

@@ -21,10 +21,12 @@ func TestWaitingMemberKeepsNoRequestOfAClosedConnection(t *testing.T) {
 		kept, respond := weak.Make(r), replyOrRefuse(r, nil)
 		hangUp()
 		synctest.Wait()
-		if runtime.GC(); kept.Value() != nil {
+		runtime.GC()
+		if kept.Value() != nil {
 			t.Error("the request is still in memory")
 		}
-		if respond(nil); replies != 1 {
+		respond(nil)
+		if replies != 1 {
 			t.Errorf("%d replies", replies)
 		}
 	})

@@ -44,7 +44,8 @@ func TestClaimsBecomeEqualAndComeBack(t *testing.T) {
 			t.Errorf("consumer %d of 40 may bring %d bytes", i, got)
 		}
 		r.Claim(&claims[i], "pipelined", plenty)
-		if r.Responded(&claims[i], i, 0); claims[i].bytes == 0 {
+		r.Responded(&claims[i], i, 0)
+		if claims[i].bytes == 0 {
 			t.Error("an earlier answer ends a later request's claim")
 		}
 	}

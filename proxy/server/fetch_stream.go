@@ -63,7 +63,8 @@ func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch i
 		code = kerr.NotLeaderForPartition.Code
 		f.r.c.clientState.fetches.noStreamUntil.Store(time.Now().Add(streamPause).UnixNano())
 	}
-	if p.SetErrorCode(code); f.r.slot.code == 0 {
+	p.SetErrorCode(code)
+	if f.r.slot.code == 0 {
 		f.r.slot.code = code
 	}
 	return f.batchEpoch(asked)

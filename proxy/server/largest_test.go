@@ -84,7 +84,8 @@ func (s swollen) fill(parent reflect.Value, path []int, n int) {
 	}
 	list.Set(reflect.MakeSlice(list.Type(), n, n))
 	for i := range n {
-		if list.Index(i).Set(first); s.distinct {
+		list.Index(i).Set(first)
+		if s.distinct {
 			rename(list.Index(i), i)
 		}
 	}

@@ -86,7 +86,8 @@ func (b *stubBroker) serve(nc net.Conn) {
 		}
 		h, body, _ := kafkawire.ParseRequestHeader(frame) // of APIs that clients may not send, too
 		req := kmsg.RequestForKey(h.Key)
-		if req.SetVersion(h.Version); req.ReadFrom(body) != nil {
+		req.SetVersion(h.Version)
+		if req.ReadFrom(body) != nil {
 			panic(fmt.Sprintf("the node sent a malformed %s", kmsg.NameForKey(h.Key)))
 		}
 		resp, open := b.answer(s, req)

@@ -230,7 +230,8 @@ func (p *Pipeline) read() {
 			if p.stream.Receive(r.AppendEntriesRequest, r.at, &resp) != nil {
 				return
 			}
-			if p.noteResponse(r, resp); !resp.Success {
+			p.noteResponse(r, resp)
+			if !resp.Success {
 				return
 			}
 		case <-p.done:
@@ -243,7 +244,8 @@ func (p *Pipeline) noteResponse(r request, resp raft.AppendEntriesResponse) {
 	p.leader.mu.Lock()
 	defer p.leader.mu.Unlock()
 	p.response = response{resp, r.number, lastIndex(r.AppendEntriesRequest), time.Now()}
-	if p.report(); !resp.Success {
+	p.report()
+	if !resp.Success {
 		p.end()
 	}
 }

@@ -132,11 +132,13 @@ func TestEntriesAreSentWhileTheLeaderWrites(t *testing.T) {
 		if got := f.got(); len(got) != 1 || got[0].PrevLogEntry != 1 || len(got[0].Entries) != 2 || f.reportedUpTo() != 1 {
 			t.Fatalf("before the leader's fsync the follower got %+v, and counts up to %d", got, f.known)
 		}
-		if f.ask(3, 1); len(f.got()) != 0 || f.reportedUpTo() != 3 {
+		f.ask(3, 1)
+		if len(f.got()) != 0 || f.reportedUpTo() != 3 {
 			t.Errorf("after it, the entries are sent again, or count only up to %d", f.known)
 		}
 		f.stall <- struct{}{}
-		if write(l, all, 4); f.reportedUpTo() != 3 {
+		write(l, all, 4)
+		if f.reportedUpTo() != 3 {
 			t.Error("an entry counts that the follower has not stored")
 		}
 		if <-f.stall; f.reportedUpTo() != 4 {
@@ -144,7 +146,8 @@ func TestEntriesAreSentWhileTheLeaderWrites(t *testing.T) {
 		}
 		f.got()
 		l.SendAhead([]*raft.Log{{Index: 5, Term: term + 1}}, 5)
-		if l.SendAhead(entries(6, 6), 4); len(f.got()) != 0 {
+		l.SendAhead(entries(6, 6), 4)
+		if len(f.got()) != 0 {
 			t.Error("an entry of another term is sent, or one after a gap")
 		}
 	})
@@ -158,7 +161,8 @@ func TestOldAnswerIsNotReported(t *testing.T) {
 		l.SendAhead(entries(2, 2), 1)
 		<-time.After(2 * freshFor)
 		f.stall <- struct{}{}
-		if f.ask(2, 1); f.reportedUpTo() != 1 {
+		f.ask(2, 1)
+		if f.reportedUpTo() != 1 {
 			t.Error("an old answer was reported")
 		}
 		if <-f.stall; f.reportedUpTo() != 2 {
@@ -227,11 +231,13 @@ func TestCommitIndexIsToldOnce(t *testing.T) {
 		if got := f.got(); len(got) != 1 || got[0].LeaderCommitIndex != 2 {
 			t.Errorf("the commit index is missing, or beyond the entries: %+v", got)
 		}
-		if f.ask(2, 2); len(f.got()) != 0 {
+		f.ask(2, 2)
+		if len(f.got()) != 0 {
 			t.Error("it is told again")
 		}
 		l.NoteFailure(f.node)
-		if f.ask(2, 2); len(f.got()) != 1 {
+		f.ask(2, 2)
+		if len(f.got()) != 1 {
 			t.Error("a follower that may have restarted is not told")
 		}
 

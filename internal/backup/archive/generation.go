@@ -29,7 +29,8 @@ func (g *Generation) link() {
 	for i := len(g.Points) - 1; i >= 0; i-- {
 		p := &g.Points[i]
 		p.child = children[p.ID]
-		if delete(children, p.ID); !p.Missing {
+		delete(children, p.ID)
+		if !p.Missing {
 			children[p.Parent] = p
 		}
 	}

@@ -106,7 +106,8 @@ func (w *walk) branch(ctx context.Context, t tip) error {
 		} else if err != nil {
 			return err
 		}
-		if state.Apply(o); o.Name.Full() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
+		state.Apply(o)
+		if o.Name.Full() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
 			s.id, s.topic = named(state, w.name)
 		}
 		if w.h.lost = w.h.lost || o.Lost != nil; !w.seen[o.Name.ID] {

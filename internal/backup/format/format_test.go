@@ -51,11 +51,13 @@ func TestHeaderOfVersion1(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := new(State)
-	if got.Apply(o); !reflect.DeepEqual(got, everything()) {
+	got.Apply(o)
+	if !reflect.DeepEqual(got, everything()) {
 		t.Errorf("%+v", got)
 	}
 	o.Name.Number, o.Changes = 2, new(State).Since(got)
-	if got.Apply(o); !new(got.Since(new(State))).None() {
+	got.Apply(o)
+	if !new(got.Since(new(State))).None() {
 		t.Errorf("after everything is gone: %+v", got)
 	}
 }

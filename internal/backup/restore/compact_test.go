@@ -90,7 +90,8 @@ func TestRefusalNamesCompactIfThatHelps(t *testing.T) {
 		if err := p.compact(t.Context(), nil, nil, nil, here); err != nil {
 			t.Fatal(err)
 		}
-		if p.count(new(format.State), here); !errors.Is(p.Refusal(), ErrTooLarge) {
+		p.count(new(format.State), here)
+		if !errors.Is(p.Refusal(), ErrTooLarge) {
 			t.Fatal(p.Refusal())
 		}
 		got = append(got, strings.Contains(p.Refusal().Error(), "--compact"))

@@ -60,7 +60,8 @@ func fillers(s *format.State, t Topic, skip int64) (n int64) {
 	}
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
-	if maps.Copy(config, s.Topics[t.ID].Config); t.Compact || broker.NamesCompact(config) {
+	maps.Copy(config, s.Topics[t.ID].Config)
+	if t.Compact || broker.NamesCompact(config) {
 		return n + t.Offsets
 	}
 	return n + max(0, t.Offsets-t.Bytes)

@@ -70,10 +70,12 @@ func inspectRealBucket(t *testing.T, open func() *bucket) {
 	}
 	must(b.client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b.name, ObjectLockEnabledForBucket: new(true)}))
 	warns("a new bucket", "Object Lock")
-	if must(nil, b.Put(ctx, "c/g/1", []byte{1})); !b.seen.versions() {
+	must(nil, b.Put(ctx, "c/g/1", []byte{1}))
+	if !b.seen.versions() {
 		t.Error("the response to a put shows no version")
 	}
-	if must(nil, b.Delete(ctx, "c/g/1")); !b.seen.versions() {
+	must(nil, b.Delete(ctx, "c/g/1"))
+	if !b.seen.versions() {
 		t.Error("the response to a deletion shows no marker")
 	}
 	warns("after the deletion", "hidden by delete markers", "Object Lock")

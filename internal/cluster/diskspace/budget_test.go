@@ -51,7 +51,8 @@ func TestCopiesWaitAtTheReserve(t *testing.T) {
 		}
 		// Neither a full data_dir nor what the broker lacks holds it up: both end only with the copy.
 		m.dirs["data"], m.lacked = Disk{0, 8 * gib}, 4*gib
-		if m.pass(t, c, 4*gib); c.taken.Load() != 2*gib {
+		m.pass(t, c, 4*gib)
+		if c.taken.Load() != 2*gib {
 			t.Errorf("with more room: %d bytes", c.taken.Load())
 		}
 	})
@@ -97,7 +98,8 @@ func TestSpareIsThatOfTheBrokersDisks(t *testing.T) {
 func TestReserveAboveTheSizeOfDataDir(t *testing.T) {
 	m, d := newMachine(), configs.Disk{Reserve: 20 * configs.GiB}
 	m.cfg.Reserve, m.cfg.DataDirReserve, m.dirs["data"] = d.ReserveOf, d.DataDirReserveOf, Disk{3 * gib, 8 * gib}
-	if m.measure(t.Context()); m.Report().Low {
+	m.measure(t.Context())
+	if m.Report().Low {
 		t.Errorf("%+v", m.Report())
 	}
 }

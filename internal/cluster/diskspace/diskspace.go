@@ -191,7 +191,8 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 	least, together := int64(unlimited), int64(0)
 	for i, d := range disks {
 		reserve := g.cfg.Reserve(d.Total)
-		if note(d, lacked, reserve, false); reserve > 0 {
+		note(d, lacked, reserve, false)
+		if reserve > 0 {
 			least = min(least, d.Free-reserve) // pending bytes are not subtracted: they may be queued behind a copy
 		}
 		if !slices.Contains(disks[:i], d) { // directories may share a disk

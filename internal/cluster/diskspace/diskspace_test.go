@@ -56,7 +56,8 @@ func TestLowBelowTheReserveUntilAQuarterMore(t *testing.T) {
 		}
 	}
 	m.dirs["data"] = Disk{gib, 100 * gib}
-	if m.measure(t.Context()); !m.Report().Low {
+	m.measure(t.Context())
+	if !m.Report().Low {
 		t.Errorf("with a full data_dir: %+v", m.Report())
 	}
 }
@@ -64,7 +65,8 @@ func TestLowBelowTheReserveUntilAQuarterMore(t *testing.T) {
 func TestDataDirOnADiskOfItsOwn(t *testing.T) {
 	m := newMachine()
 	m.dirs["data"], m.lacked = Disk{4 * gib, 8 * gib}, 3*gib
-	if m.measure(t.Context()); m.Report().Low {
+	m.measure(t.Context())
+	if m.Report().Low {
 		t.Errorf("what the Raft logs hold counts twice: %+v", m.Report())
 	}
 	m.dirs["data"] = Disk{gib, 8 * gib}
@@ -90,15 +92,18 @@ func TestUnknownCountsAsRoom(t *testing.T) {
 		m.broker[0].Free = gib
 		m.measure(t.Context())
 		m.failure = errors.New("no answer")
-		if m.measure(t.Context()); !m.Report().Low {
+		m.measure(t.Context())
+		if !m.Report().Low {
 			t.Errorf("after one failure: %+v", m.Report())
 		}
 		watch.Pause(t.Context(), staleAfter)
-		if m.measure(t.Context()); m.Report().Low || !m.Report().BrokerUnknown {
+		m.measure(t.Context())
+		if m.Report().Low || !m.Report().BrokerUnknown {
 			t.Errorf("a minute later: %+v", m.Report())
 		}
 		m.dirs["logs"] = Disk{gib, 100 * gib}
-		if m.measure(t.Context()); !m.Report().Low || m.Report().BrokerUnknown {
+		m.measure(t.Context())
+		if !m.Report().Low || m.Report().BrokerUnknown {
 			t.Errorf("with broker.log_dirs: %+v", m.Report())
 		}
 	})
@@ -118,7 +123,8 @@ func TestWarnsADayAhead(t *testing.T) {
 			m := newMachine()
 			for minute := range int64(121) {
 				m.broker[0].Free = 50*gib - c.used(minute)
-				if m.measure(t.Context()); minute < 15 && m.Report().Soon() {
+				m.measure(t.Context())
+				if minute < 15 && m.Report().Soon() {
 					t.Errorf("%s: a warning after %d minutes", name, minute)
 				}
 				watch.Pause(t.Context(), time.Minute)

@@ -160,7 +160,8 @@ func TestAboutToLead(t *testing.T) {
 		if !m.Cluster.AboutToLead(p) {
 			t.Error("a ready partition is denied until the next view")
 		}
-		if ready(false); m.Cluster.AboutToLead(p) {
+		ready(false)
+		if m.Cluster.AboutToLead(p) {
 			t.Error("clients wait for a partition in trouble")
 		}
 	})

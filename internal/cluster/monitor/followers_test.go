@@ -72,11 +72,13 @@ func TestOthersDurable(t *testing.T) {
 			a.Groups[1].addOffline([]apply.PartitionStatus{{State: string(apply.StateCopying)}}, BrokerReport{Up: true})
 		},
 	} {
-		if say(3, 100, edit); c.othersDurable([]int32{1, 2, 3}, 1, 50) {
+		say(3, 100, edit)
+		if c.othersDurable([]int32{1, 2, 3}, 1, 50) {
 			t.Errorf("%s, and it counts", what)
 		}
 	}
-	if say(3, 100, nil); !c.othersDurable([]int32{1, 2, 3}, 1, 100) {
+	say(3, 100, nil)
+	if !c.othersDurable([]int32{1, 2, 3}, 1, 100) {
 		t.Error("both hold it")
 	}
 	if c.othersDurable([]int32{2, 4}, 1, 50) {

@@ -52,7 +52,8 @@ func TestLogWait(t *testing.T) {
 		}
 		// The last broker that the logs wait for cannot be excused.
 		s = Cluster{Nodes: []Node{{ID: 1, Excused: true}, {ID: 2}, {ID: 3, Witness: true}}}
-		if s.addLogWait(announced); strings.Contains(strings.Join(s.Problems, ""), "excuse") {
+		s.addLogWait(announced)
+		if strings.Contains(strings.Join(s.Problems, ""), "excuse") {
 			t.Errorf("%s, with node 1 excused: %q", name, s.Problems)
 		}
 	}

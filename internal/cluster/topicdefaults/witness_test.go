@@ -79,7 +79,8 @@ func TestWitnessStandsInForABroker(t *testing.T) {
 	two.mu.Lock()
 	two.began = time.Now().Add(-2 * nodeTimeout)
 	two.mu.Unlock()
-	if two.publish(); !two.State().Complete {
+	two.publish()
+	if !two.State().Complete {
 		t.Error("node 2 waits for node 1 for ever")
 	}
 }

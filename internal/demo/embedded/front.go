@@ -155,7 +155,8 @@ func decodeIntercepted(frame []byte) (kafkawire.RequestHeader, kmsg.Request) {
 	case kmsg.Produce, kmsg.WriteTxnMarkers, kmsg.Fetch, kmsg.ListOffsets, kmsg.DescribeProducers, kmsg.DeleteTopics,
 		kmsg.IncrementalAlterConfigs, kmsg.AlterConfigs, kmsg.DescribeConfigs:
 		req := kmsg.RequestForKey(h.Key)
-		if req.SetVersion(h.Version); req.ReadFrom(body) == nil {
+		req.SetVersion(h.Version)
+		if req.ReadFrom(body) == nil {
 			return h, req
 		}
 	}

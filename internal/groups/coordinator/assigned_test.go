@@ -205,7 +205,8 @@ func TestStandbyTasksCount(t *testing.T) {
 		w.offerStreams(false)
 		w.limitAssigned(5)
 		a, b := w.thread("a1"), w.thread("b1")
-		if a.hears("GROUP_MAX_SIZE_REACHED"); a.missing != nil {
+		a.hears("GROUP_MAX_SIZE_REACHED")
+		if a.missing != nil {
 			t.Errorf("a group that was refused creates %v", a.missing)
 		}
 		w.limitAssigned(6)
@@ -213,7 +214,8 @@ func TestStandbyTasksCount(t *testing.T) {
 		w.limitAssigned(5)
 		b.hears("GROUP_MAX_SIZE_REACHED")
 		w.limitAssigned(6)
-		if b.beat(); a.epoch == epochJoins || b.epoch == epochJoins {
+		b.beat()
+		if a.epoch == epochJoins || b.epoch == epochJoins {
 			t.Error("three active and three standby tasks do not fit into six")
 		}
 	})
@@ -255,7 +257,8 @@ func TestGroupsCountWhileTheyUseTheConsumerProtocol(t *testing.T) {
 		}
 		w.expectCounted(3)
 		modern.leave(epochLeaves)
-		if run(); w.coordinator().List()[0].GroupType != "classic" {
+		run()
+		if w.coordinator().List()[0].GroupType != "classic" {
 			t.Errorf("not downgraded: %+v", w.coordinator().List())
 		}
 		w.expectCounted(0)

@@ -163,7 +163,8 @@ func (c *Coordinator) fillAssignment(g *group, req *kmsg.SyncGroupRequest, r *km
 	if i < 0 || differs(req.ProtocolType, consumerProtocol) {
 		return kerr.InconsistentGroupProtocol.Code
 	}
-	if m.step.stop(); m.Epoch < g.epochs.Target && len(m.Revoking) == 0 {
+	m.step.stop()
+	if m.Epoch < g.epochs.Target && len(m.Revoking) == 0 {
 		return m.mustJoin()
 	}
 	r.ProtocolType, r.Protocol, r.MemberAssignment = new(consumerProtocol), &m.Classic.Protocols[i].Name, c.latestTopics().assignmentOf(&m.EpochMember)

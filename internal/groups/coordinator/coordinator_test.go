@@ -32,7 +32,8 @@ func TestMembersDoNotNoticeANewCoordinator(t *testing.T) {
 				}
 			}
 			for _, m := range []*consumer{a, b} { // a member that missed the answer
-				if m.sync(); m.synced() != 0 || m.has != "for "+m.id {
+				m.sync()
+				if m.synced() != 0 || m.has != "for "+m.id {
 					t.Errorf("SyncGroup at the next coordinator: %q", m.has)
 				}
 			}
@@ -137,7 +138,8 @@ func TestMemberDies(t *testing.T) {
 				if w.state() != "Empty" {
 					t.Errorf("%s", w.state())
 				}
-				if w.takeOver(); w.state() != "Empty" {
+				w.takeOver()
+				if w.state() != "Empty" {
 					t.Errorf("at the next coordinator: %s", w.state())
 				}
 			})
@@ -166,7 +168,8 @@ func TestMemberNeverSyncs(t *testing.T) {
 		if code := b.synced(); code != kerr.RebalanceInProgress.Code {
 			t.Fatalf("the other heard code %d", code)
 		}
-		if w.settle(b); w.state() != "Stable "+b.id {
+		w.settle(b)
+		if w.state() != "Stable "+b.id {
 			t.Errorf("%s", w.state())
 		}
 	})
@@ -189,7 +192,8 @@ func TestStaticMemberReturns(t *testing.T) {
 			}
 			w.takeOver()
 			next.told.Members = nil
-			if next.sync(); next.synced() != 0 || next.has != "for "+old.id {
+			next.sync()
+			if next.synced() != 0 || next.has != "for "+old.id {
 				t.Errorf("its assignment is %q", next.has)
 			}
 			if code := old.heartbeat(); code != kerr.FencedInstanceID.Code {

@@ -72,7 +72,8 @@ func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
 		if code, _ := w.deleteOffsets(many); code != kerr.InvalidRequest.Code || left() != 1 {
 			t.Errorf("too many partitions: code %d, %d offsets are left", code, left())
 		}
-		if w.coordinator().Expire("g", many, 1); left() != 0 {
+		w.coordinator().Expire("g", many, 1)
+		if left() != 0 {
 			t.Error("of too many offsets none expires")
 		}
 		a.commit(8)

@@ -108,7 +108,8 @@ func (c *Coordinator) updateTargets(g *group, next *consumers.EpochMember, u *co
 		}
 		e.topics = topics.Version
 	}
-	if c.setWanted(e, wanted); !due() {
+	c.setWanted(e, wanted)
+	if !due() {
 		return nil
 	}
 	e.kind.assign(topics, all)

@@ -50,7 +50,8 @@ func TestCatalogAtItsLimitDoesNotGrow(t *testing.T) {
 		w.settings.Store(&testSettings)
 		a.commit(1)
 		w.settings.Store(&full)
-		if b.join(); b.joined() != kerr.GroupMaxSizeReached.Code || a.commit(2) != codeNone {
+		b.join()
+		if b.joined() != kerr.GroupMaxSizeReached.Code || a.commit(2) != codeNone {
 			t.Errorf("another member is told %+v, or an offset cannot be replaced", b.told)
 		}
 		stage("TxnOffsetCommit", Committer{Generation: -1}, 0, kerr.CoordinatorLoadInProgress, 0)

@@ -118,7 +118,8 @@ func TestRollingChangeOfProtocol(t *testing.T) {
 			}
 			for _, want := range []string{"consumer", "classic"} {
 				for i := range 3 {
-					if run(rnd.IntN(60)); rnd.IntN(3) == 0 {
+					run(rnd.IntN(60))
+					if rnd.IntN(3) == 0 {
 						w.takeOver()
 					}
 					if classic[i] != nil {
@@ -172,12 +173,14 @@ func TestClassicMemberThatNeverJoinsAgain(t *testing.T) {
 			pass(time.Second)
 		}
 		for range 7 {
-			if next.beat(false); len(next.has) > 0 || old.heartbeat() != kerr.RebalanceInProgress.Code {
+			next.beat(false)
+			if len(next.has) > 0 || old.heartbeat() != kerr.RebalanceInProgress.Code {
 				t.Fatalf("the new member has %v", next.has)
 			}
 			pass(3 * time.Second)
 		}
-		if next.beat(false); !slices.Equal(next.has, []fsm.TP{{Topic: 1}, {Topic: 1, Partition: 1}, {Topic: 1, Partition: 2}}) {
+		next.beat(false)
+		if !slices.Equal(next.has, []fsm.TP{{Topic: 1}, {Topic: 1, Partition: 1}, {Topic: 1, Partition: 2}}) {
 			t.Errorf("the new member has %v", next.has)
 		}
 	})

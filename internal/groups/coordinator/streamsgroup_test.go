@@ -175,7 +175,8 @@ func TestNoTaskHasTwoOwnersAtAnyMoment(t *testing.T) {
 				}
 				expectNoTaskTwice(t, threads)
 			}
-			if w.settleStreams(threads...); expectNoTaskTwice(t, threads) != 3 {
+			w.settleStreams(threads...)
+			if expectNoTaskTwice(t, threads) != 3 {
 				t.Fatalf("seed %d: a task has no owner in the end", seed)
 			}
 			w.expectUsable()
@@ -206,7 +207,8 @@ func TestStreamsGroupWaitsForItsTopics(t *testing.T) {
 		changed.hears("INVALID_REQUEST")
 
 		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.AlterConfig{GroupConfig: consumers.GroupConfig{Group: []byte("g")}, Deleted: []string{"streams.num.standby.replicas"}}))
-		if w.settleStreams(a, b); len(a.runs.StandbyTasks)+len(b.runs.StandbyTasks) > 0 {
+		w.settleStreams(a, b)
+		if len(a.runs.StandbyTasks)+len(b.runs.StandbyTasks) > 0 {
 			t.Error("the standby tasks outlast their config")
 		}
 		w.apply(fsm.Control(fsm.KindCreatePartitions, fsm.CreatePartitions{Topic: 1, Total: 4, Groups: 1}))
@@ -265,13 +267,15 @@ func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
 		w.leave(classic)
 		pass(time.Second)
 		a.source = strings.Repeat("x", testSettings.MaxBytes-100)
-		if a.hears("GROUP_MAX_SIZE_REACHED"); w.coordinator().List()[0].GroupType != "classic" {
+		a.hears("GROUP_MAX_SIZE_REACHED")
+		if w.coordinator().List()[0].GroupType != "classic" {
 			t.Error("a member that was refused has changed the type")
 		}
 		a.source = "orders"
 		w.settleStreams(a)
 		classic = w.consumer("")
-		if classic.join(); classic.joined() != kerr.InconsistentGroupProtocol.Code || w.state() != "Dead" {
+		classic.join()
+		if classic.joined() != kerr.InconsistentGroupProtocol.Code || w.state() != "Dead" {
 			t.Errorf("a classic member beside a streams member: %+v", classic.told)
 		}
 		a.leave()

@@ -175,7 +175,8 @@ func (l *Log) append(news []*record, now time.Time) {
 func (l *Log) End() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.refresh(); len(l.records) == 0 {
+	l.refresh()
+	if len(l.records) == 0 {
 		return 0
 	}
 	return l.next

@@ -38,7 +38,8 @@ func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, respond 
 		}
 	})
 	q.writeState(s, func(code int16) {
-		if respond(code); code == 0 {
+		respond(code)
+		if code == 0 {
 			q.m.metrics.noteAcknowledged(acks)
 		}
 	})

@@ -119,7 +119,8 @@ func TestMemberDoesNotWaitAtAnIdleNode(t *testing.T) {
 		}
 		for at := range int64(50) {
 			m.fetch(1)
-			if m.acks(0, ack(accept, at, at)); waits(idle, true) > 10*time.Millisecond {
+			m.acks(0, ack(accept, at, at))
+			if waits(idle, true) > 10*time.Millisecond {
 				t.Fatalf("it waits in round %d", at)
 			}
 		}

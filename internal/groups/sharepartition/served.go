@@ -64,7 +64,8 @@ func (m *Manager) serve(k sharestate.Key, start consumers.Start, r rules) *serve
 			q.rules = r
 			return q
 		}
-		if q.end(); q.commands > 0 { // a reload must see the results of the proposals in flight
+		q.end()
+		if q.commands > 0 { // a reload must see the results of the proposals in flight
 			return nil
 		}
 	}

@@ -71,7 +71,8 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 		func() (problems, warnings []string) { return p.Transactions.LimitsReached() })
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
-		if p.SharePartitions.Announce(a); ofNode != nil {
+		p.SharePartitions.Announce(a)
+		if ofNode != nil {
 			ofNode(a)
 		}
 	}

@@ -203,7 +203,8 @@ func (b *Broker) unset(s *service, m Move, lines kafkaconf.Properties) error {
 		variables := b.variables(key)
 		if variables != nil && inFile[key] == "" && (call == nil || !call.own) && !b.needsStarter() && !slices.ContainsFunc(variables, b.Project.passes) {
 			for _, variable := range variables {
-				if delete(s.Environment, variable); len(b.Files) > 0 {
+				delete(s.Environment, variable)
+				if len(b.Files) > 0 {
 					s.Environment[variable] = nil
 				}
 			}

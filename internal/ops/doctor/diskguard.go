@@ -49,7 +49,8 @@ func reserveFindings(cfg configs.Config, disks []broker.Disk) (found []Finding) 
 	}
 	for _, d := range disks {
 		reserve := cfg.Disk.ReserveOf(d.Total)
-		if judge("the broker's disk", d.Free, reserve); cfg.Disk != configs.Default().Disk && reserve < int64(cfg.Disk.Reserve) {
+		judge("the broker's disk", d.Free, reserve)
+		if cfg.Disk != configs.Default().Disk && reserve < int64(cfg.Disk.Reserve) {
 			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("it is %v, above half of the broker's disk of %d MiB", cfg.Disk.Reserve, d.Total>>20),
 				Why: "half of that disk stays free", Next: "lower disk.reserve"})
 		}

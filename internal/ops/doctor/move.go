@@ -257,7 +257,8 @@ func (m *Move) users(ctx context.Context) []Finding {
 	for _, u := range slices.DeleteFunc(users, func(u kafkawire.User) bool { return u.Name == m.User }) {
 		names = append(names, u.String())
 	}
-	if slices.Sort(names); len(names) == 0 {
+	slices.Sort(names)
+	if len(names) == 0 {
 		return ok("the broker has none")
 	}
 	f := Finding{Severity: Warning, What: "only this broker has " + firstNames(names),

@@ -185,7 +185,8 @@ func (p Properties) SetListeners(list []Listener) {
 		}
 	}
 	p[KeyListeners], p[KeyAdvertised], p[KeyProtocols] = strings.Join(bound, ","), strings.Join(advertised, ","), strings.Join(mapped, ",")
-	if delete(p, KeyControllers); controllers != nil {
+	delete(p, KeyControllers)
+	if controllers != nil {
 		p[KeyControllers] = strings.Join(controllers, ",")
 	}
 }

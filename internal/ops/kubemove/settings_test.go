@@ -28,7 +28,8 @@ func withSettings(t *testing.T, set string) *inventory {
 	s.builtIn = lines("log.retention.hours=168 log.cleanup.policy=delete default.replication.factor=1 offsets.retention.minutes=10080 sasl.enabled.mechanisms=GSSAPI")
 	maps.Copy(s.settings, s.builtIn)
 	for key, value := range lines(set) {
-		if delete(s.builtIn, key); value == "?" {
+		delete(s.builtIn, key)
+		if value == "?" {
 			s.hidden = append(s.hidden, key)
 		} else {
 			s.settings[key] = value

@@ -12,7 +12,8 @@ func TestOneBarForAllNewNodes(t *testing.T) {
 	f := copyProgress{}
 	want := func(percent int) {
 		t.Helper()
-		if f.note(nodes, members); f.percent() != percent {
+		f.note(nodes, members)
+		if f.percent() != percent {
 			t.Errorf("%d %% of %v, want %d", f.percent(), f, percent)
 		}
 	}

@@ -13,7 +13,8 @@ func TestInitSaysThatThereIsNoBackup(t *testing.T) {
 	for want, sets := range [][]string{{"backup.to=/mnt/backup"}, nil} {
 		s := newSite(t, plainBroker)
 		s.Sets = sets
-		if s.create(); strings.Count(s.steps, "There is no backup") != want {
+		s.create()
+		if strings.Count(s.steps, "There is no backup") != want {
 			t.Errorf("with %q:\n%s", sets, s.steps)
 		}
 	}

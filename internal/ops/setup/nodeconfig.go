@@ -87,7 +87,8 @@ func (p *Plan) config(n Node) ([]byte, error) {
 		p.setListeners(d, n)
 		p.setBroker(d, n)
 	}
-	if p.setRaft(d, n); p.makesBackupKey() {
+	p.setRaft(d, n)
+	if p.makesBackupKey() {
 		d.set("backup.key_file", p.installed(n, backupKeyFile))
 	}
 	d.set("admin.listen", kafkaconf.Endpoint{Host: n.bind(), Port: p.AdminPort}.String())

@@ -93,7 +93,8 @@ func (b *Broker) askKind(ctx context.Context, admin *broker.Admin, id int32, add
 		return fmt.Errorf("the broker at %s is of the kind %s, and has ACLs: %w; or delete them if it does not enforce them", addr, b.Kind, errSecured)
 	}
 	b.Dynamic = map[string]string{}
-	if b.askTopics(ctx, admin); b.Container != nil {
+	b.askTopics(ctx, admin)
+	if b.Container != nil {
 		return nil
 	}
 	return b.takeOtherListeners(settings[kafkaconf.KeyListeners], addr, advertised)

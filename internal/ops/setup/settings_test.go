@@ -42,7 +42,8 @@ func TestAdvertisedAddressIsKeptOrNamed(t *testing.T) {
 		"Public.Example:443": "", "kafka-1.example:9092": "", ":9092": "",
 	} {
 		s := newSite(t, plainBroker+"advertised.listeners=PLAINTEXT://"+advertised).create()
-		if s.says(want); strings.Contains(s.steps, "will advertise") != (want != "") {
+		s.says(want)
+		if strings.Contains(s.steps, "will advertise") != (want != "") {
 			t.Errorf("%s:\n%s", advertised, s.steps)
 		}
 	}

@@ -31,7 +31,8 @@ func TestWaitForTheCPU(t *testing.T) {
 			for i, want := range c.want {
 				begin := time.Now()
 				busy = c.busy[i]
-				if cpu.await(t.Context(), most); time.Since(begin) != want {
+				cpu.await(t.Context(), most)
+				if time.Since(begin) != want {
 					t.Errorf("%s: wait %d took %s, want %s", name, i+1, time.Since(begin), want)
 				}
 			}

@@ -103,7 +103,8 @@ func (pr *Proposer) Withdraw(batch *Batch) bool {
 		return false
 	}
 	m, pt := p.merged, p.merged.partition
-	if pr.resize(p, func() { m.remove(batch) }); m.left > 0 {
+	pr.resize(p, func() { m.remove(batch) })
+	if m.left > 0 {
 		return true
 	}
 	if pt.open == p {

@@ -107,7 +107,8 @@ func (r *brokerRig) hears(want ...string) {
 			r.t.Fatalf("told only %q", got)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		r.t.Fatalf("told %q, want %q", got, want)
 	}
 }

@@ -81,7 +81,8 @@ func (pr *Proposer) takeMerged(proposals []*proposal) []*proposal {
 		if m == nil {
 			continue
 		}
-		if m.take(); m.partition.open == p {
+		m.take()
+		if m.partition.open == p {
 			m.partition.open = nil
 		}
 		m.stored = func() { pr.noteStored(m) }

@@ -279,7 +279,8 @@ func TestRaftOverridesAnnouncedLeader(t *testing.T) {
 	c.stop(1, 2, 3)
 	g = newGroup(other, 1) // without Raft
 	for _, id := range []int32{2, 3, 0} {
-		if g.NoteAnnouncedLeader(id); g.Leader.Get() != id {
+		g.NoteAnnouncedLeader(id)
+		if g.Leader.Get() != id {
 			t.Errorf("of a group without Raft the leader is %d, heard was %d", g.Leader.Get(), id)
 		}
 	}

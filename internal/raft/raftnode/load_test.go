@@ -136,7 +136,8 @@ func (f *logReader) follow(index uint64) {
 		switch {
 		case err != nil && f.log.Gone(err):
 			before := f.at
-			if f.readCheckpoint(); f.at <= before {
+			f.readCheckpoint()
+			if f.at <= before {
 				f.t.Fatalf("entry %d was deleted, but the checkpoint is at %d", before+1, f.at)
 			}
 			continue

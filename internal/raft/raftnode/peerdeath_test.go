@@ -130,7 +130,8 @@ func TestAgreeingEndsTheLease(t *testing.T) {
 		}
 		c.net.Cut(id, follower.cfg.NodeID, -1)
 		for range 15 {
-			if <-time.After(10 * time.Millisecond); g.HoldsLease() {
+			<-time.After(10 * time.Millisecond)
+			if g.HoldsLease() {
 				t.Fatal("the leader has renewed its lease")
 			}
 		}

@@ -194,7 +194,8 @@ func TestDamagedSnapshot(t *testing.T) {
 				t.Error("the state from the older snapshot is another one")
 			}
 			f := newLogReader(t, g)
-			if f.compareState(); f.checkpoints != 1 {
+			f.compareState()
+			if f.checkpoints != 1 {
 				t.Error("the log does not reach back to the older snapshot's checkpoint")
 			}
 			c.stop(1)

@@ -127,7 +127,8 @@ type dataDirPlace struct {
 func (n *Node) savePlace() error {
 	next := n.identity.Load().clone()
 	place := placeOf(n.cfg.DataDir)
-	if n.place.Store(&dataDirPlace{place, n.dataDirMoved()}); next.Place == place || place == "" {
+	n.place.Store(&dataDirPlace{place, n.dataDirMoved()})
+	if next.Place == place || place == "" {
 		return nil
 	}
 	next.Place = place

@@ -133,7 +133,8 @@ func (l *simLedger) append(it fsm.Item) {
 	if why := v.refuses(it, l.decided[it.Writer()]); why != "" {
 		l.w.faultf("entry %d appends %s %+v, but %s", it.Command.Index, it.Kind, it.Header, why)
 	}
-	if v.add(it); it.StableAfter != v.stable() {
+	v.add(it)
+	if it.StableAfter != v.stable() {
 		l.w.faultf("behind offset %d the stable offset is %d, and is said to be %d", it.Base, v.stable(), it.StableAfter)
 	}
 	var numbers []uint64

@@ -24,7 +24,8 @@ func (m *simMachine) hearCheckpoints(ctx context.Context, n *Node) {
 		if n.Group(1).Log().SnapshotsInstalled().Get() == 0 {
 			continue
 		}
-		if m.gotSnapshot.Store(true); !m.isWitness() && !m.w.witnessMayLackEntries() {
+		m.gotSnapshot.Store(true)
+		if !m.isWitness() && !m.w.witnessMayLackEntries() {
 			m.w.faultf("node %d got a snapshot, although the logs wait for its broker", m.id)
 			return
 		}

@@ -196,7 +196,8 @@ func TestWrongServerIDIsReported(t *testing.T) {
 	n.identity.Store(&identity{NodeID: 3})
 	n.setMemberProblem("")
 	for _, fine := range []*fsm.CatalogNode{nil, {ID: 3, Incarnation: "aaaabbbbccccdddd"}, {ID: 3, Incarnation: "another", JoinedLater: true}} {
-		if n.checkServerID(fine); n.Problem() != "" {
+		n.checkServerID(fine)
+		if n.Problem() != "" {
 			t.Errorf("%+v: %s", fine, n.Problem())
 		}
 	}
@@ -204,7 +205,8 @@ func TestWrongServerIDIsReported(t *testing.T) {
 	if got := n.Problem(); !strings.Contains(got, "calls itself 3 in the Raft groups") || !strings.Contains(got, "3.aaaabbbbccccdddd") {
 		t.Errorf("the problem is %q", got)
 	}
-	if n.checkServerID(&fsm.CatalogNode{ID: 3, Incarnation: "aaaabbbbccccdddd"}); n.Problem() != "" {
+	n.checkServerID(&fsm.CatalogNode{ID: 3, Incarnation: "aaaabbbbccccdddd"})
+	if n.Problem() != "" {
 		t.Errorf("the server ids match, and the problem is still %q", n.Problem())
 	}
 }

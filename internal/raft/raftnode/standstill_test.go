@@ -82,7 +82,8 @@ func TestSlowLeaderStays(t *testing.T) {
 		each.Store(int64(testStandstill * 3 / 4))
 		for range 300 {
 			go g.Raft().Barrier(0)
-			if <-time.After(100 * time.Millisecond); g.StandsStill() || g.term() != term {
+			<-time.After(100 * time.Millisecond)
+			if g.StandsStill() || g.term() != term {
 				t.Errorf("it stands still: %t, and went from term %d to %d", g.StandsStill(), term, g.term())
 				break
 			}

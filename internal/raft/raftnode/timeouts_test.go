@@ -32,7 +32,8 @@ func (m mixedCluster) run(t *testing.T, f func(*testing.T, *testCluster, *Group)
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			c := newTestCluster(t, 3, func(cfg *Config) {
-				if cfg.Timing.setTimeouts(m.followers); cfg.NodeID == 1 {
+				cfg.Timing.setTimeouts(m.followers)
+				if cfg.NodeID == 1 {
 					cfg.Timing.setTimeouts(m.leader)
 				}
 			})
@@ -92,7 +93,8 @@ func TestLeaseEndsBeforeFollowersWithShorterTimeoutsElect(t *testing.T) {
 				t.Fatalf("it holds the lease: %t, %v", g.HoldsLease(), err)
 			}
 			c.isolate(1)
-			if <-time.After(m.followers / 4); g.HoldsLease() {
+			<-time.After(m.followers / 4)
+			if g.HoldsLease() {
 				t.Error("its lease outlasts that of its followers")
 			}
 			c.eventually("a successor", func() (bool, string) { return c.successor(), "none" })

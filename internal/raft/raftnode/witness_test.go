@@ -150,7 +150,8 @@ func TestTwoWitnessesFoundNothing(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Witness = cfg.NodeID > 1 })
 		c.start(2, 3)
 		for _, n := range c.nodes {
-			if c.waitProblem(n, "nodes [2 3] have node.witness: true"); n.Member() {
+			c.waitProblem(n, "nodes [2 3] have node.witness: true")
+			if n.Member() {
 				t.Error("a cluster without a broker was founded")
 			}
 		}
@@ -192,7 +193,8 @@ func TestMovedWitnessDoesNotVote(t *testing.T) {
 		copyData(t, c.dataDir(3), kept)
 		for range 2 {
 			c.start(3)
-			if c.waitProblem(c.nodes[3], "lockstep members replace"); c.nodes[3].Catalog().Raft() != nil {
+			c.waitProblem(c.nodes[3], "lockstep members replace")
+			if c.nodes[3].Catalog().Raft() != nil {
 				t.Fatal("a copied witness votes")
 			}
 			c.stop(3)

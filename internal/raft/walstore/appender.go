@@ -242,7 +242,8 @@ func (w *blockWriter) flush(blocks []byte) {
 func (w *blockWriter) sync() error {
 	padded := roundUp(w.n, w.file.Block())
 	clear(w.buf[w.n:padded])
-	if w.flush(w.buf[:padded]); w.err != nil {
+	w.flush(w.buf[:padded])
+	if w.err != nil {
 		return w.err
 	}
 	return w.file.Sync()

@@ -151,7 +151,8 @@ func TestFailedSync(t *testing.T) {
 	l := openOurs(t, t.TempDir(), 64<<10, files)
 	defer l.Close()
 	var es entries
-	if must(t, l.StoreLogs(es.add(100))); files.unsynced > 0 {
+	must(t, l.StoreLogs(es.add(100)))
+	if files.unsynced > 0 {
 		t.Error("an entry counts before it is synced")
 	}
 	files.syncErr = syscall.EIO

@@ -214,13 +214,15 @@ func TestIdleLogReleasesItsBuffer(t *testing.T) {
 		return b.large != nil
 	}
 	var es entries
-	if must(t, l.StoreLogs(es.add(5000))); mapped() {
+	must(t, l.StoreLogs(es.add(5000)))
+	if mapped() {
 		t.Error("a small batch took the large buffer")
 	}
 	for range 2 {
 		must(t, l.StoreLogs(es.add(100000)))
 		b.expire()
-		if b.expire(); mapped() || b.timer.Stop() {
+		b.expire()
+		if mapped() || b.timer.Stop() {
 			t.Error("the buffer or its timer stays")
 		}
 	}

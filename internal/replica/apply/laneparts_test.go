@@ -86,7 +86,8 @@ func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 	if !r.due() || *r.truncateFrom != 5 {
 		t.Errorf("truncate from %d, want the lowest offset", *r.truncateFrom)
 	}
-	if r.clear(); r.due() {
+	r.clear()
+	if r.due() {
 		t.Error("requests are left")
 	}
 }

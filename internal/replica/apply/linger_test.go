@@ -89,7 +89,8 @@ func TestAwaitedBatchesDoNotLinger(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, tp, _, sent := followerWorld(t)
 			cause(w, tp)
-			if w.send(tp, 1); <-sent {
+			w.send(tp, 1)
+			if <-sent {
 				t.Error("an awaited batch may wait")
 			}
 		})

@@ -93,7 +93,8 @@ func TestLogDirsAreFound(t *testing.T) {
 			fl := newFlusher(w.applier)
 			fl.dirs, fl.searchedAt, fl.sync = got, time.Now(), func([]string) error { return nil }
 			fl.flush(time.Now())
-			if fl.flushed(<-fl.done); fl.dirs != nil {
+			fl.flushed(<-fl.done)
+			if fl.dirs != nil {
 				t.Errorf("a flush of %v still counts", fl.dirs)
 			}
 		})

@@ -332,7 +332,8 @@ func (p *pipe) drain(conn *connection) {
 	for ; p.sent > 0; p.sent-- {
 		select {
 		case r := <-conn.results:
-			if p.markers.note(&r); r.Err != nil {
+			p.markers.note(&r)
+			if r.Err != nil {
 				p.noLateAppends = false
 			}
 		case <-conn.inUse().Done():

@@ -305,7 +305,8 @@ func TestNoPledgeWhileTrying(t *testing.T) {
 	if a.BatchStatus(five, 3) != BatchRefused || !l.refusal.votes.Pause() {
 		t.Error("it did not vote at rest")
 	}
-	if a.ReleaseVote(tpA, 3); l.refusal.votes.Pause() {
+	a.ReleaseVote(tpA, 3)
+	if l.refusal.votes.Pause() {
 		t.Error("the vote was not given back")
 	}
 }
@@ -347,10 +348,12 @@ func TestPledgesHaveOwners(t *testing.T) {
 		a.BatchStatus(l.refusal.current.Batch(), id)
 	}
 	a.ReleaseVote(tpA, 3)
-	if a.ReleaseVote(tpA, 1); !l.refusal.votes.Pause() {
+	a.ReleaseVote(tpA, 1)
+	if !l.refusal.votes.Pause() {
 		t.Error("node 2's vote was given back by others")
 	}
-	if a.ReleaseVote(tpA, 2); l.refusal.votes.Pause() {
+	a.ReleaseVote(tpA, 2)
+	if l.refusal.votes.Pause() {
 		t.Error("a vote without an owner")
 	}
 }

@@ -146,7 +146,8 @@ func TestLastBatchIsAMarker(t *testing.T) {
 				last := &w.played.log("a", 0).batches[1]
 				*last = c.change(*last)
 			})
-			if w.start(); c.words != "" {
+			w.start()
+			if c.words != "" {
 				w.wantQuarantine(tpA, c.words)
 			} else if err := w.visible(tpA, w.end(tpA)); err != nil {
 				t.Fatal(err)

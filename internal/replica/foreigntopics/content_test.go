@@ -38,7 +38,8 @@ func TestTopicWithLogAppendTimeIsAdopted(t *testing.T) {
 				t.Errorf("codec %d: the copied batch has attributes %#x, checksum ok: %t", codec, copied.Attributes(), copied.ChecksumOK())
 			}
 			hash = partlog.Position{Hash: hash}.Advance(partlog.Of(copied)).Hash
-			if kafkawire.ShowAppendTime(copied); !copied.TimestampTypeAppend() || copied.MaxTimestamp() != 1_700_000_077_000 {
+			kafkawire.ShowAppendTime(copied)
+			if !copied.TimestampTypeAppend() || copied.MaxTimestamp() != 1_700_000_077_000 {
 				t.Errorf("codec %d: a consumer of the copy sees attributes %#x and the time %d", codec, copied.Attributes(), copied.MaxTimestamp())
 			}
 		}

@@ -18,7 +18,8 @@ func TestProgressKeepsEndedCopies(t *testing.T) {
 	}
 	delete(c.runs, other)
 	c.runs[copyTP] = r
-	if r.unregister(); c.ended != 0 {
+	r.unregister()
+	if c.ended != 0 {
 		t.Errorf("the next copy would begin with %d offsets", c.ended)
 	}
 }

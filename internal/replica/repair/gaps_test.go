@@ -86,7 +86,8 @@ func TestCopyAfterALoss(t *testing.T) {
 	w.mustFill()
 	want := w.full.copyOf(w.full.end)
 	want.compact(t, w.rng, func(offset int64) bool { return w.p.lost.Skip(offset) == offset })
-	if w.same(want); w.peers.calls[3] == 0 {
+	w.same(want)
+	if w.peers.calls[3] == 0 {
 		t.Error("node 3 was not asked")
 	}
 }

@@ -71,7 +71,8 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 	q, began := a.next, time.Now()
 	<-q.done
 	waited := time.Since(began)
-	if a.stop(); q.err != nil {
+	a.stop()
+	if q.err != nil {
 		return copyResponse{}, q.err
 	}
 	if n := int64(len(q.response.batches)); n > 0 {

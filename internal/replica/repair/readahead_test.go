@@ -128,7 +128,8 @@ func TestLargeBatchesAreCopiedByFewLanes(t *testing.T) {
 			if held, ahead := len(w.c.large), peer.next != nil; held != want.held || ahead != (want.ahead > 0) {
 				t.Errorf("after batches of %d bytes, it holds %d tokens, and reads ahead: %t", size, held, ahead)
 			}
-			if peer.close(); len(w.c.large) != 0 {
+			peer.close()
+			if len(w.c.large) != 0 {
 				t.Error("it keeps its token")
 			}
 		})
@@ -187,7 +188,8 @@ func TestTimeLeftComesTrue(t *testing.T) {
 			})
 			return time.Second
 		})
-		if wg.Wait(); (took - 20*time.Second - said).Abs() > 5*time.Second {
+		wg.Wait()
+		if (took - 20*time.Second - said).Abs() > 5*time.Second {
 			t.Errorf("after 20 s of %v it said %v", took, said)
 		}
 	})

@@ -61,7 +61,8 @@ func TestScrubOfABrokerThatForgotItsLogStart(t *testing.T) {
 		}
 		forgetStart(t, w.local, 10)
 		w.p.replaying = true
-		if scrub(); len(w.p.findings) > 0 {
+		scrub()
+		if len(w.p.findings) > 0 {
 			t.Fatalf("while the node replays its log: %v", w.p.findings)
 		}
 		w.want().LogStart, w.p.replaying = committed, false

@@ -122,7 +122,8 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 	var refusals []string
 	refused := func(acl kafkawire.ACL, err error) {
 		refusals = append(refusals, acl.String())
-		if delete(has, acl); want.ACLs[acl].Deleted {
+		delete(has, acl)
+		if want.ACLs[acl].Deleted {
 			has[acl] = true
 		}
 		a.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,

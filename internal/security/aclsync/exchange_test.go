@@ -50,7 +50,8 @@ func TestCompleteOnlyWithTheClustersACLs(t *testing.T) {
 	if err := w.access.Complete(); err != nil {
 		t.Errorf("the broker has everything: %v", err)
 	}
-	if w.broker.setUp(false); w.access.Complete() == nil {
+	w.broker.setUp(false)
+	if w.access.Complete() == nil {
 		t.Error("what the old broker had counts for the next one")
 	}
 	w.broker.edit(func() { w.broker.authless, w.broker.acls = true, nil })

@@ -61,7 +61,8 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	}
 	var names []string
 	for _, c := range changes {
-		if delete(a.written.revisions, c.User); refused[c.User] != nil {
+		delete(a.written.revisions, c.User)
+		if refused[c.User] != nil {
 			s.outdated[c.User] = true
 			names = append(names, fmt.Sprintf("%s: %v", c.User, refused[c.User]))
 		} else if !c.Delete {

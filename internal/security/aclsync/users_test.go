@@ -103,7 +103,8 @@ func (w *accessWorld) letsIn(when, want string) {
 			got = append(got, u.Name+"="+salted)
 		}
 	})
-	if slices.Sort(got); strings.Join(got, " ") != want {
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
 		w.t.Fatalf("%s: the broker has %q, want %q", when, got, want)
 	}
 }

@@ -62,7 +62,8 @@ func TestBlockedOutputLosesTheOldestLines(t *testing.T) {
 		if got := warning(q); !strings.Contains(got, fmt.Sprintf("did not take %d lines", dropped)) {
 			t.Errorf("afterwards: %q", got)
 		}
-		if <-time.After(shownFor); warning(q) != "" {
+		<-time.After(shownFor)
+		if warning(q) != "" {
 			t.Errorf("much later: %q", warning(q))
 		}
 	})
@@ -74,7 +75,8 @@ func TestCloseDoesNotWaitForEver(t *testing.T) {
 		defer close(o.open)
 		_, _ = io.WriteString(q, "the cause\n")
 		begin := time.Now()
-		if q.Close(); time.Since(begin) != closeWait {
+		q.Close()
+		if time.Since(begin) != closeWait {
 			t.Errorf("it took %s", time.Since(begin))
 		}
 	})

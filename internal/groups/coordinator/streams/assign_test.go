@@ -111,7 +111,8 @@ func TestStandbyTakesOver(t *testing.T) {
 		standby := slices.IndexFunc(members, func(m *consumers.EpochMember) bool { return slices.Contains(m.Target, standbyOf(task)) })
 		want := members[standby].ID
 		members = slices.Delete(members, gone, gone+1)
-		if p.Assign(members, 1); owners(t, p, members, 1)[task] != want {
+		p.Assign(members, 1)
+		if owners(t, p, members, 1)[task] != want {
 			t.Errorf("%v does not go to %s, which has its state", task, want)
 		}
 	}

@@ -50,7 +50,8 @@ type planner struct {
 func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
 	p := planner{&Plan{Topology: t, decided: make(map[string]int32)}, partitions, t.inKafkasOrder()}
 	for _, step := range []func(){p.findSources, p.deriveRepartitions, p.copartition, p.countTasks, p.findInternal} {
-		if step(); !p.Ready() {
+		step()
+		if !p.Ready() {
 			break
 		}
 	}
@@ -172,7 +173,8 @@ func (p planner) copartition() {
 			for _, i := range g.RepartitionSourceTopics {
 				names = append(names, s.RepartitionSourceTopics[i].Topic)
 			}
-			if p.join(names, fixed, fixedCounts); !p.Ready() {
+			p.join(names, fixed, fixedCounts)
+			if !p.Ready() {
 				return
 			}
 		}
