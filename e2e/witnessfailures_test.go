@@ -58,8 +58,7 @@ func TestWitnessFailures(t *testing.T) {
 			{"B-copies-A-lost", r.copiesAndLost},
 			{"A-and-B-lost", r.bothLost},
 		} {
-			!t.Run(row.name, func(t *testing.T) { r.begin(t, row.name)
-			if row.run(); r.end() }) {
+			if !t.Run(row.name, func(t *testing.T) { r.begin(t, row.name); row.run(); r.end() }) {
 				return
 			}
 		}
