@@ -211,7 +211,7 @@ func TestManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	takeover, err := os.ReadFile("../../docs/reference/kubernetes-takeover.md")
+	takeover, err := os.ReadFile("../../docs/start/kubernetes-takeover.md")
 	if err != nil {
 		t.Fatal(err)
 	}

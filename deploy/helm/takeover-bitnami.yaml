@@ -1,5 +1,5 @@
 # Values that take over the release "kafka" of Bitnami's chart, with one pod and that chart's default
-# listeners and user. docs/reference/kubernetes-takeover.md has the steps.
+# listeners and user. docs/start/kubernetes-takeover.md has the steps.
 internal: {protocol: SASL_PLAINTEXT}
 takeover:
   service: kafka

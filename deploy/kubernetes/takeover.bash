@@ -1,6 +1,6 @@
 # For deploy/kubernetes-check: the scenario takeover, which runs the commands of this page.
 
-takeover_page=docs/reference/kubernetes-takeover.md
+takeover_page=docs/start/kubernetes-takeover.md
 # Kafka 4 refuses the SCRAM of librdkafka before 2.6.1.
 as_user=(-X security.protocol=SASL_PLAINTEXT -X sasl.mechanisms=PLAIN -X sasl.username=user1 -X sasl.password=for-clients)
 
