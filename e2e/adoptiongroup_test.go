@@ -41,7 +41,8 @@ func (o *oldReaders) start(ctx context.Context, t *testing.T, bootstrap []string
 		var read []*kgo.Record
 		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			if counts[r.Partition] < few {
-				if counts[r.Partition]++; counts[r.Partition] == few {
+				counts[r.Partition]++
+				if counts[r.Partition] == few {
 					missing--
 				}
 				read, o.committed[r.Partition] = append(read, r), r.Offset+1
@@ -90,7 +91,8 @@ func (o *oldReaders) goOn(ctx context.Context, t *testing.T, bootstrap []string,
 			if r.Offset != next[r.Partition] {
 				t.Fatalf("the group was to go on at %d of %s/%d and got %d", next[r.Partition], o.a.topic, r.Partition, r.Offset)
 			}
-			if next[r.Partition]++; next[r.Partition] == ends[r.Partition] {
+			next[r.Partition]++
+			if next[r.Partition] == ends[r.Partition] {
 				missing--
 			}
 			last = append(last, r)

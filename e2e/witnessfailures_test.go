@@ -238,7 +238,8 @@ func (r *witnessRun) toTheLimit() {
 	acked := 0
 	r.await("producers to wait", func(ctx context.Context) error {
 		for r.offer(ctx, 1) == nil {
-			if acked += bulkBatch; acked > witnessLimit {
+			acked += bulkBatch
+			if acked > witnessLimit {
 				r.t.Fatalf("%d MiB are acknowledged, more than the witness has room for", acked>>20)
 			}
 		}

@@ -264,7 +264,8 @@ func truncateAndResend(t *testing.T, rnd *rand.Rand) {
 	for range 1 + rnd.Intn(25) {
 		s := load.batch()
 		cut = append(cut, s)
-		if load.inFlight[s.pid]++; load.inFlight[s.pid] > keptBatches && s.pid > 0 {
+		load.inFlight[s.pid]++
+		if load.inFlight[s.pid] > keptBatches && s.pid > 0 {
 			break
 		}
 		r := a.send(s)

@@ -37,7 +37,8 @@ func cleaned(t testing.TB, codec int8, records []Record, keep func(i int) bool) 
 		if !keep(i) {
 			continue
 		}
-		if h.NumRecords++; h.NumRecords == 1 {
+		h.NumRecords++
+		if h.NumRecords == 1 {
 			h.FirstTimestamp = r.TimestampMs
 		}
 		h.MaxTimestamp = max(h.MaxTimestamp, r.TimestampMs)

@@ -236,7 +236,8 @@ func (f *fillerLayout) repeated(until, i, back int) {
 	}
 	size := f.at(f.record(i)+1, i) - f.pos
 	f.sequences(1, size, back*size)
-	for n--; n > 0; {
+	n--
+	for n > 0 {
 		// The first block has one record less, so that the others start where the literal
 		// changes.
 		k := min(n, frameRecords-f.record(i)%frameRecords)

@@ -96,7 +96,8 @@ func (s *recordStream) fill(n int) bool {
 		var got int
 		got, s.err = s.read(s.window[have:])
 		have += got
-		if s.left -= int64(got); s.left < 0 {
+		s.left -= int64(got)
+		if s.left < 0 {
 			s.err = errInflateBound
 			have = 0 // the bytes beyond the limit are not used
 		}

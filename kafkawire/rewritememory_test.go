@@ -101,7 +101,8 @@ func TestRewriteReservesTheCompressorsMemory(t *testing.T) {
 type turnWriter struct{ bytes, late, free int }
 
 func (w *turnWriter) Write(p []byte) (int, error) {
-	if w.bytes += len(p); w.bytes > unlockedInflate {
+	w.bytes += len(p)
+	if w.bytes > unlockedInflate {
 		w.late++
 		if largeBatchLock.TryLock() {
 			largeBatchLock.Unlock()

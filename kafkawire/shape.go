@@ -201,7 +201,8 @@ func (w *shapeWalk) fields(all []field, tagged bool) {
 			w.nullableBytes(w.flexible)
 		case '(', '[':
 			for range w.arrayLen(w.flexible, 1) {
-				if w.elements++; w.elements > maxElements {
+				w.elements++
+				if w.elements > maxElements {
 					w.fail("too many elements")
 				}
 				w.fields(f.elem, f.kind == '[')

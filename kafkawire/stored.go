@@ -16,7 +16,8 @@ func appendStored(dst []byte, codec int8, records []byte) []byte {
 	dst = append(dst, storedStart[codec]...)
 	for block := range slices.Chunk(records, storedBlock) {
 		n, last := len(block), byte(0)
-		if left -= n; left == 0 {
+		left -= n
+		if left == 0 {
 			last = 1
 		}
 		switch codec {

@@ -34,14 +34,16 @@ func TestWriterLetsSmallPassLarge(t *testing.T) {
 		if id == 2 {
 			break
 		}
-		if before++; kind&moreFollows == 0 || before > 3 {
+		before++
+		if kind&moreFollows == 0 || before > 3 {
 			t.Fatalf("the small message waits behind %d parts of the large one", before)
 		}
 	}
 	parts := before
 	for {
 		_, kind := readFrame(t, far)
-		if parts++; kind&moreFollows == 0 {
+		parts++
+		if kind&moreFollows == 0 {
 			break
 		}
 	}

@@ -40,7 +40,8 @@ func (w *tripwire) Write(sent []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.left > 0 && bytes.Contains(sent, w.topic) {
-		if w.left--; w.left == 0 {
+		w.left--
+		if w.left == 0 {
 			w.kill()
 		}
 	}

@@ -352,7 +352,8 @@ func loopbackRate(t *testing.T) float64 {
 	begin, n, b := time.Now(), 0, make([]byte, 256<<10)
 	for {
 		m, err := conn.Read(b)
-		if n += m; err != nil {
+		n += m
+		if err != nil {
 			return float64(n) / (1 << 20) / time.Since(begin).Seconds()
 		}
 	}

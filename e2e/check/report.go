@@ -76,7 +76,8 @@ func (r *Report) add(kind, format string, args ...any) {
 	if r.ByKind == nil {
 		r.ByKind = make(map[string]int)
 	}
-	if r.ByKind[kind]++; r.ByKind[kind] <= linesPerKind {
+	r.ByKind[kind]++
+	if r.ByKind[kind] <= linesPerKind {
 		r.Lines = append(r.Lines, kind+": "+fmt.Sprintf(format, args...))
 	}
 }

@@ -385,7 +385,8 @@ func countedAtLeastOnce(lines int) func([]fullRecord) error {
 		}
 		for _, line := range streamsLines(0, lines) {
 			for word := range strings.FieldsSeq(line[1]) {
-				if surplus[word]--; surplus[word] < 0 {
+				surplus[word]--
+				if surplus[word] < 0 {
 					return fmt.Errorf("%q was counted too seldom", word)
 				}
 			}

@@ -29,7 +29,8 @@ func TestQueueEqualsCountsOfEachOffset(t *testing.T) {
 		err := qs.Apply(2, log, &Open{head, 0})
 		for step := 0; step < 100 && err == nil; step++ {
 			counts = append(counts, 0, 0, 0)
-			switch log.End += 3; rnd.IntN(8) {
+			log.End += 3
+			switch rnd.IntN(8) {
 			case 0:
 				for to := min(log.Start+rnd.Int64N(20), log.End); log.Start < to; log.Start++ {
 					if counts[log.Start] != Done {

@@ -51,7 +51,8 @@ func (a *AdoptTransactionalIDs) applyTo(env Env, ts *Transactions) (r Result) {
 			continue
 		}
 		forgotten, room := ts.makeRoom(name, a.MaxIDs)
-		if r.Forgotten += forgotten; room {
+		r.Forgotten += forgotten
+		if room {
 			ts.add(&TransactionalID{Name: name, ProducerEpoch: ProducerEpoch{id.Producer, id.Epoch}, TimeoutMs: id.TimeoutMs,
 				Handover: id.Handover&allHandovers | AddsNothing, before: NoProducer, recovery: env.Recovery, usedMs: env.ClockMs})
 		}
@@ -80,7 +81,8 @@ func (t *TransactionalID) resolveEpochAhead(p ProducerEpoch, ends bool) {
 
 // resetHandover resets Handover on InitProducerId. A new instance sends no producer id, and never saw the broker's coordinator.
 func (t *TransactionalID) resetHandover(named ProducerEpoch) {
-	if t.Handover &= AddsNothing; named == NoProducer {
+	t.Handover &= AddsNothing
+	if named == NoProducer {
 		t.Handover = 0
 	}
 }

@@ -186,7 +186,8 @@ func (c *Adopter) voidAdoption(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	err, reserved := c.requests.CatalogCurrent(ctx), false
-	if c.node.Catalog().Read(func(g *fsm.Group) { reserved = g.Catalog.Reserved(name) }); err != nil || !reserved {
+	c.node.Catalog().Read(func(g *fsm.Group) { reserved = g.Catalog.Reserved(name) })
+	if err != nil || !reserved {
 		return err
 	}
 	if r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}); err != nil && r.Verdict != fsm.Rejected {

@@ -89,7 +89,8 @@ func boundedNames(names []string) []string {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	for i, size := 0, 0; i < len(names); i++ {
-		if size += len(names[i]) + 3; size > maxWaitingBytes {
+		size += len(names[i]) + 3
+		if size > maxWaitingBytes {
 			names = names[:i]
 		}
 	}

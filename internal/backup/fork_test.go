@@ -185,7 +185,8 @@ func TestRecoveredClusterKeepsTheFolderThatItHasWritten(t *testing.T) {
 		m, a := newMemory()
 		w.older = true
 		first := w.catchUp(newUploader(a, w)).point
-		if w.recovery++; written { // by a build without forks
+		w.recovery++
+		if written { // by a build without forks
 			first = format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
 			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
 		}

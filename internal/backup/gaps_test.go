@@ -30,7 +30,8 @@ func (w *world) checkGaps(a *archive.Archive, c *archive.Choice) (missing int) {
 			if s.Topics[at.Topic].Config != nil || slices.Contains(records, r) {
 				continue
 			}
-			if missing++; !slices.ContainsFunc(c.Gaps, func(g archive.Gap) bool {
+			missing++
+			if !slices.ContainsFunc(c.Gaps, func(g archive.Gap) bool {
 				return g.Topic == "" || g.TopicID == at.Topic && slices.ContainsFunc(g.Ranges, func(n archive.Range) bool {
 					return n.Partition == at.Partition && n.First <= r.Offset && r.Offset <= n.Last
 				})

@@ -42,7 +42,8 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 		w.catchUp(u)
 		calls := 0
 		m.fail = func() error {
-			if calls++; calls > 5 && step%2 == 0 {
+			calls++
+			if calls > 5 && step%2 == 0 {
 				return errAway
 			}
 			return nil

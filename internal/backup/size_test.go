@@ -307,7 +307,8 @@ func TestBackupEndsBesideATopicThatIsPurgedInEveryPoint(t *testing.T) {
 			}()
 
 			var o outcome
-			for synctest.Wait(); ctx.Err() == nil && o.round < 20; synctest.Wait() {
+			synctest.Wait()
+			for ; ctx.Err() == nil && o.round < 20; synctest.Wait() {
 				o = u.round(t.Context())
 			}
 			cancel()

@@ -206,7 +206,8 @@ func (w *world) transact(id *worldID, tp fsm.TP) {
 	switch t := id.current; {
 	case t == nil || t.outcome != partlog.Undecided && len(t.unmarked) == 0:
 		w.number++
-		if id.writer.Turn++; t == nil || w.rng.IntN(4) == 0 {
+		id.writer.Turn++
+		if t == nil || w.rng.IntN(4) == 0 {
 			id.writer = partlog.NewWriter(worldSeed + w.number)
 		}
 		id.current = &worldTransaction{writer: id.writer, unmarked: map[fsm.TP]int32{}}
@@ -312,7 +313,8 @@ func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repa
 		if s.Batches == nil {
 			s.TxnStatuses = broker.TxnStatuses{Stable: stable, Decided: it.Base < stable}
 		}
-		if left--; left < 0 || s.TxnStatuses.Decided && it.Base >= stable {
+		left--
+		if left < 0 || s.TxnStatuses.Decided && it.Base >= stable {
 			break
 		}
 		if s.Batches = append(s.Batches, it.Batch...); s.TxnStatuses.Decided && it.records != nil && it.of != nil && it.of.outcome == partlog.Abort {

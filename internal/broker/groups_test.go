@@ -21,7 +21,8 @@ func TestPrepareGroupsWaitsForCoordinator(t *testing.T) {
 	defer c.Close()
 	asked := 0
 	c.ControlKey(int16(kmsg.FindCoordinator), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		if asked++; asked > 3 {
+		asked++
+		if asked > 3 {
 			return nil, nil, false
 		}
 		c.KeepControl()

@@ -36,7 +36,8 @@ func backlog(t *testing.T, next []int, end int) (last []int) {
 	for lane := range next {
 		queue(int32(lane))
 	}
-	for write(); len(s.inflight) > 0; write() {
+	write()
+	for ; len(s.inflight) > 0; write() {
 		r := s.inflight[0]
 		s.inflight, s.inflightBytes = s.inflight[1:], s.inflightBytes-r.bytes
 		s.lagging.noteResponse(r, time.Now())

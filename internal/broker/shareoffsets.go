@@ -155,7 +155,8 @@ func ShareDoubts(offsets []GroupOffset) (all []ShareDoubt) {
 			all = append(all, ShareDoubt{Group: o.Group})
 		}
 		d := &all[len(all)-1]
-		if d.Again += o.Again; o.Guessed {
+		d.Again += o.Again
+		if o.Guessed {
 			d.Guessed = append(d.Guessed, o.Partition)
 		}
 	}

@@ -62,7 +62,8 @@ func (d *deadlines) remove(a *pendingAppend) {
 		return
 	}
 	s.appends[a.place] = nil
-	if s.open--; s.open == 0 {
+	s.open--
+	if s.open == 0 {
 		s.timer.Stop()
 		delete(d.steps, s.number)
 	}

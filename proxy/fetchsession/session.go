@@ -74,7 +74,8 @@ func (s *session) update(topics []kmsg.FetchRequestTopic, limit int64) (fits boo
 			k := key{name, asked.Partition}
 			p := s.index[k]
 			if p == nil {
-				if s.size += k.bytes(); s.bytes() > limit {
+				s.size += k.bytes()
+				if s.bytes() > limit {
 					return false
 				}
 				p = &partition{key: k}

@@ -54,7 +54,8 @@ func (j Checker) ClusterOperations(ctx context.Context) (Operations, error) {
 	if hosts.cause != nil {
 		return NoOperations, hosts.cause
 	}
-	if allowed &^= hosts.barred(kmsg.ACLResourceTypeCluster, ClusterName); allowed&Describe == 0 {
+	allowed &^= hosts.barred(kmsg.ACLResourceTypeCluster, ClusterName)
+	if allowed&Describe == 0 {
 		return 0, nil
 	}
 	return allowed, nil

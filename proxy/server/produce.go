@@ -176,7 +176,8 @@ func (p *produceState) rejection(topic *proxy.Topic, partition int32, may rights
 func (p *produceState) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic string, refused *kafkawire.Rejection) {
 	setProduceError(out, refused.Code, refused.Reason)
 	for _, bad := range refused.Records {
-		if p.named++; p.named > kafkawire.MaxBadRecords && len(out.ErrorRecords) > 0 {
+		p.named++
+		if p.named > kafkawire.MaxBadRecords && len(out.ErrorRecords) > 0 {
 			break
 		}
 		record := kmsg.NewProduceResponseTopicPartitionErrorRecord()

@@ -66,7 +66,8 @@ func TestShareSessionEpochs(t *testing.T) {
 				if len(p.Records) > 0 {
 					records = kafkawire.Batch(p.Records).Count()
 				}
-				if got += fmt.Sprint(" ", []any{p.Partition, p.ErrorCode, len(p.AcquiredRecords), records}); p.CurrentLeader.LeaderID != -1 {
+				got += fmt.Sprint(" ", []any{p.Partition, p.ErrorCode, len(p.AcquiredRecords), records})
+				if p.CurrentLeader.LeaderID != -1 {
 					t.Errorf("step %d names a leader", i)
 				}
 			}

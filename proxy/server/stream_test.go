@@ -336,7 +336,8 @@ func BenchmarkFetchThrough(b *testing.B) {
 				}
 				for n := int(binary.BigEndian.Uint32(buf)); n > 0; {
 					got, err := nc.Read(buf[:min(n, len(buf))])
-					if n -= got; err != nil {
+					n -= got
+					if err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -108,7 +108,8 @@ func (f *follower) got() []raft.AppendEntriesRequest {
 
 // reportedUpTo returns the entry up to which Raft would count the follower.
 func (f *follower) reportedUpTo() uint64 {
-	for synctest.Wait(); len(f.Consumer()) > 0; {
+	synctest.Wait()
+	for len(f.Consumer()) > 0 {
 		if a := <-f.Consumer(); a.Response().Success {
 			f.known = lastIndex(a.Request())
 		}
@@ -141,7 +142,8 @@ func TestEntriesAreSentWhileTheLeaderWrites(t *testing.T) {
 		if f.reportedUpTo() != 3 {
 			t.Error("an entry counts that the follower has not stored")
 		}
-		if <-f.stall; f.reportedUpTo() != 4 {
+		<-f.stall
+		if f.reportedUpTo() != 4 {
 			t.Error("the follower's answer is lost")
 		}
 		f.got()
@@ -165,7 +167,8 @@ func TestOldAnswerIsNotReported(t *testing.T) {
 		if f.reportedUpTo() != 1 {
 			t.Error("an old answer was reported")
 		}
-		if <-f.stall; f.reportedUpTo() != 2 {
+		<-f.stall
+		if f.reportedUpTo() != 2 {
 			t.Error("the follower was not asked again")
 		}
 	})

@@ -123,7 +123,8 @@ func (s *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, 
 		n := 0
 		for o, err := range s.a.Objects(ctx, chain) {
 			c := Checked{Point: chain[min(n, len(chain)-1)], Object: o}
-			if n++; IsPermanent(err) {
+			n++
+			if IsPermanent(err) {
 				c.Damage, err = err, nil
 			}
 			for i := 0; o != nil && o.Lost != nil && i < len(o.Frames); i++ {

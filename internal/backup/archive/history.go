@@ -101,7 +101,8 @@ func (w *walk) branch(ctx context.Context, t tip) error {
 		}
 	}()
 	for o, err := range w.a.Objects(ctx, chain) {
-		if n++; w.acrossGaps && IsPermanent(err) && n < len(chain)-1 {
+		n++
+		if w.acrossGaps && IsPermanent(err) && n < len(chain)-1 {
 			continue
 		} else if err != nil {
 			return err

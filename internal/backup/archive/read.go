@@ -100,7 +100,8 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 		requests := func(yield func(request[Frame]) bool) {
 			n := -1
 			for o, err := range a.Objects(ctx, points) {
-				if n++; err != nil {
+				n++
+				if err != nil {
 					if !yield(request[Frame]{0, func(context.Context) (Frame, error) { return Frame{}, err }}) {
 						return
 					}
@@ -231,7 +232,8 @@ func prefetch[T any](ctx context.Context, mostBytes int64, requests iter.Seq[req
 			}
 		})
 		for r := range results {
-			if <-r.done; ctx.Err() != nil {
+			<-r.done
+			if ctx.Err() != nil {
 				break
 			}
 			if !yield(r.value, r.err) {

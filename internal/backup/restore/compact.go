@@ -45,7 +45,8 @@ func hashOf(key []byte) [16]byte {
 func (l *lastRecords) note(base int64, records []kafkawire.Record) {
 	for i, r := range records {
 		now := lastRecord{base + int64(i), int64(len(r.Payload) + recordBytes)}
-		if l.bytes += now.bytes; r.Key == nil {
+		l.bytes += now.bytes
+		if r.Key == nil {
 			continue
 		}
 		key := hashOf(r.Key)
@@ -95,7 +96,8 @@ func (l *lastRecords) indexingLog(keys *int) *Log {
 	return &Log{note: func(base int64, records []kafkawire.Record) error {
 		had := len(l.byKey)
 		l.note(base, records)
-		if *keys += len(l.byKey) - had; *keys > maxKeys {
+		*keys += len(l.byKey) - had
+		if *keys > maxKeys {
 			return errTooManyKeys
 		}
 		return nil

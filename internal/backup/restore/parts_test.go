@@ -51,7 +51,8 @@ func TestRulesGoInSmallParts(t *testing.T) {
 	rules := 0
 	for _, part := range inParts(all) {
 		size := fsm.Control(fsm.KindRestoreAccess, part).Size()
-		if rules += part.Len(); size > 4*rulesBytes || len(part.Users)%2 != 0 || part.Since != 7 {
+		rules += part.Len()
+		if size > 4*rulesBytes || len(part.Users)%2 != 0 || part.Since != 7 {
 			t.Errorf("a part of %d bytes with %d credentials, since %d", size, len(part.Users), part.Since)
 		}
 	}

@@ -130,7 +130,8 @@ func (x *examination) run() (*broker.Profile, error) {
 		}
 		p = serial(reason)
 		if p.ReadDefects, err = x.testReads(); err != nil {
-			if x.e.lost++; x.e.lost < maxLost { // after that, skip the read tests: appends do not depend on them
+			x.e.lost++
+			if x.e.lost < maxLost { // after that, skip the read tests: appends do not depend on them
 				return nil, err
 			}
 		}
@@ -206,7 +207,8 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 		}
 		results, err := x.append(sequences...)
 		if err != nil {
-			if x.e.lost++; x.e.lost < maxLost || !errors.Is(err, broker.ErrConnLost) || x.ctx.Err() != nil {
+			x.e.lost++
+			if x.e.lost < maxLost || !errors.Is(err, broker.ErrConnLost) || x.ctx.Err() != nil {
 				return "", fmt.Errorf("%s: %w", test.what, err)
 			}
 			return fmt.Sprintf("%s: it closes the connection (%v)", test.what, err), nil
@@ -217,7 +219,8 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 				continue
 			}
 			if r.Code == kerr.UnknownServerError.Code { // Kafka's response to any exception
-				if x.e.lost++; x.e.lost < maxLost {
+				x.e.lost++
+				if x.e.lost < maxLost {
 					return "", fmt.Errorf("%s: it %s", test.what, describe(r))
 				}
 			}

@@ -66,10 +66,12 @@ func (e *Transactions) Examine(ctx context.Context, p *broker.Profile) (found br
 	err := e.test(ctx)
 	_, blocked := errors.AsType[obstacle](err)
 	_, wrong := errors.AsType[defect](err)
-	if e.failed++; err == nil || blocked || wrong {
+	e.failed++
+	if err == nil || blocked || wrong {
 		e.failed = 0
 	}
-	if e.defects++; !wrong {
+	e.defects++
+	if !wrong {
 		e.defects = 0
 	}
 	switch {

@@ -177,7 +177,8 @@ func TestTransferTarget(t *testing.T) {
 		g = m.Node.Group(1)
 		for holds := false; !holds; { // this node may get the partition later than the others
 			_, changed := g.PartitionsChanged().Changed()
-			if g.Read(func(s *fsm.Group) { holds = len(s.Partitions) > 0 }); holds {
+			g.Read(func(s *fsm.Group) { holds = len(s.Partitions) > 0 })
+			if holds {
 				break
 			}
 			select {

@@ -16,7 +16,8 @@ func disksFull(group uint32, announced map[int32]*Announcement) bool {
 		if !a.Broker.Up || a.Groups[group].Role == RoleAway || leader.Servers != nil && !leader.Servers[id] {
 			continue
 		}
-		if running++; a.Disk != nil && a.Disk.Low {
+		running++
+		if a.Disk != nil && a.Disk.Low {
 			low++
 		}
 	}

@@ -160,7 +160,8 @@ func TestMemberNeverSyncs(t *testing.T) {
 			a, b = b, a
 		}
 		b.sync()
-		for pass(time.Second); len(b.syncs) == 0; pass(3 * time.Second) {
+		pass(time.Second)
+		for ; len(b.syncs) == 0; pass(3 * time.Second) {
 			if code := a.heartbeat(); code != 0 {
 				t.Fatalf("its heartbeat: code %d", code)
 			}

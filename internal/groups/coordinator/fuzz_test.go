@@ -73,7 +73,8 @@ func (w *world) expectSums() {
 	for _, g := range c.groups {
 		bytes, joined := 0, 0
 		for _, m := range g.order {
-			if bytes += memberBytes(&m.GroupMember); m.join != nil {
+			bytes += memberBytes(&m.GroupMember)
+			if m.join != nil {
 				joined++
 			}
 		}

@@ -187,7 +187,8 @@ func countSupport(supporters map[string]int, protocols []consumers.OfferedProtoc
 			continue
 		}
 		counted[p.Name] = true
-		if supporters[p.Name] += n; supporters[p.Name] == 0 {
+		supporters[p.Name] += n
+		if supporters[p.Name] == 0 {
 			delete(supporters, p.Name)
 		}
 	}
@@ -271,7 +272,8 @@ func (g *group) choose() string {
 			if g.sums.supporters[p.Name] < len(g.order) {
 				continue
 			}
-			if votes[p.Name]++; best == "" || votes[p.Name] > votes[best] {
+			votes[p.Name]++
+			if best == "" || votes[p.Name] > votes[best] {
 				best = p.Name
 			}
 			break

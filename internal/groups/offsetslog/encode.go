@@ -24,7 +24,8 @@ func encode(records []*record, maxBytes int) (batches []byte) {
 		base, size := records[0].offset, len(batches)+kafkawire.BatchHeaderLen
 		for ; len(records) > 0 && records[0].offset == base+int64(len(run)); records = records[1:] {
 			payload := records[0].payload()
-			if size += len(payload) + recordOverhead; size > maxBytes && len(batches)+len(run) > 0 {
+			size += len(payload) + recordOverhead
+			if size > maxBytes && len(batches)+len(run) > 0 {
 				break
 			}
 			run = append(run, kafkawire.Record{TimestampMs: records[0].timestampMs, Payload: payload})

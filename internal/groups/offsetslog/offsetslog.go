@@ -146,7 +146,8 @@ func (l *Log) dropTombstones(now time.Time) {
 		if !r.deleted || l.byKey[r.key] != r {
 			continue
 		}
-		if bytes += r.key.Bytes(); r.offset < l.next-1 && (bytes > tombstonesBytes || now.Sub(time.UnixMilli(r.timestampMs)) > tombstonesFor) {
+		bytes += r.key.Bytes()
+		if r.offset < l.next-1 && (bytes > tombstonesBytes || now.Sub(time.UnixMilli(r.timestampMs)) > tombstonesFor) {
 			delete(l.byKey, r.key)
 		}
 	}

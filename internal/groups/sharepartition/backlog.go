@@ -92,7 +92,8 @@ func (s *session) backlogWait() (time.Duration, bool) {
 			})
 		}
 	}
-	if s.rounds++; progress != s.progress || len(partitions) == 0 {
+	s.rounds++
+	if progress != s.progress || len(partitions) == 0 {
 		s.progress, s.rounds = progress, 0
 	}
 	if s.rounds < freeRounds {

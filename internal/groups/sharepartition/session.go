@@ -202,7 +202,8 @@ func (s *session) has(tp fsm.TP) bool { return s.entered[tp] && s.shares != nil 
 func (s *session) join(k sharestate.Key, r rules) (code int16) {
 	var start consumers.Start
 	var known bool
-	if s.m.node.Catalog().Read(func(g *fsm.Group) { start, known = g.Catalog.Consumers.StartOf(k) }); !known {
+	s.m.node.Catalog().Read(func(g *fsm.Group) { start, known = g.Catalog.Consumers.StartOf(k) })
+	if !known {
 		return kerr.UnknownTopicOrPartition.Code
 	}
 	q := s.m.serve(k, start, r)

@@ -66,7 +66,8 @@ func (a *acquisition) hasTurn() bool {
 	if !a.f.takesTurns || !turns || wait == 0 && a.f.session.waiting != a.f || m.count >= mostMisses && time.Since(m.since) > longestMiss {
 		return true
 	}
-	if m.count++; m.count == 1 {
+	m.count++
+	if m.count == 1 {
 		m.since = time.Now()
 	}
 	a.outOfTurn = true

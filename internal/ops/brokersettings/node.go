@@ -55,7 +55,8 @@ func (j *judge) nodeSettings() {
 		if n < 0 { // never
 			seconds = mostIdleSeconds
 		}
-		if j.set("limits.idle_timeout=%ds", seconds); seconds != n/1000 {
+		j.set("limits.idle_timeout=%ds", seconds)
+		if seconds != n/1000 {
 			j.note("%s: The nodes close an idle connection after %d s, because limits.idle_timeout is between a second and a day. Clients must connect again.", keyIdle, seconds)
 		}
 	}

@@ -42,7 +42,8 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		_, _ = w.WriteString(c.object(path)) // a recorder takes all
 		return w.Result(), err
 	}
-	if c.tried++; c.tried == c.failAt {
+	c.tried++
+	if c.tried == c.failAt {
 		return nil, errors.New("interrupted")
 	}
 	c.changes = append(c.changes, r.Method+" "+path)
@@ -88,7 +89,8 @@ func (c *cluster) takeover(t *testing.T, requirePolicy bool) *Takeover {
 		if host != fullName+"." {
 			t.Fatalf("the move waits for the name %s", host)
 		}
-		if c.lookups++; c.lookups == 1 {
+		c.lookups++
+		if c.lookups == 1 {
 			return []string{"10.0.0.5"}, nil
 		}
 		return []string{"10.1.0.1"}, nil

@@ -55,7 +55,8 @@ func (t *Takeover) applyPolicy(ctx context.Context, p plan, owners []object, pee
 		return err
 	}
 	for open, failed := 0, 0; failed < failedProbes; {
-		if failed++; t.reaches(ctx, p) {
+		failed++
+		if t.reaches(ctx, p) {
 			open, failed = open+1, 0
 		}
 		if open == probes {

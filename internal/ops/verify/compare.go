@@ -187,7 +187,8 @@ func (p *Partition) overlap(logs []*log) error {
 			return nil
 		}
 		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.Base, CRC: at.CRC}, Length: at.Length})
-		if p.Batches++; p.Start == 0 {
+		p.Batches++
+		if p.Start == 0 {
 			whole = at.Hash
 		}
 		p.run.reached(at.Last + 1)

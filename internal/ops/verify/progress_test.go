@@ -13,7 +13,8 @@ func TestProgress(t *testing.T) {
 	nodes[2].end = 4 // until it is asked again
 	asked := 0
 	nodes[2].onAsk = func(n *fakeNode) {
-		if asked++; asked == 2 {
+		asked++
+		if asked == 2 {
 			n.end = 10
 		}
 	}

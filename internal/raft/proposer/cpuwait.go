@@ -54,7 +54,8 @@ func (c *cpuWait) yieldUntil(end time.Time) (others time.Duration) {
 		runtime.Gosched()
 		yield()
 		now := time.Now()
-		if quick++; now.Sub(last) >= quickYield {
+		quick++
+		if now.Sub(last) >= quickYield {
 			quick, others = 0, others+now.Sub(last)
 		}
 		last = now

@@ -24,7 +24,8 @@ func TestWaitForTheCPU(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			busy := 0
 			cpu := cpuWait{yield: func() {
-				if busy--; busy >= 0 {
+				busy--
+				if busy >= 0 {
 					watch.Pause(t.Context(), turn)
 				}
 			}}

@@ -89,7 +89,8 @@ func (l *entryLinger) noteStored() {
 	if l == nil {
 		return
 	}
-	if l.left--; l.left == 0 {
+	l.left--
+	if l.left == 0 {
 		close(l.done)
 	}
 }

@@ -56,7 +56,8 @@ func (t *Outcomes) beginProposal() {
 func (t *Outcomes) endProposal() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.inFlight--; t.inFlight == 0 {
+	t.inFlight--
+	if t.inFlight == 0 {
 		t.recent, t.resultCount = nil, 0
 	}
 }

@@ -69,7 +69,8 @@ func (q *proposals) withdraw(p *proposal) {
 	from.bytes -= p.size()
 	q.noteRemoved(p)
 	p.cmd, p.merged = fsm.Command{}, nil
-	if from.withdrawn++; 2*from.withdrawn > len(from.items) {
+	from.withdrawn++
+	if 2*from.withdrawn > len(from.items) {
 		from.compact()
 	}
 }

@@ -24,7 +24,8 @@ func TestSmallProposalsPassLargeOnes(t *testing.T) {
 	q.next(entry, false)
 	small := queuedBatch(100, 0, 100)
 	q.add(small)
-	for q.next(entry, false); small.queued; q.next(entry, false) {
+	q.next(entry, false)
+	for ; small.queued; q.next(entry, false) {
 		if len(q.large.items) < 46 {
 			t.Fatalf("%d large batches went first", 47-len(q.large.items))
 		}

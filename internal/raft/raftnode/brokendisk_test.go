@@ -74,7 +74,8 @@ func walEntry(t *testing.T, dir string, nth int) (path string, at int64) {
 		case walFrameCommit:
 			n = 0
 		case walFrameEntry:
-			if nth--; nth == 0 {
+			nth--
+			if nth == 0 {
 				return files[0], int64(pos + walFrameHeader + n/2)
 			}
 		default:

@@ -105,7 +105,8 @@ func (d *simDisk) write(f func() error) error {
 		defer d.mu.Unlock()
 		return d.broken
 	case d.plan.in > 0:
-		if d.plan.in--; d.plan.in > 0 {
+		d.plan.in--
+		if d.plan.in > 0 {
 			break
 		}
 		if d.broken = d.plan.err; d.broken != nil {

@@ -24,7 +24,8 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 	limit := g.n.cfg.Timing.standstillLimit()
 	for missed := 0; ctx.Err() == nil; {
 		if !mainLoopMoves(ctx, r, trans, limit/standstillSteps) {
-			if missed++; missed == standstillSteps && ctx.Err() == nil {
+			missed++
+			if missed == standstillSteps && ctx.Err() == nil {
 				trans.SetStandsStill(true)
 				g.log.Error("the main loop of Raft stands still: this node sends no heartbeats", "group", g.ID, "for", limit.String(), "next", standstillAdvice)
 			}

@@ -216,7 +216,8 @@ func (b *local) setOutcome(f func(broker.Append) outcome) {
 func (b *local) once(n int, f outcome) <-chan struct{} {
 	met := make(chan struct{})
 	b.setOutcome(func(broker.Append) outcome {
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			close(met)
 			return f
 		}

@@ -23,7 +23,8 @@ func waitingCopy(t *testing.T) (w *world, p *twin, room chan struct{}) {
 	w.edit = func(a *Applier) {
 		quickly(a)
 		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17, Room: func(ctx context.Context, _ int64, show func(string)) error {
-			if left--; left >= 0 {
+			left--
+			if left >= 0 {
 				return nil
 			}
 			show("no room")

@@ -166,7 +166,8 @@ func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 		if troubled := w.applier.Status(1).Offline; w.applier.Ready(tpA, 0) || len(troubled) != 1 || !strings.Contains(troubled[0].Reason, "keys") {
 			t.Fatalf("during the comparison: %+v", troubled)
 		}
-		if c.verdicts <- verdict; verdict != nil {
+		c.verdicts <- verdict
+		if verdict != nil {
 			w.wantQuarantine(tpA, "missed a tombstone")
 			continue
 		}

@@ -87,7 +87,8 @@ func TestInterruptedCopyPassesAGap(t *testing.T) {
 			p.start[tpA] = 3
 			stopped := make(chan struct{})
 			w.played.judge = func(broker.Append) (outcome, int16) {
-				if takes--; takes > 0 {
+				takes--
+				if takes > 0 {
 					return pass, 0
 				}
 				w.applier.cancel(ErrClosed)

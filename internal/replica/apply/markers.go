@@ -129,7 +129,8 @@ func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 		if r.Code != kerr.InvalidProducerEpoch.Code && r.Code != kerr.TransactionCoordinatorFenced.Code {
 			return err
 		}
-		if m.fenced++; m.fenced >= maxFencedMarkers {
+		m.fenced++
+		if m.fenced >= maxFencedMarkers {
 			return repair.CauseDivergent.Errorf("%v, %d times in a row, and its log has no such marker", err, m.fenced)
 		}
 		return fmt.Errorf("%w, so another attempt may have landed: %w", err, errReconnect)

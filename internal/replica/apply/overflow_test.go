@@ -35,7 +35,8 @@ func TestOverfullLaneReadsTheLogAgain(t *testing.T) {
 			// Connections are lost and new batches come during the catch-up.
 			n := 0
 			w.local.setOutcome(func(broker.Append) outcome {
-				if n++; n%40 == 0 {
+				n++
+				if n%40 == 0 {
 					return lostAfter
 				}
 				return pass
@@ -109,7 +110,8 @@ func TestBrokerLosesItsLogDuringACatchUp(t *testing.T) {
 	w.settled()
 	n, met := 0, make(chan struct{})
 	w.local.setOutcome(func(broker.Append) outcome {
-		if n++; n == 30 {
+		n++
+		if n == 30 {
 			close(met)
 		}
 		if n >= 30 {

@@ -292,7 +292,8 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 		case permanent:
 			p.holdRefused(ref)
 		case ref.badSequence():
-			if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {
+			p.sequenceRefusals++
+			if p.sequenceRefusals >= maxSequenceRefusals {
 				return repair.CauseRefused.Errorf("%v at offset %d, %d times in a row", ref, p.pending[0].Base, p.sequenceRefusals)
 			}
 		}
@@ -302,7 +303,8 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 	switch {
 	case r.BaseOffset == it.Base, mutant.On(mutant.IgnoreBaseOffset), mutant.On(mutant.StartOverOnEmptyBroker):
 	case r.BaseOffset < 0: // unknown offset: reconnect, and read the log end offset
-		if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {
+		p.sequenceRefusals++
+		if p.sequenceRefusals >= maxSequenceRefusals {
 			return repair.CauseBaseOffset.Errorf("the broker does not say where it put the batch committed at offset %d, %d times in a row", it.Base, p.sequenceRefusals)
 		}
 		return fmt.Errorf("append response has no offset: %w", errReconnect)

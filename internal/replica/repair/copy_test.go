@@ -96,7 +96,8 @@ func TestCopyAppendsOnlyProvedBatches(t *testing.T) {
 	ctx, cancel := context.WithCancel(copyContext(t))
 	rounds := 0
 	w.peers.wait = func() {
-		if rounds++; rounds == 3 {
+		rounds++
+		if rounds == 3 {
 			cancel()
 		}
 	}
@@ -305,7 +306,8 @@ func TestCopyWaitsForAPeerThatHoldsAll(t *testing.T) {
 	w.peers.limit = w.full.batches[33].BaseOffset()
 	rounds := 0
 	w.peers.wait = func() {
-		switch rounds++; rounds {
+		rounds++
+		switch rounds {
 		case 2:
 			w.peers.order = []int32{2}
 			if !strings.Contains(w.c.progress(time.Now()).Partitions[0].Reason, "no other node") {

@@ -122,7 +122,8 @@ func TestCopyOfACompactedLogKeepsItsRecords(t *testing.T) {
 		for tries := 0; ; tries++ {
 			left := w.rng.IntN(40)
 			err := w.c.Fill(copyContext(t), w.p, w.local.end, w.local.last(), w.want(), func(base int64, b kafkawire.Batch) error {
-				if left--; left < 0 && tries < 6 {
+				left--
+				if left < 0 && tries < 6 {
 					return errStopHere
 				}
 				return w.local.append(produced(b))

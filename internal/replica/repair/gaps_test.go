@@ -121,7 +121,8 @@ func TestHoleThatAPeerDoesNotHave(t *testing.T) {
 	defer cancel()
 	rounds := 0
 	w.peers.wait = func() {
-		switch rounds++; {
+		rounds++
+		switch {
 		case len(w.p.findings) > 0, rounds > 10:
 			cancel()
 		case rounds == 5:

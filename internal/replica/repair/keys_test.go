@@ -203,7 +203,8 @@ func TestTombstoneThatGoesDuringTheComparison(t *testing.T) {
 		w.clean(there, 3, 3)
 		reads := 0
 		step := func() {
-			if reads++; reads == at {
+			reads++
+			if reads == at {
 				w.clean(here, 3, 3)
 			}
 		}

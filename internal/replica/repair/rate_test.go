@@ -63,7 +63,8 @@ func TestCopyProgressOnTheWay(t *testing.T) {
 	calls := 0
 	var at CopyProgress
 	w.peers.hook = func() {
-		if calls++; calls == 4 {
+		calls++
+		if calls == 4 {
 			at = w.c.progress(time.Now().Add(time.Second))
 		}
 	}

@@ -259,7 +259,8 @@ func (x *expiry) read(ctx context.Context, from, to int64, visit func(kafkawire.
 			return from, errMore
 		}
 		raw, _, err := x.broker.Range(ctx, x.topic, x.tp.Partition, from, x.end, most)
-		switch x.budget -= int64(len(raw)); {
+		x.budget -= int64(len(raw))
+		switch {
 		case err != nil:
 			return from, err
 		case len(raw) == 0: // compaction removed the rest, or the broker has just lost it

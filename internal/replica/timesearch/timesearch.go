@@ -104,7 +104,8 @@ func (s *search) read(ctx context.Context, from, to, budget int64) error {
 		if err != nil || len(raw) == 0 { // compaction removed the rest, or it is not acknowledged yet
 			return err
 		}
-		for budget -= int64(len(raw)); len(raw) > 0; {
+		budget -= int64(len(raw))
+		for len(raw) > 0 {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err == nil && partlog.LastOffset(b) < from {
 				err = errors.New("the broker returned an earlier batch")

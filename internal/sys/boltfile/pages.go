@@ -60,7 +60,8 @@ func walk(file io.ReaderAt, size int64, visit func(bucket, key, value []byte)) (
 	}
 	buckets := 0
 	err = r.tree(r.root, 0, span{}, func(flags uint32, name, bucket []byte) error {
-		if buckets++; flags != 1 || len(bucket) < bucketLen {
+		buckets++
+		if flags != 1 || len(bucket) < bucketLen {
 			return damaged("%q is no bucket", name)
 		}
 		each := func(flags uint32, key, value []byte) error {

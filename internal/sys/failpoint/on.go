@@ -61,7 +61,8 @@ func passed(p Point) time.Duration {
 	}
 	primed := o.primed || o.behind == ""
 	o.primed = false
-	if o.nth--; o.nth > 0 || !primed {
+	o.nth--
+	if o.nth > 0 || !primed {
 		return 0
 	}
 	o.point = ""

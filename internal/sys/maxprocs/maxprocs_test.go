@@ -24,7 +24,8 @@ func changesFor(t *testing.T, loads []float64) (changes []string) {
 		calls, used := 0, time.Duration(0)
 		follow(ctx, func() time.Duration {
 			look, ends := calls/2, calls%2 == 1
-			switch calls++; {
+			calls++
+			switch {
 			case look >= len(loads):
 				cancel()
 			case ends:

@@ -17,7 +17,8 @@ func TestEveryCommandSaysWhatItRestsOn(t *testing.T) {
 		for n := range ast.Preorder(s.file) {
 			if v, ok := n.(*ast.ValueSpec); ok && lastName(v.Type) == "Kind" {
 				name := strings.TrimPrefix(v.Names[0].Name, "Kind")
-				if commands++; !strings.Contains(text, "`"+name+"`") {
+				commands++
+				if !strings.Contains(text, "`"+name+"`") {
 					t.Errorf("%s does not list the command %s", page, name)
 				}
 			}

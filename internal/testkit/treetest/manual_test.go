@@ -114,7 +114,8 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 		}
 		for _, m := range namedPage.FindAllStringSubmatch(string(text), -1) {
 			title, page := m[1]+m[3], m[2]
-			if named++; all[page] == "" {
+			named++
+			if all[page] == "" {
 				t.Errorf("%s names %s, which does not exist", p, page)
 			} else if title != "" && !strings.Contains(all[page], "# "+title+"\n") {
 				t.Errorf("%s names %q in %s, which is no heading there", p, title, page)

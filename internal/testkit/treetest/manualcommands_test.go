@@ -137,7 +137,8 @@ func TestManualMakeTargetsExist(t *testing.T) {
 				if strings.Contains(word, "=") || strings.HasPrefix(word, "-") {
 					continue
 				}
-				if checked++; !slices.Contains(targets, word) {
+				checked++
+				if !slices.Contains(targets, word) {
 					t.Errorf("%s has %q: the Makefile has no target %s", page, strings.Join(words, " "), word)
 				}
 			}

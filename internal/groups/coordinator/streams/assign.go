@@ -72,7 +72,8 @@ func (p *Plan) Tasks(members []*consumers.EpochMember, standbys int) (n int) {
 		processes[m.Streams.Process] = true
 	}
 	for i := range p.inputs {
-		if n += int(p.tasks(i)); len(p.subtopologies[i].StateChangelogTopics) > 0 {
+		n += int(p.tasks(i))
+		if len(p.subtopologies[i].StateChangelogTopics) > 0 {
 			n += min(standbys, len(processes)-1) * int(p.tasks(i))
 		}
 	}

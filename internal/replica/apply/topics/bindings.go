@@ -109,7 +109,8 @@ func (k *Keeper) index(id uint64, b Binding) {
 // unindex is the inverse of index. k.mu is held.
 func (k *Keeper) unindex(id uint64, b Binding) {
 	for _, uuid := range b.uuids() {
-		if k.uuids[uuid]--; k.uuids[uuid] == 0 {
+		k.uuids[uuid]--
+		if k.uuids[uuid] == 0 {
 			delete(k.uuids, uuid)
 		}
 	}

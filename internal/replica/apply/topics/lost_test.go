@@ -27,7 +27,8 @@ func TestMarkOfALoss(t *testing.T) {
 	}
 	for when, k := range map[string]*Keeper{"at once": k, "after a restart": restarted} {
 		for id := range uint64(3) {
-			if id++; !k.Compacted(id) || k.OnlyLost(id) != (id == 1) {
+			id++
+			if !k.Compacted(id) || k.OnlyLost(id) != (id == 1) {
 				t.Errorf("%s topic %d has holes: %t, only lost ones: %t", when, id, k.Compacted(id), k.OnlyLost(id))
 			}
 		}

@@ -36,7 +36,8 @@ func (k *Keeper) permit(id uint64) *Permit {
 	return &Permit{Revoked: u.revoked, Release: sync.OnceFunc(func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if u.n--; u.n == 0 {
+		u.n--
+		if u.n == 0 {
 			delete(k.permits, id)
 			close(u.idle)
 		}
