@@ -73,25 +73,25 @@ type Plan struct {
 // Suits reports whether a part's codec and timestamps are compatible with the parts added so far. Uncompressed parts are
 // compatible with any codec: clients send them when compression does not help. Snappy's two framings (framing.go) cannot be
 // mixed. Zstd's can, because every client reads a sized frame.
-func (m *Plan) Suits(p *Part) bool {
-	codec, apart := p.Batch.Codec(), p.Batch.BaseTimestamp()-m.baseMs
-	same := codec == m.codec && (codec != codecSnappy || p.Batch.Sized() == m.sized)
-	return p.Merges() && (m.size == 0 ||
-		(same || codec == codecNone || m.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
+func (pl *Plan) Suits(p *Part) bool {
+	codec, apart := p.Batch.Codec(), p.Batch.BaseTimestamp()-pl.baseMs
+	same := codec == pl.codec && (codec != codecSnappy || p.Batch.Sized() == pl.sized)
+	return p.Merges() && (pl.size == 0 ||
+		(same || codec == codecNone || pl.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
 }
 
 // Fits reports whether the merged batch with p added stays within both the topic's limit and `most` bytes.
-func (m *Plan) Fits(p *Part, most int) bool {
-	return int(mergedOverhead+m.size+p.size) <= min(int(p.room), most)
+func (pl *Plan) Fits(p *Part, most int) bool {
+	return int(mergedOverhead+pl.size+p.size) <= min(int(p.room), most)
 }
 
 // Add adds a part that suits and fits.
-func (m *Plan) Add(p *Part) {
-	if m.size == 0 {
-		m.baseMs = p.Batch.BaseTimestamp()
+func (pl *Plan) Add(p *Part) {
+	if pl.size == 0 {
+		pl.baseMs = p.Batch.BaseTimestamp()
 	}
-	m.size += p.size
-	m.codec, m.sized = max(m.codec, p.Batch.Codec()), m.sized || p.Batch.Sized()
+	pl.size += p.size
+	pl.codec, pl.sized = max(pl.codec, p.Batch.Codec()), pl.sized || p.Batch.Sized()
 }
 
 // scratch holds records while they are merged. An idle node keeps none.

@@ -16,14 +16,14 @@ type heartbeatMutant struct {
 	handler atomic.Pointer[func(raft.RPC)]
 }
 
-func (p *heartbeatMutant) set(handler func(raft.RPC)) {
+func (m *heartbeatMutant) set(handler func(raft.RPC)) {
 	if mutant.On(mutant.HeartbeatRaisesTerm) {
-		p.handler.Store(&handler)
+		m.handler.Store(&handler)
 	}
 }
 
-func (p *heartbeatMutant) heartbeat(req any) *raft.AppendEntriesResponse {
-	handler := p.handler.Load()
+func (m *heartbeatMutant) heartbeat(req any) *raft.AppendEntriesResponse {
+	handler := m.handler.Load()
 	a, ok := req.(*raft.AppendEntriesRequest)
 	if handler == nil || !ok || !isHeartbeat(a) {
 		return nil

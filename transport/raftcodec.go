@@ -41,92 +41,92 @@ const (
 // raftEncoder encodes the prefix and head of a message.
 type raftEncoder []byte
 
-func (h *raftEncoder) u8(v byte)    { *h = append(*h, v) }
-func (h *raftEncoder) u32(v uint32) { *h = binary.BigEndian.AppendUint32(*h, v) }
-func (h *raftEncoder) u64(v uint64) { *h = binary.BigEndian.AppendUint64(*h, v) }
+func (e *raftEncoder) u8(v byte)    { *e = append(*e, v) }
+func (e *raftEncoder) u32(v uint32) { *e = binary.BigEndian.AppendUint32(*e, v) }
+func (e *raftEncoder) u64(v uint64) { *e = binary.BigEndian.AppendUint64(*e, v) }
 
-func (h *raftEncoder) bool(v bool) {
+func (e *raftEncoder) bool(v bool) {
 	if v {
-		h.u8(1)
+		e.u8(1)
 	} else {
-		h.u8(0)
+		e.u8(0)
 	}
 }
 
-func (h *raftEncoder) bytes(b []byte) {
-	h.u32(uint32(len(b)))
-	*h = append(*h, b...)
+func (e *raftEncoder) bytes(b []byte) {
+	e.u32(uint32(len(b)))
+	*e = append(*e, b...)
 }
 
-func (h *raftEncoder) header(r raft.RPCHeader) {
-	h.u8(byte(r.ProtocolVersion))
-	h.bytes(r.ID)
-	h.bytes(r.Addr)
+func (e *raftEncoder) header(r raft.RPCHeader) {
+	e.u8(byte(r.ProtocolVersion))
+	e.bytes(r.ID)
+	e.bytes(r.Addr)
 }
 
-func (h *raftEncoder) begin(kind byte) { *h = append((*h)[:0], kind, 0, 0, 0, 0) }
+func (e *raftEncoder) begin(kind byte) { *e = append((*e)[:0], kind, 0, 0, 0, 0) }
 
-func (h *raftEncoder) end() error {
-	n := len(*h) - raftPrefix
+func (e *raftEncoder) end() error {
+	n := len(*e) - raftPrefix
 	if n > maxRaftHead {
 		return fmt.Errorf("%w: a head of %d bytes", errProtocol, n)
 	}
-	binary.BigEndian.PutUint32((*h)[1:], uint32(n))
+	binary.BigEndian.PutUint32((*e)[1:], uint32(n))
 	return nil
 }
 
 // request encodes a request. It fails if the peer would not accept its size.
-func (h *raftEncoder) request(args any) error {
+func (e *raftEncoder) request(args any) error {
 	switch a := args.(type) {
 	case *raft.AppendEntriesRequest:
-		h.begin(raftAppendEntries)
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.u64(a.PrevLogEntry)
-		h.u64(a.PrevLogTerm)
-		h.u64(a.LeaderCommitIndex)
-		h.u32(uint32(len(a.Entries)))
+		e.begin(raftAppendEntries)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.u64(a.PrevLogEntry)
+		e.u64(a.PrevLogTerm)
+		e.u64(a.LeaderCommitIndex)
+		e.u32(uint32(len(a.Entries)))
 		for _, l := range a.Entries {
 			if len(l.Data) > maxRaftEntry || len(l.Extensions) > maxRaftEntry {
 				return fmt.Errorf("%w: entry %d has %d bytes", errProtocol, l.Index, len(l.Data)+len(l.Extensions))
 			}
-			h.u64(l.Index)
-			h.u64(l.Term)
-			h.u8(byte(l.Type))
-			h.u64(uint64(nanos(l.AppendedAt)))
-			h.u32(uint32(len(l.Data)))
-			h.u32(uint32(len(l.Extensions)))
+			e.u64(l.Index)
+			e.u64(l.Term)
+			e.u8(byte(l.Type))
+			e.u64(uint64(nanos(l.AppendedAt)))
+			e.u32(uint32(len(l.Data)))
+			e.u32(uint32(len(l.Extensions)))
 		}
 	case *raft.RequestVoteRequest:
-		h.begin(raftRequestVote)
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.u64(a.LastLogIndex)
-		h.u64(a.LastLogTerm)
-		h.bool(a.LeadershipTransfer)
+		e.begin(raftRequestVote)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.u64(a.LastLogIndex)
+		e.u64(a.LastLogTerm)
+		e.bool(a.LeadershipTransfer)
 	case *raft.RequestPreVoteRequest:
-		h.begin(raftRequestPreVote)
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.u64(a.LastLogIndex)
-		h.u64(a.LastLogTerm)
+		e.begin(raftRequestPreVote)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.u64(a.LastLogIndex)
+		e.u64(a.LastLogTerm)
 	case *raft.InstallSnapshotRequest:
-		h.begin(raftInstallSnapshot)
-		h.header(a.RPCHeader)
-		h.u8(byte(a.SnapshotVersion))
-		h.u64(a.Term)
-		h.u64(a.LastLogIndex)
-		h.u64(a.LastLogTerm)
-		h.bytes(a.Configuration)
-		h.u64(a.ConfigurationIndex)
-		h.u64(uint64(a.Size))
+		e.begin(raftInstallSnapshot)
+		e.header(a.RPCHeader)
+		e.u8(byte(a.SnapshotVersion))
+		e.u64(a.Term)
+		e.u64(a.LastLogIndex)
+		e.u64(a.LastLogTerm)
+		e.bytes(a.Configuration)
+		e.u64(a.ConfigurationIndex)
+		e.u64(uint64(a.Size))
 	case *raft.TimeoutNowRequest:
-		h.begin(raftTimeoutNow)
-		h.header(a.RPCHeader)
+		e.begin(raftTimeoutNow)
+		e.header(a.RPCHeader)
 	default:
 		return fmt.Errorf("%w: no raft request: %T", errProtocol, args)
 	}
-	return h.end()
+	return e.end()
 }
 
 // nanos encodes a time; 0 is the zero time.
@@ -138,39 +138,39 @@ func nanos(t time.Time) int64 {
 }
 
 // response encodes a response, or the error failed in its place.
-func (h *raftEncoder) response(resp any, failed error) error {
+func (e *raftEncoder) response(resp any, failed error) error {
 	if failed != nil {
-		h.begin(raftResponseError)
+		e.begin(raftResponseError)
 		text := failed.Error()
-		*h = append(*h, text[:min(len(text), 1<<10)]...)
-		return h.end()
+		*e = append(*e, text[:min(len(text), 1<<10)]...)
+		return e.end()
 	}
-	h.begin(raftResponseOK)
+	e.begin(raftResponseOK)
 	switch a := resp.(type) {
 	case *raft.AppendEntriesResponse:
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.u64(a.LastLog)
-		h.bool(a.Success)
-		h.bool(a.NoRetryBackoff)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.u64(a.LastLog)
+		e.bool(a.Success)
+		e.bool(a.NoRetryBackoff)
 	case *raft.RequestVoteResponse:
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.bool(a.Granted)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.bool(a.Granted)
 	case *raft.RequestPreVoteResponse:
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.bool(a.Granted)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.bool(a.Granted)
 	case *raft.InstallSnapshotResponse:
-		h.header(a.RPCHeader)
-		h.u64(a.Term)
-		h.bool(a.Success)
+		e.header(a.RPCHeader)
+		e.u64(a.Term)
+		e.bool(a.Success)
 	case *raft.TimeoutNowResponse:
-		h.header(a.RPCHeader)
+		e.header(a.RPCHeader)
 	default:
 		return fmt.Errorf("%w: no raft response: %T", errProtocol, resp)
 	}
-	return h.end()
+	return e.end()
 }
 
 // raftDecoder decodes a head. After an error it returns zero values.
@@ -179,64 +179,64 @@ type raftDecoder struct {
 	err error
 }
 
-func (f *raftDecoder) take(n int) []byte {
-	if f.err == nil && (n < 0 || n > len(f.b)) {
-		f.err = fmt.Errorf("%w: raft message ends early", errProtocol)
+func (d *raftDecoder) take(n int) []byte {
+	if d.err == nil && (n < 0 || n > len(d.b)) {
+		d.err = fmt.Errorf("%w: raft message ends early", errProtocol)
 	}
-	if f.err != nil {
+	if d.err != nil {
 		return nil
 	}
-	b := f.b[:n:n]
-	f.b = f.b[n:]
+	b := d.b[:n:n]
+	d.b = d.b[n:]
 	return b
 }
 
-func (f *raftDecoder) u8() byte {
-	if b := f.take(1); b != nil {
+func (d *raftDecoder) u8() byte {
+	if b := d.take(1); b != nil {
 		return b[0]
 	}
 	return 0
 }
 
-func (f *raftDecoder) u32() uint32 {
-	if b := f.take(4); b != nil {
+func (d *raftDecoder) u32() uint32 {
+	if b := d.take(4); b != nil {
 		return binary.BigEndian.Uint32(b)
 	}
 	return 0
 }
 
-func (f *raftDecoder) u64() uint64 {
-	if b := f.take(8); b != nil {
+func (d *raftDecoder) u64() uint64 {
+	if b := d.take(8); b != nil {
 		return binary.BigEndian.Uint64(b)
 	}
 	return 0
 }
 
-func (f *raftDecoder) bool() bool {
-	v := f.u8()
-	if v > 1 && f.err == nil {
-		f.err = fmt.Errorf("%w: %d is not a boolean", errProtocol, v)
+func (d *raftDecoder) bool() bool {
+	v := d.u8()
+	if v > 1 && d.err == nil {
+		d.err = fmt.Errorf("%w: %d is not a boolean", errProtocol, v)
 	}
 	return v == 1
 }
 
 // bytes returns a part of the head without copying it, nil if it is empty.
-func (f *raftDecoder) bytes() []byte {
-	if b := f.take(int(f.u32())); len(b) > 0 {
+func (d *raftDecoder) bytes() []byte {
+	if b := d.take(int(d.u32())); len(b) > 0 {
 		return b
 	}
 	return nil
 }
 
-func (f *raftDecoder) header() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(f.u8()), ID: f.bytes(), Addr: f.bytes()}
+func (d *raftDecoder) header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(d.u8()), ID: d.bytes(), Addr: d.bytes()}
 }
 
-func (f *raftDecoder) end() error {
-	if f.err == nil && len(f.b) > 0 {
-		f.err = fmt.Errorf("%w: %d bytes after a raft message", errProtocol, len(f.b))
+func (d *raftDecoder) end() error {
+	if d.err == nil && len(d.b) > 0 {
+		d.err = fmt.Errorf("%w: %d bytes after a raft message", errProtocol, len(d.b))
 	}
-	return f.err
+	return d.err
 }
 
 // readRaftHead reads the kind or status, and the head.
@@ -309,27 +309,27 @@ func readRaftRequest(r *bufio.Reader) (any, error) {
 }
 
 // appendEntries decodes the head. readRaftEntries fills in the entries' data.
-func (f *raftDecoder) appendEntries() (*raft.AppendEntriesRequest, [][2]uint32) {
-	a := &raft.AppendEntriesRequest{RPCHeader: f.header(), Term: f.u64(), PrevLogEntry: f.u64(),
-		PrevLogTerm: f.u64(), LeaderCommitIndex: f.u64()}
-	n := int(f.u32())
-	if f.err == nil && n != len(f.b)/raftEntryFixed {
-		f.err = fmt.Errorf("%w: %d entries in %d bytes", errProtocol, n, len(f.b))
+func (d *raftDecoder) appendEntries() (*raft.AppendEntriesRequest, [][2]uint32) {
+	a := &raft.AppendEntriesRequest{RPCHeader: d.header(), Term: d.u64(), PrevLogEntry: d.u64(),
+		PrevLogTerm: d.u64(), LeaderCommitIndex: d.u64()}
+	n := int(d.u32())
+	if d.err == nil && n != len(d.b)/raftEntryFixed {
+		d.err = fmt.Errorf("%w: %d entries in %d bytes", errProtocol, n, len(d.b))
 	}
-	if f.err != nil || n == 0 {
+	if d.err != nil || n == 0 {
 		return a, nil
 	}
 	a.Entries = make([]*raft.Log, n)
 	logs, sizes := make([]raft.Log, n), make([][2]uint32, n)
 	for i := range logs {
 		l := &logs[i]
-		l.Index, l.Term, l.Type = f.u64(), f.u64(), raft.LogType(f.u8())
-		if at := int64(f.u64()); at != 0 {
+		l.Index, l.Term, l.Type = d.u64(), d.u64(), raft.LogType(d.u8())
+		if at := int64(d.u64()); at != 0 {
 			l.AppendedAt = time.Unix(0, at)
 		}
-		sizes[i] = [2]uint32{f.u32(), f.u32()}
-		if max(sizes[i][0], sizes[i][1]) > maxRaftEntry && f.err == nil {
-			f.err = fmt.Errorf("%w: entry %d has %d and %d bytes", errProtocol, l.Index, sizes[i][0], sizes[i][1])
+		sizes[i] = [2]uint32{d.u32(), d.u32()}
+		if max(sizes[i][0], sizes[i][1]) > maxRaftEntry && d.err == nil {
+			d.err = fmt.Errorf("%w: entry %d has %d and %d bytes", errProtocol, l.Index, sizes[i][0], sizes[i][1])
 		}
 		a.Entries[i] = l
 	}

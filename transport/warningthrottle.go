@@ -32,35 +32,35 @@ func newWarningThrottle() *warningThrottle {
 }
 
 // problem notes the reason of a failure and reports whether it is new.
-func (q *warningThrottle) problem(key warningKey, reason string) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if last, ok := q.last[key]; ok && last == reason {
+func (t *warningThrottle) problem(key warningKey, reason string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if last, ok := t.last[key]; ok && last == reason {
 		return false
 	}
-	q.last[key] = reason
+	t.last[key] = reason
 	return true
 }
 
 // recovered notes a success and reports whether there was a problem before it.
-func (q *warningThrottle) recovered(key warningKey) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	_, hadProblem := q.last[key]
-	delete(q.last, key)
+func (t *warningThrottle) recovered(key warningKey) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, hadProblem := t.last[key]
+	delete(t.last, key)
 	return hadProblem
 }
 
 // unknownPeer reports whether to log an unknown peer, and how many were not logged before it.
-func (q *warningThrottle) unknownPeer(now time.Time) (bool, int) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.lastUnknownPeer.IsZero() && now.Sub(q.lastUnknownPeer) < unknownPeerEvery {
-		q.withheld++
+func (t *warningThrottle) unknownPeer(now time.Time) (bool, int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.lastUnknownPeer.IsZero() && now.Sub(t.lastUnknownPeer) < unknownPeerEvery {
+		t.withheld++
 		return false, 0
 	}
-	n := q.withheld
-	q.lastUnknownPeer, q.withheld = now, 0
+	n := t.withheld
+	t.lastUnknownPeer, t.withheld = now, 0
 	return true, n
 }
 

@@ -25,21 +25,21 @@ type stagedOffset struct {
 }
 
 // Add lets the transaction stage offsets of a consumer group.
-func (t *Staging) Add(group string) {
-	if *t == nil {
-		*t = make(Staging)
+func (s *Staging) Add(group string) {
+	if *s == nil {
+		*s = make(Staging)
 	}
-	if !t.Has(group) {
-		(*t)[group] = make(map[partlog.TP]*stagedOffset)
+	if !s.Has(group) {
+		(*s)[group] = make(map[partlog.TP]*stagedOffset)
 	}
 }
 
 // Has reports whether a consumer group was added.
-func (t Staging) Has(group string) bool { return t[group] != nil }
+func (s Staging) Has(group string) bool { return s[group] != nil }
 
 // Size estimates the bytes that a transaction's groups and offsets take.
-func (t Staging) Size() (n int) {
-	for group, staged := range t {
+func (s Staging) Size() (n int) {
+	for group, staged := range s {
 		n += groupBytes + len(group)
 		for _, o := range staged {
 			n += 128 + len(o.Metadata)
@@ -49,8 +49,8 @@ func (t Staging) Size() (n int) {
 }
 
 // LacksOffsets reports whether a consumer group was added, and has no staged offsets.
-func (t Staging) LacksOffsets() bool {
-	for _, staged := range t {
+func (s Staging) LacksOffsets() bool {
+	for _, staged := range s {
 		if len(staged) == 0 {
 			return true
 		}

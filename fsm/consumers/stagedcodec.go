@@ -16,10 +16,10 @@ import (
 //	  partition, offset and metadata, order, and leader epoch as in offsetscodec.go
 
 // AppendTo encodes what a transaction has staged.
-func (t Staging) AppendTo(b []byte, env Env) []byte {
-	b = codec.AppendNumbers(b, int64(len(t)))
-	for _, group := range slices.Sorted(maps.Keys(t)) {
-		offsets := t[group]
+func (s Staging) AppendTo(b []byte, env Env) []byte {
+	b = codec.AppendNumbers(b, int64(len(s)))
+	for _, group := range slices.Sorted(maps.Keys(s)) {
+		offsets := s[group]
 		b = codec.AppendNumbers(codec.AppendString(b, group), int64(len(offsets)))
 		for _, tp := range slices.SortedFunc(maps.Keys(offsets), partlog.TP.Compare) {
 			o := offsets[tp]

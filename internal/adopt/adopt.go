@@ -65,21 +65,21 @@ type ForeignReport struct {
 }
 
 // Foreign lists the foreign topics of all brokers. Any goroutine.
-func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
-	if c.brokers == nil {
+func (a *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
+	if a.brokers == nil {
 		return nil, ErrNothingForeign
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	return c.report(c.brokers.byNode(ctx, "")), nil
+	return a.report(a.brokers.byNode(ctx, "")), nil
 }
 
-func (c *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
+func (a *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
 	out := &ForeignReport{Topics: CompareForeign(byNode), Silent: silent}
 	for i := range out.Topics {
-		if f := &out.Topics[i]; c.node.TopicNamed(f.Name) != nil {
+		if f := &out.Topics[i]; a.node.TopicNamed(f.Name) != nil {
 			f.State = CopyAside
-		} else if f.State != CopyRestoring && f.State != CopyUnfinished && mayBeDeleted(c.node, f.Name) {
+		} else if f.State != CopyRestoring && f.State != CopyUnfinished && mayBeDeleted(a.node, f.Name) {
 			f.State = CopyDeleted
 		}
 	}

@@ -95,33 +95,33 @@ type Adopter struct {
 // New returns an Adopter that does nothing by itself until Open. It registers its peer
 // calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions Transactions, brokers *BrokerTopics) *Adopter {
-	c := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
-	c.takenOver = make(chan struct{})
+	adopter := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
+	adopter.takenOver = make(chan struct{})
 	if brokers != nil {
-		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, c.Adopt
+		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, adopter.Adopt
 		brokers.ignored = cfg.Ignored
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodLeave, c.handleLeave)
-	return c
+	adopter.ctx, adopter.cancel = context.WithCancel(context.Background())
+	n.Handle(transport.MethodLeave, adopter.handleLeave)
+	return adopter
 }
 
 // Open starts to look for foreign topics.
-func (c *Adopter) Open() {
-	if c.brokers == nil {
-		close(c.takenOver)
+func (a *Adopter) Open() {
+	if a.brokers == nil {
+		close(a.takenOver)
 		return
 	}
-	c.wg.Go(func() {
-		c.takeOver(c.ctx)
-		close(c.takenOver)
-		c.adoptLoop(c.ctx)
+	a.wg.Go(func() {
+		a.takeOver(a.ctx)
+		close(a.takenOver)
+		a.adoptLoop(a.ctx)
 	})
 }
 
 // Close returns when all goroutines have ended.
-func (c *Adopter) Close() {
-	c.cancel()
-	c.wg.Wait()
+func (a *Adopter) Close() {
+	a.cancel()
+	a.wg.Wait()
 }

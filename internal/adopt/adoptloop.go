@@ -18,36 +18,36 @@ const (
 
 // adoptLoop logs the local broker's foreign topics (those from before Lockstep) once. On the catalog's leader it also lists all
 // brokers' topics, and with AutoAdopt adopts those whose copies do not conflict.
-func (c *Adopter) adoptLoop(ctx context.Context) {
-	every := cmp.Or(c.cfg.AdoptEvery, adoptEvery)
+func (a *Adopter) adoptLoop(ctx context.Context) {
+	every := cmp.Or(a.cfg.AdoptEvery, adoptEvery)
 	warned, done, last := false, false, time.Now()
-	auto := &autoAdopt{c: c, retryAt: make(map[string]time.Time)}
-	lister := &topicLister{c: c}
+	auto := &autoAdopt{adopter: a, retryAt: make(map[string]time.Time)}
+	lister := &topicLister{adopter: a}
 	for pause := time.Duration(0); watch.Pause(ctx, pause); {
-		_, awaited := topicListing(c.node)
+		_, awaited := topicListing(a.node)
 		round := time.Since(last) >= every
 		if pause = every; awaited {
 			pause = min(every, firstListingEvery)
-			c.takeOver(ctx) // resumes a takeover that was unfinished when other nodes joined
+			a.takeOver(ctx) // resumes a takeover that was unfinished when other nodes joined
 		}
 		if round {
 			last = time.Now()
-			done = done || c.cfg.Broker().Up && c.reportForeign(ctx, &warned)
+			done = done || a.cfg.Broker().Up && a.reportForeign(ctx, &warned)
 		}
-		if c.node.Catalog().Leading.Get() == nil {
+		if a.node.Catalog().Leading.Get() == nil {
 			auto.lastSeen, lister.at = nil, time.Time{} // stale by the time this node leads again
 			continue
 		}
-		adopts := c.cfg.AutoAdopt && round
-		if awaited && c.cfg.TakeOver != nil || !adopts && !lister.due() { // takeOver does the initial listing
+		adopts := a.cfg.AutoAdopt && round
+		if awaited && a.cfg.TakeOver != nil || !adopts && !lister.due() { // takeOver does the initial listing
 			continue
 		}
-		r, err := c.Foreign(ctx)
+		r, err := a.Foreign(ctx)
 		if err != nil {
 			continue
 		}
 		if err := lister.note(ctx, r); err != nil {
-			c.log.Debug("cannot note the topics that wait for adoption yet", "error", err)
+			a.log.Debug("cannot note the topics that wait for adoption yet", "error", err)
 		}
 		if adopts {
 			auto.adoptNext(ctx, r)
@@ -57,21 +57,21 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 
 // reportForeign announces which of the local broker's topics an earlier Lockstep cluster wrote, and warns once of foreign topics.
 // It returns false, to be called again, if the broker did not respond or still has topics of an earlier cluster.
-func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
+func (a *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	topics, err := c.brokers.foreign.Foreign(ctx)
+	topics, err := a.brokers.foreign.Foreign(ctx)
 	if err != nil {
 		return false
 	}
 	var names, former []string
 	for i := range topics {
 		t := &topics[i]
-		if c.node.TopicNamed(t.Name) != nil || c.brokers.restores(t.Name) || t.Unfinished {
+		if a.node.TopicNamed(t.Name) != nil || a.brokers.restores(t.Name) || t.Unfinished {
 			continue
 		}
 		names = append(names, t.Name)
-		ours, err := c.brokers.foreign.Former(ctx, t)
+		ours, err := a.brokers.foreign.Former(ctx, t)
 		if err != nil {
 			return false
 		}
@@ -79,9 +79,9 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 			former = append(former, t.Name)
 		}
 	}
-	c.view.SetFormerTopics(former)
+	a.view.SetFormerTopics(former)
 	if len(names) > 0 && !*warned {
-		c.log.Warn("the broker holds topics that are not lockstep's: clients do not see them until they are adopted; `lockstep adopt` lists them",
+		a.log.Warn("the broker holds topics that are not lockstep's: clients do not see them until they are adopted; `lockstep adopt` lists them",
 			"topics", len(names), "first", names[0])
 	}
 	*warned = true
@@ -90,7 +90,7 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 
 // autoAdopt adopts topics without an admin request. It belongs to adoptLoop's goroutine.
 type autoAdopt struct {
-	c        *Adopter
+	adopter  *Adopter
 	lastSeen map[string]ForeignTopic // topics by name
 	retryAt  map[string]time.Time    // when to try a topic again that could not be adopted
 }
@@ -109,9 +109,9 @@ func (a *autoAdopt) adoptNext(ctx context.Context, r *ForeignReport) {
 		if ctx.Err() != nil || t.State != CopySingle && t.State != CopySame && t.State != CopyEmpty || !t.unchanged(before[t.Name]) || time.Now().Before(a.retryAt[t.Name]) {
 			continue
 		}
-		if _, err := a.c.Adopt(ctx, AdoptRequest{Topic: t.Name, automatic: true}); err != nil && ctx.Err() == nil {
+		if _, err := a.adopter.Adopt(ctx, AdoptRequest{Topic: t.Name, automatic: true}); err != nil && ctx.Err() == nil {
 			a.retryAt[t.Name] = time.Now().Add(adoptBackoff)
-			a.c.log.Warn("a topic that brokers hold was not adopted", "topic", t.Name, "error", err)
+			a.adopter.log.Warn("a topic that brokers hold was not adopted", "topic", t.Name, "error", err)
 		}
 	}
 	maps.DeleteFunc(a.retryAt, func(name string, _ time.Time) bool { _, there := a.lastSeen[name]; return !there })

@@ -51,8 +51,8 @@ type AdoptResult struct {
 // Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker whose copy may be equal. It
 // returns when the topic's Raft groups have it; copying goes on afterwards. After an error the request can be repeated.
 // Any goroutine.
-func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, error) {
-	if c.brokers == nil {
+func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, error) {
+	if a.brokers == nil {
 		return nil, ErrNothingForeign
 	}
 	timeout := foreignTimeout
@@ -60,31 +60,31 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 		timeout = lookupTimeout
 	}
 	ask, cancel := context.WithTimeout(ctx, timeout)
-	byNode, silent := c.brokers.byNode(ask, o.Topic)
+	byNode, silent := a.brokers.byNode(ask, o.Topic)
 	cancel()
 	if why := restoreOf(byNode); why != "" {
 		return nil, fmt.Errorf("%w: %s", ErrNotAdoptable, why)
 	}
-	p := &adoptPlan{request: o, copies: worthAdopting(byNode), silent: silent, served: c.served()}
+	p := &adoptPlan{request: o, copies: worthAdopting(byNode), silent: silent, served: a.served()}
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
-	topic, err := c.readCopies(ctx, p)
+	topic, err := a.readCopies(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.refuseDeleted(ctx, o); err != nil {
+	if err := a.refuseDeleted(ctx, o); err != nil {
 		return nil, err
 	}
-	if err := p.decide(c.node.WithBroker(c.node.Catalog().Voters())); err != nil {
+	if err := p.decide(a.node.WithBroker(a.node.Catalog().Voters())); err != nil {
 		return nil, err
 	}
 	config, dropped := topicsettings.Adoptable(p.scan.ConfigToAdopt())
-	if err := c.checkTopicKnown(ctx, p.scan, config); err != nil {
+	if err := a.checkTopicKnown(ctx, p.scan, config); err != nil {
 		return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, err)
 	}
 	if o.AbortOpen && len(p.withOpen()) > 0 {
-		if err := c.abortOpen(ctx, p, topic); err != nil {
+		if err := a.abortOpen(ctx, p, topic); err != nil {
 			return nil, err
 		}
 	}
@@ -92,36 +92,36 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 		return nil, err
 	}
 	p.result.TopicID, p.result.Dropped = topic, dropped
-	return c.enter(ctx, p, config)
+	return a.enter(ctx, p, config)
 }
 
 // enter commits the plan to the catalog.
-func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
+func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
 	r := &p.result
-	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
+	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: a.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
-	if c.node.FeatureLevel() >= fsm.WitnessLevel {
+	if a.node.FeatureLevel() >= fsm.WitnessLevel {
 		command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
 	}
-	if err := c.addGroupConfigs(ctx, &command, p.scan.GroupConfigs); err != nil {
+	if err := a.addGroupConfigs(ctx, &command, p.scan.GroupConfigs); err != nil {
 		return nil, err
 	}
-	if err := c.submitAdoption(ctx, command); err != nil {
+	if err := a.submitAdoption(ctx, command); err != nil {
 		return nil, err
 	}
-	c.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,
+	a.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,
 		"holders", r.Sources, "kept-aside", r.Aside, "discarded", r.Discarded)
 	if len(r.Dropped) > 0 {
-		c.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
+		a.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
 	}
-	c.reportIgnored(p)
+	a.reportIgnored(p)
 	for _, d := range r.ShareDoubts {
-		c.log.Warn("the broker does not tell exactly where a share group stands", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
+		a.log.Warn("the broker does not tell exactly where a share group stands", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
 	}
-	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
+	err := a.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
 	// Producer state can be too large for the catalog. No client is accepted yet, so it can follow in separate entries.
-	if err == nil && c.brokers.tookOver && command.KnownAs != nil && !p.served {
-		err = c.adoptProducers(ctx, r.Topic, p.scan)
+	if err == nil && a.brokers.tookOver && command.KnownAs != nil && !p.served {
+		err = a.adoptProducers(ctx, r.Topic, p.scan)
 	}
 	return r, err
 }
@@ -202,7 +202,7 @@ func (p *adoptPlan) silence() string {
 }
 
 // compareCopies reads the source and every copy with the same offsets. The nodes in abort first abort open transactions.
-func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64, abort ...int32) error {
+func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64, abort ...int32) error {
 	var nodes []int32
 	for id, t := range p.copies {
 		if slices.Equal(t.Partitions, p.copies[p.source].Partitions) {
@@ -210,9 +210,9 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 		}
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return c.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
+		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source,
-			Ignored: id == p.source && c.asksForIgnored(p.request)})
+			Ignored: id == p.source && a.asksForIgnored(p.request)})
 	})
 	p.scan = contents[p.source]
 	switch err := errs[p.source]; {
@@ -235,14 +235,14 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 
 // checkTopicKnown refuses a topic whose settings or records an older build in the cluster would
 // not understand.
-func (c *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
-	if s.LogAppendTime && !c.view.AwaitFeatureLevel(ctx, 1) {
+func (a *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
+	if s.LogAppendTime && !a.view.AwaitFeatureLevel(ctx, 1) {
 		return fmt.Errorf("%w: its records have their broker's time (LogAppendTime), and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}
-	if (s.Transactions || s.Open != "") && !c.view.AwaitFeatureLevel(ctx, fsm.TransactionLevel) {
+	if (s.Transactions || s.Open != "") && !a.view.AwaitFeatureLevel(ctx, fsm.TransactionLevel) {
 		return fmt.Errorf("%w: it has records of transactions, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}
-	return c.requests.CheckSettingsKnown(ctx, nil, config)
+	return a.requests.CheckSettingsKnown(ctx, nil, config)
 }
 
 // sharedCopyID is the id that builds before 0.2.0 give every copy on a broker without topic ids. Discarding it would delete the

@@ -78,13 +78,13 @@ type scanQuery struct {
 }
 
 // handleScan reads a topic on the local broker, and sets Problem if the requesting build is too old to adopt it.
-func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
+func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
 	if q.AbortOpen {
-		if err := c.foreign.AbortOpen(ctx, q.Name); err != nil {
+		if err := b.foreign.AbortOpen(ctx, q.Name); err != nil {
 			return nil, err
 		}
 	}
-	content, err := c.foreign.Scan(ctx, q.Name, q.Topic)
+	content, err := b.foreign.Scan(ctx, q.Name, q.Topic)
 	switch {
 	case err != nil:
 	case !q.CopyIDs && foreigntopics.NamesNode(content.CopyID):
@@ -93,26 +93,26 @@ func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 		content.Problem = "has records of transactions: upgrade all nodes first"
 	case !q.Shares && slices.ContainsFunc(content.Offsets, func(o fsm.AdoptedOffset) bool { return o.Share }):
 		content.Problem = "is read by share groups: upgrade all nodes first"
-	case q.Senders && c.tookOver: // producer ids of different brokers collide, so only the founder's are kept
+	case q.Senders && b.tookOver: // producer ids of different brokers collide, so only the founder's are kept
 		content.KeepSenders()
 	}
 
-	if err == nil && q.Ignored && c.ignored != nil {
-		content.Ignored = c.ignored(ctx, q.Name)
+	if err == nil && q.Ignored && b.ignored != nil {
+		content.Ignored = b.ignored(ctx, q.Name)
 	}
 	return content, err
 }
 
 // localForeignTopics lists the foreign topics of the local broker, or the one with the given name.
-func (c *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]foreigntopics.ForeignTopic, error) {
+func (b *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]foreigntopics.ForeignTopic, error) {
 	if q.Name == "" {
-		all, err := c.foreign.Foreign(ctx)
-		return c.withRestoring(all), err
+		all, err := b.foreign.Foreign(ctx)
+		return b.withRestoring(all), err
 	}
-	if c.restores(q.Name) {
+	if b.restores(q.Name) {
 		return []foreigntopics.ForeignTopic{{Name: q.Name, Restoring: true}}, nil
 	}
-	t, err := c.foreign.Named(ctx, q.Name)
+	t, err := b.foreign.Named(ctx, q.Name)
 	switch {
 	case errors.Is(err, broker.ErrNoTopic), err == nil && t == nil:
 		return []foreigntopics.ForeignTopic{}, nil
@@ -124,8 +124,8 @@ func (c *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]f
 
 // byNode asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
 // does not wait for nodes that are down.
-func (c *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
-	return askBrokers(ctx, c, transport.MethodForeignTopics, scanQuery{Name: name}, c.localForeignTopics)
+func (b *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
+	return askBrokers(ctx, b, transport.MethodForeignTopics, scanQuery{Name: name}, b.localForeignTopics)
 }
 
 // askBrokers asks every node whose broker is up; for this node it calls here.
@@ -150,11 +150,11 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 }
 
 // scan reads a topic completely on a node's broker.
-func (c *BrokerTopics) scan(ctx context.Context, id int32, q scanQuery) (*foreigntopics.Content, error) {
-	if id == c.self {
-		return c.handleScan(ctx, q)
+func (b *BrokerTopics) scan(ctx context.Context, id int32, q scanQuery) (*foreigntopics.Content, error) {
+	if id == b.self {
+		return b.handleScan(ctx, q)
 	}
-	response, err := peercall.Ask[scanResponse](ctx, c.node, id, transport.MethodScanTopic, q)
+	response, err := peercall.Ask[scanResponse](ctx, b.node, id, transport.MethodScanTopic, q)
 	return response.content(), err
 }
 
@@ -165,26 +165,26 @@ type newTopic struct {
 	Config     map[string]string `json:"config,omitempty"`
 }
 
-func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreigntopics.Obstacle, error) {
-	return c.foreign.Judge(ctx, t.Name, t.Partitions, t.Config)
+func (b *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreigntopics.Obstacle, error) {
+	return b.foreign.Judge(ctx, t.Name, t.Partitions, t.Config)
 }
 
 // CheckName refuses a name under which a broker holds a topic, or may hold one.
-func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaError {
-	byNode, silent := c.byNode(ctx, name)
+func (b *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaError {
+	byNode, silent := b.byNode(ctx, name)
 	if why := restoreOf(byNode); why != "" {
 		return proxy.Errorf(kerr.TopicAlreadyExists, "%s", why)
 	}
 	var nodes []string
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
-		if len(byNode[id]) > 0 && c.blocksCreation(&byNode[id][0]) {
+		if len(byNode[id]) > 0 && b.blocksCreation(&byNode[id][0]) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}
 	}
 	if len(nodes) == 0 {
-		return c.refuseUntilListed(name, silent)
+		return b.refuseUntilListed(name, silent)
 	}
-	if wasDeleted(c.node, name) {
+	if wasDeleted(b.node, name) {
 		return proxy.Errorf(kerr.TopicAlreadyExists, "the broker of node %s still holds a topic %q, and one of that name was deleted: "+
 			"delete it directly on that broker, or bring it back with `lockstep adopt %s`", strings.Join(nodes, ", "), name, name)
 	}
@@ -193,8 +193,8 @@ func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 }
 
 // Obstacle returns why a broker permanently refuses a topic, nil if none does.
-func (c *BrokerTopics) Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError {
-	found, _ := askBrokers(ctx, c, transport.MethodCheckTopic, newTopic{spec.Name, spec.Partitions, spec.Config}, c.localObstacle)
+func (b *BrokerTopics) Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError {
+	found, _ := askBrokers(ctx, b, transport.MethodCheckTopic, newTopic{spec.Name, spec.Partitions, spec.Config}, b.localObstacle)
 	for _, id := range slices.Sorted(maps.Keys(found)) {
 		o := found[id]
 		if o == nil {

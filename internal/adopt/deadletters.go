@@ -10,9 +10,9 @@ import (
 )
 
 // checkDeadLettersKnown refuses share groups whose rejected records an older node would drop without a dead letter.
-func (c *Adopter) checkDeadLettersKnown(ctx context.Context, configs []consumers.GroupConfig) error {
+func (a *Adopter) checkDeadLettersKnown(ctx context.Context, configs []consumers.GroupConfig) error {
 	for _, config := range configs {
-		if config.Set[groupconfig.DeadLetterTopic] != "" && !c.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel) {
+		if config.Set[groupconfig.DeadLetterTopic] != "" && !a.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel) {
 			return fmt.Errorf("%w: share group %.100q has a dead-letter topic, and not every node runs a build that writes to it; upgrade the others first",
 				ErrNotAdoptable, config.Group)
 		}
@@ -21,8 +21,8 @@ func (c *Adopter) checkDeadLettersKnown(ctx context.Context, configs []consumers
 }
 
 // checkDeadLettersWritten keeps a cluster from leaving while dead letters are due. No broker can be told of them.
-func (c *Adopter) checkDeadLettersWritten() (err error) {
-	for _, g := range c.node.Groups() {
+func (a *Adopter) checkDeadLettersWritten() (err error) {
+	for _, g := range a.node.Groups() {
 		g.Read(func(s *fsm.Group) {
 			for k, q := range s.SharePartitions.All() {
 				if len(q.DeadLetters) > 0 && err == nil {

@@ -24,28 +24,28 @@ func mayBeDeleted(n *raftnode.Node, name string) (may bool) {
 
 // refuseDeleted rejects an automatic adoption that could resurrect a deleted topic. It runs after the topic id is reserved,
 // because a later creation and deletion would invalidate the reservation.
-func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptRequest) error {
+func (a *Adopter) refuseDeleted(ctx context.Context, o AdoptRequest) error {
 	if !o.automatic {
 		return nil
 	}
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+	if err := a.requests.CatalogCurrent(ctx); err != nil {
 		return err
 	}
-	if mayBeDeleted(c.node, o.Topic) {
+	if mayBeDeleted(a.node, o.Topic) {
 		return fmt.Errorf("%w: %w", ErrNotAdoptable, errMayBeDeleted)
 	}
 	return nil
 }
 
 // deletedWarnings warns of deleted topics that brokers still hold, and of the limit on remembered names.
-func (c *Adopter) deletedWarnings() (warnings []string) {
-	if names := c.deleted.Get(); len(names) > 0 {
+func (a *Adopter) deletedWarnings() (warnings []string) {
+	if names := a.deleted.Get(); len(names) > 0 {
 		warnings = append(warnings, fmt.Sprintf("brokers hold %d topics that may have been deleted, such as %s: `lockstep adopt` lists them; "+
 			"delete each directly on its broker, or bring it back with `lockstep adopt NAME`", len(names), names[0]))
 	}
 	var names int
-	c.node.Catalog().Read(func(g *fsm.Group) { names = g.Catalog.DeletedNames() })
-	if c.cfg.AutoAdopt && names >= warnAtDeletedNames {
+	a.node.Catalog().Read(func(g *fsm.Group) { names = g.Catalog.DeletedNames() })
+	if a.cfg.AutoAdopt && names >= warnAtDeletedNames {
 		warnings = append(warnings, fmt.Sprintf("the catalog has %d of at most %d names of deleted topics; from that limit on, "+
 			"topics on the brokers are adopted only by `lockstep adopt NAME`: set topics.adopt to ask", names, fsm.MaxDeletedNames))
 	}

@@ -27,12 +27,12 @@ func upgraded(n *raftnode.Node) (is bool) {
 }
 
 // AdoptEmpty implements requests.TopicChecker. A topic that can never be adopted is left to be replaced.
-func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error) {
-	if !upgraded(c.node) || mayBeDeleted(c.node, name) || c.node.TopicNamed(name) != nil {
+func (b *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error) {
+	if !upgraded(b.node) || mayBeDeleted(b.node, name) || b.node.TopicNamed(name) != nil {
 		return false, nil
 	}
 	ask, cancel := context.WithTimeout(ctx, emptyTimeout)
-	byNode, _ := c.byNode(ask, name)
+	byNode, _ := b.byNode(ask, name)
 	cancel()
 	copies := worthAdopting(byNode)
 	// On a broker without topic ids, the lookup itself may have auto-created it.
@@ -40,7 +40,7 @@ func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error
 	if len(copies) == 0 {
 		return false, nil
 	}
-	_, err := c.adopt(ctx, AdoptRequest{Topic: name, From: withMostPartitions(copies), automatic: true})
+	_, err := b.adopt(ctx, AdoptRequest{Topic: name, From: withMostPartitions(copies), automatic: true})
 	switch {
 	case err == nil:
 		return true, nil

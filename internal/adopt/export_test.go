@@ -8,8 +8,8 @@ import (
 
 // The tests that run whole nodes see this much of the inside.
 
-func (c *Adopter) CheckTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
-	return c.checkTopicKnown(ctx, s, config)
+func (a *Adopter) CheckTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
+	return a.checkTopicKnown(ctx, s, config)
 }
 
 // Automatic returns the order of an adoption that no operator has asked for.

@@ -20,11 +20,11 @@ const (
 )
 
 // MayEnter returns an error if the cluster cannot import that many committed offsets with one topic. Any goroutine.
-func (c *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error {
-	if c.node.FeatureLevel() >= fsm.RestoreLevel {
+func (a *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error {
+	if a.node.FeatureLevel() >= fsm.RestoreLevel {
 		return nil
 	}
-	if text, _ := json.Marshal(offsets); len(text) > oneEntryBytes && !c.view.AwaitFeatureLevel(ctx, fsm.RestoreLevel) { // numbers and bytes always marshal
+	if text, _ := json.Marshal(offsets); len(text) > oneEntryBytes && !a.view.AwaitFeatureLevel(ctx, fsm.RestoreLevel) { // numbers and bytes always marshal
 		return fmt.Errorf("its %d committed offsets do not fit one Raft entry, and not every node runs a build that takes them in parts; upgrade the others first", len(offsets))
 	}
 	return nil
@@ -32,34 +32,34 @@ func (c *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) err
 
 // submitAdoption enters a topic in the catalog (the replicated metadata). Large sets of offsets are sent first, in parts. After
 // an error, the next reservation of a topic id discards the parts.
-func (c *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
-	if err := c.checkDeadLettersKnown(ctx, command.GroupConfigs); err != nil {
+func (a *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
+	if err := a.checkDeadLettersKnown(ctx, command.GroupConfigs); err != nil {
 		return err
 	}
-	if err := c.MayEnter(ctx, command.Offsets); err != nil {
+	if err := a.MayEnter(ctx, command.Offsets); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAdoptable, err)
 	}
-	if c.node.FeatureLevel() >= fsm.RestoreLevel {
+	if a.node.FeatureLevel() >= fsm.RestoreLevel {
 		for _, part := range command.InParts(partBytes) {
-			if _, err := c.submit(ctx, fsm.KindAdoptGroups, part); err != nil {
+			if _, err := a.submit(ctx, fsm.KindAdoptGroups, part); err != nil {
 				return err
 			}
 		}
 	}
 
-	if !c.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
+	if !a.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
 		command.Factor = 0
 		command.Config = synonyms.ForKafka4(command.Config)
 	}
 
-	_, err := c.submit(ctx, fsm.KindAdoptTopic, command)
+	_, err := a.submit(ctx, fsm.KindAdoptTopic, command)
 	return err
 }
 
-func (c *Adopter) submit(ctx context.Context, kind fsm.Kind, body any) (fsm.Result, error) {
+func (a *Adopter) submit(ctx context.Context, kind fsm.Kind, body any) (fsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	return c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	return a.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 }
 
 // scanResponse is a Content sent to a peer. On request the offsets are encoded in ByGroup, which takes a quarter of the bytes.
@@ -68,8 +68,8 @@ type scanResponse struct {
 	ByGroup []fsm.GroupOffsets `json:"offsets_by_group,omitempty"`
 }
 
-func (c *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanResponse, error) {
-	content, err := c.handleScan(ctx, q)
+func (b *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanResponse, error) {
+	content, err := b.handleScan(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -88,16 +88,16 @@ func (c *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanRes
 		a.Offsets = nil
 	}
 	if text, _ := json.Marshal(a); len(text) > transport.MaxMessage { // plain data always marshals
-		return nil, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", c.self)
+		return nil, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", b.self)
 	}
 	return a, nil
 }
 
-func (a *scanResponse) content() *foreigntopics.Content {
-	for _, g := range a.ByGroup {
+func (r *scanResponse) content() *foreigntopics.Content {
+	for _, g := range r.ByGroup {
 		for _, o := range g.Offsets {
-			a.Offsets = append(a.Offsets, fsm.AdoptedOffset{Group: g.Group, Share: g.Share, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
+			r.Offsets = append(r.Offsets, fsm.AdoptedOffset{Group: g.Group, Share: g.Share, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
 		}
 	}
-	return &a.Content
+	return &r.Content
 }

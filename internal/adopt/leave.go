@@ -58,21 +58,21 @@ type LeaveReport struct {
 
 // Leave commits the offsets of all consumer groups to the brokers of all nodes, as the catalog
 // has them now. It may be called again. Any goroutine.
-func (c *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveReport {
+func (a *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveReport {
 	if o.EndTransactions {
-		if err := c.abortAll(ctx); err != nil {
-			return map[int32]LeaveReport{c.cfg.Self: {Error: err.Error()}}
+		if err := a.abortAll(ctx); err != nil {
+			return map[int32]LeaveReport{a.cfg.Self: {Error: err.Error()}}
 		}
 	}
-	announced := c.view.Announcements()
-	reports, errs := askEach(c.node.WithBroker(c.node.Peers()), func(id int32) (LeaveReport, error) {
+	announced := a.view.Announcements()
+	reports, errs := askEach(a.node.WithBroker(a.node.Peers()), func(id int32) (LeaveReport, error) {
 		switch {
-		case id == c.cfg.Self:
-			return c.leaveHere(ctx, o), nil
+		case id == a.cfg.Self:
+			return a.leaveHere(ctx, o), nil
 		case announced[id] == nil:
 			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
-		return c.leaveAt(ctx, id, announced[id].FeatureLevel, o)
+		return a.leaveAt(ctx, id, announced[id].FeatureLevel, o)
 	})
 	for id, err := range errs {
 		reports[id] = LeaveReport{Error: err.Error()}
@@ -80,54 +80,54 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	own := reports[c.cfg.Self]
+	own := reports[a.cfg.Self]
 	var err error
-	if own.Transactions, err = c.openTransactions(ctx); err != nil {
+	if own.Transactions, err = a.openTransactions(ctx); err != nil {
 		own.Error = cmp.Or(own.Error, err.Error())
 	}
-	reports[c.cfg.Self] = own
+	reports[a.cfg.Self] = own
 	return reports
 }
 
 // leaveAt waits for as long as the peer is connected, unless that is too old to time out by itself.
-func (c *Adopter) leaveAt(ctx context.Context, id int32, level int, o LeaveRequest) (LeaveReport, error) {
+func (a *Adopter) leaveAt(ctx context.Context, id int32, level int, o LeaveRequest) (LeaveReport, error) {
 	if level < ownTimeoutLevel {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, leaveTimeout)
 		defer cancel()
 	}
-	return peercall.Ask[LeaveReport](ctx, c.node, id, transport.MethodLeave, o)
+	return peercall.Ask[LeaveReport](ctx, a.node, id, transport.MethodLeave, o)
 }
 
 // handleLeave serves transport.MethodLeave. Builds without transactions send no request body.
-func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
+func (a *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 	if len(payload) == 0 {
 		payload = []byte("{}")
 	}
-	leave := func(ctx context.Context, o LeaveRequest) (LeaveReport, error) { return c.leaveHere(ctx, o), nil }
+	leave := func(ctx context.Context, o LeaveRequest) (LeaveReport, error) { return a.leaveHere(ctx, o), nil }
 	return peercall.Handler("the request to leave", leave)(ctx, from, payload)
 }
 
-func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
-	if err := c.checkDeadLettersWritten(); err != nil && !o.Backup {
+func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
+	if err := a.checkDeadLettersWritten(); err != nil && !o.Backup {
 		return LeaveReport{Error: err.Error()}
 	}
 
 	ctx, cancel := stall.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 
-	ended := c.handBackTransactions(ctx, o)
-	r, err := c.commitToBroker(ctx, o.Backup)
+	ended := a.handBackTransactions(ctx, o)
+	r, err := a.commitToBroker(ctx, o.Backup)
 	err = errors.Join(ended, err)
 	if !o.Backup {
-		err = errors.Join(err, c.awaitComplete(ctx))
+		err = errors.Join(err, a.awaitComplete(ctx))
 	}
-	if c.cfg.HandBackRetention != nil {
-		err = errors.Join(err, c.cfg.HandBackRetention(ctx))
+	if a.cfg.HandBackRetention != nil {
+		err = errors.Join(err, a.cfg.HandBackRetention(ctx))
 	}
-	if c.cfg.HandBackSettings != nil && !o.Backup {
-		busy, failed := c.cfg.HandBackSettings(ctx)
-		r.Busy, r.WithFillers, err = busy, c.cfg.WithFillers(), errors.Join(err, failed)
+	if a.cfg.HandBackSettings != nil && !o.Backup {
+		busy, failed := a.cfg.HandBackSettings(ctx)
+		r.Busy, r.WithFillers, err = busy, a.cfg.WithFillers(), errors.Join(err, failed)
 	}
 	if err != nil {
 		r.Error = err.Error()
@@ -137,19 +137,19 @@ func (c *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 
 // commitToBroker commits the catalog's offsets to the local broker. It skips groups with members, which will commit again. With
 // backup it skips only the groups that have members on the broker itself.
-func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveReport, err error) {
-	b := c.cfg.Offsets
+func (a *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveReport, err error) {
+	b := a.cfg.Offsets
 	if b == nil {
 		return r, errors.New("the broker has no consumer groups")
 	}
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+	if err := a.requests.CatalogCurrent(ctx); err != nil {
 		return r, fmt.Errorf("read the catalog: %w", err)
 	}
 	occupied, err := b.OccupiedGroups(ctx)
 	if err != nil {
 		return r, fmt.Errorf("ask the broker which consumer groups have members: %w", err)
 	}
-	all, members := c.committedOffsets()
+	all, members := a.committedOffsets()
 	if !backup {
 		occupied = append(occupied, members...)
 	}
@@ -169,16 +169,16 @@ func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveRepor
 		}
 		r.Groups, r.Missing, r.Offsets = r.Groups+1, r.Missing+missing, r.Offsets+len(all[group])-missing
 	}
-	c.log.Info("wrote the consumer groups' committed offsets to the broker", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
-	err = c.handBackShares(ctx, backup, &r)
+	a.log.Info("wrote the consumer groups' committed offsets to the broker", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
+	err = a.handBackShares(ctx, backup, &r)
 	return r, err
 }
 
 // committedOffsets returns the offsets in the catalog by consumer group, sorted by topic and
 // partition, and the consumer groups that have members there.
-func (c *Adopter) committedOffsets() (out map[string][]broker.TopicOffset, occupied []string) {
+func (a *Adopter) committedOffsets() (out map[string][]broker.TopicOffset, occupied []string) {
 	out = make(map[string][]broker.TopicOffset)
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	a.node.Catalog().Read(func(g *fsm.Group) {
 		for name, group := range g.Catalog.Consumers.Groups {
 			if group.HasMembers() {
 				occupied = append(occupied, name)
@@ -191,8 +191,8 @@ func (c *Adopter) committedOffsets() (out map[string][]broker.TopicOffset, occup
 		}
 	})
 	for _, offsets := range out {
-		slices.SortFunc(offsets, func(a, b broker.TopicOffset) int {
-			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		slices.SortFunc(offsets, func(x, y broker.TopicOffset) int {
+			return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 		})
 	}
 	return out, occupied

@@ -14,12 +14,12 @@ const recountEvery = 250 * time.Millisecond
 
 // awaitComplete fails unless the local broker's replicas are complete, or become so in a moment. Once the nodes have stopped,
 // nothing fills the broker any more.
-func (c *Adopter) awaitComplete(ctx context.Context) error {
+func (a *Adopter) awaitComplete(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fitness.MaxCompleteLag)
 	defer cancel()
 
 	for {
-		why := safety.Count(safety.Observe(c.node, c.view.Announcements(), true)).Lacks(c.cfg.Self)
+		why := safety.Count(safety.Observe(a.node, a.view.Announcements(), true)).Lacks(a.cfg.Self)
 		if why == "" {
 			return nil
 		}

@@ -32,14 +32,14 @@ type LeaveRequest struct {
 const markersTimeout = time.Minute
 
 // abortAll runs before the offsets are read, because a prepared transaction may commit some.
-func (c *Adopter) abortAll(ctx context.Context) error {
+func (a *Adopter) abortAll(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, markersTimeout)
 	defer cancel()
-	return c.transactions.AbortAll(ctx)
+	return a.transactions.AbortAll(ctx)
 }
 
-func (c *Adopter) openTransactions(ctx context.Context) (ids []string, err error) {
-	open, err := c.transactions.OpenTransactions(ctx)
+func (a *Adopter) openTransactions(ctx context.Context) (ids []string, err error) {
+	open, err := a.transactions.OpenTransactions(ctx)
 	for _, t := range open {
 		ids = append(ids, t.ID)
 	}
@@ -48,20 +48,20 @@ func (c *Adopter) openTransactions(ctx context.Context) (ids []string, err error
 
 // handBackTransactions lets the local broker manage transactions by itself, once it has all markers. It does nothing
 // while transactions are left open, which Leave reports.
-func (c *Adopter) handBackTransactions(ctx context.Context, o LeaveRequest) error {
-	if c.cfg.AwaitMarkers == nil || o.Backup && !o.EndTransactions {
+func (a *Adopter) handBackTransactions(ctx context.Context, o LeaveRequest) error {
+	if a.cfg.AwaitMarkers == nil || o.Backup && !o.EndTransactions {
 		return nil
 	}
 	if !o.EndTransactions {
-		if open, err := c.openTransactions(ctx); err != nil || len(open) > 0 {
+		if open, err := a.openTransactions(ctx); err != nil || len(open) > 0 {
 			return err
 		}
 	}
 
 	wait, cancel := context.WithTimeout(ctx, markersTimeout)
 	defer cancel()
-	if err := c.cfg.AwaitMarkers(wait); err != nil {
+	if err := a.cfg.AwaitMarkers(wait); err != nil {
 		return fmt.Errorf("wait for the markers (do producers still begin transactions?): %w", err)
 	}
-	return c.cfg.RestoreVerification(ctx)
+	return a.cfg.RestoreVerification(ctx)
 }

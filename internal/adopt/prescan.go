@@ -24,8 +24,8 @@ type PrescanFile interface {
 const progressEvery = 5 * time.Second
 
 // StorePrescan keeps what another machine has read of the broker's logs, for the takeover. Any goroutine.
-func (c *Adopter) StorePrescan(encoded []byte) error {
-	t := c.cfg.TakeOver
+func (a *Adopter) StorePrescan(encoded []byte) error {
+	t := a.cfg.TakeOver
 	if t == nil || t.Prescan == nil {
 		return errors.New("this node takes over no broker: topics.adopt is not all")
 	}
@@ -36,38 +36,38 @@ func (c *Adopter) StorePrescan(encoded []byte) error {
 }
 
 // loadPrescan never fails: the file only saves time.
-func (c *Adopter) loadPrescan() {
-	t := c.cfg.TakeOver
+func (a *Adopter) loadPrescan() {
+	t := a.cfg.TakeOver
 	if t.Prescan == nil {
 		return
 	}
 
 	switch err := t.PrescanFile.Load(t.Prescan); {
 	case errors.Is(err, fs.ErrNotExist):
-		c.log.Info("lockstep doctor has not read the topics before the restart; clients wait while every record is read")
+		a.log.Info("lockstep doctor has not read the topics before the restart; clients wait while every record is read")
 	case err != nil:
-		c.log.Warn("cannot use what lockstep doctor has read; clients wait while every record is read", "error", err)
+		a.log.Warn("cannot use what lockstep doctor has read; clients wait while every record is read", "error", err)
 	}
 }
 
 // dropPrescan returns how many bytes the takeover has read.
-func (c *Adopter) dropPrescan() int64 {
-	t := c.cfg.TakeOver
+func (a *Adopter) dropPrescan() int64 {
+	t := a.cfg.TakeOver
 	if t.Prescan == nil {
 		return 0
 	}
 
 	t.Prescan.Clear()
 	if err := t.PrescanFile.Remove(); err != nil { // a container mounts it read-only
-		c.log.Debug("what lockstep doctor has read is not removed", "error", err)
+		a.log.Debug("what lockstep doctor has read is not removed", "error", err)
 	}
 	return t.Prescan.BytesRead()
 }
 
 // reservation asks for the topic id under which a takeover continues to read a topic. again says that this id was in the way.
-func (c *Adopter) reservation(p *adoptPlan, again bool) fsm.ReserveTopic {
+func (a *Adopter) reservation(p *adoptPlan, again bool) fsm.ReserveTopic {
 	r, prescan := fsm.ReserveTopic{Name: p.request.Topic}, p.request.prescan
-	if prescan == nil || c.node.FeatureLevel() < fsm.ChosenTopicLevel {
+	if prescan == nil || a.node.FeatureLevel() < fsm.ChosenTopicLevel {
 		return r
 	}
 
@@ -79,15 +79,15 @@ func (c *Adopter) reservation(p *adoptPlan, again bool) fsm.ReserveTopic {
 }
 
 // logProgress returns when ctx ends.
-func (c *Adopter) logProgress(ctx context.Context) {
+func (a *Adopter) logProgress(ctx context.Context) {
 	for watch.Pause(ctx, progressEvery) {
-		c.log.Info("taking over from the broker; clients wait", "progress", c.takeOverProgress())
+		a.log.Info("taking over from the broker; clients wait", "progress", a.takeOverProgress())
 	}
 }
 
 // takeOverProgress says what the takeover does, and how long it will still read.
-func (c *Adopter) takeOverProgress() string {
-	step, prescan := c.progress.Get(), c.cfg.TakeOver.Prescan
+func (a *Adopter) takeOverProgress() string {
+	step, prescan := a.progress.Get(), a.cfg.TakeOver.Prescan
 	if prescan == nil {
 		return step
 	}

@@ -10,8 +10,8 @@ const (
 )
 
 // InitialRebalanceDelay returns how long an empty consumer group waits for more members. Any goroutine.
-func (c *Adopter) InitialRebalanceDelay(configured time.Duration, now time.Time) time.Duration {
-	if now.Before(c.rejoinUntil.Get()) {
+func (a *Adopter) InitialRebalanceDelay(configured time.Duration, now time.Time) time.Duration {
+	if now.Before(a.rejoinUntil.Get()) {
 		return min(configured, rejoinDelay)
 	}
 	return configured

@@ -55,21 +55,21 @@ type Restored struct {
 }
 
 // Restoring sets the names that this node restores. Any goroutine.
-func (c *Adopter) Restoring(names []string) {
-	c.brokers.restoring.Set(slices.Sorted(slices.Values(names)))
+func (a *Adopter) Restoring(names []string) {
+	a.brokers.restoring.Set(slices.Sorted(slices.Values(names)))
 }
 
 // restores reports whether this node restores a name. That ends when the catalog has it.
-func (c *BrokerTopics) restores(name string) bool {
-	_, found := slices.BinarySearch(c.restoring.Get(), name)
-	return found && c.node.TopicNamed(name) == nil
+func (b *BrokerTopics) restores(name string) bool {
+	_, found := slices.BinarySearch(b.restoring.Get(), name)
+	return found && b.node.TopicNamed(name) == nil
 }
 
 // withRestoring lists the names that this node restores, in place of what the broker has of them.
-func (c *BrokerTopics) withRestoring(topics []foreigntopics.ForeignTopic) []foreigntopics.ForeignTopic {
-	topics = slices.DeleteFunc(topics, func(t foreigntopics.ForeignTopic) bool { return c.restores(t.Name) })
-	for _, name := range c.restoring.Get() {
-		if c.restores(name) {
+func (b *BrokerTopics) withRestoring(topics []foreigntopics.ForeignTopic) []foreigntopics.ForeignTopic {
+	topics = slices.DeleteFunc(topics, func(t foreigntopics.ForeignTopic) bool { return b.restores(t.Name) })
+	for _, name := range b.restoring.Get() {
+		if b.restores(name) {
 			topics = append(topics, foreigntopics.ForeignTopic{Name: name, Restoring: true})
 		}
 	}
@@ -77,9 +77,9 @@ func (c *BrokerTopics) withRestoring(topics []foreigntopics.ForeignTopic) []fore
 }
 
 // anyRestores reports whether a running node has an unfinished restore, which lockstep status already shows.
-func (c *Adopter) anyRestores() bool {
-	for _, a := range c.view.Announcements() {
-		if a.Restore != nil {
+func (a *Adopter) anyRestores() bool {
+	for _, announced := range a.view.Announcements() {
+		if announced.Restore != nil {
 			return true
 		}
 	}
@@ -87,28 +87,28 @@ func (c *Adopter) anyRestores() bool {
 }
 
 // NameTaken reports whether the catalog has a topic of that name. Any goroutine.
-func (c *Adopter) NameTaken(name string) bool { return c.node.TopicNamed(name) != nil }
+func (a *Adopter) NameTaken(name string) bool { return a.node.TopicNamed(name) != nil }
 
 // Adopted reports whether the topic was imported from a broker's log, as a restored one is. Any goroutine.
-func (c *Adopter) Adopted(name string) bool {
-	t := c.node.TopicNamed(name)
+func (a *Adopter) Adopted(name string) bool {
+	t := a.node.TopicNamed(name)
 	return t != nil && t.Adopted != nil
 }
 
 // MayRestore returns why topics cannot be restored under these names. With onlyOnes no other topic may exist.
-func (c *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool) (err error) {
+func (a *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+	if err := a.requests.CatalogCurrent(ctx); err != nil {
 		return err
 	}
-	c.node.Catalog().Read(func(g *fsm.Group) { err = mayRestore(g.Catalog, names, onlyOnes) })
+	a.node.Catalog().Read(func(g *fsm.Group) { err = mayRestore(g.Catalog, names, onlyOnes) })
 	if err != nil {
 		return err
 	}
-	byNode, silent := c.brokers.byNode(ctx, "")
-	if why, down := silent[c.cfg.Self]; down {
-		return fmt.Errorf("node %d cannot restore, because %s: name another with --admin", c.cfg.Self, why)
+	byNode, silent := a.brokers.byNode(ctx, "")
+	if why, down := silent[a.cfg.Self]; down {
+		return fmt.Errorf("node %d cannot restore, because %s: name another with --admin", a.cfg.Self, why)
 	}
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
 		for _, t := range byNode[id] {
@@ -149,60 +149,60 @@ func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
 }
 
 // AwaitRestored records at once in the catalog that the names being restored await adoption. It also syncs the catalog.
-func (c *Adopter) AwaitRestored(ctx context.Context) error {
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+func (a *Adopter) AwaitRestored(ctx context.Context) error {
+	if err := a.requests.CatalogCurrent(ctx); err != nil {
 		return err
 	}
-	known, _ := topicListing(c.node)
-	waiting := boundedNames(slices.Concat(known.Waiting, slices.DeleteFunc(slices.Clone(c.brokers.restoring.Get()), c.NameTaken)))
+	known, _ := topicListing(a.node)
+	waiting := boundedNames(slices.Concat(known.Waiting, slices.DeleteFunc(slices.Clone(a.brokers.restoring.Get()), a.NameTaken)))
 	if slices.Equal(waiting, known.Waiting) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
+	_, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
 	return err
 }
 
 // Unadopted reports whether the local broker has a topic that is not the catalog's, and never was.
-func (c *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
-	t, err := c.brokers.foreign.Unbound(ctx, name)
+func (a *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
+	t, err := a.brokers.foreign.Unbound(ctx, name)
 	if errors.Is(err, broker.ErrNoTopic) || err == nil && t == nil {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	if err := c.voidAdoption(ctx, name); err != nil {
+	if err := a.voidAdoption(ctx, name); err != nil {
 		return false, err
 	}
 	// The broker's topic may be the cluster's all the same: the source of an adoption, or a new empty replica, not yet linked.
-	in := c.node.TopicNamed(name)
+	in := a.node.TopicNamed(name)
 	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsSource(in.Adopted, t.CopyID)), nil
 }
 
 // voidAdoption replaces a name's reservation, if it has one: an adoption whose response was lost could otherwise still
 // be committed. The catalog is current afterwards.
-func (c *Adopter) voidAdoption(ctx context.Context, name string) error {
+func (a *Adopter) voidAdoption(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	err, reserved := c.requests.CatalogCurrent(ctx), false
-	c.node.Catalog().Read(func(g *fsm.Group) { reserved = g.Catalog.Reserved(name) })
+	err, reserved := a.requests.CatalogCurrent(ctx), false
+	a.node.Catalog().Read(func(g *fsm.Group) { reserved = g.Catalog.Reserved(name) })
 	if err != nil || !reserved {
 		return err
 	}
-	if r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}); err != nil && r.Verdict != fsm.Rejected {
+	if r, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}); err != nil && r.Verdict != fsm.Rejected {
 		return err
 	}
-	return c.requests.CatalogCurrent(ctx)
+	return a.requests.CatalogCurrent(ctx)
 }
 
 // AdoptRestored enters a restored topic in the catalog, with its configs and offsets at once.
-func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
-	reserved, err := c.submit(ctx, fsm.KindReserveTopic, fsm.ReserveTopic{Name: t.Name})
+func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
+	reserved, err := a.submit(ctx, fsm.KindReserveTopic, fsm.ReserveTopic{Name: t.Name})
 	if err != nil {
 		return err
 	}
-	scan, err := c.brokers.foreign.ScanRestored(ctx, t.Name, reserved.Topic, t.Logs)
+	scan, err := a.brokers.foreign.ScanRestored(ctx, t.Name, reserved.Topic, t.Logs)
 	switch {
 	case err != nil:
 		return fmt.Errorf("read it from the broker: %w", err)
@@ -211,27 +211,27 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	case !slices.EqualFunc(scan.Partitions, t.Ends, func(p fsm.AdoptedPartition, end int64) bool { return p.End == end }):
 		return errors.New("the broker has lost some of what it was given") // the retry rewrites it
 	}
-	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
+	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: a.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
 	command.Factor = t.Factor
-	command.Adopted.Discard = c.unfinishedCopies(ctx, t.Name)
+	command.Adopted.Discard = a.unfinishedCopies(ctx, t.Name)
 	if t.Epochs != nil {
 		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
 	}
-	if err := c.submitAdoption(ctx, command); err != nil {
+	if err := a.submitAdoption(ctx, command); err != nil {
 		return err
 	}
-	c.log.Info("restored a topic", "topic", t.Name, "topic-id", reserved.Topic)
+	a.log.Info("restored a topic", "topic", t.Name, "topic-id", reserved.Topic)
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	return c.requests.AwaitPartitions(ctx, reserved.Topic, t.Name, len(t.Ends))
+	return a.requests.AwaitPartitions(ctx, reserved.Topic, t.Name, len(t.Ends))
 }
 
 // unfinishedCopies returns the ids of what earlier restores of a name have left on other brokers.
-func (c *Adopter) unfinishedCopies(ctx context.Context, name string) (ids []string) {
+func (a *Adopter) unfinishedCopies(ctx context.Context, name string) (ids []string) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	byNode, _ := c.brokers.byNode(ctx, name) // an unreachable broker keeps its partial topic
+	byNode, _ := a.brokers.byNode(ctx, name) // an unreachable broker keeps its partial topic
 	for _, topics := range byNode {
 		if len(topics) > 0 && topics[0].Unfinished && topics[0].CopyID != "" {
 			ids = append(ids, topics[0].CopyID)

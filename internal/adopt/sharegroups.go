@@ -25,10 +25,10 @@ type ShareBroker interface {
 }
 
 // handBackShares writes the group configs and share group offsets to the local broker. The caller has synced the catalog.
-func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveReport) error {
+func (a *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveReport) error {
 	var configs map[string]map[string]string
 	occupied, ours := make(map[string]bool), make(map[string]bool)
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	a.node.Catalog().Read(func(g *fsm.Group) {
 		configs = maps.Clone(g.Catalog.Consumers.Configs)
 		for name, group := range g.Catalog.Consumers.Groups {
 			if group.Of() != consumers.OfConsumerGroup { // a consumer group's configs may never have been imported
@@ -42,7 +42,7 @@ func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 	if len(configs)+len(ours) == 0 {
 		return nil
 	}
-	before, err := c.cfg.Shares.GroupConfigs(ctx)
+	before, err := a.cfg.Shares.GroupConfigs(ctx)
 	for name := range before {
 		if ours[name] && configs[name] == nil { // deleted in the cluster since the import
 			configs[name] = map[string]string{}
@@ -61,21 +61,21 @@ func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 		}
 	}
 	for name, config := range configs {
-		note(name, c.cfg.Shares.ReplaceGroupConfig(ctx, name, config))
+		note(name, a.cfg.Shares.ReplaceGroupConfig(ctx, name, config))
 	}
 	for _, name := range slices.Sorted(maps.Keys(occupied)) {
 		if occupied[name] {
 			note(name, broker.ErrGroupOccupied)
 		} else {
-			note(name, c.handBackShareOffsets(ctx, name, r))
+			note(name, a.handBackShareOffsets(ctx, name, r))
 		}
 	}
 	r.Unsupported = slices.Compact(slices.Sorted(slices.Values(r.Unsupported)))
 	return err
 }
 
-func (c *Adopter) handBackShareOffsets(ctx context.Context, name string, r *LeaveReport) error {
-	positions, err := c.cfg.SharePositions(ctx, name)
+func (a *Adopter) handBackShareOffsets(ctx context.Context, name string, r *LeaveReport) error {
+	positions, err := a.cfg.SharePositions(ctx, name)
 	if err != nil {
 		return fmt.Errorf("read the offsets of share group %q: %w", name, err)
 	}
@@ -84,7 +84,7 @@ func (c *Adopter) handBackShareOffsets(ctx context.Context, name string, r *Leav
 	for _, p := range positions {
 		offsets, again = append(offsets, broker.TopicOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Start}), again+p.Done
 	}
-	missing, err := c.cfg.Shares.AlterShareOffsets(ctx, name, offsets)
+	missing, err := a.cfg.Shares.AlterShareOffsets(ctx, name, offsets)
 	if err == nil {
 		r.Groups, r.Offsets, r.Missing, r.Again = r.Groups+1, r.Offsets+len(offsets)-missing, r.Missing+missing, r.Again+again
 	}
@@ -93,18 +93,18 @@ func (c *Adopter) handBackShareOffsets(ctx context.Context, name string, r *Leav
 
 // addGroupConfigs adds the configs of the groups that read the topic. The cluster's first topic imports all group configs; later
 // ones do not, which would resurrect deleted ones.
-func (c *Adopter) addGroupConfigs(ctx context.Context, command *fsm.AdoptTopic, all []consumers.GroupConfig) error {
+func (a *Adopter) addGroupConfigs(ctx context.Context, command *fsm.AdoptTopic, all []consumers.GroupConfig) error {
 	first, shares, reads := false, false, make(map[string]bool)
 	for _, o := range command.Offsets {
 		reads[string(o.Group)], shares = true, shares || o.Share
 	}
-	if (shares || len(all) > 0) && !c.view.AwaitFeatureLevel(ctx, fsm.ShareLevel) {
+	if (shares || len(all) > 0) && !a.view.AwaitFeatureLevel(ctx, fsm.ShareLevel) {
 		if shares {
 			return fmt.Errorf("%w: share groups read it, and not every node runs a build that has them; upgrade the others first", ErrNotAdoptable)
 		}
 		return nil
 	}
-	c.node.Catalog().Read(func(g *fsm.Group) { first = len(g.Catalog.Topics) == 0 })
+	a.node.Catalog().Read(func(g *fsm.Group) { first = len(g.Catalog.Topics) == 0 })
 	command.GroupConfigs = slices.DeleteFunc(slices.Clone(all), func(config consumers.GroupConfig) bool { return !first && !reads[string(config.Group)] })
 	return nil
 }

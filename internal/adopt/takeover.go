@@ -61,113 +61,113 @@ const (
 )
 
 // AwaitTakeOver returns when clients may be accepted. Any goroutine.
-func (c *Adopter) AwaitTakeOver(ctx context.Context) {
+func (a *Adopter) AwaitTakeOver(ctx context.Context) {
 	select {
-	case <-c.takenOver:
+	case <-a.takenOver:
 	case <-ctx.Done():
 	}
 }
 
 // mustTakeOver reports whether the takeover is pending. While the catalog is still unread, only a single node assumes so.
-func (c *Adopter) mustTakeOver() bool {
+func (a *Adopter) mustTakeOver() bool {
 	unlisted := false
-	c.node.Catalog().Read(func(g *fsm.Group) { unlisted = g.Catalog.BrokersUnasked() })
-	return unlisted && (len(c.node.Catalog().Servers()) <= 1 || c.node.FeatureLevel() > 0)
+	a.node.Catalog().Read(func(g *fsm.Group) { unlisted = g.Catalog.BrokersUnasked() })
+	return unlisted && (len(a.node.Catalog().Servers()) <= 1 || a.node.FeatureLevel() > 0)
 }
 
 // served reports whether clients may be connected, so that a topic can get batches as soon as it is adopted.
-func (c *Adopter) served() (yes bool) {
-	c.node.Catalog().Read(func(g *fsm.Group) {
-		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Adoption.Done || watch.Closed(c.takenOver))
+func (a *Adopter) served() (yes bool) {
+	a.node.Catalog().Read(func(g *fsm.Group) {
+		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Adoption.Done || watch.Closed(a.takenOver))
 	})
 	return yes
 }
 
 // takeOver returns when the catalog has its initial topic listing.
-func (c *Adopter) takeOver(ctx context.Context) {
-	if t := c.cfg.TakeOver; t == nil || !t.Founder {
+func (a *Adopter) takeOver(ctx context.Context) {
+	if t := a.cfg.TakeOver; t == nil || !t.Founder {
 		return
 	}
 	var began time.Time
-	for logged := ""; c.mustTakeOver(); {
-		err := c.mayTakeOver(ctx)
-		if err == nil && c.mustTakeOver() {
+	for logged := ""; a.mustTakeOver(); {
+		err := a.mayTakeOver(ctx)
+		if err == nil && a.mustTakeOver() {
 			if began.IsZero() {
 				began = time.Now()
-				c.loadPrescan()
+				a.loadPrescan()
 			}
-			if err = c.takeEverything(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
+			if err = a.takeEverything(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
 				logged = err.Error()
-				c.log.Warn("cannot take over from the broker yet; clients wait", "error", err)
+				a.log.Warn("cannot take over from the broker yet; clients wait", "error", err)
 			}
 		}
 		if err != nil {
-			c.progress.Set(err.Error())
+			a.progress.Set(err.Error())
 			if !watch.Pause(ctx, firstListingEvery) {
 				return
 			}
 		}
 	}
 	if !began.IsZero() {
-		read := c.dropPrescan()
-		c.awaitLeaders(ctx)
-		c.rejoinUntil.Set(time.Now().Add(rejoinWithin))
-		c.log.Info("took over from the broker; clients are served", "took", time.Since(began).Round(time.Millisecond).String(), "read-bytes", read)
+		read := a.dropPrescan()
+		a.awaitLeaders(ctx)
+		a.rejoinUntil.Set(time.Now().Add(rejoinWithin))
+		a.log.Info("took over from the broker; clients are served", "took", time.Since(began).Round(time.Millisecond).String(), "read-bytes", read)
 	}
 }
 
-func (c *Adopter) mayTakeOver(ctx context.Context) error {
-	switch a := c.view.Announcements()[c.cfg.Self]; {
-	case a == nil || !a.Broker.Up:
+func (a *Adopter) mayTakeOver(ctx context.Context) error {
+	switch own := a.view.Announcements()[a.cfg.Self]; {
+	case own == nil || !own.Broker.Up:
 		return errors.New("the broker does not respond yet")
-	case c.node.FeatureLevel() < fsm.WitnessLevel:
+	case a.node.FeatureLevel() < fsm.WitnessLevel:
 		return errors.New("the cluster has not begun yet")
 	}
-	return c.requests.CatalogCurrent(ctx)
+	return a.requests.CatalogCurrent(ctx)
 }
 
-func (c *Adopter) takeEverything(ctx context.Context) error {
+func (a *Adopter) takeEverything(ctx context.Context) error {
 	logging, stop := context.WithCancel(ctx)
 	defer stop()
-	c.wg.Go(func() { c.logProgress(logging) })
+	a.wg.Go(func() { a.logProgress(logging) })
 
-	c.progress.Set("it reads ACLs, quotas and transactions")
+	a.progress.Set("it reads ACLs, quotas and transactions")
 	// First, because a default quota would throttle the node's reads until it has its own quota.
 	access, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	if err := c.cfg.TakeOver.Access(access); isPermanent(err) {
-		c.log.Error("the broker's ACLs or quotas were not adopted", "error", err)
-		c.unadoptedACLs.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
+	if err := a.cfg.TakeOver.Access(access); isPermanent(err) {
+		a.log.Error("the broker's ACLs or quotas were not adopted", "error", err)
+		a.unadoptedACLs.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
 	} else if err != nil {
 		return fmt.Errorf("adopt ACLs and quotas: %w", err)
 	}
 	// Before the abort, which bumps the producer epochs.
-	if err := c.takeTransactionalIDs(ctx); isPermanent(err) {
-		c.log.Error("the broker's transactional ids were not adopted", "error", err, "next", "start the transactional producers again")
+	if err := a.takeTransactionalIDs(ctx); isPermanent(err) {
+		a.log.Error("the broker's transactional ids were not adopted", "error", err, "next", "start the transactional producers again")
 	} else if err != nil {
 		return fmt.Errorf("adopt transactional ids: %w", err)
 	}
-	done, err := c.cfg.TakeOver.Broker.AbortAndReadOffsets(ctx)
+	done, err := a.cfg.TakeOver.Broker.AbortAndReadOffsets(ctx)
 	if err == nil {
 		defer done()
 	} else if !isPermanent(err) { // permanent errors are reported for each topic
 		return err
 	}
 	var whole sync.Map // the names of the topics that are adopted with their producers
-	if err := c.takeTopics(ctx, &whole); err != nil {
+	if err := a.takeTopics(ctx, &whole); err != nil {
 		return err
 	}
-	if err := c.resumeProducers(ctx, &whole); err != nil {
+	if err := a.resumeProducers(ctx, &whole); err != nil {
 		return err
 	}
-	left, err := c.brokers.foreign.Foreign(ctx) // the brokers of nodes that join are listed later
+	left, err := a.brokers.foreign.Foreign(ctx) // the brokers of nodes that join are listed later
 	if err != nil {
 		return fmt.Errorf("list the broker's topics: %w", err)
 	}
-	if err := (&topicLister{c: c}).note(ctx, c.report(map[int32][]foreigntopics.ForeignTopic{c.cfg.Self: left}, nil)); err != nil {
+	if err := (&topicLister{adopter: a}).note(ctx, a.report(map[int32][]foreigntopics.ForeignTopic{a.cfg.Self: left}, nil)); err != nil {
 		return err
 	}
-	return c.requests.CatalogCurrent(ctx)
+	return a.requests.CatalogCurrent(ctx)
 }
 
 // isPermanent reports whether another attempt would fail in the same way.
@@ -177,14 +177,14 @@ func isPermanent(err error) bool {
 	return broker.IsPermanent(err) || errors.Is(err, ErrNotAdoptable) || errors.Is(err, ErrConflict) || refused && !kerr.IsRetriable(kerr.ErrorForCode(refusal.Code))
 }
 
-func (c *Adopter) takeTransactionalIDs(ctx context.Context) error {
-	ids, err := c.cfg.TakeOver.Broker.TransactionalIDs(ctx)
+func (a *Adopter) takeTransactionalIDs(ctx context.Context) error {
+	ids, err := a.cfg.TakeOver.Broker.TransactionalIDs(ctx)
 	if err != nil {
 		return err
 	}
 	for some := range slices.Chunk(ids, idsAtOnce) {
-		command := txnids.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(c.cfg.TakeOver.MaxIDs)}
-		if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, command); err != nil {
+		command := txnids.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(a.cfg.TakeOver.MaxIDs)}
+		if _, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, command); err != nil {
 			return err
 		}
 	}
@@ -192,40 +192,40 @@ func (c *Adopter) takeTransactionalIDs(ctx context.Context) error {
 }
 
 // takeTopics adopts all that can be adopted. It fails if the broker goes down.
-func (c *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
-	topics, err := c.brokers.foreign.Foreign(ctx)
+func (a *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
+	topics, err := a.brokers.foreign.Foreign(ctx)
 	if err != nil {
 		return fmt.Errorf("list the broker's topics: %w", err)
 	}
-	if p := c.cfg.TakeOver.Prescan; p != nil {
+	if p := a.cfg.TakeOver.Prescan; p != nil {
 		p.Begin(ctx, topics)
 	}
 
 	var all errgroup.Group
 	var adopted atomic.Int32
 	all.SetLimit(topicsAtOnce)
-	c.progress.Set(fmt.Sprintf("it reads %d topics", len(topics)))
+	a.progress.Set(fmt.Sprintf("it reads %d topics", len(topics)))
 	for _, t := range topics {
 		all.Go(func() error {
-			err := c.takeTopic(ctx, t.Name, whole)
-			c.progress.Set(fmt.Sprintf("it has read %d of %d topics", adopted.Add(1), len(topics)))
+			err := a.takeTopic(ctx, t.Name, whole)
+			a.progress.Set(fmt.Sprintf("it has read %d of %d topics", adopted.Add(1), len(topics)))
 			return err
 		})
 	}
 	return all.Wait()
 }
 
-func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
-	for attempt := 1; c.node.TopicNamed(name) == nil; attempt++ {
-		_, err := c.Adopt(ctx, AdoptRequest{Topic: name, From: c.cfg.Self, AbortOpen: true, prescan: c.cfg.TakeOver.Prescan})
+func (a *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
+	for attempt := 1; a.node.TopicNamed(name) == nil; attempt++ {
+		_, err := a.Adopt(ctx, AdoptRequest{Topic: name, From: a.cfg.Self, AbortOpen: true, prescan: a.cfg.TakeOver.Prescan})
 		switch {
 		case err == nil:
 			whole.Store(name, true)
 			return nil
-		case ctx.Err() != nil || !c.cfg.Broker().Up || c.node.TopicNamed(name) != nil:
+		case ctx.Err() != nil || !a.cfg.Broker().Up || a.node.TopicNamed(name) != nil:
 			return err // if the topic was entered, resumeProducers completes it on the retry
 		case isPermanent(err) || attempt == topicAttempts:
-			c.log.Error("a topic was not adopted, and its clients wait", "topic", name, "error", err, "next", "lockstep doctor names the remedy")
+			a.log.Error("a topic was not adopted, and its clients wait", "topic", name, "error", err, "next", "lockstep doctor names the remedy")
 			return nil
 		}
 		watch.Pause(ctx, time.Duration(attempt)*firstListingEvery)
@@ -235,12 +235,12 @@ func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) e
 
 // resumeProducers adopts the producers of the topics that a failed attempt has entered in the catalog.
 // It comes last, because such an entry may be committed after its attempt has ended.
-func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+func (a *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
+	if err := a.requests.CatalogCurrent(ctx); err != nil {
 		return err
 	}
 	var entered []*fsm.CatalogTopic
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	a.node.Catalog().Read(func(g *fsm.Group) {
 		for _, t := range g.Catalog.Topics {
 			if _, done := whole.Load(t.Name); !done {
 				entered = append(entered, t)
@@ -248,12 +248,12 @@ func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
 		}
 	})
 	for _, t := range entered {
-		content, err := c.cfg.TakeOver.Broker.Inspect(ctx, t.Name)
+		content, err := a.cfg.TakeOver.Broker.Inspect(ctx, t.Name)
 		if err == nil {
-			err = c.requests.AwaitPartitions(ctx, t.ID, t.Name, len(t.Groups))
+			err = a.requests.AwaitPartitions(ctx, t.ID, t.Name, len(t.Groups))
 		}
 		if err == nil {
-			err = c.adoptProducers(ctx, t.Name, content)
+			err = a.adoptProducers(ctx, t.Name, content)
 		}
 		if err != nil && !isPermanent(err) && !errors.Is(err, broker.ErrNoTopic) {
 			return fmt.Errorf("adopt the producers of topic %s: %w", t.Name, err)
@@ -263,8 +263,8 @@ func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
 }
 
 // adoptProducers gives the partitions of an adopted topic their producer state, so that retries are recognised.
-func (c *Adopter) adoptProducers(ctx context.Context, name string, content *foreigntopics.Content) error {
-	t := c.node.TopicNamed(name)
+func (a *Adopter) adoptProducers(ctx context.Context, name string, content *foreigntopics.Content) error {
+	t := a.node.TopicNamed(name)
 	var all errgroup.Group
 	all.SetLimit(64) // concurrent commands are batched into Raft entries
 	for n, batches := range content.Senders {
@@ -273,7 +273,7 @@ func (c *Adopter) adoptProducers(ctx context.Context, name string, content *fore
 		}
 		all.Go(func() error {
 			command := fsm.AdoptProducers{TP: fsm.TP{Topic: t.ID, Partition: int32(n)}, End: content.Partitions[n].End, Batches: batches}
-			_, err := c.requests.Submit(ctx, t.Groups[n], fsm.KindAdoptProducers, command)
+			_, err := a.requests.Submit(ctx, t.Groups[n], fsm.KindAdoptProducers, command)
 			return err
 		})
 	}
@@ -281,10 +281,10 @@ func (c *Adopter) adoptProducers(ctx context.Context, name string, content *fore
 }
 
 // awaitLeaders waits until all partitions have leaders, because some clients retry rarely, or back off for seconds.
-func (c *Adopter) awaitLeaders(ctx context.Context) {
+func (a *Adopter) awaitLeaders(ctx context.Context) {
 	late := time.After(leadersTimeout)
 	for {
-		v, changed := c.view.Changed()
+		v, changed := a.view.Changed()
 		ready := v.CatalogReady && !v.Adoption.Unlisted && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")
 		for _, t := range v.Topics {
 			ready = ready && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })

@@ -36,27 +36,27 @@ func topicListing(n *raftnode.Node) (s fsm.Adoption, awaited bool) {
 
 // topicLister keeps the catalog's topic listing up to date. It belongs to adoptLoop's goroutine.
 type topicLister struct {
-	c      *Adopter
-	at     time.Time // of the last listing
-	silent []int32   // the nodes that did not respond then
-	level  int       // the feature level then
+	adopter *Adopter
+	at      time.Time // of the last listing
+	silent  []int32   // the nodes that did not respond then
+	level   int       // the feature level then
 }
 
 // due reports whether the brokers must be asked.
-func (s *topicLister) due() bool {
-	known, _ := topicListing(s.c.node)
-	announced, level := s.c.view.Announcements(), s.c.node.FeatureLevel()
-	return level >= fsm.WitnessLevel && (!known.Done || s.level != level) || len(known.Waiting) > 0 || time.Since(s.at) > quietListingEvery ||
-		slices.ContainsFunc(s.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
+func (l *topicLister) due() bool {
+	known, _ := topicListing(l.adopter.node)
+	announced, level := l.adopter.view.Announcements(), l.adopter.node.FeatureLevel()
+	return level >= fsm.WitnessLevel && (!known.Done || l.level != level) || len(known.Waiting) > 0 || time.Since(l.at) > quietListingEvery ||
+		slices.ContainsFunc(l.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
 }
 
 // note commits the brokers' topics to the catalog, if they have changed.
-func (s *topicLister) note(ctx context.Context, r *ForeignReport) error {
-	s.at, s.silent, s.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), s.c.node.FeatureLevel()
-	known, _ := topicListing(s.c.node)
-	missing := s.c.brokers.unlisted(r.Silent)
-	s.c.unlisted.Set(missing)
-	if s.level < fsm.WitnessLevel || !known.Done && missing != "" {
+func (l *topicLister) note(ctx context.Context, r *ForeignReport) error {
+	l.at, l.silent, l.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), l.adopter.node.FeatureLevel()
+	known, _ := topicListing(l.adopter.node)
+	missing := l.adopter.brokers.unlisted(r.Silent)
+	l.adopter.unlisted.Set(missing)
+	if l.level < fsm.WitnessLevel || !known.Done && missing != "" {
 		return nil
 	}
 	var waiting, deleted []string
@@ -64,22 +64,22 @@ func (s *topicLister) note(ctx context.Context, r *ForeignReport) error {
 		waiting = slices.Clone(known.Waiting)
 	}
 	for _, t := range r.Topics {
-		free := t.State == CopyEmpty && upgraded(s.c.node)
+		free := t.State == CopyEmpty && upgraded(l.adopter.node)
 		if t.State == CopyDeleted {
 			deleted = append(deleted, t.Name)
 		} else if !free && t.State != CopyAside {
 			waiting = append(waiting, t.Name)
 		}
 	}
-	s.c.deleted.Set(deleted)
-	s.c.unfinished.Set(slices.DeleteFunc(slices.Clone(r.Topics), func(t ForeignTopic) bool { return t.State != CopyUnfinished }))
+	l.adopter.deleted.Set(deleted)
+	l.adopter.unfinished.Set(slices.DeleteFunc(slices.Clone(r.Topics), func(t ForeignTopic) bool { return t.State != CopyUnfinished }))
 	waiting = boundedNames(waiting)
 	if known.Done && slices.Equal(waiting, known.Waiting) {
 		return nil
 	}
-	_, err := s.c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
+	_, err := l.adopter.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
 	if err != nil {
-		s.at = time.Time{} // it is due again
+		l.at = time.Time{} // it is due again
 	}
 	return err
 }
@@ -104,17 +104,17 @@ func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
 
 // blocksCreation reports whether a broker's own topic blocks creating one of that name. An empty one without a topic id does so
 // only if it was listed, because some brokers auto-create a topic when it is looked up.
-func (c *BrokerTopics) blocksCreation(t *foreigntopics.ForeignTopic) bool {
-	known, awaited := topicListing(c.node)
-	return !t.Empty() || !upgraded(c.node) && !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
+func (b *BrokerTopics) blocksCreation(t *foreigntopics.ForeignTopic) bool {
+	known, awaited := topicListing(b.node)
+	return !t.Empty() || !upgraded(b.node) && !wasDeleted(b.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
 }
 
 // unlisted names the unreachable nodes for which a new cluster waits, "" if there is none. A founding node that has
 // never been up counts only if topics are adopted automatically: a cluster begins with a majority.
-func (c *BrokerTopics) unlisted(silent map[int32]string) string {
+func (b *BrokerTopics) unlisted(silent map[int32]string) string {
 	var missing []string
 	for _, id := range slices.Sorted(maps.Keys(silent)) {
-		if c.awaitAll || id == c.self || c.node.HasMet(id) {
+		if b.awaitAll || id == b.self || b.node.HasMet(id) {
 			missing = append(missing, fmt.Sprintf("node %d: %s", id, silent[id]))
 		}
 	}
@@ -123,45 +123,45 @@ func (c *BrokerTopics) unlisted(silent map[int32]string) string {
 
 // refuseUntilListed refuses a new topic for now if an unreachable broker may hold one of that name. Admin clients retry after
 // NOT_CONTROLLER.
-func (c *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *proxy.KafkaError {
+func (b *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *proxy.KafkaError {
 	if len(silent) == 0 {
 		return nil
 	}
 	var unlisted, waiting bool
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	b.node.Catalog().Read(func(g *fsm.Group) {
 		unlisted = g.Catalog.BrokersUnasked()
 		_, waiting = slices.BinarySearch(g.Catalog.Adoption.Waiting, name)
 	})
 	if waiting {
 		return proxy.Errorf(kerr.NotController, "a broker that is down now holds a topic %q from before lockstep", name)
 	}
-	if missing := c.unlisted(silent); unlisted && missing != "" {
+	if missing := b.unlisted(silent); unlisted && missing != "" {
 		return proxy.Errorf(kerr.NotController, "no topic is created before every broker has been asked for its own (%s)", missing)
 	}
 	return nil
 }
 
 // Findings reports pending adoptions for lockstep status. Only the catalog's leader does, so that they appear once.
-func (c *Adopter) Findings() (problems, warnings []string) {
-	if why := c.unadoptedACLs.Get(); why != "" {
+func (a *Adopter) Findings() (problems, warnings []string) {
+	if why := a.unadoptedACLs.Get(); why != "" {
 		return []string{why}, nil
 	}
-	if c.brokers == nil || c.node.Catalog().Leading.Get() == nil {
+	if a.brokers == nil || a.node.Catalog().Leading.Get() == nil {
 		return nil, nil
 	}
-	unfinished := c.unfinished.Get()
-	switch known, awaited := topicListing(c.node); {
-	case awaited && c.cfg.TakeOver != nil:
-		return []string{"clients wait until it has taken over from its broker: " + c.takeOverProgress()}, nil
+	unfinished := a.unfinished.Get()
+	switch known, awaited := topicListing(a.node); {
+	case awaited && a.cfg.TakeOver != nil:
+		return []string{"clients wait until it has taken over from its broker: " + a.takeOverProgress()}, nil
 	case awaited:
-		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unlisted.Get(), ": ")}, nil
+		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+a.unlisted.Get(), ": ")}, nil
 	case len(unfinished) > 0 && len(known.Waiting) > 0:
-		return nil, append(c.deletedWarnings(), unfinishedWarning(unfinished))
-	case len(known.Waiting) == 0, c.anyRestores():
-		return nil, c.deletedWarnings()
-	case c.cfg.TakeOver != nil:
-		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, c.deletedWarnings()
+		return nil, append(a.deletedWarnings(), unfinishedWarning(unfinished))
+	case len(known.Waiting) == 0, a.anyRestores():
+		return nil, a.deletedWarnings()
+	case a.cfg.TakeOver != nil:
+		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, a.deletedWarnings()
 	default:
-		return nil, append(c.deletedWarnings(), fmt.Sprintf("%d topics from before lockstep wait for adoption, such as %s: `lockstep adopt` lists them", len(known.Waiting), known.Waiting[0]))
+		return nil, append(a.deletedWarnings(), fmt.Sprintf("%d topics from before lockstep wait for adoption, such as %s: `lockstep adopt` lists them", len(known.Waiting), known.Waiting[0]))
 	}
 }

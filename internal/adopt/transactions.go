@@ -14,13 +14,13 @@ import (
 const maxReservations = 8
 
 // readCopies reserves a topic id, and compares the brokers' copies. It retries if an earlier cluster wrote them under that id.
-func (c *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
+func (a *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
 	for try := range maxReservations {
-		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, c.reservation(p, try > 0))
+		r, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, a.reservation(p, try > 0))
 		if err != nil {
 			return 0, err
 		}
-		if err := c.compareCopies(ctx, p, r.Topic); err != nil {
+		if err := a.compareCopies(ctx, p, r.Topic); err != nil {
 			return 0, err
 		}
 		if !slices.ContainsFunc(slices.Collect(maps.Values(p.same)), func(s *foreigntopics.Content) bool { return s.IDTaken }) {
@@ -47,12 +47,12 @@ func (p *adoptPlan) refuseOpen() error {
 
 // abortOpen aborts the open transactions on the source brokers, and reads the copies again. It is called when nothing
 // else stands in the way of the adoption.
-func (c *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) error {
+func (a *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) error {
 	nodes := p.withOpen()
-	c.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.request.Topic, "nodes", nodes)
-	if err := c.compareCopies(ctx, p, topic, nodes...); err != nil {
+	a.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.request.Topic, "nodes", nodes)
+	if err := a.compareCopies(ctx, p, topic, nodes...); err != nil {
 		return err
 	}
 	p.discard, p.result = nil, AdoptResult{AbortedOn: nodes}
-	return p.decide(c.node.WithBroker(c.node.Catalog().Voters()))
+	return p.decide(a.node.WithBroker(a.node.Catalog().Voters()))
 }

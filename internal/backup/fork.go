@@ -22,7 +22,7 @@ var errAwaitingDataDirs = errors.New("this node's data_dir is another directory 
 // forkError says why the folder is not this cluster's.
 type forkError struct{ kind, why string }
 
-func (p *forkError) Error() string { return p.why }
+func (e *forkError) Error() string { return e.why }
 
 func copied(why string) *forkError { return &forkError{"copy", why} }
 

@@ -50,35 +50,35 @@ type storeScan struct {
 }
 
 // resume finds the points to continue from. It returns a forkError if the folder is another cluster's.
-func (l *storeScan) resume(ctx context.Context, full bool) error {
+func (s *storeScan) resume(ctx context.Context, full bool) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	for _, g := range l.listing.Generations {
-		l.newest = max(l.newest, g.Number)
-		if err := l.classify(ctx, g); err != nil {
+	for _, g := range s.listing.Generations {
+		s.newest = max(s.newest, g.Number)
+		if err := s.classify(ctx, g); err != nil {
 			return err
 		}
 	}
 	// Without notes, only the store tells whether the recovered cluster has had this folder before.
-	if l.c.Notes.Number == 0 && l.c.State.Cluster.Recovery > 0 && l.noted.Fork.Suffix == "" && len(l.own) == len(l.unreadable) {
+	if s.c.Notes.Number == 0 && s.c.State.Cluster.Recovery > 0 && s.noted.Fork.Suffix == "" && len(s.own) == len(s.unreadable) {
 		return &forkError{"recovered", "the cluster was recovered"}
 	}
-	if l.u.cfg.Directory && !full && (l.emptied() || l.goneSinceListed(ctx)) {
-		return &emptiedError{l.folder}
+	if s.u.cfg.Directory && !full && (s.emptied() || s.goneSinceListed(ctx)) {
+		return &emptiedError{s.folder}
 	}
-	l.findGaps()
-	if err := l.continueNewest(ctx); err != nil {
+	s.findGaps()
+	if err := s.continueNewest(ctx); err != nil {
 		return err
 	}
-	l.noteEnds()
+	s.noteEnds()
 	return nil
 }
 
 // classify adds g to own or others, or returns a forkError if a clone wrote it. An unreadable generation counts as own.
-func (l *storeScan) classify(ctx context.Context, g *archive.Generation) error {
-	n, _ := l.u.book.read()
+func (s *storeScan) classify(ctx context.Context, g *archive.Generation) error {
+	n, _ := s.u.book.read()
 	var damage error
-	for o, err := range l.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
+	for o, err := range s.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
 		switch {
 		case archive.IsPermanent(err):
 			damage = err
@@ -86,23 +86,23 @@ func (l *storeScan) classify(ctx context.Context, g *archive.Generation) error {
 			return err
 		case n.foreign(o.WriterTag):
 			return copied("another cluster has written " + o.Name.String())
-		case o.Cluster != nil && o.Cluster.Recovery != l.c.State.Cluster.Recovery:
-			l.others = append(l.others, g.String())
+		case o.Cluster != nil && o.Cluster.Recovery != s.c.State.Cluster.Recovery:
+			s.others = append(s.others, g.String())
 			return nil
 		case o.Lost != nil:
 			damage = o.Lost
 		}
 	}
-	if l.own = append(l.own, g); damage != nil {
-		l.unreadable[g.ID] = damage
+	if s.own = append(s.own, g); damage != nil {
+		s.unreadable[g.ID] = damage
 	}
 	return nil
 }
 
 // ends returns the points that the notes expect in this store.
-func (l *storeScan) ends() (names []format.Name) {
-	for _, e := range l.noted.Ends {
-		if name, ok := format.ParseName(e.Point); ok && e.Store == l.u.cfg.Store {
+func (s *storeScan) ends() (names []format.Name) {
+	for _, e := range s.noted.Ends {
+		if name, ok := format.ParseName(e.Point); ok && e.Store == s.u.cfg.Store {
 			names = append(names, name)
 		}
 	}
@@ -110,63 +110,63 @@ func (l *storeScan) ends() (names []format.Name) {
 }
 
 // emptied reports whether the backup has vanished, except for what one round wrote before it noticed.
-func (l *storeScan) emptied() bool {
-	for _, g := range l.own {
+func (s *storeScan) emptied() bool {
+	for _, g := range s.own {
 		last := g.Points[len(g.Points)-1]
 		if slices.ContainsFunc(g.Points, func(p archive.Point) bool { return !p.Missing && (p.Number == 1 || p.TimeMs != last.TimeMs) }) {
 			return false
 		}
 	}
-	return len(l.ends()) > 0
+	return len(s.ends()) > 0
 }
 
 // goneSinceListed reports whether a network share was unmounted while its objects were opened.
-func (l *storeScan) goneSinceListed(ctx context.Context) bool {
-	if len(l.unreadable) == 0 {
+func (s *storeScan) goneSinceListed(ctx context.Context) bool {
+	if len(s.unreadable) == 0 {
 		return false
 	}
-	points := l.own[len(l.own)-1].Points
-	return errors.Is(l.u.has(ctx, points[len(points)-1].String()), store.ErrNotFound)
+	points := s.own[len(s.own)-1].Points
+	return errors.Is(s.u.has(ctx, points[len(points)-1].String()), store.ErrNotFound)
 }
 
 // findGaps records missing and unreadable objects as damage, unless they have expired.
-func (l *storeScan) findGaps() {
-	limit, newest := l.c.at.Add(-l.u.longestKeep()).UnixMilli(), int64(0)
-	for _, g := range l.own {
+func (s *storeScan) findGaps() {
+	limit, newest := s.c.at.Add(-s.u.longestKeep()).UnixMilli(), int64(0)
+	for _, g := range s.own {
 		if p, found := g.Newest(time.Time{}, true); found {
 			newest = max(newest, p.TimeMs)
 		}
 	}
 	expired := func(timeMs int64) bool { return timeMs < limit && timeMs < newest }
-	for _, name := range l.ends() {
-		if _, p, err := l.listing.Find(name.String()); (err != nil || p.Missing) && !expired(name.TimeMs) {
-			l.u.noteDamage(name.Generation, l.c.at, &archive.ObjectError{Name: name.String(), Err: store.ErrNotFound})
+	for _, name := range s.ends() {
+		if _, p, err := s.listing.Find(name.String()); (err != nil || p.Missing) && !expired(name.TimeMs) {
+			s.u.noteDamage(name.Generation, s.c.at, &archive.ObjectError{Name: name.String(), Err: store.ErrNotFound})
 		}
 	}
-	for _, g := range l.own {
+	for _, g := range s.own {
 		if !expired(g.Points[len(g.Points)-1].TimeMs) {
-			l.u.noteDamage(g.Generation, l.c.at, cmp.Or(g.Gap(), l.unreadable[g.ID]))
+			s.u.noteDamage(g.Generation, s.c.at, cmp.Or(g.Gap(), s.unreadable[g.ID]))
 		}
 	}
 }
 
 // continueNewest takes up the newest generation, and the newest with a complete point. A damaged one goes on
 // until it has a successor, because most topics can still be restored from it.
-func (l *storeScan) continueNewest(ctx context.Context) error {
-	for i, g := range slices.Backward(l.own) {
+func (s *storeScan) continueNewest(ctx context.Context) error {
+	for i, g := range slices.Backward(s.own) {
 		first := slices.IndexFunc(g.Points, func(p archive.Point) bool { return p.Complete })
-		if n, _ := l.u.book.read(); first < 0 && (i < len(l.own)-1 || n.damaged(g.ID)) {
+		if n, _ := s.u.book.read(); first < 0 && (i < len(s.own)-1 || n.damaged(g.ID)) {
 			continue // an abandoned full backup
 		}
-		resumed, err := l.continueOne(ctx, g)
+		resumed, err := s.continueOne(ctx, g)
 		if archive.IsPermanent(err) {
-			l.u.noteDamage(g.Generation, l.c.at, err)
+			s.u.noteDamage(g.Generation, s.c.at, err)
 		} else if err != nil {
 			return err
-		} else if why := l.c.whyNotAncestor(resumed.progress.state); why != "" {
+		} else if why := s.c.whyNotAncestor(resumed.progress.state); why != "" {
 			return copied(why)
 		} else {
-			l.writing = slices.Insert(l.writing, 0, resumed)
+			s.writing = slices.Insert(s.writing, 0, resumed)
 		}
 		if first >= 0 {
 			if err == nil {
@@ -179,7 +179,7 @@ func (l *storeScan) continueNewest(ctx context.Context) error {
 }
 
 // continueOne resumes a generation from its last stored point. It reuses cached state only if that is of the same point.
-func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
+func (s *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
 	last, found := g.Newest(time.Time{}, false)
 	if !found { // all its points have the time of a wrong clock
 		last = g.Points[len(g.Points)-1]
@@ -192,7 +192,7 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 	if p, found := g.Newest(time.Time{}, true); found {
 		resumed.end = p.Name
 	}
-	for o, err := range l.u.archive.Objects(ctx, chain[len(chain)-1:]) {
+	for o, err := range s.u.archive.Objects(ctx, chain[len(chain)-1:]) {
 		if err == nil {
 			resumed.position = position{last: last.Name, quiet: o.Quiet}
 			resumed.copy, err = o.Copy(o.Name)
@@ -201,12 +201,12 @@ func (l *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*ge
 			return nil, err
 		}
 	}
-	if was, at := l.old.cachedPosition(last.Name); was != nil {
+	if was, at := s.old.cachedPosition(last.Name); was != nil {
 		resumed.progress, resumed.backlog, resumed.wrong, resumed.unreadTopics = at.progress, was.backlog, was.wrong, was.unreadTopics
 		resumed.trend, resumed.purges = was.trend, was.purges
 		return resumed, nil
 	}
-	resumed.progress.state, err = l.u.archive.State(ctx, chain)
+	resumed.progress.state, err = s.u.archive.State(ctx, chain)
 	return resumed, err
 }
 
@@ -223,10 +223,10 @@ func (s *session) cachedPosition(name format.Name) (*generation, position) {
 }
 
 // noteEnds updates the catalog's notes to match the listing, after findGaps has recorded the differences.
-func (l *storeScan) noteEnds() {
+func (s *storeScan) noteEnds() {
 	var ends []format.Name
 	listed := make(map[uint64]bool)
-	for _, g := range l.own {
+	for _, g := range s.own {
 		listed[g.ID] = true
 		tips := g.Tips(time.Time{}, true)
 		if first := g.Points[0]; len(tips) == 0 && first.Number == 1 && !first.Missing {
@@ -237,30 +237,30 @@ func (l *storeScan) noteEnds() {
 		}
 	}
 	slices.SortStableFunc(ends, func(a, b format.Name) int { return a.Time().Compare(b.Time()) })
-	limit := l.c.at.Add(-l.u.longestKeep()).UnixMilli()
-	l.u.book.edit(l.folder, func(n *notes) {
-		n.Ends = without(n.Ends, func(e end) bool { return e.Store == l.u.cfg.Store && slices.Contains(l.noted.Ends, e) })
+	limit := s.c.at.Add(-s.u.longestKeep()).UnixMilli()
+	s.u.book.edit(s.folder, func(n *notes) {
+		n.Ends = without(n.Ends, func(e end) bool { return e.Store == s.u.cfg.Store && slices.Contains(s.noted.Ends, e) })
 		for _, name := range ends {
-			n.addEnd(end{l.u.cfg.Store, name.String()})
+			n.addEnd(end{s.u.cfg.Store, name.String()})
 		}
-		n.Recovery = l.c.State.Cluster.Recovery
+		n.Recovery = s.c.State.Cluster.Recovery
 		n.Damage = slices.Clone(n.Damage)
-		for _, name := range l.ends() {
+		for _, name := range s.ends() {
 			if i := slices.IndexFunc(n.Damage, func(d damage) bool { return d.Generation == name.Generation.ID }); i >= 0 {
 				n.Damage[i].LastMs = max(n.Damage[i].LastMs, name.TimeMs)
 			}
 		}
 		n.Damage = without(n.Damage, func(d damage) bool { return !listed[d.Generation] && max(d.AtMs, d.LastMs) < limit })
-		if !listed[n.Verified.Generation] || n.Verified.Store != l.u.cfg.Store {
+		if !listed[n.Verified.Generation] || n.Verified.Store != s.u.cfg.Store {
 			n.Verified = verification{}
 		}
 	})
 }
 
 // oldest returns the time of the first complete point that is not known to be damaged, 0 if there is none.
-func (l *storeScan) oldest() int64 {
-	n, _ := l.u.book.read()
-	for _, g := range l.own {
+func (s *storeScan) oldest() int64 {
+	n, _ := s.u.book.read()
+	for _, g := range s.own {
 		if first, ok := g.FirstComplete(); ok && !n.damaged(g.ID) {
 			return first.TimeMs
 		}

@@ -29,14 +29,14 @@ type TxnStatuses struct {
 }
 
 // Of returns the status of one of the batches.
-func (f *TxnStatuses) Of(b kafkawire.Batch) TxnStatus {
+func (s *TxnStatuses) Of(b kafkawire.Batch) TxnStatus {
 	if !b.IsTransactional() || b.IsControl() {
 		return Committed
 	}
-	if !f.Decided {
+	if !s.Decided {
 		return Open
 	}
-	if _, found := slices.BinarySearch(f.Aborted, b.BaseOffset()); found {
+	if _, found := slices.BinarySearch(s.Aborted, b.BaseOffset()); found {
 		return Aborted
 	}
 	return Committed

@@ -17,19 +17,19 @@ import (
 const maxAccessPerEntry = 100
 
 // CreateACLs implements proxy.AccessRules.
-func (c *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
-	if slices.ContainsFunc(acls, hostrules.NamesHost) && !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
+func (rq *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
+	if slices.ContainsFunc(acls, hostrules.NamesHost) && !rq.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
 		return errOlderNodes("ACLs that name a host")
 	}
-	return changeAccess(ctx, c, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
+	return changeAccess(ctx, rq, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
 		return fsm.KindCreateACLs, fsm.CreateACLs{ACLs: part}
 	})
 }
 
 // DeleteACLs implements proxy.AccessRules. It first waits until this node's catalog has every
 // acknowledged ACL.
-func (c *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error) {
-	if err := c.CatalogCurrent(ctx); err != nil {
+func (rq *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error) {
+	if err := rq.CatalogCurrent(ctx); err != nil {
 		return nil, &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
 	}
 	acls := slices.Clone(brokers)
@@ -37,14 +37,14 @@ func (c *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) boo
 	for _, acl := range acls {
 		known[acl] = true
 	}
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	rq.node.Catalog().Read(func(g *fsm.Group) {
 		for acl, r := range g.Catalog.Access.ACLs {
 			if !r.Deleted && !known[acl] && match(acl) {
 				acls = append(acls, acl)
 			}
 		}
 	})
-	err := changeAccess(ctx, c, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
+	err := changeAccess(ctx, rq, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
 		return fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: part}
 	})
 	if err != nil {
@@ -54,8 +54,8 @@ func (c *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) boo
 }
 
 // AlterQuotas implements proxy.AccessRules.
-func (c *Requests) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error {
-	return changeAccess(ctx, c, changes, func(part []kafkawire.QuotaChange) (fsm.Kind, any) {
+func (rq *Requests) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error {
+	return changeAccess(ctx, rq, changes, func(part []kafkawire.QuotaChange) (fsm.Kind, any) {
 		return fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: part}
 	})
 }
@@ -65,8 +65,8 @@ func errOlderNodes(what string) *proxy.KafkaError {
 }
 
 // AlterUsers implements proxy.AccessRules.
-func (c *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
-	refusals, err := c.alterUsers(ctx, changes)
+func (rq *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
+	refusals, err := rq.alterUsers(ctx, changes)
 	outcomes := slices.Repeat([]*proxy.KafkaError{proxy.AsKafkaError(err)}, len(changes))
 	for i, r := range refusals {
 		if r != nil {
@@ -76,59 +76,59 @@ func (c *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChang
 	return outcomes
 }
 
-func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChange) ([]*aclsync.Refusal, error) {
-	if err := c.CatalogCurrent(ctx); err != nil {
+func (rq *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChange) ([]*aclsync.Refusal, error) {
+	if err := rq.CatalogCurrent(ctx); err != nil {
 		return nil, proxy.Errorf(kerr.NotController, "%v", err)
 	}
-	if !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
+	if !rq.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
 		return nil, errOlderNodes("SCRAM users")
 	}
-	encrypted, refusals, err := c.cfg.EncryptUsers(ctx, changes)
+	encrypted, refusals, err := rq.cfg.EncryptUsers(ctx, changes)
 	if err != nil {
 		return nil, proxy.Errorf(kerr.NotController, "%v", err)
 	}
-	return refusals, changeAccess(ctx, c, encrypted, func(part []fsm.EncryptedUser) (fsm.Kind, any) {
+	return refusals, changeAccess(ctx, rq, encrypted, func(part []fsm.EncryptedUser) (fsm.Kind, any) {
 		return fsm.KindAlterUsers, fsm.AlterUsers{Changes: part}
 	})
 }
 
 // changeAccess proposes ACL, quota or user changes in chunks, and waits until the local broker has applied them.
-func changeAccess[T any](ctx context.Context, c *Requests, changes []T, command func([]T) (fsm.Kind, any)) error {
+func changeAccess[T any](ctx context.Context, rq *Requests, changes []T, command func([]T) (fsm.Kind, any)) error {
 	var revision uint64
 	for part := range slices.Chunk(changes, maxAccessPerEntry) {
 		kind, body := command(part)
-		r, err := c.Submit(ctx, fsm.CatalogGroup, kind, body)
+		r, err := rq.Submit(ctx, fsm.CatalogGroup, kind, body)
 		if err != nil {
 			return err
 		}
 		revision = r.Revision
 	}
-	return c.awaitAccess(ctx, revision)
+	return rq.awaitAccess(ctx, revision)
 }
 
 // RestoreAccess proposes backed-up ACLs, quotas and users, and waits until the local broker has applied all changes so far.
-func (c *Requests) RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error {
+func (rq *Requests) RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error {
 	var revision uint64
-	c.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })
+	rq.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })
 	for _, part := range parts {
-		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindRestoreAccess, part)
+		r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindRestoreAccess, part)
 		if err != nil {
 			return err
 		}
 		revision = r.Revision
 	}
-	return c.awaitAccess(ctx, revision)
+	return rq.awaitAccess(ctx, revision)
 }
 
-func (c *Requests) awaitAccess(ctx context.Context, revision uint64) error {
-	if c.cfg.AccessApplied == nil {
+func (rq *Requests) awaitAccess(ctx context.Context, revision uint64) error {
+	if rq.cfg.AccessApplied == nil {
 		return nil
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(c.ctx, func() { cancel(errClosing) })()
-	if _, err := c.cfg.AccessApplied.Wait(ctx, revision); err != nil {
-		if c.ctx.Err() != nil {
+	defer context.AfterFunc(rq.ctx, func() { cancel(errClosing) })()
+	if _, err := rq.cfg.AccessApplied.Wait(ctx, revision); err != nil {
+		if rq.ctx.Err() != nil {
 			return errClosing
 		}
 		return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the change was accepted, but this node's broker did not apply it in time"}

@@ -19,17 +19,17 @@ const accessCheckTimeout = 2 * time.Second
 // AccessCurrent returns nil if this node's catalog (the replicated metadata) has every ACL, quota and user change that was
 // acknowledged before the call. If the catalog's leader is unreachable, it asks the other nodes instead, so a node behind a
 // broken link keeps serving until one of these changes. Safe for concurrent use.
-func (c *Requests) AccessCurrent(ctx context.Context) error {
+func (rq *Requests) AccessCurrent(ctx context.Context) error {
 	direct, cancel := context.WithTimeout(ctx, accessCheckTimeout)
 	defer cancel()
-	err := c.CatalogCurrent(direct)
+	err := rq.CatalogCurrent(direct)
 	if err == nil {
 		return nil
 	}
 	ctx, enough := context.WithTimeout(ctx, accessCheckTimeout)
 	defer enough()
-	results := watch.Gather(raftnode.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
-		err := c.compareAccess(ctx, id)
+	results := watch.Gather(raftnode.Without(rq.node.Peers(), rq.cfg.Self), func(id int32) error {
+		err := rq.compareAccess(ctx, id)
 		if err == nil {
 			enough()
 		}
@@ -45,29 +45,29 @@ func (c *Requests) AccessCurrent(ctx context.Context) error {
 }
 
 // compareAccess returns nil if the local revision of ACLs, quotas and users is at least node id's quorum-confirmed revision.
-func (c *Requests) compareAccess(ctx context.Context, id int32) error {
-	response, err := c.node.Call(ctx, id, transport.MethodAccessRevision, nil)
+func (rq *Requests) compareAccess(ctx context.Context, id int32) error {
+	response, err := rq.node.Call(ctx, id, transport.MethodAccessRevision, nil)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask node %d: %w", id, err)
 	case len(response) != 8:
 		return fmt.Errorf("node %d responds with %d bytes in place of a revision", id, len(response))
 	}
-	if theirs, own := binary.BigEndian.Uint64(response), c.accessRevision(); own < theirs {
+	if theirs, own := binary.BigEndian.Uint64(response), rq.accessRevision(); own < theirs {
 		return fmt.Errorf("node %d has revision %d of ACLs, quotas and users, and this node has %d", id, theirs, own)
 	}
 	return nil
 }
 
-func (c *Requests) accessRevision() (revision uint64) {
-	c.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })
+func (rq *Requests) accessRevision() (revision uint64) {
+	rq.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })
 	return revision
 }
 
 // handleAccessRevision serves transport.MethodAccessRevision.
-func (c *Requests) handleAccessRevision(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
-	if err := c.CatalogCurrent(ctx); err != nil {
+func (rq *Requests) handleAccessRevision(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
+	if err := rq.CatalogCurrent(ctx); err != nil {
 		return nil, err
 	}
-	return binary.BigEndian.AppendUint64(nil, c.accessRevision()), nil
+	return binary.BigEndian.AppendUint64(nil, rq.accessRevision()), nil
 }

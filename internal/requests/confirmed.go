@@ -14,19 +14,19 @@ import (
 // Confirmed implements proxy.Cluster. A leader's broker has every record acknowledged before the leadership began, and the leader
 // acknowledges only records that its broker has. So if a quorum confirms that this node still leads, the local broker has every
 // acknowledged record.
-func (c *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartition) []bool {
+func (rq *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartition) []bool {
 	verdicts := make(map[*sharedCheck]chan error)
 	asked := make([]chan error, len(partitions))
 	for i, p := range partitions {
-		g := c.view.GroupOf(p.Topic, p.Partition)
+		g := rq.view.GroupOf(p.Topic, p.Partition)
 		if g == nil {
 			continue
 		}
-		b := c.leaderChecks[g.ID]
+		b := rq.leaderChecks[g.ID]
 		if verdicts[b] == nil {
 			verdict := make(chan error, 1)
 			verdicts[b] = verdict
-			go func() { verdict <- b.wait(ctx, c.ctx.Done()) }()
+			go func() { verdict <- b.wait(ctx, rq.ctx.Done()) }()
 		}
 		asked[i] = verdicts[b]
 	}
@@ -42,42 +42,42 @@ func (c *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartit
 }
 
 // Leads implements proxy.Cluster.
-func (c *Requests) Leads(p proxy.TopicPartition) bool {
-	g := c.view.GroupOf(p.Topic, p.Partition)
+func (rq *Requests) Leads(p proxy.TopicPartition) bool {
+	g := rq.view.GroupOf(p.Topic, p.Partition)
 	return g != nil && g.HoldsLease()
 }
 
 // ConfirmLeader returns nil if a majority has confirmed, after the call began, that this node leads the Raft group. The local
 // state machine then has every acknowledged entry of the group.
-func (c *Requests) ConfirmLeader(ctx context.Context, group uint32) error {
-	check := c.leaderChecks[group]
-	if check == nil || c.node.Group(group).Leading.Get() == nil {
+func (rq *Requests) ConfirmLeader(ctx context.Context, group uint32) error {
+	check := rq.leaderChecks[group]
+	if check == nil || rq.node.Group(group).Leading.Get() == nil {
 		return proposer.ErrNotLeader
 	}
-	return check.wait(ctx, c.ctx.Done())
+	return check.wait(ctx, rq.ctx.Done())
 }
 
 // confirmLeader asks a majority whether this node leads a group. After the process was suspended, the node serves
 // nothing until all its leaderships count as confirmed.
-func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
+func (rq *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
 	if err := g.VerifyLeader(ctx); err != nil {
 		return err
 	}
-	if !c.view.LeadershipConfirmed() {
+	if !rq.view.LeadershipConfirmed() {
 		return proposer.ErrNotLeader
 	}
 	return nil
 }
 
 // EndOffset implements proxy.Cluster.
-func (c *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, verify bool) (int64, error) {
-	g := c.view.GroupOf(topic.ID, partition)
+func (rq *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, verify bool) (int64, error) {
+	g := rq.view.GroupOf(topic.ID, partition)
 	if g == nil {
 		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
 	}
-	if !c.view.LeadershipConfirmed() {
+	if !rq.view.LeadershipConfirmed() {
 		return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: "this process was suspended, and it is not confirmed yet that it leads"}
 	}
 	if verify {

@@ -22,7 +22,7 @@ const (
 )
 
 // offsetsLoop lets the offsets of consumer groups without members expire.
-func (c *Requests) offsetsLoop(ctx context.Context) {
+func (rq *Requests) offsetsLoop(ctx context.Context) {
 	expire := time.NewTicker(expireEvery)
 	defer expire.Stop()
 	for {
@@ -31,50 +31,50 @@ func (c *Requests) offsetsLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := c.expireOffsets(ctx); err != nil && ctx.Err() == nil {
-			c.log.Debug("cannot update consumer groups now", "error", err)
+		if err := rq.expireOffsets(ctx); err != nil && ctx.Err() == nil {
+			rq.log.Debug("cannot update consumer groups now", "error", err)
 		}
 	}
 }
 
 // expireOffsets proposes the deletion of expired offsets. Only the group coordinator does so: without a coordinator members
 // cannot heartbeat, and their groups would look empty.
-func (c *Requests) expireOffsets(ctx context.Context) error {
-	co := c.GroupCoordinator()
+func (rq *Requests) expireOffsets(ctx context.Context) error {
+	co := rq.GroupCoordinator()
 	if co == nil {
 		return nil
 	}
-	defer co.DropDeleted(c.HasCommitted) // also if an earlier proposal has removed the last group
+	defer co.DropDeleted(rq.HasCommitted) // also if an earlier proposal has removed the last group
 
 	var groups int
-	c.node.Catalog().Read(func(s *fsm.Group) { groups = len(s.Catalog.Consumers.Groups) })
+	rq.node.Catalog().Read(func(s *fsm.Group) { groups = len(s.Catalog.Consumers.Groups) })
 	if groups == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 
-	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
-	retention := c.view.Keeping().Offsets + quiet
-	c.expireUnsubscribed(co, retention)
-	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
+	quiet := cmp.Or(rq.cfg.IdleAfter, idleAfter)
+	retention := rq.view.Keeping().Offsets + quiet
+	rq.expireUnsubscribed(co, retention)
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
 		consumers.ExpireOffsets{RetentionMs: retention.Milliseconds(), QuietMs: quiet.Milliseconds()})
 	return err
 }
 
 // readConsumers calls f with a catalog that has every commit acknowledged before the call. f must not keep or change it.
-func (c *Requests) readConsumers(ctx context.Context, f func(*fsm.Catalog)) error {
-	if err := c.CatalogCurrent(ctx); err != nil {
+func (rq *Requests) readConsumers(ctx context.Context, f func(*fsm.Catalog)) error {
+	if err := rq.CatalogCurrent(ctx); err != nil {
 		return err
 	}
-	c.node.Catalog().Read(func(g *fsm.Group) { f(g.Catalog) })
+	rq.node.Catalog().Read(func(g *fsm.Group) { f(g.Catalog) })
 	return nil
 }
 
 // Committed implements proxy.ConsumerGroups.
-func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][]proxy.CommittedOffset, error) {
+func (rq *Requests) Committed(ctx context.Context, groups []string) (map[string][]proxy.CommittedOffset, error) {
 	out := make(map[string][]proxy.CommittedOffset)
-	err := c.readConsumers(ctx, func(cat *fsm.Catalog) {
+	err := rq.readConsumers(ctx, func(cat *fsm.Catalog) {
 		for _, name := range groups {
 			if cat.Consumers.Has(name) && out[name] == nil { // a request may repeat a name
 				out[name] = committedOffsets(cat, name)
@@ -114,15 +114,15 @@ func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
 }
 
 // HasCommitted reports whether this node knows of a commit of the consumer group, or of staged offsets.
-func (c *Requests) HasCommitted(group string) (has bool) {
-	c.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.Consumers.Has(group) })
+func (rq *Requests) HasCommitted(group string) (has bool) {
+	rq.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.Consumers.Has(group) })
 	return has
 }
 
 // CommittedGroups implements proxy.ConsumerGroups.
-func (c *Requests) CommittedGroups(ctx context.Context) ([]string, error) {
+func (rq *Requests) CommittedGroups(ctx context.Context) ([]string, error) {
 	var names []string
-	err := c.readConsumers(ctx, func(cat *fsm.Catalog) { names = slices.Collect(maps.Keys(cat.Consumers.Groups)) })
+	err := rq.readConsumers(ctx, func(cat *fsm.Catalog) { names = slices.Collect(maps.Keys(cat.Consumers.Groups)) })
 	slices.Sort(names)
 	return names, err
 }

@@ -12,19 +12,19 @@ import (
 )
 
 // DeleteRecords implements proxy.Cluster.
-func (c *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, partition int32, offset int64) (int64, error) {
-	g := c.view.GroupOf(topic.ID, partition)
+func (rq *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, partition int32, offset int64) (int64, error) {
+	g := rq.view.GroupOf(topic.ID, partition)
 	if g == nil {
 		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
 	}
 	if offset == -1 { // the log end offset, as the leader knows it
 		var err error
-		if offset, err = c.EndOffset(ctx, topic, partition, true); err != nil {
+		if offset, err = rq.EndOffset(ctx, topic, partition, true); err != nil {
 			return 0, err
 		}
 	}
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
-	r, err := c.Submit(ctx, g.ID, fsm.KindLogStart, fsm.LogStart{TP: tp, Offset: offset})
+	r, err := rq.Submit(ctx, g.ID, fsm.KindLogStart, fsm.LogStart{TP: tp, Offset: offset})
 	var ke *proxy.KafkaError
 	switch {
 	case errors.As(err, &ke) && ke.Code == kerr.NotController.Code:
@@ -34,12 +34,12 @@ func (c *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, partit
 	}
 	start := max(r.BaseOffset, offset) // the result has no offset if another node leads by now
 	started := make(chan error, 1)
-	c.applier.WhenVisible(tp, start, func(err error) { // the applier knows the partition by then
+	rq.applier.WhenVisible(tp, start, func(err error) { // the applier knows the partition by then
 		if err != nil {
 			started <- err
 			return
 		}
-		c.applier.WhenStarted(tp, start, func(err error) { started <- err })
+		rq.applier.WhenStarted(tp, start, func(err error) { started <- err })
 	})
 	select {
 	case err := <-started:
@@ -49,14 +49,14 @@ func (c *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, partit
 		return start, nil
 	case <-ctx.Done():
 		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the records are deleted, but not on this node's broker in time"}
-	case <-c.ctx.Done():
+	case <-rq.ctx.Done():
 		return 0, errClosing
 	}
 }
 
 // LogStart implements proxy.Cluster.
-func (c *Requests) LogStart(p proxy.TopicPartition) (start int64) {
-	if g := c.view.GroupOf(p.Topic, p.Partition); g != nil && !mutant.On(mutant.BrokersDelete) {
+func (rq *Requests) LogStart(p proxy.TopicPartition) (start int64) {
+	if g := rq.view.GroupOf(p.Topic, p.Partition); g != nil && !mutant.On(mutant.BrokersDelete) {
 		g.Read(func(s *fsm.Group) {
 			if part := s.Partitions[fsm.TP{Topic: p.Topic, Partition: p.Partition}]; part != nil {
 				start = part.LogStart

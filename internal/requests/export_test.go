@@ -13,7 +13,7 @@ const (
 
 var ErrClosing = errClosing
 
-func (c *Requests) ExpireOffsets(ctx context.Context) error { return c.expireOffsets(ctx) }
+func (rq *Requests) ExpireOffsets(ctx context.Context) error { return rq.expireOffsets(ctx) }
 
 // HoldProducerIDs does what a caller does that waits for a block of producer ids.
-func (c *Requests) HoldProducerIDs() { c.producerIDs.lock <- struct{}{} }
+func (rq *Requests) HoldProducerIDs() { rq.producerIDs.lock <- struct{}{} }

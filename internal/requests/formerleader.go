@@ -114,8 +114,8 @@ func (ws *brokerWaiters) remote(leading bool, now time.Time) (waiting []*brokerW
 }
 
 // watchRemote sends the produce responses for batches that wait for another node's broker, until the context ends.
-func (c *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
-	ws := c.appends[g.ID].waiters
+func (rq *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
+	ws := rq.appends[g.ID].waiters
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
 		waiting, overdue := ws.remote(leading != nil, time.Now())
@@ -125,7 +125,7 @@ func (c *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
 		if len(waiting) > 0 {
 			// Do not ask while this node leads: its consumers would not find the acknowledged records.
 			if leading == nil {
-				c.askLeader(ctx, g, waiting[:min(len(waiting), maxAsked)])
+				rq.askLeader(ctx, g, waiting[:min(len(waiting), maxAsked)])
 			}
 			if !watch.Pause(ctx, askLeaderEvery) {
 				return
@@ -143,16 +143,16 @@ func (c *Requests) watchRemote(ctx context.Context, g *raftnode.Group) {
 
 // askLeader acknowledges the batches that the broker of the group's leader has. No later leader
 // serves a partition without them, and no truncation removes what a broker has.
-func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*brokerWaiter) {
+func (rq *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*brokerWaiter) {
 	leader := g.Leader.Get()
-	if leader == 0 || leader == c.cfg.Self {
+	if leader == 0 || leader == rq.cfg.Self {
 		return
 	}
 	batches := make([]committedBatch, len(waiting))
 	for i, w := range waiting {
 		batches[i] = w.batch
 	}
-	visible, err := c.visibleAt(ctx, leader, batches)
+	visible, err := rq.visibleAt(ctx, leader, batches)
 	if errors.Is(err, transport.ErrUnknownMethod) { // an older build leads, and waiting would not help
 		for _, w := range waiting {
 			for _, a := range w.appends {
@@ -162,7 +162,7 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 		return
 	}
 	if err != nil {
-		c.log.Trace("cannot ask the leader about committed batches", "group", g.ID, "node", leader, "error", err)
+		rq.log.Trace("cannot ask the leader about committed batches", "group", g.ID, "node", leader, "error", err)
 		return
 	}
 	for i, w := range waiting {
@@ -176,10 +176,10 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 }
 
 // visibleAt asks a node which of the batches its broker has.
-func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committedBatch) (visible []bool, err error) {
+func (rq *Requests) visibleAt(ctx context.Context, node int32, batches []committedBatch) (visible []bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
 	defer cancel()
-	visible, err = peercall.Ask[[]bool](ctx, c.node, node, transport.MethodVisible, batches)
+	visible, err = peercall.Ask[[]bool](ctx, rq.node, node, transport.MethodVisible, batches)
 	if err == nil && len(visible) != len(batches) {
 		err = fmt.Errorf("%d results for %d batches", len(visible), len(batches))
 	}
@@ -187,14 +187,14 @@ func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committe
 }
 
 // handleVisible serves transport.MethodVisible. It does not wait for the broker.
-func (c *Requests) handleVisible(_ context.Context, batches []committedBatch) ([]bool, error) {
+func (rq *Requests) handleVisible(_ context.Context, batches []committedBatch) ([]bool, error) {
 	visible := make([]bool, len(batches))
 	for i, b := range batches {
-		if !c.applier.Ready(b.TP, b.End) {
+		if !rq.applier.Ready(b.TP, b.End) {
 			continue
 		}
 		outcome := make(chan error, 1) // after a truncation another batch may have the offsets
-		c.applier.WhenBatchVisible(b.TP, b.End, b.At, func(err error) { outcome <- err })
+		rq.applier.WhenBatchVisible(b.TP, b.End, b.At, func(err error) { outcome <- err })
 		select {
 		case err := <-outcome:
 			visible[i] = err == nil

@@ -26,18 +26,18 @@ type groupCoordinator struct {
 }
 
 // Coordinator implements proxy.ConsumerGroups.
-func (c *Requests) Coordinator() proxy.Coordinator { return ForClients(c.GroupCoordinator()) }
+func (rq *Requests) Coordinator() proxy.Coordinator { return ForClients(rq.GroupCoordinator()) }
 
 // GroupCoordinator returns this node's coordinator, nil if it has none.
-func (c *Requests) GroupCoordinator() *coordinator.Coordinator { return c.coordinator.now.Get() }
+func (rq *Requests) GroupCoordinator() *coordinator.Coordinator { return rq.coordinator.now.Get() }
 
 // AwaitCoordinator implements proxy.ConsumerGroups.
-func (c *Requests) AwaitCoordinator(ctx context.Context) bool {
+func (rq *Requests) AwaitCoordinator(ctx context.Context) bool {
 	for {
-		now, replaced := c.coordinator.now.Changed()
-		leader, elected := c.node.Catalog().Leader.Changed()
+		now, replaced := rq.coordinator.now.Changed()
+		leader, elected := rq.node.Catalog().Leader.Changed()
 		switch {
-		case leader != 0 && leader != c.cfg.Self:
+		case leader != 0 && leader != rq.cfg.Self:
 			return false
 		case now != nil && !watch.Closed(now.Ended()):
 			return true
@@ -53,27 +53,27 @@ func (c *Requests) AwaitCoordinator(ctx context.Context) bool {
 
 // manageGroups starts and stops coordinators until the context ends. A witness (a node that only votes) runs none: no member can
 // reach it, so it would expire them all.
-func (c *Requests) manageGroups(ctx context.Context) {
-	if c.node.IsWitness(c.cfg.Self) {
+func (rq *Requests) manageGroups(ctx context.Context) {
+	if rq.node.IsWitness(rq.cfg.Self) {
 		return
 	}
-	g := c.node.Catalog()
-	defer c.endCoordinator()
+	g := rq.node.Catalog()
+	defer rq.endCoordinator()
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
 		_, changed := g.CatalogChanged().Changed()
 		var raised <-chan struct{}
-		if c.node.FeatureLevel() < fsm.CoordinatorLevel {
+		if rq.node.FeatureLevel() < fsm.CoordinatorLevel {
 			leading, raised = nil, changed
 		}
-		c.keepOffsetsLog(g, leading)
+		rq.keepOffsetsLog(g, leading)
 		var again <-chan time.Time
-		if err := c.coordinateIn(ctx, g, leading); err != nil && ctx.Err() == nil {
-			c.log.Warn("cannot coordinate consumer groups yet", "error", err, "next", "retrying shortly")
+		if err := rq.coordinateIn(ctx, g, leading); err != nil && ctx.Err() == nil {
+			rq.log.Warn("cannot coordinate consumer groups yet", "error", err, "next", "retrying shortly")
 			again = time.After(retryEvery)
 		}
 		var ended <-chan struct{}
-		if now := c.coordinator.now.Get(); now != nil {
+		if now := rq.coordinator.now.Get(); now != nil {
 			ended = now.Ended()
 		}
 		select {
@@ -87,34 +87,34 @@ func (c *Requests) manageGroups(ctx context.Context) {
 	}
 }
 
-func (c *Requests) endCoordinator() {
-	if old := c.coordinator.now.Get(); old != nil {
-		c.coordinator.now.Set(nil)
+func (rq *Requests) endCoordinator() {
+	if old := rq.coordinator.now.Get(); old != nil {
+		rq.coordinator.now.Set(nil)
 		old.Close()
 	}
 }
 
-func (c *Requests) groupSettings() coordinator.Settings {
-	s := c.cfg.GroupSettings()
-	s.LeaderEpochs, s.BothProtocols = c.hasLevel(fsm.LeaderEpochLevel), c.hasLevel(fsm.ShareLevel)
-	s.StaticStreams = c.hasLevel(fsm.StaticStreamsLevel)
+func (rq *Requests) groupSettings() coordinator.Settings {
+	s := rq.cfg.GroupSettings()
+	s.LeaderEpochs, s.BothProtocols = rq.hasLevel(fsm.LeaderEpochLevel), rq.hasLevel(fsm.ShareLevel)
+	s.StaticStreams = rq.hasLevel(fsm.StaticStreamsLevel)
 	return s
 }
 
 // coordinateIn starts a coordinator for the current leadership if needed, and stops it if leading is nil.
-func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
-	if now := c.coordinator.now.Get(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
+func (rq *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
+	if now := rq.coordinator.now.Get(); now != nil && leading != nil && rq.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
 		return nil
 	}
-	c.endCoordinator()
+	rq.endCoordinator()
 	if leading == nil {
 		return nil
 	}
-	if c.coordinator.term == leading.Term {
+	if rq.coordinator.term == leading.Term {
 		ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 		defer cancel()
 		// A barrier: once it is committed, all proposals of the previous coordinator are decided.
-		if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindTouchGroups, consumers.TouchGroups{}); err != nil {
+		if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindTouchGroups, consumers.TouchGroups{}); err != nil {
 			return err
 		}
 	}
@@ -126,27 +126,27 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 			}
 		}
 	})
-	next, err := coordinator.New(leading.Term, committed, c.groupSettings, &groupsLog{c, g, leading.Term}, c.log)
+	next, err := coordinator.New(leading.Term, committed, rq.groupSettings, &groupsLog{rq, g, leading.Term}, rq.log)
 	if err != nil {
 		return err
 	}
-	c.coordinator.term = leading.Term
-	c.coordinator.now.Set(next)
+	rq.coordinator.term = leading.Term
+	rq.coordinator.now.Set(next)
 	return nil
 }
 
 // groupsLog is the catalog's log as a coordinator uses it.
 type groupsLog struct {
-	c    *Requests
-	g    *raftnode.Group
-	term uint64
+	requests *Requests
+	g        *raftnode.Group
+	term     uint64
 }
 
 // Propose implements coordinator.Log. It only fails when the leadership has ended.
 func (l *groupsLog) Propose(cmd fsm.Command, done func(fsm.Result, error)) { l.g.Propose(cmd, done) }
 
 // HasGroup implements coordinator.Log.
-func (l *groupsLog) HasGroup(group string) bool { return l.c.HasCommitted(group) }
+func (l *groupsLog) HasGroup(group string) bool { return l.requests.HasCommitted(group) }
 
 // Read implements coordinator.Log.
 func (l *groupsLog) Read(f func(*fsm.Group)) { l.g.Read(f) }
@@ -160,7 +160,7 @@ func (l *groupsLog) Topics(known uint64) (topics *coordinator.Topics) {
 // Confirm implements coordinator.Log.
 func (l *groupsLog) Confirm(done func(error)) {
 	go func() {
-		err := l.c.leaderChecks[l.g.ID].wait(l.c.ctx, l.c.ctx.Done())
+		err := l.requests.leaderChecks[l.g.ID].wait(l.requests.ctx, l.requests.ctx.Done())
 		if r := l.g.Raft(); err == nil && (r == nil || r.CurrentTerm() != l.term) {
 			err = proposer.ErrNotLeader // another node has coordinated in the meantime
 		}
@@ -170,10 +170,10 @@ func (l *groupsLog) Confirm(done func(error)) {
 
 // expireUnsubscribed passes the expired offsets of non-empty groups to the coordinator, which deletes the offsets of topics that
 // the members no longer subscribe to.
-func (c *Requests) expireUnsubscribed(co *coordinator.Coordinator, retention time.Duration) {
+func (rq *Requests) expireUnsubscribed(co *coordinator.Coordinator, retention time.Duration) {
 	old := make(map[string][]coordinator.TopicOffsets)
 	var before int64
-	c.node.Catalog().Read(func(s *fsm.Group) {
+	rq.node.Catalog().Read(func(s *fsm.Group) {
 		before = s.ClockMs - retention.Milliseconds()
 		for name, g := range s.Catalog.Consumers.Groups {
 			if !g.HasMembers() {

@@ -25,20 +25,20 @@ func newStages() stages {
 }
 
 // noteAcknowledged reports a (possibly merged) batch's latency to the replication throttle. appends[0] has waited longest.
-func (c *Requests) noteAcknowledged(appends []*pendingAppend) {
-	if c.cfg.Acknowledged == nil || len(appends) == 0 {
+func (rq *Requests) noteAcknowledged(appends []*pendingAppend) {
+	if rq.cfg.Acknowledged == nil || len(appends) == 0 {
 		return
 	}
 	bytes, records := 0, int64(0)
 	for _, a := range appends {
 		bytes, records = bytes+len(a.Part.Batch), records+int64(a.Part.Batch.Count())
 	}
-	c.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
+	rq.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
 }
 
 // ProducersWait reports whether a batch has no response yet. Safe for concurrent use.
-func (c *Requests) ProducersWait() bool {
-	for _, g := range c.appends {
+func (rq *Requests) ProducersWait() bool {
+	for _, g := range rq.appends {
 		if !g.deadlines.empty() {
 			return true
 		}
@@ -47,6 +47,6 @@ func (c *Requests) ProducersWait() bool {
 }
 
 // Metrics returns this package's collectors.
-func (c *Requests) Metrics() []prometheus.Collector {
-	return []prometheus.Collector{c.stages.commit, c.stages.visible}
+func (rq *Requests) Metrics() []prometheus.Collector {
+	return []prometheus.Collector{rq.stages.commit, rq.stages.visible}
 }

@@ -8,4 +8,4 @@ import (
 )
 
 // ackUncommitted is a deliberate fault that only a build with the tag mutants has.
-func (c *Requests) ackUncommitted(*raftnode.Group, fsm.TP, []byte, *pendingAppend) {}
+func (rq *Requests) ackUncommitted(*raftnode.Group, fsm.TP, []byte, *pendingAppend) {}

@@ -18,7 +18,7 @@ var promised = struct {
 }{next: make(map[fsm.TP]int64)}
 
 // ackUncommitted responds with the offset that the batch will probably get.
-func (c *Requests) ackUncommitted(g *raftnode.Group, tp fsm.TP, batch []byte, a *pendingAppend) {
+func (rq *Requests) ackUncommitted(g *raftnode.Group, tp fsm.TP, batch []byte, a *pendingAppend) {
 	b, _, err := kafkawire.ParseBatch(batch)
 	if err != nil || g.Leading.Get() == nil {
 		return

@@ -11,14 +11,14 @@ import (
 )
 
 // HasGroups implements proxy.ConsumerGroups.
-func (c *Requests) HasGroups() (some bool) {
-	c.node.Catalog().Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups)+len(s.Catalog.Consumers.Deleted) > 0 })
+func (rq *Requests) HasGroups() (some bool) {
+	rq.node.Catalog().Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups)+len(s.Catalog.Consumers.Deleted) > 0 })
 	return some
 }
 
 // OffsetsLog implements proxy.ConsumerGroups.
-func (c *Requests) OffsetsLog() proxy.OffsetsLog {
-	if log := c.coordinator.offsets.Load(); log != nil {
+func (rq *Requests) OffsetsLog() proxy.OffsetsLog {
+	if log := rq.coordinator.offsets.Load(); log != nil {
 		return log
 	}
 	return nil
@@ -26,11 +26,11 @@ func (c *Requests) OffsetsLog() proxy.OffsetsLog {
 
 // keepOffsetsLog keeps one emulated __consumer_offsets log per leadership, and none on a follower. The log survives a coordinator
 // restart, because its offsets must not repeat within a Raft term.
-func (c *Requests) keepOffsetsLog(g *raftnode.Group, leading *raftnode.Leadership) {
-	if now := c.coordinator.offsets.Load(); leading == nil {
-		c.coordinator.offsets.Store(nil)
+func (rq *Requests) keepOffsetsLog(g *raftnode.Group, leading *raftnode.Leadership) {
+	if now := rq.coordinator.offsets.Load(); leading == nil {
+		rq.coordinator.offsets.Store(nil)
 	} else if now == nil || now.Term != leading.Term {
-		c.coordinator.offsets.Store(offsetslog.New(leading.Term, &groupsLog{c, g, leading.Term}))
+		rq.coordinator.offsets.Store(offsetslog.New(leading.Term, &groupsLog{rq, g, leading.Term}))
 	}
 }
 
@@ -39,7 +39,7 @@ func (l *groupsLog) ChangedAt() time.Time { return l.g.ChangedAt() }
 
 // Leads implements offsetslog.Catalog.
 func (l *groupsLog) Leads(ctx context.Context, confirm bool) bool {
-	if confirm && l.c.ConfirmLeader(ctx, l.g.ID) != nil {
+	if confirm && l.requests.ConfirmLeader(ctx, l.g.ID) != nil {
 		return false
 	}
 	leading := l.g.Leading.Get()

@@ -35,16 +35,16 @@ type pendingAppend struct {
 
 // groupAppends carries out the appends to one Raft group. It is their proposer.Sink.
 type groupAppends struct {
-	c         *Requests
+	requests  *Requests
 	group     *raftnode.Group
 	deadlines *deadlines
 	waiters   *brokerWaiters
 }
 
-func newGroupAppends(c *Requests) map[uint32]*groupAppends {
+func newGroupAppends(rq *Requests) map[uint32]*groupAppends {
 	out := make(map[uint32]*groupAppends)
-	for _, g := range c.node.Groups() {
-		out[g.ID] = &groupAppends{c: c, group: g, deadlines: newDeadlines(), waiters: newBrokerWaiters()}
+	for _, g := range rq.node.Groups() {
+		out[g.ID] = &groupAppends{requests: rq, group: g, deadlines: newDeadlines(), waiters: newBrokerWaiters()}
 	}
 	return out
 }
@@ -86,21 +86,21 @@ func (a *pendingAppend) fail(code int16, message string) {
 //
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
-func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
-	c.append(nil, topic, partition, batch, deadline, done)
+func (rq *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	rq.append(nil, topic, partition, batch, deadline, done)
 }
 
 // AppendIn is Append for a batch of a transaction.
-func (c *Requests) AppendIn(t partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
-	c.append(&t, topic, partition, batch, deadline, done)
+func (rq *Requests) AppendIn(t partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	rq.append(&t, topic, partition, batch, deadline, done)
 }
 
 // sizeProblem says why a batch is too large for the nodes, "" if it is not.
-func (c *Requests) sizeProblem(size int) string {
-	limit := c.cfg.MaxBatchBytes
+func (rq *Requests) sizeProblem(size int) string {
+	limit := rq.cfg.MaxBatchBytes
 	advice := "raise raft.max_entry_bytes"
-	if size > limit && c.cfg.LargestBatch != nil {
-		limit, advice = c.cfg.LargestBatch()
+	if size > limit && rq.cfg.LargestBatch != nil {
+		limit, advice = rq.cfg.LargestBatch()
 	}
 
 	if size <= limit {
@@ -109,31 +109,31 @@ func (c *Requests) sizeProblem(size int) string {
 	return fmt.Sprintf("the batch has %d bytes, and the nodes take %d: %s", size, limit, advice)
 }
 
-func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
-	g := c.view.GroupOf(topic.ID, partition)
-	switch tooLarge := c.sizeProblem(len(batch.Batch)); {
+	g := rq.view.GroupOf(topic.ID, partition)
+	switch tooLarge := rq.sizeProblem(len(batch.Batch)); {
 	case g == nil:
 		refuse(kerr.UnknownTopicOrPartition.Code, "")
 		return
 	case tooLarge != "":
 		refuse(kerr.MessageTooLarge.Code, tooLarge)
 		return
-	case !c.cfg.StateSize.AdmitsBatch(g, tp, batch.Batch.Sender()) && g.Leading.Get() != nil:
+	case !rq.cfg.StateSize.AdmitsBatch(g, tp, batch.Batch.Sender()) && g.Leading.Get() != nil:
 		refuse(kerr.NotEnoughReplicas.Code, "the cluster has no memory for another producer until idle ones are evicted; see lockstep status")
 		return
-	case batch.Merges() && !c.mayMerge(batch.Batch):
+	case batch.Merges() && !rq.mayMerge(batch.Batch):
 		batch = kafkawire.Part{Batch: batch.Batch}
 	}
-	a := &pendingAppend{of: c.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
+	a := &pendingAppend{of: rq.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
 	now := time.Now()
 	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
 	if mutant.On(mutant.AckBeforeCommit) {
-		c.ackUncommitted(g, tp, batch.Batch, a)
+		rq.ackUncommitted(g, tp, batch.Batch, a)
 	}
 	g.ProposeBatch(tp, &a.Batch, a.of)
 	if a.responded.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
@@ -142,16 +142,16 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 }
 
 // mayMerge reports whether every node's version can apply this batch merged with other producers' batches.
-func (c *Requests) mayMerge(b kafkawire.Batch) bool {
-	return c.hasLevel(int32(fsm.MergeLevelOf(b)))
+func (rq *Requests) mayMerge(b kafkawire.Batch) bool {
+	return rq.hasLevel(int32(fsm.MergeLevelOf(b)))
 }
 
 // hasLevel reports whether the cluster has reached a feature level. It caches the level, which never decreases.
-func (c *Requests) hasLevel(need int32) bool {
-	if c.levelSeen.Load() < need {
-		c.levelSeen.Store(int32(c.node.FeatureLevel()))
+func (rq *Requests) hasLevel(need int32) bool {
+	if rq.levelSeen.Load() < need {
+		rq.levelSeen.Store(int32(rq.node.FeatureLevel()))
 	}
-	return c.levelSeen.Load() >= need
+	return rq.levelSeen.Load() >= need
 }
 
 // idempotentTimeout is how long an idempotent batch waits for its outcome on a node that lost leadership. The next
@@ -190,7 +190,7 @@ func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stor
 			continue
 		}
 		failpoint.Hit(failpoint.ResultAfter)
-		ga.c.stages.commit.Observe(now.Sub(b.Proposed).Seconds())
+		ga.requests.stages.commit.Observe(now.Sub(b.Proposed).Seconds())
 		if b.Result.Verdict == fsm.Appended {
 			appended = append(appended, a)
 			continue
@@ -211,7 +211,7 @@ func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stor
 func (ga *groupAppends) respondWhenVisible(w *brokerWaiter, stored func()) {
 	ws := ga.waiters
 	ws.add(w)
-	ga.c.applier.WhenBatchVisible(w.batch.TP, w.batch.End, w.batch.At, func(err error) {
+	ga.requests.applier.WhenBatchVisible(w.batch.TP, w.batch.End, w.batch.At, func(err error) {
 		stored()
 		if errors.Is(err, apply.ErrQuarantined) || errors.Is(err, apply.ErrSkipped) {
 			ws.markNotHere(w)
@@ -220,14 +220,14 @@ func (ga *groupAppends) respondWhenVisible(w *brokerWaiter, stored func()) {
 		ws.remove(w)
 		waited := time.Since(w.since).Seconds()
 		if err == nil {
-			ga.c.noteAcknowledged(w.appends)
+			ga.requests.noteAcknowledged(w.appends)
 		}
 		for _, a := range w.appends {
 			if err != nil {
 				a.notVisible(err, w.alone)
 				continue
 			}
-			ga.c.stages.visible.Observe(waited)
+			ga.requests.stages.visible.Observe(waited)
 			a.acknowledge(w.logStart)
 		}
 	})

@@ -27,29 +27,29 @@ type producerIDs struct {
 func newProducerIDs() producerIDs { return producerIDs{lock: make(chan struct{}, 1)} }
 
 // ProducerID implements proxy.Cluster.
-func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
+func (rq *Requests) ProducerID(ctx context.Context) (int64, error) {
 	select {
-	case c.producerIDs.lock <- struct{}{}:
-		defer func() { <-c.producerIDs.lock }()
+	case rq.producerIDs.lock <- struct{}{}:
+		defer func() { <-rq.producerIDs.lock }()
 	case <-ctx.Done(): // another caller still waits for a block
 		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was allocated in time"}
 	}
-	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime || c.blockObsoletedByRestore() {
-		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})
+	if rq.producerIDs.next == rq.producerIDs.end || time.Since(rq.producerIDs.reserved) > blockLifetime || rq.blockObsoletedByRestore() {
+		r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})
 		if err != nil {
 			return 0, err
 		}
-		c.producerIDs.next, c.producerIDs.end = r.FirstProducerID, r.FirstProducerID+producerBlock
-		c.producerIDs.reserved = time.Now()
+		rq.producerIDs.next, rq.producerIDs.end = r.FirstProducerID, r.FirstProducerID+producerBlock
+		rq.producerIDs.reserved = time.Now()
 	}
-	id := c.producerIDs.next
-	c.producerIDs.next++
+	id := rq.producerIDs.next
+	rq.producerIDs.next++
 	return id, nil
 }
 
 // blockObsoletedByRestore reports whether a restore has advanced the next producer id past the ids of the backed-up cluster,
 // whose producers may still run. Normal allocation never advances that far within blockLifetime.
-func (c *Requests) blockObsoletedByRestore() (left bool) {
-	c.node.Catalog().Read(func(g *fsm.Group) { left = g.Catalog.NextProducer()-c.producerIDs.end > 1<<31 })
+func (rq *Requests) blockObsoletedByRestore() (left bool) {
+	rq.node.Catalog().Read(func(g *fsm.Group) { left = g.Catalog.NextProducer()-rq.producerIDs.end > 1<<31 })
 	return left
 }

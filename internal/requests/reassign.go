@@ -10,16 +10,16 @@ import (
 )
 
 // ReassignTopic implements proxy.Cluster.
-func (c *Requests) ReassignTopic(ctx context.Context, topic *proxy.Topic, factor int32) error {
-	if !c.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
+func (rq *Requests) ReassignTopic(ctx context.Context, topic *proxy.Topic, factor int32) error {
+	if !rq.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
 		return proxy.Errorf(kerr.InvalidReplicaAssignment, "the replication factor can be changed once every node runs a build that knows how: upgrade the others first")
 	}
 
-	if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindReassignTopic, fsm.ReassignTopic{Topic: topic.ID, Factor: factor}); err != nil {
+	if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindReassignTopic, fsm.ReassignTopic{Topic: topic.ID, Factor: factor}); err != nil {
 		return err
 	}
 
-	if c.UpToDate(ctx) != nil {
+	if rq.UpToDate(ctx) != nil {
 		return proxy.Errorf(kerr.RequestTimedOut, "the change was made, but this node does not show it yet")
 	}
 	return nil

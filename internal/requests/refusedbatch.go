@@ -10,10 +10,10 @@ import (
 )
 
 // Refused implements proxy.Producer. It writes a Raft entry only if the partition has no batch of this producer yet.
-func (c *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
+func (rq *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
 	tp := fsm.TP{Topic: b.Partition.Topic, Partition: b.Partition.Partition}
-	g, first := c.view.GroupOf(tp.Topic, tp.Partition), false
-	if g != nil && c.node.FeatureLevel() >= fsm.RetentionLevel {
+	g, first := rq.view.GroupOf(tp.Topic, tp.Partition), false
+	if g != nil && rq.node.FeatureLevel() >= fsm.RetentionLevel {
 		g.Read(func(s *fsm.Group) { first = s.Partitions[tp] == nil || s.Partitions[tp].AwaitsFirstBatch(b.Producer) })
 	}
 	if !first {

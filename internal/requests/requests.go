@@ -116,32 +116,32 @@ var errClosing = errors.New("the node is stopping")
 // New returns Requests that serve nothing until Open. It registers its peer calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *Requests {
 	log := cfg.Logger.Named("cluster")
-	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
+	rq := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
 		stages: newStages(), producerIDs: newProducerIDs(),
 		catalogCheck: newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
-	c.appends = newGroupAppends(c)
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
-	n.Handle(transport.MethodAccessRevision, c.handleAccessRevision)
-	n.Handle(transport.MethodVisible, peercall.Handler("a request about committed batches", c.handleVisible))
-	return c
+	rq.appends = newGroupAppends(rq)
+	rq.ctx, rq.cancel = context.WithCancel(context.Background())
+	n.Handle(transport.MethodReadIndex, rq.handleReadIndex)
+	n.Handle(transport.MethodAccessRevision, rq.handleAccessRevision)
+	n.Handle(transport.MethodVisible, peercall.Handler("a request about committed batches", rq.handleVisible))
+	return rq
 }
 
 // Open starts to carry out requests.
-func (c *Requests) Open() {
-	for _, g := range c.node.Groups() {
+func (rq *Requests) Open() {
+	for _, g := range rq.node.Groups() {
 		b := newSharedCheck()
-		c.leaderChecks[g.ID] = b
-		c.wg.Go(func() { b.run(c.ctx, func(ctx context.Context) error { return c.confirmLeader(ctx, g) }) })
-		c.wg.Go(func() { c.watchRemote(c.ctx, g) })
+		rq.leaderChecks[g.ID] = b
+		rq.wg.Go(func() { b.run(rq.ctx, func(ctx context.Context) error { return rq.confirmLeader(ctx, g) }) })
+		rq.wg.Go(func() { rq.watchRemote(rq.ctx, g) })
 	}
-	c.wg.Go(func() { c.catalogCheck.run(c.ctx, c.followCatalog) })
-	c.wg.Go(func() { c.offsetsLoop(c.ctx) })
-	c.wg.Go(func() { c.manageGroups(c.ctx) })
+	rq.wg.Go(func() { rq.catalogCheck.run(rq.ctx, rq.followCatalog) })
+	rq.wg.Go(func() { rq.offsetsLoop(rq.ctx) })
+	rq.wg.Go(func() { rq.manageGroups(rq.ctx) })
 }
 
 // Close fails the requests that still wait, and returns when all goroutines have ended.
-func (c *Requests) Close() {
-	c.cancel()
-	c.wg.Wait()
+func (rq *Requests) Close() {
+	rq.cancel()
+	rq.wg.Wait()
 }

@@ -32,12 +32,12 @@ type sharedCheck struct {
 func newSharedCheck() *sharedCheck { return &sharedCheck{wake: make(chan struct{}, 1)} }
 
 // wait returns the result of a check that began after the call.
-func (b *sharedCheck) wait(ctx context.Context, closing <-chan struct{}) error {
+func (c *sharedCheck) wait(ctx context.Context, closing <-chan struct{}) error {
 	ch := make(chan error, 1)
-	b.mu.Lock()
-	b.waiting = append(b.waiting, ch)
-	b.mu.Unlock()
-	watch.Signal(b.wake)
+	c.mu.Lock()
+	c.waiting = append(c.waiting, ch)
+	c.mu.Unlock()
+	watch.Signal(c.wake)
 	select {
 	case err := <-ch:
 		return err
@@ -49,17 +49,17 @@ func (b *sharedCheck) wait(ctx context.Context, closing <-chan struct{}) error {
 }
 
 // run makes checks until the context ends.
-func (b *sharedCheck) run(ctx context.Context, round func(context.Context) error) {
+func (c *sharedCheck) run(ctx context.Context, round func(context.Context) error) {
 	for {
 		select {
-		case <-b.wake:
+		case <-c.wake:
 		case <-ctx.Done():
 			return
 		}
-		b.mu.Lock()
-		asked := b.waiting
-		b.waiting = nil
-		b.mu.Unlock()
+		c.mu.Lock()
+		asked := c.waiting
+		c.waiting = nil
+		c.mu.Unlock()
 		if len(asked) == 0 {
 			continue
 		}
@@ -72,19 +72,19 @@ func (b *sharedCheck) run(ctx context.Context, round func(context.Context) error
 
 // CatalogCurrent returns when this node's catalog has everything that any node acknowledged before the call. Safe for
 // concurrent use.
-func (c *Requests) CatalogCurrent(ctx context.Context) error {
-	return c.catalogCheck.wait(ctx, c.ctx.Done())
+func (rq *Requests) CatalogCurrent(ctx context.Context) error {
+	return rq.catalogCheck.wait(ctx, rq.ctx.Done())
 }
 
 // followCatalog gets the leader's read index, and waits until the local catalog (the replicated metadata) has applied it.
-func (c *Requests) followCatalog(ctx context.Context) error {
+func (rq *Requests) followCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
-	g := c.node.Catalog()
+	g := rq.node.Catalog()
 	for {
 		leader, leaderChanged := g.Leader.Changed()
 		leading, leadershipChanged := g.Leading.Changed()
-		index, err := c.readIndex(ctx, g, leader, leading)
+		index, err := rq.readIndex(ctx, g, leader, leading)
 		if err == nil {
 			_, err = g.Log().Applied().Wait(ctx, index)
 			return err
@@ -100,17 +100,17 @@ func (c *Requests) followCatalog(ctx context.Context) error {
 }
 
 // readIndex asks the catalog's leader.
-func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int32, leading *raftnode.Leadership) (uint64, error) {
+func (rq *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int32, leading *raftnode.Leadership) (uint64, error) {
 	switch {
 	case leading != nil:
-		return c.confirmedIndex(ctx, g)
-	case leader == 0 || leader == c.cfg.Self:
+		return rq.confirmedIndex(ctx, g)
+	case leader == 0 || leader == rq.cfg.Self:
 		return 0, errNoReadIndex
 	}
 	// Time out early, so that a newly elected leader can still be asked within readIndexTimeout.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	response, err := c.node.Call(ctx, leader, transport.MethodReadIndex, nil)
+	response, err := rq.node.Call(ctx, leader, transport.MethodReadIndex, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -123,11 +123,11 @@ func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int3
 // confirmedIndex returns this node's applied index in the catalog, once a majority has confirmed
 // that the node still leads. Every earlier acknowledgement is within that index. It is read last,
 // because a follower may have applied an entry, and shown it to clients, before this node.
-func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint64, error) {
+func (rq *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint64, error) {
 	if g.Leading.Get() == nil {
 		return 0, proposer.ErrNotLeader
 	}
-	if err := c.confirmLeader(ctx, g); err != nil {
+	if err := rq.confirmLeader(ctx, g); err != nil {
 		return 0, err
 	}
 	var index uint64
@@ -136,8 +136,8 @@ func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint6
 }
 
 // handleReadIndex serves transport.MethodReadIndex.
-func (c *Requests) handleReadIndex(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
-	index, err := c.confirmedIndex(ctx, c.node.Catalog())
+func (rq *Requests) handleReadIndex(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
+	index, err := rq.confirmedIndex(ctx, rq.node.Catalog())
 	if err != nil {
 		return nil, err
 	}

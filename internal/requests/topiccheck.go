@@ -27,15 +27,15 @@ const (
 // validateWithBrokers rejects a topic that a broker would reject. It also rejects a name under which a broker has records from
 // before Lockstep, because the client would not expect those records to be set aside. A broker that times out is ignored,
 // provided that its topics have been listed once.
-func (c *Requests) validateWithBrokers(ctx context.Context, spec proxy.TopicSpec) error {
-	if c.topics == nil || c.node.TopicNamed(spec.Name) != nil {
+func (rq *Requests) validateWithBrokers(ctx context.Context, spec proxy.TopicSpec) error {
+	if rq.topics == nil || rq.node.TopicNamed(spec.Name) != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicCheckTimeout)
 	defer cancel()
 	refused := make(chan *proxy.KafkaError, 1)
-	go func() { refused <- c.topics.Obstacle(ctx, spec) }()
-	if why := cmp.Or(c.topics.CheckName(ctx, spec.Name), <-refused); why != nil {
+	go func() { refused <- rq.topics.Obstacle(ctx, spec) }()
+	if why := cmp.Or(rq.topics.CheckName(ctx, spec.Name), <-refused); why != nil {
 		return why
 	}
 	return nil
@@ -44,8 +44,8 @@ func (c *Requests) validateWithBrokers(ctx context.Context, spec proxy.TopicSpec
 // awaitCreated waits until the Raft groups have a new topic's partitions; the brokers create them asynchronously. Unless the
 // brokers are busy, it also waits briefly for leaders, which saves the client a retry. If a broker turns out to reject the topic,
 // the topic is deleted.
-func (c *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
-	if err := c.AwaitPartitions(ctx, id, spec.Name, int(spec.Partitions)); err != nil {
+func (rq *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
+	if err := rq.AwaitPartitions(ctx, id, spec.Name, int(spec.Partitions)); err != nil {
 		return err
 	}
 	led, wait := false, leaderlessFor
@@ -54,7 +54,7 @@ func (c *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topic
 	}
 	moment, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	err := c.awaitTopic(moment, id, func(s *monitor.Published) bool {
+	err := rq.awaitTopic(moment, id, func(s *monitor.Published) bool {
 		t := s.Topic(id, spec.Name)
 		led = t != nil && leaderless(t) == 0
 		return led || brokersBusy(s.View)
@@ -62,11 +62,11 @@ func (c *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topic
 	switch {
 	case led, err != nil && moment.Err() == nil:
 		return err
-	case c.topics == nil:
+	case rq.topics == nil:
 		return nil
 	}
 	refused := make(chan error, 1)
-	go func() { refused <- c.removeIfRefused(id, spec) }()
+	go func() { refused <- rq.removeIfRefused(id, spec) }()
 	var late <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
 		late = time.After(time.Until(deadline) / 2)
@@ -80,18 +80,18 @@ func (c *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topic
 }
 
 // removeIfRefused deletes a new topic if a broker rejects it, even if the client was already told that it was created.
-func (c *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
-	ask, cancel := context.WithTimeout(c.ctx, topicCheckTimeout)
+func (rq *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
+	ask, cancel := context.WithTimeout(rq.ctx, topicCheckTimeout)
 	defer cancel()
-	why := c.topics.Obstacle(ask, spec)
+	why := rq.topics.Obstacle(ask, spec)
 	if why == nil {
 		return nil
 	}
-	if err := c.removeUnwritten(id, spec.Name); err != nil {
+	if err := rq.removeUnwritten(id, spec.Name); err != nil {
 		why.Message += "; the topic was created anyway and stays, for " + err.Error()
 		return why
 	}
-	c.log.Warn("deleted a new topic that a broker refuses", "topic", spec.Name, "topic-id", id, "error", why)
+	rq.log.Warn("deleted a new topic that a broker refuses", "topic", spec.Name, "topic-id", id, "error", why)
 	return why
 }
 
@@ -114,12 +114,12 @@ func brokersBusy(v *proxy.View) bool {
 }
 
 // removeUnwritten deletes a new topic that no client can have written to.
-func (c *Requests) removeUnwritten(id uint64, name string) error {
-	published, _ := c.view.Published()
+func (rq *Requests) removeUnwritten(id uint64, name string) error {
+	published, _ := rq.view.Published()
 	if err := published.MayHaveRecords(id, name); err != nil {
 		return err
 	}
-	for _, g := range c.node.Groups() {
+	for _, g := range rq.node.Groups() {
 		written := false
 		g.Read(func(s *fsm.Group) {
 			for tp, p := range s.Partitions {
@@ -130,8 +130,8 @@ func (c *Requests) removeUnwritten(id uint64, name string) error {
 			return errors.New("it has records")
 		}
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, submitTimeout)
+	ctx, cancel := context.WithTimeout(rq.ctx, submitTimeout)
 	defer cancel()
-	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id})
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id})
 	return err
 }

@@ -18,14 +18,14 @@ import (
 
 // AlterTopicConfig implements proxy.Cluster. If the settings were changed meanwhile, it applies
 // the change to the new ones.
-func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change func(map[string]string) (map[string]string, error)) error {
+func (rq *Requests) AlterTopicConfig(ctx context.Context, name string, change func(map[string]string) (map[string]string, error)) error {
 	// A stale catalog could already show the requested settings, although another node has changed them since.
-	if err := c.CatalogCurrent(ctx); err != nil {
+	if err := rq.CatalogCurrent(ctx); err != nil {
 		return &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
 	}
 	for {
-		_, news := c.node.Catalog().CatalogChanged().Changed()
-		t := c.node.TopicNamed(name)
+		_, news := rq.node.Catalog().CatalogChanged().Changed()
+		t := rq.node.TopicNamed(name)
 		if t == nil {
 			return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "no such topic"}
 		}
@@ -35,19 +35,19 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 		if err != nil {
 			return err
 		}
-		if err := c.CheckSettingsKnown(ctx, t.Config, config); err != nil {
+		if err := rq.CheckSettingsKnown(ctx, t.Config, config); err != nil {
 			return err
 		}
-		config = c.knownToAll(ctx, config)
+		config = rq.knownToAll(ctx, config)
 		if maps.Equal(config, t.Config) {
-			return c.awaitConfigured(ctx, t.ID, t.Revision)
+			return rq.awaitConfigured(ctx, t.ID, t.Revision)
 		}
-		_, err = c.Submit(ctx, fsm.CatalogGroup, fsm.KindAlterTopicConfig,
+		_, err = rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAlterTopicConfig,
 			fsm.AlterTopicConfig{Topic: t.ID, Revision: t.Revision, Config: config})
 		var ke *proxy.KafkaError
 		switch {
 		case err == nil:
-			return c.awaitConfigured(ctx, t.ID, t.Revision+1)
+			return rq.awaitConfigured(ctx, t.ID, t.Revision+1)
 		case !errors.As(err, &ke) || ke.Code != fsm.CodeStaleRevision:
 			return err
 		}
@@ -55,16 +55,16 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 		case <-news: // this node's catalog did not have the other change yet
 		case <-ctx.Done():
 			return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "other clients keep changing the topic's settings"}
-		case <-c.ctx.Done():
+		case <-rq.ctx.Done():
 			return errClosing
 		}
 	}
 }
 
 // knownToAll returns a topic's configs under names that every node obeys.
-func (c *Requests) knownToAll(ctx context.Context, config map[string]string) map[string]string {
+func (rq *Requests) knownToAll(ctx context.Context, config map[string]string) map[string]string {
 	converted := synonyms.ForKafka4(config)
-	if maps.Equal(converted, config) || c.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
+	if maps.Equal(converted, config) || rq.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
 		return config
 	}
 	return converted
@@ -72,7 +72,7 @@ func (c *Requests) knownToAll(ctx context.Context, config map[string]string) map
 
 // CheckSettingsKnown refuses settings that an older build in the cluster would ignore when it
 // leads partitions. before is nil for a new topic.
-func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
+func (rq *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
 	news := ""
 	level := 1
 	switch policy, own := config[kafkaconfig.CleanupPolicy]; {
@@ -86,7 +86,7 @@ func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[st
 	case config[kafkaconfig.TimestampType] == "LogAppendTime":
 		news = "message.timestamp.type=LogAppendTime"
 	}
-	if news == "" || c.view.AwaitFeatureLevel(ctx, level) {
+	if news == "" || rq.view.AwaitFeatureLevel(ctx, level) {
 		return nil
 	}
 	return &proxy.KafkaError{Code: kerr.InvalidConfig.Code,
@@ -94,9 +94,9 @@ func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[st
 }
 
 // awaitConfigured waits until the topic's Raft groups and the metadata that clients see have the given config revision.
-func (c *Requests) awaitConfigured(ctx context.Context, id, revision uint64) error {
-	return c.awaitTopic(ctx, id, func(s *monitor.Published) (done bool) {
-		c.node.Catalog().Read(func(g *fsm.Group) {
+func (rq *Requests) awaitConfigured(ctx context.Context, id, revision uint64) error {
+	return rq.awaitTopic(ctx, id, func(s *monitor.Published) (done bool) {
+		rq.node.Catalog().Read(func(g *fsm.Group) {
 			t := g.Catalog.Topics[id]
 			done = t != nil && t.Configured >= revision && s.CatalogVersion() >= g.Catalog.Version
 		})

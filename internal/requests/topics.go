@@ -15,8 +15,8 @@ import (
 
 // Submit proposes a command to a group's leader. It turns refusals into errors that Kafka
 // clients understand.
-func (c *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error) {
-	r, err := c.node.Submit(ctx, group, fsm.Control(kind, body))
+func (rq *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error) {
+	r, err := rq.node.Submit(ctx, group, fsm.Control(kind, body))
 	switch {
 	case errors.Is(err, proposer.ErrNotLeader):
 		return r, &proxy.KafkaError{Code: kerr.NotController.Code, Message: "the catalog has no leader that can be reached"}
@@ -31,9 +31,9 @@ func (c *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body
 }
 
 // awaitView waits until ok accepts the published view (the cluster metadata that clients see).
-func (c *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bool) error {
+func (rq *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bool) error {
 	for {
-		s, changed := c.view.Published()
+		s, changed := rq.view.Published()
 		if ok(s) {
 			return nil
 		}
@@ -41,28 +41,28 @@ func (c *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bo
 		case <-changed:
 		case <-ctx.Done():
 			return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the change was accepted but is not done in time"}
-		case <-c.ctx.Done():
+		case <-rq.ctx.Done():
 			return errClosing
 		}
 	}
 }
 
 // UpToDate implements proxy.Cluster.
-func (c *Requests) UpToDate(ctx context.Context) error {
-	if err := c.CatalogCurrent(ctx); err != nil {
+func (rq *Requests) UpToDate(ctx context.Context) error {
+	if err := rq.CatalogCurrent(ctx); err != nil {
 		return err
 	}
 	var version uint64
-	c.node.Catalog().Read(func(g *fsm.Group) { version = g.Catalog.Version })
-	return c.awaitView(ctx, func(s *monitor.Published) bool { return s.CatalogVersion() >= version })
+	rq.node.Catalog().Read(func(g *fsm.Group) { version = g.Catalog.Version })
+	return rq.awaitView(ctx, func(s *monitor.Published) bool { return s.CatalogVersion() >= version })
 }
 
 // awaitTopic waits until ok accepts the published view, or the topic is deleted. The view may predate the topic, so a topic
 // counts as deleted only if the local catalog had it and then dropped it.
-func (c *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.Published) bool) error {
+func (rq *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.Published) bool) error {
 	seen, gone := false, false
-	err := c.awaitView(ctx, func(s *monitor.Published) bool {
-		c.node.Catalog().Read(func(g *fsm.Group) {
+	err := rq.awaitView(ctx, func(s *monitor.Published) bool {
+		rq.node.Catalog().Read(func(g *fsm.Group) {
 			t := g.Catalog.Topics[id]
 			seen = seen || t != nil
 			gone = seen && (t == nil || t.State == fsm.TopicDeleting)
@@ -78,58 +78,58 @@ func (c *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.P
 var errCatalogFull = proxy.Errorf(kerr.PolicyViolation, "the cluster has no room for more partitions: delete unused topics and groups; lockstep status has the sizes")
 
 // CreateTopic implements proxy.Cluster.
-func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error {
-	if c.cfg.GroupSettings().CatalogFull {
+func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error {
+	if rq.cfg.GroupSettings().CatalogFull {
 		return errCatalogFull
 	}
-	if err := c.validateWithBrokers(ctx, spec); err != nil {
+	if err := rq.validateWithBrokers(ctx, spec); err != nil {
 		return err
 	}
-	if spec.Auto && c.topics != nil {
-		if adopted, err := c.topics.AdoptEmpty(ctx, spec.Name); adopted || err != nil {
+	if spec.Auto && rq.topics != nil {
+		if adopted, err := rq.topics.AdoptEmpty(ctx, spec.Name); adopted || err != nil {
 			return err
 		}
 	}
-	if err := c.CheckSettingsKnown(ctx, nil, spec.Config); err != nil {
+	if err := rq.CheckSettingsKnown(ctx, nil, spec.Config); err != nil {
 		return err
 	}
-	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: c.cfg.Groups, Config: c.knownToAll(ctx, spec.Config)}
-	if c.node.FeatureLevel() >= 1 {
+	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: rq.cfg.Groups, Config: rq.knownToAll(ctx, spec.Config)}
+	if rq.node.FeatureLevel() >= 1 {
 		t.Replicas = spec.Replicas
 	}
-	r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindCreateTopic, t)
+	r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindCreateTopic, t)
 	if err != nil {
 		return err
 	}
-	return c.awaitCreated(ctx, r.Topic, spec)
+	return rq.awaitCreated(ctx, r.Topic, spec)
 }
 
 // DeleteTopic implements proxy.Cluster.
-func (c *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
+func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 	id, name := topic.ID, topic.Name
-	if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id}); err != nil {
+	if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id}); err != nil {
 		return err
 	}
 	for {
 		// The view hides the topic before its name can be reused, so wait for the catalog first.
-		_, changed := c.node.Catalog().CatalogChanged().Changed()
-		if c.topicID(name) != id {
-			return c.awaitView(ctx, func(s *monitor.Published) bool { return s.Topic(id, name) == nil })
+		_, changed := rq.node.Catalog().CatalogChanged().Changed()
+		if rq.topicID(name) != id {
+			return rq.awaitView(ctx, func(s *monitor.Published) bool { return s.Topic(id, name) == nil })
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 			return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the topic is being deleted"}
-		case <-c.ctx.Done():
+		case <-rq.ctx.Done():
 			return errClosing
 		}
 	}
 }
 
 // topicID returns the id of the topic with that name in the catalog, 0 if there is none.
-func (c *Requests) topicID(name string) uint64 {
+func (rq *Requests) topicID(name string) uint64 {
 	var id uint64
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	rq.node.Catalog().Read(func(g *fsm.Group) {
 		if t := g.Catalog.TopicByName(name); t != nil {
 			id = t.ID
 		}
@@ -138,47 +138,47 @@ func (c *Requests) topicID(name string) uint64 {
 }
 
 // CreatePartitions implements proxy.Cluster.
-func (c *Requests) CreatePartitions(ctx context.Context, name string, total int32) error {
-	if c.cfg.GroupSettings().CatalogFull {
+func (rq *Requests) CreatePartitions(ctx context.Context, name string, total int32) error {
+	if rq.cfg.GroupSettings().CatalogFull {
 		return errCatalogFull
 	}
-	id := c.topicID(name)
+	id := rq.topicID(name)
 	if id == 0 {
 		return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "no such topic"}
 	}
-	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindCreatePartitions,
-		fsm.CreatePartitions{Topic: id, Total: total, Groups: c.cfg.Groups})
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindCreatePartitions,
+		fsm.CreatePartitions{Topic: id, Total: total, Groups: rq.cfg.Groups})
 	if err != nil {
 		return err
 	}
-	return c.AwaitPartitions(ctx, id, name, int(total))
+	return rq.AwaitPartitions(ctx, id, name, int(total))
 }
 
 // AwaitPartitions waits until clients see that many partitions of a topic.
-func (c *Requests) AwaitPartitions(ctx context.Context, id uint64, name string, total int) error {
-	return c.awaitTopic(ctx, id, func(s *monitor.Published) bool {
+func (rq *Requests) AwaitPartitions(ctx context.Context, id uint64, name string, total int) error {
+	return rq.awaitTopic(ctx, id, func(s *monitor.Published) bool {
 		t := s.Topic(id, name)
 		return t != nil && len(t.Partitions) >= total
 	})
 }
 
 // TopicHere implements proxy.Cluster. The broker creates all partitions at once, so waiting for partition 0 is enough.
-func (c *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
-	c.awaitOpened(ctx, fsm.TP{Topic: topic.ID})
+func (rq *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
+	rq.awaitOpened(ctx, fsm.TP{Topic: topic.ID})
 	here := make(chan struct{})
-	c.applier.WhenVisible(fsm.TP{Topic: topic.ID}, 0, func(error) { close(here) })
+	rq.applier.WhenVisible(fsm.TP{Topic: topic.ID}, 0, func(error) { close(here) })
 	select {
 	case <-here:
 	case <-ctx.Done():
-	case <-c.ctx.Done():
+	case <-rq.ctx.Done():
 	}
 }
 
 // awaitOpened waits until this node has applied the partition's creation in its Raft group, if the node is a voter there. A
 // follower may see the topic in the catalog first.
-func (c *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
-	g := c.view.GroupOf(tp.Topic, tp.Partition)
-	for g != nil && slices.Contains(g.Voters(), c.cfg.Self) {
+func (rq *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
+	g := rq.view.GroupOf(tp.Topic, tp.Partition)
+	for g != nil && slices.Contains(g.Voters(), rq.cfg.Self) {
 		applied, opened := g.Log().Applied().Get(), false
 		g.Read(func(s *fsm.Group) { opened = s.Partitions[tp] != nil })
 		if opened {

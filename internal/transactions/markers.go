@@ -71,40 +71,40 @@ func (p *pending) wait(ctx context.Context, late error) error {
 
 // join returns the end for a request, and whether the caller must propose it. The partitions of a request change when a
 // topic is deleted.
-func (s *proposedEnds) join(key endKey, partitions []fsm.TP) (e *proposedEnd, first bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byKey == nil {
-		s.byKey = make(map[endKey]*proposedEnd)
+func (pe *proposedEnds) join(key endKey, partitions []fsm.TP) (e *proposedEnd, first bool) {
+	pe.mu.Lock()
+	defer pe.mu.Unlock()
+	if pe.byKey == nil {
+		pe.byKey = make(map[endKey]*proposedEnd)
 	}
-	e = s.byKey[key]
+	e = pe.byKey[key]
 	if first = e == nil || e.committed.Failed() || !slices.Equal(e.partitions, partitions); first {
 		e = &proposedEnd{partitions: partitions, committed: proposer.NewFuture()}
-		s.byKey[key] = e
+		pe.byKey[key] = e
 	}
 	e.asked = time.Now()
 	return e, first
 }
 
-func (s *proposedEnds) drop(key endKey, e *proposedEnd) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byKey[key] == e {
-		delete(s.byKey, key)
+func (pe *proposedEnds) drop(key endKey, e *proposedEnd) {
+	pe.mu.Lock()
+	defer pe.mu.Unlock()
+	if pe.byKey[key] == e {
+		delete(pe.byKey, key)
 	}
 }
 
-func (s *proposedEnds) expire() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.byKey, func(_ endKey, e *proposedEnd) bool { return time.Since(e.asked) > keepEndFor })
+func (pe *proposedEnds) expire() {
+	pe.mu.Lock()
+	defer pe.mu.Unlock()
+	maps.DeleteFunc(pe.byKey, func(_ endKey, e *proposedEnd) bool { return time.Since(e.asked) > keepEndFor })
 }
 
 // waits returns a wait for each marker of a committed end, and the indexes that the caller must start. Failed waits are
 // restarted, because a quarantined replica may serve again, unless the marker may have been truncated.
-func (s *proposedEnds) waits(e *proposedEnd, markers int) (all []*pending, start []int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (pe *proposedEnds) waits(e *proposedEnd, markers int) (all []*pending, start []int) {
+	pe.mu.Lock()
+	defer pe.mu.Unlock()
 	if e.visible == nil {
 		e.visible = make([]*pending, markers)
 	}

@@ -21,8 +21,8 @@ func noTopics() *kmsg.MetadataRequest {
 var errNotLoggedIn = errors.New("authentication is not finished")
 
 // Admitted returns why the broker does not serve this client at all, or nil.
-func (j Checker) Admitted(ctx context.Context) error {
-	resp, err := askWithoutACLCheck[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
+func (c Checker) Admitted(ctx context.Context) error {
+	resp, err := askWithoutACLCheck[*kmsg.MetadataResponse](ctx, c, metadataVersion, noTopics())
 	if err == nil && resp.ClusterID == nil && len(resp.Brokers) == 0 {
 		// Metadata has no top-level error code, so Kafka reports ILLEGAL_SASL_STATE as an empty response.
 		return errNotLoggedIn
@@ -32,25 +32,25 @@ func (j Checker) Admitted(ctx context.Context) error {
 
 // ClusterOperations returns what the client may do with the cluster: nothing without DESCRIBE, and
 // NoOperations if the broker's response does not tell.
-func (j Checker) ClusterOperations(ctx context.Context) (Operations, error) {
-	if !j.Authorizes {
+func (c Checker) ClusterOperations(ctx context.Context) (Operations, error) {
+	if !c.Authorizes {
 		return AllOfCluster, nil
 	}
 	now := time.Now()
-	allowed, ok := j.cluster.get(struct{}{}, now)
+	allowed, ok := c.cluster.get(struct{}{}, now)
 	if !ok {
 		req := noTopics()
 		req.IncludeClusterAuthorizedOperations = true
-		resp, err := ask[*kmsg.MetadataResponse](ctx, j, metadataVersion, req)
+		resp, err := ask[*kmsg.MetadataResponse](ctx, c, metadataVersion, req)
 		if err != nil {
-			return NoOperations, j.unknown(err).cause
+			return NoOperations, c.unknown(err).cause
 		}
 		if allowed = resp.AuthorizedOperations; allowed == NoOperations {
 			return NoOperations, nil
 		}
-		j.cluster.put(struct{}{}, allowed, now)
+		c.cluster.put(struct{}{}, allowed, now)
 	}
-	hosts := j.Hosts(ctx)
+	hosts := c.Hosts(ctx)
 	if hosts.cause != nil {
 		return NoOperations, hosts.cause
 	}
@@ -62,12 +62,12 @@ func (j Checker) ClusterOperations(ctx context.Context) (Operations, error) {
 }
 
 // DescribeCluster asks for DESCRIBE on the cluster.
-func (j Checker) DescribeCluster(ctx context.Context) Decision {
-	switch allowed, err := j.ClusterOperations(ctx); {
+func (c Checker) DescribeCluster(ctx context.Context) Decision {
+	switch allowed, err := c.ClusterOperations(ctx); {
 	case err != nil:
 		return Decision{cause: err}
 	case allowed == NoOperations:
-		return j.unknown(errNotInResponse)
+		return c.unknown(errNotInResponse)
 	case allowed&Describe == 0:
 		return noCluster
 	}
@@ -76,38 +76,38 @@ func (j Checker) DescribeCluster(ctx context.Context) Decision {
 
 // AlterCluster checks ALTER on the cluster. A client without DESCRIBE is not told its authorized operations, so this
 // uses the probe of AlterACLs, which needs the same permission.
-func (j Checker) AlterCluster(ctx context.Context) Decision {
-	if !j.Authorizes {
+func (c Checker) AlterCluster(ctx context.Context) Decision {
+	if !c.Authorizes {
 		return yes
 	}
-	v := j.AlterACLs(ctx)
+	v := c.AlterACLs(ctx)
 	if v.No() && v.refusal.Code == kerr.SecurityDisabled.Code { // there is no authorizer
-		return j.Hosts(ctx).Cluster(Alter)
+		return c.Hosts(ctx).Cluster(Alter)
 	}
 	return v
 }
 
 // AlterACLs checks whether the client may alter ACLs. A broker without an authorizer denies it with SECURITY_DISABLED.
-func (j Checker) AlterACLs(ctx context.Context) Decision {
+func (c Checker) AlterACLs(ctx context.Context) Decision {
 	req := kafkawire.MayIAlterACLs()
-	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, req.Version, req)
+	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, c, req.Version, req)
 	switch {
 	case err != nil:
-		return j.unknown(err)
+		return c.unknown(err)
 	case len(resp.Results) != 1:
-		return j.unknown(errNotInResponse)
+		return c.unknown(errNotInResponse)
 	}
 	r := resp.Results[0]
 	if r.ErrorCode == kerr.SecurityDisabled.Code {
 		return Decision{refusal: proxy.ReadError(r.ErrorCode, r.ErrorMessage)}
 	}
-	return j.read(r.ErrorCode, r.ErrorMessage, nil).and(j.Hosts(ctx).Cluster(Alter))
+	return c.read(r.ErrorCode, r.ErrorMessage, nil).and(c.Hosts(ctx).Cluster(Alter))
 }
 
 // DescribeBrokers checks DESCRIBE_CONFIGS on the cluster, by describing an empty list of the default broker configs.
-func (j Checker) DescribeBrokers(ctx context.Context) Decision {
-	if !j.Authorizes {
+func (c Checker) DescribeBrokers(ctx context.Context) Decision {
+	if !c.Authorizes {
 		return yes
 	}
-	return j.brokerConfigs(ctx, DescribeConfigs)
+	return c.brokerConfigs(ctx, DescribeConfigs)
 }

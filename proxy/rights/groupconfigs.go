@@ -11,38 +11,38 @@ import (
 
 // GroupConfigs checks DescribeConfigs or AlterConfigs on groups. If the broker is too old for group configs, the same permission
 // on the cluster is checked instead.
-func (j Checker) GroupConfigs(ctx context.Context, op Operations, names []string) Decisions {
-	if !j.Authorizes || len(names) == 0 {
+func (c Checker) GroupConfigs(ctx context.Context, op Operations, names []string) Decisions {
+	if !c.Authorizes || len(names) == 0 {
 		return allYes
 	}
-	codes, err := j.askConfigs(ctx, op, kmsg.ConfigResourceTypeGroupConfig, distinct(names))
+	codes, err := c.askConfigs(ctx, op, kmsg.ConfigResourceTypeGroupConfig, distinct(names))
 	if err != nil {
-		return Decisions{rest: j.unknown(err)}
+		return Decisions{rest: c.unknown(err)}
 	}
-	ofCluster := sync.OnceValue(func() Decision { return j.brokerConfigs(ctx, op) })
-	vs, hosts := Decisions{each: make(map[string]Decision, len(names))}, j.Hosts(ctx)
+	ofCluster := sync.OnceValue(func() Decision { return c.brokerConfigs(ctx, op) })
+	vs, hosts := Decisions{each: make(map[string]Decision, len(names))}, c.Hosts(ctx)
 	for name, code := range codes {
 		if code == kerr.InvalidRequest.Code {
 			vs.each[name] = ofCluster()
 		} else {
-			vs.each[name] = j.read(code, nil, nil).and(hosts.Group(op, name))
+			vs.each[name] = c.read(code, nil, nil).and(hosts.Group(op, name))
 		}
 	}
 	return vs
 }
 
 // brokerConfigs checks op on the cluster, by probing the cluster-wide default broker configs.
-func (j Checker) brokerConfigs(ctx context.Context, op Operations) Decision {
-	codes, err := j.askConfigs(ctx, op, kmsg.ConfigResourceTypeBroker, []string{""})
+func (c Checker) brokerConfigs(ctx context.Context, op Operations) Decision {
+	codes, err := c.askConfigs(ctx, op, kmsg.ConfigResourceTypeBroker, []string{""})
 	code, found := codes[""]
 	if !found {
-		return j.unknown(cmp.Or(err, errNotInResponse))
+		return c.unknown(cmp.Or(err, errNotInResponse))
 	}
-	return j.read(code, nil, nil).and(j.Hosts(ctx).Cluster(op))
+	return c.read(code, nil, nil).and(c.Hosts(ctx).Cluster(op))
 }
 
 // askConfigs probes by describing an empty list of configs, or validating an empty change. It returns error codes by name.
-func (j Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
+func (c Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
 	describe, alter := new(kmsg.DescribeConfigsRequest), &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true}
 	for _, name := range names {
 		describe.Resources = append(describe.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{}})
@@ -50,7 +50,7 @@ func (j Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.Config
 	}
 	codes := make(map[string]int16, len(names))
 	if op == DescribeConfigs {
-		resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, j, 1, describe)
+		resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, c, 1, describe)
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (j Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.Config
 		}
 		return codes, nil
 	}
-	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, j, 0, alter)
+	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, c, 0, alter)
 	if err != nil {
 		return nil, err
 	}

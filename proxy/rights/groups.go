@@ -23,23 +23,23 @@ var (
 )
 
 // Group asks whether the client may Read, Describe or Delete a consumer group.
-func (j Checker) Group(ctx context.Context, op Operations, name string) Decision {
-	if !j.Authorizes {
+func (c Checker) Group(ctx context.Context, op Operations, name string) Decision {
+	if !c.Authorizes {
 		return yes
 	}
-	return j.Groups(ctx, op, []string{name}).Of(name)
+	return c.Groups(ctx, op, []string{name}).Of(name)
 }
 
 // Groups is Group for several. It stops probing when the broker does not respond.
-func (j Checker) Groups(ctx context.Context, op Operations, names []string) Decisions {
-	if !j.Authorizes {
+func (c Checker) Groups(ctx context.Context, op Operations, names []string) Decisions {
+	if !c.Authorizes {
 		return allYes
 	}
 	now := time.Now()
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	var missing []string
 	for _, name := range distinct(names) {
-		if _, ok := j.groups.get(groupPermission{op, name}, now); ok {
+		if _, ok := c.groups.get(groupPermission{op, name}, now); ok {
 			vs.each[name] = yes
 		} else if op == Describe && !utf8.ValidString(name) { // the broker would check another name
 			vs.each[name] = noGroup
@@ -47,16 +47,16 @@ func (j Checker) Groups(ctx context.Context, op Operations, names []string) Deci
 			missing = append(missing, name)
 		}
 	}
-	if err := j.askGroups(ctx, op, missing, vs.each); err != nil {
-		vs.rest = j.unknown(err)
+	if err := c.askGroups(ctx, op, missing, vs.each); err != nil {
+		vs.rest = c.unknown(err)
 	}
 	for _, name := range missing {
 		if vs.each[name].yes && len(name) <= maxNameBytes {
-			j.groups.put(groupPermission{op, name}, struct{}{}, now)
+			c.groups.put(groupPermission{op, name}, struct{}{}, now)
 		}
 	}
 	if len(vs.each) > 0 {
-		hosts := j.Hosts(ctx)
+		hosts := c.Hosts(ctx)
 		for name, v := range vs.each {
 			vs.each[name] = v.and(hosts.Group(op, name))
 		}
@@ -65,42 +65,42 @@ func (j Checker) Groups(ctx context.Context, op Operations, names []string) Deci
 }
 
 // askGroups fills in the broker's decisions, as far as it responds.
-func (j Checker) askGroups(ctx context.Context, op Operations, names []string, decisions map[string]Decision) error {
+func (c Checker) askGroups(ctx context.Context, op Operations, names []string, decisions map[string]Decision) error {
 	if op == Describe && len(names) > 0 {
-		resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names})
+		resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, c, 3, &kmsg.DescribeGroupsRequest{Groups: names})
 		if err != nil {
 			return err
 		}
 		for _, g := range resp.Groups {
-			decisions[g.Group] = j.read(g.ErrorCode, nil, afterGroup)
+			decisions[g.Group] = c.read(g.ErrorCode, nil, afterGroup)
 		}
 		return nil
 	}
 	for _, name := range names {
 		if op == Delete { // the request names no topic, so nothing is deleted
-			resp, err := ask[*kmsg.OffsetDeleteResponse](ctx, j, 0, &kmsg.OffsetDeleteRequest{Group: name})
+			resp, err := ask[*kmsg.OffsetDeleteResponse](ctx, c, 0, &kmsg.OffsetDeleteRequest{Group: name})
 			if err != nil {
 				return err
 			}
-			decisions[name] = j.read(resp.ErrorCode, nil, afterDelete)
+			decisions[name] = c.read(resp.ErrorCode, nil, afterDelete)
 			continue
 		}
-		resp, err := ask[*kmsg.HeartbeatResponse](ctx, j, 0, &kmsg.HeartbeatRequest{Group: name, Generation: -1}) // of no member
+		resp, err := ask[*kmsg.HeartbeatResponse](ctx, c, 0, &kmsg.HeartbeatRequest{Group: name, Generation: -1}) // of no member
 		if err != nil {
 			return err
 		}
-		decisions[name] = j.read(resp.ErrorCode, nil, afterHeartbeat)
+		decisions[name] = c.read(resp.ErrorCode, nil, afterHeartbeat)
 	}
 	return nil
 }
 
 // GroupOperations returns a lookup of the client's authorized operations on groups, NoOperations if unknown. The result is only
 // for responses, never for access decisions.
-func (j Checker) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
+func (c Checker) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
 	allowed := make(map[string]Operations, len(names))
-	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
-	if hosts := j.Hosts(ctx); err != nil {
-		j.Broker.NoteBroker(err)
+	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, c, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
+	if hosts := c.Hosts(ctx); err != nil {
+		c.Broker.NoteBroker(err)
 	} else if hosts.cause == nil {
 		for _, g := range resp.Groups {
 			allowed[g.Group] = g.AuthorizedOperations &^ (hosts.barred(kmsg.ACLResourceTypeGroup, g.Group) &^ NoOperations)

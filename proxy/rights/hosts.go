@@ -26,48 +26,48 @@ type Hosts struct {
 }
 
 // Ready returns an error until the broker has the cluster's ACLs and users.
-func (j Checker) Ready(ctx context.Context) error {
-	if j.Authorizes && j.HostRules(ctx) == nil {
+func (c Checker) Ready(ctx context.Context) error {
+	if c.Authorizes && c.HostRules(ctx) == nil {
 		return errACLsUnknown
 	}
 	return nil
 }
 
 // Hosts returns the decisions of the ACLs that name hosts.
-func (j Checker) Hosts(ctx context.Context) Hosts {
-	if !j.Authorizes {
+func (c Checker) Hosts(ctx context.Context) Hosts {
+	if !c.Authorizes {
 		return Hosts{}
 	}
-	rules := j.HostRules(ctx)
+	rules := c.HostRules(ctx)
 	switch {
 	case rules == nil:
-		return Hosts{cause: j.unknown(errACLsUnknown).cause}
+		return Hosts{cause: c.unknown(errACLsUnknown).cause}
 	case rules.None():
 		return Hosts{}
 	}
-	principal, err := j.Principal(ctx)
+	principal, err := c.Principal(ctx)
 	if err != nil {
-		return Hosts{cause: j.unknown(err).cause}
+		return Hosts{cause: c.unknown(err).cause}
 	}
-	return Hosts{rules: rules, client: hostrules.Client{Addr: j.Addr, Principal: principal}}
+	return Hosts{rules: rules, client: hostrules.Client{Addr: c.Addr, Principal: principal}}
 }
 
 // Principal returns who the client is to the broker's authorizer, such as User:alice, by the
 // broker's own mapping rules. It is empty if the broker has no way to tell.
-func (j Checker) Principal(ctx context.Context) (string, error) {
-	if j.principal != nil {
-		return *j.principal, nil
+func (c Checker) Principal(ctx context.Context) (string, error) {
+	if c.principal != nil {
+		return *c.principal, nil
 	}
-	if !j.Offered(kmsg.CreateDelegationToken) {
+	if !c.Offered(kmsg.CreateDelegationToken) {
 		return "", nil
 	}
 	req := kafkawire.WhoAmI()
-	resp, err := askWithoutACLCheck[*kmsg.CreateDelegationTokenResponse](ctx, j, req.Version, req)
+	resp, err := askWithoutACLCheck[*kmsg.CreateDelegationTokenResponse](ctx, c, req.Version, req)
 	if err != nil {
 		return "", err
 	}
 	principal := kafkawire.YouAre(resp)
-	j.principal = &principal
+	c.principal = &principal
 	return principal, nil
 }
 
@@ -128,9 +128,9 @@ func (h Hosts) decision(barred bool, refusal Decision) Decision {
 }
 
 // and combines two decisions: yes if both are yes. A no takes precedence over an unknown.
-func (v Decision) and(o Decision) Decision {
-	if v.yes || !v.No() && o.No() {
+func (d Decision) and(o Decision) Decision {
+	if d.yes || !d.No() && o.No() {
 		return o
 	}
-	return v
+	return d
 }

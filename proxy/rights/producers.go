@@ -14,17 +14,17 @@ import (
 
 // ProducerID checks whether the client may get a producer id: IDEMPOTENT_WRITE on the cluster or WRITE on any topic. Only a real
 // InitProducerId tests that; the id that the broker returns is discarded.
-func (j Checker) ProducerID(ctx context.Context) Decision {
-	if !j.Authorizes {
+func (c Checker) ProducerID(ctx context.Context) Decision {
+	if !c.Authorizes {
 		return yes
 	}
-	resp, err := ask[*kmsg.InitProducerIDResponse](ctx, j, 1, kmsg.NewPtrInitProducerIDRequest())
+	resp, err := ask[*kmsg.InitProducerIDResponse](ctx, c, 1, kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
-		return j.unknown(err)
+		return c.unknown(err)
 	}
 	// A broker that has no block of ids yet is loading.
-	v := j.read(resp.ErrorCode, nil, []*kerr.Error{kerr.CoordinatorLoadInProgress})
-	return v.and(j.Hosts(ctx).producerID())
+	v := c.read(resp.ErrorCode, nil, []*kerr.Error{kerr.CoordinatorLoadInProgress})
+	return v.and(c.Hosts(ctx).producerID())
 }
 
 // Errors that TransactionCoordinator returns for unknown ids after authorization has passed.
@@ -38,31 +38,31 @@ var (
 var ErrNoTransactionalID = proxy.Errorf(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 
 // WriteTransaction checks WRITE on a transactional id, by sending EndTxn with producer id -1, which ends nothing.
-func (j Checker) WriteTransaction(ctx context.Context, id string) Decision {
-	if !j.Authorizes {
+func (c Checker) WriteTransaction(ctx context.Context, id string) Decision {
+	if !c.Authorizes {
 		return yes
 	}
 	// Every Produce in a transaction needs this, so ids of any length are cached.
 	key, now := sha256.Sum256([]byte(id)), time.Now()
 	v := yes
-	if _, known := j.transactions.get(key, now); !known {
-		resp, err := ask[*kmsg.EndTxnResponse](ctx, j, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})
+	if _, known := c.transactions.get(key, now); !known {
+		resp, err := ask[*kmsg.EndTxnResponse](ctx, c, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})
 		if err != nil {
-			return j.unknown(err)
+			return c.unknown(err)
 		}
-		if v = j.read(resp.ErrorCode, nil, afterEndTxn); v.yes {
-			j.transactions.put(key, struct{}{}, now)
+		if v = c.read(resp.ErrorCode, nil, afterEndTxn); v.yes {
+			c.transactions.put(key, struct{}{}, now)
 		}
 	}
-	return v.and(j.Hosts(ctx).transaction(Write, id))
+	return v.and(c.Hosts(ctx).transaction(Write, id))
 }
 
 // maxAskedBytes bounds the ids in one probe. The catalog may have more than a broker takes at once.
 const maxAskedBytes = 1 << 20
 
 // DescribeTransactions asks for DESCRIBE on transactional ids. It stops when the broker does not respond.
-func (j Checker) DescribeTransactions(ctx context.Context, ids []string) Decisions {
-	if !j.Authorizes || len(ids) == 0 {
+func (c Checker) DescribeTransactions(ctx context.Context, ids []string) Decisions {
+	if !c.Authorizes || len(ids) == 0 {
 		return allYes
 	}
 	vs := Decisions{each: make(map[string]Decision, len(ids))}
@@ -74,22 +74,22 @@ func (j Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 			vs.each[id] = noTransaction
 		}
 	}
-	if !j.Offered(kmsg.DescribeTransactions) && j.Offered(kmsg.FindCoordinator) {
-		return j.findCoordinators(ctx, missing, vs)
+	if !c.Offered(kmsg.DescribeTransactions) && c.Offered(kmsg.FindCoordinator) {
+		return c.findCoordinators(ctx, missing, vs)
 	}
 	for len(missing) > 0 {
 		n := 0
 		for size := 0; n < len(missing) && size < maxAskedBytes; n++ {
 			size += 1 + len(missing[n])
 		}
-		resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, j, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: missing[:n]})
+		resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, c, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: missing[:n]})
 		if err != nil {
-			vs.rest = j.unknown(err)
+			vs.rest = c.unknown(err)
 			break
 		}
-		hosts := j.Hosts(ctx)
+		hosts := c.Hosts(ctx)
 		for _, s := range resp.TransactionStates {
-			vs.each[s.TransactionalID] = j.read(s.ErrorCode, nil, afterDescribeTxn).and(hosts.transaction(Describe, s.TransactionalID))
+			vs.each[s.TransactionalID] = c.read(s.ErrorCode, nil, afterDescribeTxn).and(hosts.transaction(Describe, s.TransactionalID))
 		}
 		missing = missing[n:]
 	}
@@ -98,15 +98,15 @@ func (j Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 
 // findCoordinators is the fallback for brokers before Kafka 3.0, which close the connection on DescribeTransactions.
 // FindCoordinator needs the same permission, but takes one id at a time.
-func (j Checker) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
+func (c Checker) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
 	const ofTransaction = 1
 	for _, id := range ids {
-		resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, j, 1, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction})
+		resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, c, 1, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction})
 		if err != nil {
-			vs.rest = j.unknown(err)
+			vs.rest = c.unknown(err)
 			break
 		}
-		vs.each[id] = j.read(resp.ErrorCode, nil, []*kerr.Error{kerr.CoordinatorNotAvailable}).and(j.Hosts(ctx).transaction(Describe, id))
+		vs.each[id] = c.read(resp.ErrorCode, nil, []*kerr.Error{kerr.CoordinatorNotAvailable}).and(c.Hosts(ctx).transaction(Describe, id))
 	}
 	return vs
 }

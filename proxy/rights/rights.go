@@ -101,35 +101,35 @@ var errNotInResponse = fmt.Errorf("%w: it does not report the client's permissio
 var ErrPermissionsUnknown = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker is unavailable to authorize this request; try another node"}
 
 // Yes reports whether the client has the permission.
-func (v Decision) Yes() bool { return v.yes }
+func (d Decision) Yes() bool { return d.yes }
 
 // No reports whether the client is known to lack the permission.
-func (v Decision) No() bool { return v.refusal != nil }
+func (d Decision) No() bool { return d.refusal != nil }
 
 // Unknown returns why the decision is neither yes nor no, or nil.
-func (v Decision) Unknown() error {
-	if v.yes || v.refusal != nil || v.cause != nil {
-		return v.cause
+func (d Decision) Unknown() error {
+	if d.yes || d.refusal != nil || d.cause != nil {
+		return d.cause
 	}
 	return errNotInResponse
 }
 
 // Code returns 0 for yes, Kafka's authorization error for no, and unsure for unknown. Callers must prefer it to any other error,
 // which could reveal whether a resource exists.
-func (v Decision) Code(unsure *kerr.Error) int16 {
+func (d Decision) Code(unsure *kerr.Error) int16 {
 	switch {
-	case v.yes:
+	case d.yes:
 		return 0
-	case v.No():
-		return v.refusal.Code
+	case d.No():
+		return d.refusal.Code
 	}
 	return unsure.Code
 }
 
 // Problem is Code with a message, and with ErrPermissionsUnknown for unknown.
-func (v Decision) Problem() *proxy.KafkaError {
-	if v.yes || v.No() {
-		return v.refusal
+func (d Decision) Problem() *proxy.KafkaError {
+	if d.yes || d.No() {
+		return d.refusal
 	}
 	return ErrPermissionsUnknown
 }
@@ -143,17 +143,17 @@ type Decisions struct {
 var allYes = Decisions{rest: yes}
 
 // Of returns the decision about a name.
-func (vs Decisions) Of(name string) Decision {
-	if v, ok := vs.each[name]; ok {
+func (ds Decisions) Of(name string) Decision {
+	if v, ok := ds.each[name]; ok {
 		return v
 	}
-	return vs.rest
+	return ds.rest
 }
 
 // Unknown returns why the decision about one of the names is unknown, or nil.
-func (vs Decisions) Unknown(names []string) error {
+func (ds Decisions) Unknown(names []string) error {
 	for _, name := range names {
-		if err := vs.Of(name).Unknown(); err != nil {
+		if err := ds.Of(name).Unknown(); err != nil {
 			return err
 		}
 	}
@@ -171,14 +171,14 @@ func has(code int16, codes ...*kerr.Error) bool {
 
 // read turns the code of a response into a decision. granted are the errors that Kafka gives only after authorization
 // has passed.
-func (j Checker) read(code int16, message *string, granted []*kerr.Error) Decision {
+func (c Checker) read(code int16, message *string, granted []*kerr.Error) Decision {
 	switch {
 	case code == 0 || has(code, granted...):
 		return yes
 	case IsRefusal(code):
 		return Decision{refusal: proxy.ReadError(code, message)}
 	}
-	return j.unknown(unclear(code))
+	return c.unknown(unclear(code))
 }
 
 // unclear returns the cause for an error code that neither grants nor denies, such as UNKNOWN_SERVER_ERROR (the authorizer threw)
@@ -190,8 +190,8 @@ func unclear(code int16) error {
 	return fmt.Errorf("%w: error code %d while checking the client's permissions", upstream.ErrGarbage, code)
 }
 
-func (j Checker) unknown(cause error) Decision {
-	j.Broker.NoteBroker(cause)
+func (c Checker) unknown(cause error) Decision {
+	c.Broker.NoteBroker(cause)
 	return Decision{cause: cause}
 }
 
@@ -240,14 +240,14 @@ type timed[V any] struct {
 	asked time.Time
 }
 
-func (m ttlCache[K, V]) get(k K, now time.Time) (V, bool) {
-	t, ok := m[k]
+func (c ttlCache[K, V]) get(k K, now time.Time) (V, bool) {
+	t, ok := c[k]
 	return t.value, ok && now.Sub(t.asked) < Lifetime
 }
 
-func (m *ttlCache[K, V]) put(k K, v V, asked time.Time) {
-	if _, known := (*m)[k]; *m == nil || !known && len(*m) >= maxRemembered {
-		*m = make(ttlCache[K, V])
+func (c *ttlCache[K, V]) put(k K, v V, asked time.Time) {
+	if _, known := (*c)[k]; *c == nil || !known && len(*c) >= maxRemembered {
+		*c = make(ttlCache[K, V])
 	}
-	(*m)[k] = timed[V]{v, asked}
+	(*c)[k] = timed[V]{v, asked}
 }

@@ -62,18 +62,18 @@ func (t Topics) Operations(name string) Operations {
 }
 
 // Topics finds out what the client may do with topics (KIP-430).
-func (j Checker) Topics(ctx context.Context, names []string) Topics {
-	if !j.Authorizes {
+func (c Checker) Topics(ctx context.Context, names []string) Topics {
+	if !c.Authorizes {
 		return Topics{open: true}
 	}
 	t := Topics{allowed: make(map[string]Operations, min(len(names), 1024))}
-	if t.cause = j.learnTopics(ctx, names, t.allowed); t.cause != nil {
-		j.Broker.NoteBroker(t.cause)
+	if t.cause = c.learnTopics(ctx, names, t.allowed); t.cause != nil {
+		c.Broker.NoteBroker(t.cause)
 	}
 	if len(t.allowed) == 0 {
 		return t
 	}
-	hosts := j.Hosts(ctx)
+	hosts := c.Hosts(ctx)
 	if hosts.cause != nil {
 		return Topics{cause: hosts.cause}
 	}
@@ -86,12 +86,12 @@ func (j Checker) Topics(ctx context.Context, names []string) Topics {
 }
 
 // learnTopics fills allowed from the connection's cache, and probes the broker for the other topics.
-func (j Checker) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
+func (c Checker) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
 	now := time.Now()
 	missing := make(map[string]bool)
 	var asked []kmsg.MetadataRequestTopic
 	for i, name := range names {
-		if o, ok := j.topics.get(name, now); ok {
+		if o, ok := c.topics.get(name, now); ok {
 			allowed[name] = o.allowed
 		} else if !missing[name] {
 			missing[name], asked = true, append(asked, kmsg.MetadataRequestTopic{Topic: &names[i]})
@@ -100,7 +100,7 @@ func (j Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 	if len(asked) == 0 {
 		return nil
 	}
-	resp, err := ask[*kmsg.MetadataResponse](ctx, j, metadataVersion, &kmsg.MetadataRequest{Topics: asked, IncludeTopicAuthorizedOperations: true})
+	resp, err := ask[*kmsg.MetadataResponse](ctx, c, metadataVersion, &kmsg.MetadataRequest{Topics: asked, IncludeTopicAuthorizedOperations: true})
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (j Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 		allowed[name] = o.allowed
 		delete(missing, name)
 		if len(name) <= maxNameBytes {
-			j.topics.put(name, o, now)
+			c.topics.put(name, o, now)
 		}
 	}
 	if len(missing) == 0 {
@@ -142,39 +142,39 @@ func readOperations(t *kmsg.MetadataResponseTopic) operations {
 
 // CreateTopics asks whether the client may create topics. The broker only validates: it checks the permissions on the
 // cluster and on the topic, and create.topic.policy.
-func (j Checker) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Decisions {
-	if !j.Authorizes || len(names) == 0 {
+func (c Checker) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Decisions {
+	if !c.Authorizes || len(names) == 0 {
 		return allYes
 	}
 	req := &kmsg.CreateTopicsRequest{TimeoutMillis: int32(timeout.Milliseconds()), ValidateOnly: true}
 	for _, name := range distinct(names) {
 		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: 1})
 	}
-	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, j, 2, req)
+	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, c, 2, req)
 	if err != nil {
-		return Decisions{rest: j.unknown(err)}
+		return Decisions{rest: c.unknown(err)}
 	}
-	counts := j.hostACLsForEither(ctx, Create, Create, names)
+	counts := c.hostACLsForEither(ctx, Create, Create, names)
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.PolicyViolation.Code || t.ErrorCode == kerr.InvalidRequest.Code {
 			vs.each[t.Topic] = Decision{refusal: proxy.ReadError(t.ErrorCode, t.ErrorMessage)}
 			continue
 		}
-		vs.each[t.Topic] = j.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(counts(t.Topic))
+		vs.each[t.Topic] = c.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(counts(t.Topic))
 	}
 	return vs
 }
 
 // hostACLsForEither applies host ACLs to an operation that either a cluster or a topic permission allows. The broker does not say
 // which one it used. So if a host ACL denies the cluster permission, the topic permission is checked explicitly.
-func (j Checker) hostACLsForEither(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
-	hosts := j.Hosts(ctx)
+func (c Checker) hostACLsForEither(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
+	hosts := c.Hosts(ctx)
 	ofCluster := hosts.Cluster(onCluster)
 	if !ofCluster.No() {
 		return func(topic string) Decision { return ofCluster.and(hosts.Topic(onTopic, topic)) }
 	}
-	ofTopics := j.Topics(ctx, names)
+	ofTopics := c.Topics(ctx, names)
 	return func(topic string) Decision { return ofTopics.May(onTopic, topic) }
 }
 
@@ -185,8 +185,8 @@ var afterCreate = []*kerr.Error{kerr.TopicAlreadyExists, kerr.InvalidTopicExcept
 
 // LogEnds asks whether the client may learn where the logs of topics end. CLUSTER_ACTION on the
 // cluster is enough for that, and so is DESCRIBE on the topic.
-func (j Checker) LogEnds(ctx context.Context, names []string) Decisions {
-	if !j.Authorizes || len(names) == 0 {
+func (c Checker) LogEnds(ctx context.Context, names []string) Decisions {
+	if !c.Authorizes || len(names) == 0 {
 		return allYes
 	}
 	req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1}
@@ -194,15 +194,15 @@ func (j Checker) LogEnds(ctx context.Context, names []string) Decisions {
 	for _, name := range distinct(names) {
 		req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: name, Partitions: first})
 	}
-	resp, err := ask[*kmsg.OffsetForLeaderEpochResponse](ctx, j, 3, req)
+	resp, err := ask[*kmsg.OffsetForLeaderEpochResponse](ctx, c, 3, req)
 	if err != nil {
-		return Decisions{rest: j.unknown(err)}
+		return Decisions{rest: c.unknown(err)}
 	}
-	counts := j.hostACLsForEither(ctx, ClusterAction, Describe, names)
+	counts := c.hostACLsForEither(ctx, ClusterAction, Describe, names)
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	for _, t := range resp.Topics {
 		if len(t.Partitions) > 0 {
-			vs.each[t.Topic] = j.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(counts(t.Topic))
+			vs.each[t.Topic] = c.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(counts(t.Topic))
 		}
 	}
 	return vs

@@ -21,8 +21,8 @@ type clientState struct {
 
 // noteSoftware detects Kafka's Java client, which sends its name from release 2.4 on. Releases 0.11 to 2.3 send ApiVersions 1 or
 // 2, while most other unnamed clients send version 0.
-func (h *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
-	h.java = h.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
+func (s *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
+	s.java = s.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
 }
 
 // hidesEpochs reports whether fetched batches must have leader epoch -1. Java's consumer commits with the batch's epoch. Releases

@@ -230,7 +230,7 @@ type fetchReply struct {
 }
 
 // add appends a partition without records.
-func (a *fetchReply) add(p *fetchPart, code int16, e ends) {
+func (r *fetchReply) add(p *fetchPart, code int16, e ends) {
 	fp := kmsg.NewFetchResponseTopicPartition()
 	fp.Partition, fp.ErrorCode = p.partition, code
 	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = e.end, e.stable, -1, -1
@@ -245,18 +245,18 @@ func (a *fetchReply) add(p *fetchPart, code int16, e ends) {
 		fp.RecordBatches, fp.LogStartOffset = p.own, 0
 	}
 	fp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
-	if a.at == nil {
-		a.at = make(map[string]int)
-		for i := range a.Topics {
-			a.at[a.Topics[i].Topic] = i
+	if r.at == nil {
+		r.at = make(map[string]int)
+		for i := range r.Topics {
+			r.at[r.Topics[i].Topic] = i
 		}
 	}
-	i, ok := a.at[p.name]
+	i, ok := r.at[p.name]
 	if !ok {
-		i = len(a.Topics)
-		a.at[p.name], a.Topics = i, append(a.Topics, kmsg.FetchResponseTopic{Topic: p.name})
+		i = len(r.Topics)
+		r.at[p.name], r.Topics = i, append(r.Topics, kmsg.FetchResponseTopic{Topic: p.name})
 	}
-	a.Topics[i].Partitions = append(a.Topics[i].Partitions, fp)
+	r.Topics[i].Partitions = append(r.Topics[i].Partitions, fp)
 }
 
 // failed builds the response if the broker gave none. If a long poll ended because some partitions lost their leader

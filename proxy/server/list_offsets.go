@@ -167,11 +167,11 @@ type offsetsResponse struct {
 	at map[string]int // in Topics
 }
 
-func (a *offsetsResponse) add(topic string, p kmsg.ListOffsetsResponseTopicPartition) {
-	i, ok := a.at[topic]
+func (r *offsetsResponse) add(topic string, p kmsg.ListOffsetsResponseTopicPartition) {
+	i, ok := r.at[topic]
 	if !ok {
-		i = len(a.Topics)
-		a.at[topic], a.Topics = i, append(a.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic})
+		i = len(r.Topics)
+		r.at[topic], r.Topics = i, append(r.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic})
 	}
-	a.Topics[i].Partitions = append(a.Topics[i].Partitions, p)
+	r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
 }

@@ -22,7 +22,7 @@ type earlier struct {
 // pendingRequests holds the doneCh of each request's slot.
 type pendingRequests []<-chan struct{}
 
-func (u *pendingRequests) add(s *slot) { *u = append(slices.DeleteFunc(*u, watch.Closed), s.doneCh) }
+func (p *pendingRequests) add(s *slot) { *p = append(slices.DeleteFunc(*p, watch.Closed), s.doneCh) }
 
 // keepOrder waits for the requests that must precede this one. Produce does that itself (checkTransaction).
 func (c *conn) keepOrder(s *slot) (err error) {

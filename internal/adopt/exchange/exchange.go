@@ -94,16 +94,16 @@ type Result struct {
 	Forecast string   `json:"forecast,omitempty"` // of Begin; see Config.Forecast
 }
 
-func (a *Result) refuse(format string, args ...any) {
-	a.Refusals = append(a.Refusals, fmt.Sprintf(format, args...))
+func (r *Result) refuse(format string, args ...any) {
+	r.Refusals = append(r.Refusals, fmt.Sprintf(format, args...))
 }
 
 // proceed reports whether nothing stands in the way. It records err as a reason to wait.
-func (a *Result) proceed(err error) bool {
+func (r *Result) proceed(err error) bool {
 	if err != nil {
-		a.Waiting = strings.ReplaceAll(err.Error(), "\n", "; ")
+		r.Waiting = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	return err == nil && len(a.Refusals) == 0
+	return err == nil && len(r.Refusals) == 0
 }
 
 // Begin drains the node if its broker has nothing that the others lack, except for the Kinds in leave. It may be repeated until
@@ -165,14 +165,14 @@ func (e *Exchange) forecast(ctx context.Context) string {
 }
 
 // checkMembers refuses or delays an exchange that the other members cannot cover.
-func (a *Result) checkMembers(s controller.Standing) error {
+func (r *Result) checkMembers(s controller.Standing) error {
 	switch {
 	case s.Changing != "":
 		return fmt.Errorf("the members change: %s", s.Changing)
 	case len(s.Brokers) == 0:
-		a.refuse("no other member has a broker, so this one has the only copy of every record: let the other nodes join first (lockstep members set)")
+		r.refuse("no other member has a broker, so this one has the only copy of every record: let the other nodes join first (lockstep members set)")
 	case len(s.DrainedOthers) > 0:
-		a.refuse("node %d is drained, so its broker may be about to stop: finish that first, or run lockstep undrain %[1]d", s.DrainedOthers[0])
+		r.refuse("node %d is drained, so its broker may be about to stop: finish that first, or run lockstep undrain %[1]d", s.DrainedOthers[0])
 	}
 	return nil
 }

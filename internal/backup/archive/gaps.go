@@ -90,38 +90,38 @@ type gapFinder struct {
 	runs   [][]uint64                        // the Partition.Run of each range of each gap
 }
 
-func (s *gapFinder) run(ctx context.Context, t tip) error {
+func (f *gapFinder) run(ctx context.Context, t tip) error {
 	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // the loop reports the missing objects
-	s.stored = make(map[format.Place]format.Partition)
+	f.stored = make(map[format.Place]format.Partition)
 	var before Point
-	for c, err := range s.read(ctx, chain) {
+	for c, err := range f.read(ctx, chain) {
 		if err != nil {
 			return err
 		}
 		p := c.Point
 		if p.Parent != before.ID {
-			s.unknown(parentOf(p), before, p)
+			f.unknown(parentOf(p), before, p)
 		}
 		switch {
 		case c.Object != nil:
-			s.note(c)
+			f.note(c)
 		case p.ID == t.ID:
 			return c.Damage
 		default:
-			s.unknown(p.String(), before, p)
+			f.unknown(p.String(), before, p)
 		}
 		before = p
 	}
 	return nil
 }
 
-func (s *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
-	if s.batches {
-		return s.a.Check(ctx, chain)
+func (f *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
+	if f.batches {
+		return f.a.Check(ctx, chain)
 	}
 	return func(yield func(Checked, error) bool) {
 		n := 0
-		for o, err := range s.a.Objects(ctx, chain) {
+		for o, err := range f.a.Objects(ctx, chain) {
 			c := Checked{Point: chain[min(n, len(chain)-1)], Object: o}
 			n++
 			if IsPermanent(err) {
@@ -137,45 +137,45 @@ func (s *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, 
 	}
 }
 
-func (s *gapFinder) unknown(object string, before, after Point) {
+func (f *gapFinder) unknown(object string, before, after Point) {
 	g := Gap{Object: object, Until: after.Time()}
 	if before.Number > 0 {
 		g.Since = before.Time()
 	}
-	s.gaps, s.runs = append(s.gaps, g), append(s.runs, nil)
+	f.gaps, f.runs = append(f.gaps, g), append(f.runs, nil)
 }
 
 // note records which offsets of its damaged topics an object held.
-func (s *gapFinder) note(c Checked) {
+func (f *gapFinder) note(c Checked) {
 	gaps := make(map[uint64]int)
 	for _, topic := range c.Topics {
-		if _, has := gaps[topic]; !has && (s.topic == 0 || s.topic == topic) {
-			gaps[topic] = len(s.gaps)
-			s.gaps, s.runs = append(s.gaps, Gap{Object: c.Point.String(), TopicID: topic}), append(s.runs, nil)
+		if _, has := gaps[topic]; !has && (f.topic == 0 || f.topic == topic) {
+			gaps[topic] = len(f.gaps)
+			f.gaps, f.runs = append(f.gaps, Gap{Object: c.Point.String(), TopicID: topic}), append(f.runs, nil)
 		}
 	}
 	for _, e := range c.Object.Partitions.Set {
 		from := int64(0)
-		if was := s.stored[e.Key]; was.Run == e.Value.Run {
+		if was := f.stored[e.Key]; was.Run == e.Value.Run {
 			from = was.Stored
 		}
 		if i, damaged := gaps[e.Key.Topic]; damaged && from < e.Value.Stored {
-			s.gaps[i].Ranges, s.runs[i] = append(s.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.Stored - 1}), append(s.runs[i], e.Value.Run)
+			f.gaps[i].Ranges, f.runs[i] = append(f.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.Stored - 1}), append(f.runs[i], e.Value.Run)
 		}
-		s.stored[e.Key] = e.Value
+		f.stored[e.Key] = e.Value
 	}
 }
 
 // at trims the gaps to what the restore needs: it drops unrestored topics, superseded runs, and offsets below the log start.
-func (s *gapFinder) at(state *format.State) (gaps []Gap) {
-	for i, g := range s.gaps {
+func (f *gapFinder) at(state *format.State) (gaps []Gap) {
+	for i, g := range f.gaps {
 		if g.TopicID != 0 && !state.Whole(g.TopicID) {
 			continue
 		}
 		all := g.Ranges
 		g.Topic, g.Ranges = state.Topics[g.TopicID].Name, nil
 		for n, r := range all {
-			if part := state.Partitions[format.Place{Topic: g.TopicID, Partition: r.Partition}]; part.Run == s.runs[i][n] && r.Last >= part.Start {
+			if part := state.Partitions[format.Place{Topic: g.TopicID, Partition: r.Partition}]; part.Run == f.runs[i][n] && r.Last >= part.Start {
 				g.Ranges = append(g.Ranges, Range{r.Partition, max(r.First, part.Start), r.Last})
 			}
 		}
@@ -186,6 +186,6 @@ func (s *gapFinder) at(state *format.State) (gaps []Gap) {
 }
 
 // unknowns returns the gaps whose header is lost too, so that metadata changes are missing.
-func (s *gapFinder) unknowns() []Gap {
-	return slices.DeleteFunc(slices.Clone(s.gaps), func(g Gap) bool { return g.TopicID != 0 })
+func (f *gapFinder) unknowns() []Gap {
+	return slices.DeleteFunc(slices.Clone(f.gaps), func(g Gap) bool { return g.TopicID != 0 })
 }

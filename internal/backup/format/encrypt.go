@@ -72,27 +72,27 @@ func (k Keys) partCipher(id keyID, salt [16]byte) (*partCipher, error) {
 
 // bound returns a part's nonce and associated data. The name is chosen last, so only the header (part 0) authenticates it. The
 // salt ties the frames to the header.
-func (s *partCipher) bound(part int) (nonce, context []byte) {
+func (c *partCipher) bound(part int) (nonce, context []byte) {
 	nonce = binary.BigEndian.AppendUint64(make([]byte, 4), uint64(part))
-	context = slices.Concat(s.salt[:], nonce)
+	context = slices.Concat(c.salt[:], nonce)
 	if part == 0 {
-		context = append(context, s.name...)
+		context = append(context, c.name...)
 	}
 	return nonce, context
 }
 
-func (s *partCipher) encrypt(dst []byte, part int, plain []byte) []byte {
-	nonce, context := s.bound(part)
-	if s.aead != nil {
-		return s.aead.Seal(dst, nonce, plain, context)
+func (c *partCipher) encrypt(dst []byte, part int, plain []byte) []byte {
+	nonce, context := c.bound(part)
+	if c.aead != nil {
+		return c.aead.Seal(dst, nonce, plain, context)
 	}
 	return append(append(dst, plain...), checksum(context, plain)...)
 }
 
-func (s *partCipher) decrypt(part int, encrypted []byte) ([]byte, error) {
-	nonce, context := s.bound(part)
-	if s.aead != nil {
-		plain, err := s.aead.Open(nil, nonce, encrypted, context)
+func (c *partCipher) decrypt(part int, encrypted []byte) ([]byte, error) {
+	nonce, context := c.bound(part)
+	if c.aead != nil {
+		plain, err := c.aead.Open(nil, nonce, encrypted, context)
 		if err != nil {
 			return nil, ErrDamaged
 		}

@@ -139,14 +139,14 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 }
 
 // differences lists the rules that the cluster keeps although they differ from the point's, or the point lacks them.
-func (l *clusterNow) differences(s *format.State, o Request, missing fsm.RestoreAccess) (lines []string) {
+func (c *clusterNow) differences(s *format.State, o Request, missing fsm.RestoreAccess) (lines []string) {
 	const onBroker, isNew = ": it was set on a broker directly", ": the point lacks it"
-	for acl, has := range l.access.ACLs {
+	for acl, has := range c.access.ACLs {
 		if !has.Deleted && !s.ACLs[acl] {
 			lines = append(lines, aclLine(acl)+isNew)
 		}
 	}
-	for q, has := range l.access.Quotas {
+	for q, has := range c.access.Quotas {
 		line := quotaLine(kafkawire.QuotaChange{Quota: q, Value: has.Value})
 		if was, known := s.Quotas[q]; !has.Deleted && !known {
 			lines = append(lines, line+isNew)
@@ -155,7 +155,7 @@ func (l *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 		}
 	}
 	for q := range s.Quotas {
-		if l.onBrokers.HasQuota(q) {
+		if c.onBrokers.HasQuota(q) {
 			lines = append(lines, "quota "+q.String()+onBroker)
 		}
 	}
@@ -166,17 +166,17 @@ func (l *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 	for _, u := range missing.Users {
 		returns[u.User] = true
 	}
-	for u, has := range l.access.Users {
+	for u, has := range c.access.Users {
 		if _, known := s.Users[u]; !has.Deleted && !known {
 			lines = append(lines, "user "+u.String()+isNew)
 		}
 	}
 	for u, was := range s.Users {
-		switch has := l.access.Users[u]; {
+		switch has := c.access.Users[u]; {
 		case returns[u], has.Encrypted == string(was):
 		case has.Encrypted != "":
 			lines = append(lines, "user "+u.String()+": its password was set again since the point")
-		case l.onBrokers.HasUser(u.Name):
+		case c.onBrokers.HasUser(u.Name):
 			lines = append(lines, "user "+u.String()+onBroker)
 		default:
 			lines = append(lines, fmt.Sprintf("user %.100q: it does not get the point's credential for SCRAM-SHA-%d", u.Name, 256*int(u.Mechanism)))
@@ -186,16 +186,16 @@ func (l *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 }
 
 // otherTypes warns of the groups whose offsets cannot be restored, because their name has another group type now.
-func (l *clusterNow) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
+func (c *clusterNow) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
 	lost := make(map[string]bool)
 	for _, o := range offsets {
-		if share, exists := l.shares[string(o.Group)]; exists && share != o.Share {
+		if share, exists := c.shares[string(o.Group)]; exists && share != o.Share {
 			lost[string(o.Group)] = true
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(lost)) {
 		was, is := "share", "consumer"
-		if l.shares[group] {
+		if c.shares[group] {
 			was, is = is, was
 		}
 		warnings = append(warnings, fmt.Sprintf("%s group %.100q gets no offsets of topic %s, because a %s group has its name: delete that first", was, group, topic, is))

@@ -37,25 +37,25 @@ type Request struct {
 }
 
 // Check returns what is wrong with a request, whatever the store holds.
-func (o Request) Check() error {
-	for _, name := range []string{o.Topic, o.As} {
+func (r Request) Check() error {
+	for _, name := range []string{r.Topic, r.As} {
 		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
 			return fmt.Errorf("%.300q is no topic's name: %s", name, why)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(o.Config)) {
-		if _, why := topicsettings.Read(name, o.Config[name]); why != "" {
+	for _, name := range slices.Sorted(maps.Keys(r.Config)) {
+		if _, why := topicsettings.Read(name, r.Config[name]); why != "" {
 			return fmt.Errorf("--topic-config %.100q: %s", name, why)
 		}
 	}
 	switch {
-	case kafkawire.IsScratchTopic(o.As) || o.As == "__consumer_offsets" || o.As == "__transaction_state":
-		return fmt.Errorf("--as %s: brokers use that name themselves", o.As)
-	case o.SkipOffsets < 0 || o.SkipOffsets > MaxSkipOffsets:
+	case kafkawire.IsScratchTopic(r.As) || r.As == "__consumer_offsets" || r.As == "__transaction_state":
+		return fmt.Errorf("--as %s: brokers use that name themselves", r.As)
+	case r.SkipOffsets < 0 || r.SkipOffsets > MaxSkipOffsets:
 		return fmt.Errorf("--skip-offsets must be between 0 and %d", MaxSkipOffsets)
-	case o.Topic == "" && o.As != "":
+	case r.Topic == "" && r.As != "":
 		return errors.New("--as needs --topic")
-	case o.Topic != "" && (o.WithoutUsers || o.Incomplete):
+	case r.Topic != "" && (r.WithoutUsers || r.Incomplete):
 		return errors.New("--without-users and --incomplete need --all")
 	}
 	return nil

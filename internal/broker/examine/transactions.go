@@ -59,32 +59,32 @@ var errUntested = errors.New("the broker verifies transactions")
 
 // Examine tests the broker, whose profile is p. The result is zero if there is none yet. again says that a retry may give a
 // different result without a broker restart.
-func (e *Transactions) Examine(ctx context.Context, p *broker.Profile) (found broker.TransactionSupport, again bool) {
+func (t *Transactions) Examine(ctx context.Context, p *broker.Profile) (found broker.TransactionSupport, again bool) {
 	if p.AppendMode == broker.Serial {
 		return unable("it does not check producers, so it would write a repeated transaction marker twice"), false
 	}
-	err := e.test(ctx)
+	err := t.test(ctx)
 	_, blocked := errors.AsType[obstacle](err)
 	_, wrong := errors.AsType[defect](err)
-	e.failed++
+	t.failed++
 	if err == nil || blocked || wrong {
-		e.failed = 0
+		t.failed = 0
 	}
-	e.defects++
+	t.defects++
 	if !wrong {
-		e.defects = 0
+		t.defects = 0
 	}
 	switch {
 	case err == nil:
 		return broker.TransactionSupport{Examined: true, Able: true}, false
 	case errors.Is(err, errUntested):
 		return broker.TransactionSupport{}, false
-	case blocked, wrong && (e.defects >= maxLost || e.doctor):
+	case blocked, wrong && (t.defects >= maxLost || t.doctor):
 		return unable(err.Error()), blocked
-	case e.failed >= maxLost || e.doctor:
+	case t.failed >= maxLost || t.doctor:
 		return broker.TransactionSupport{Reason: "it could not be examined: " + err.Error()}, true
 	}
-	e.cfg.Logger.Debug("the broker's handling of transactions is not known yet", "error", err)
+	t.cfg.Logger.Debug("the broker's handling of transactions is not known yet", "error", err)
 	return broker.TransactionSupport{}, true
 }
 
@@ -97,11 +97,11 @@ type transactionTest struct {
 	session *broker.Session
 }
 
-func (e *Transactions) test(ctx context.Context) (err error) {
+func (t *Transactions) test(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	appender := broker.NewAppender(e.cfg)
-	x := &transactionTest{Transactions: e, ctx: ctx, admin: broker.NewAdmin(e.cfg), reader: broker.NewReader(e.cfg)}
+	appender := broker.NewAppender(t.cfg)
+	x := &transactionTest{Transactions: t, ctx: ctx, admin: broker.NewAdmin(t.cfg), reader: broker.NewReader(t.cfg)}
 	defer func() { _ = errors.Join(appender.Close(), x.reader.Close(), x.admin.Close()) }()
 	if x.session, err = appender.Session(ctx); err != nil {
 		return err
@@ -109,11 +109,11 @@ func (e *Transactions) test(ctx context.Context) (err error) {
 	if !x.session.TakesTransactions() {
 		return defectf("it does not offer WriteTxnMarkers")
 	}
-	if err := x.admin.OpenScratch(ctx, e.topic, 1, 1); err != nil {
+	if err := x.admin.OpenScratch(ctx, t.topic, 1, 1); err != nil {
 		return err
 	}
-	if e.doctor {
-		defer func() { _ = x.admin.DropScratch(ctx, e.topic) }()
+	if t.doctor {
+		defer func() { _ = x.admin.DropScratch(ctx, t.topic) }()
 	}
 	return x.run()
 }

@@ -31,7 +31,7 @@ type balancer struct {
 	contacts contacts
 }
 
-func (c *balancer) balanceLoop(ctx context.Context) {
+func (b *balancer) balanceLoop(ctx context.Context) {
 	t := time.NewTicker(balanceEvery)
 	defer t.Stop()
 	healthySince := make(map[int32]time.Time)
@@ -42,35 +42,35 @@ func (c *balancer) balanceLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		c.noteHealthy(healthySince)
-		c.contacts.note(c.cfg.Self, c.view.Known(), time.Now())
-		for _, g := range c.node.Groups() {
+		b.noteHealthy(healthySince)
+		b.contacts.note(b.cfg.Self, b.view.Known(), time.Now())
+		for _, g := range b.node.Groups() {
 			l := g.Leading.Get()
 			if l == nil || time.Since(moved[g.ID]) < handOverPause {
 				continue
 			}
-			to, why := c.transferTarget(g, l, healthySince)
+			to, why := b.transferTarget(g, l, healthySince)
 			if to == 0 {
 				continue
 			}
 			moved[g.ID] = time.Now()
-			if err := c.handOver(ctx, g, to, why); err != nil {
-				c.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "why", why, "error", err)
+			if err := b.handOver(ctx, g, to, why); err != nil {
+				b.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "why", why, "error", err)
 			}
 		}
 	}
 }
 
-func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, why string) error {
+func (b *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	return g.Transfer(ctx, to, why)
 }
 
 // noteHealthy records since when each node and its broker have been up.
-func (c *balancer) noteHealthy(since map[int32]time.Time) {
-	announced := c.view.Announcements()
-	for _, id := range c.node.Peers() {
+func (b *balancer) noteHealthy(since map[int32]time.Time) {
+	announced := b.view.Announcements()
+	for _, id := range b.node.Peers() {
 		if !monitor.Serves(announced[id]) {
 			delete(since, id)
 		} else if _, ok := since[id]; !ok {
@@ -80,20 +80,20 @@ func (c *balancer) noteHealthy(since map[int32]time.Time) {
 }
 
 // transferTarget returns the node that should take over the group's leadership, and why; 0 if there is none.
-func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
-	announced := c.view.Announcements()
-	s, self := c.succession(g, announced, healthySince), "node "+itoa(c.cfg.Self)
-	if c.leaving() {
+func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
+	announced := b.view.Announcements()
+	s, self := b.succession(g, announced, healthySince), "node "+itoa(b.cfg.Self)
+	if b.leaving() {
 		return s.best(fitness.Leave), self + " leaves the cluster"
 	}
-	own, mine := c.cfg.Broker(), announced[c.cfg.Self]
-	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
+	own, mine := b.cfg.Broker(), announced[b.cfg.Self]
+	if !own.Up && time.Since(own.Since) > b.cfg.UnreachableAfter {
 		return s.best(fitness.Leave), "the broker of " + self + " is unreachable"
 	}
 	if mine != nil && mine.Broker.LacksAuthorizer {
 		return s.best(fitness.Leave), "the broker of " + self + " has no authorizer"
 	}
-	if c.isDrained(c.cfg.Self) {
+	if b.isDrained(b.cfg.Self) {
 		if to := s.best(fitness.Drain); to != 0 {
 			return to, self + " is drained"
 		}
@@ -112,20 +112,20 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		}
 		return s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete)
 	}
-	if place := c.node.Placements()[g.ID]; !place.Includes(c.cfg.Self) {
+	if place := b.node.Placements()[g.ID]; !place.Includes(b.cfg.Self) {
 		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"
 	}
-	if to := c.betterConnected(g); to != 0 {
-		return to, "node " + itoa(to) + " reaches more nodes than node " + itoa(c.cfg.Self)
+	if to := b.betterConnected(g); to != 0 {
+		return to, "node " + itoa(to) + " reaches more nodes than node " + itoa(b.cfg.Self)
 	}
-	preferred := c.preferredLeader(g)
-	delay := c.cfg.RebalanceDelay
+	preferred := b.preferredLeader(g)
+	delay := b.cfg.RebalanceDelay
 	g.Read(func(s *fsm.Group) {
 		if len(s.Partitions) == 0 {
 			delay = 0 // no partitions, so no client is disturbed
 		}
 	})
-	if preferred == c.cfg.Self || time.Since(l.Since) < delay || c.contacts.worse(preferred, c.cfg.Self, delay) {
+	if preferred == b.cfg.Self || time.Since(l.Since) < delay || b.contacts.worse(preferred, b.cfg.Self, delay) {
 		return 0, ""
 	}
 	since, ok := healthySince[preferred]
@@ -135,15 +135,15 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"
 }
 
-func (c *balancer) leaving() bool {
-	_, nodes := c.node.CatalogNodes()
-	n := nodes[c.cfg.Self]
+func (b *balancer) leaving() bool {
+	_, nodes := b.node.CatalogNodes()
+	n := nodes[b.cfg.Self]
 	return n != nil && n.State == fsm.NodeLeaving
 }
 
 // preferredLeader returns the node that leads the group when all nodes are healthy, 0 if no node can.
-func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
-	ids := c.onlyPlaced(g.ID, c.node.Remaining(c.node.WithBroker(g.Voters())))
+func (b *balancer) preferredLeader(g *raftnode.Group) int32 {
+	ids := b.onlyPlaced(g.ID, b.node.Remaining(b.node.WithBroker(g.Voters())))
 	if len(ids) == 0 {
 		return 0
 	}
@@ -151,28 +151,28 @@ func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
 }
 
 // HandOver transfers every group that this node leads to a healthy node, before the node stops.
-func (c *balancer) HandOver(ctx context.Context) {
-	c.view.AnnounceStop()
-	for _, g := range c.node.Groups() {
+func (b *balancer) HandOver(ctx context.Context) {
+	b.view.AnnounceStop()
+	for _, g := range b.node.Groups() {
 		if r := g.Raft(); r == nil || r.State() != raft.Leader {
 			continue
 		}
-		announced := c.view.Announcements()
-		to := c.bestFollower(g, announced)
+		announced := b.view.Announcements()
+		to := b.bestFollower(g, announced)
 		if to == 0 {
-			c.log.Warn("no other node is healthy: the Raft group must elect a leader", "group", g.ID)
+			b.log.Warn("no other node is healthy: the Raft group must elect a leader", "group", g.ID)
 			continue
 		}
-		if err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" stops"); err != nil {
-			c.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "error", err)
+		if err := b.handOver(ctx, g, to, "node "+itoa(b.cfg.Self)+" stops"); err != nil {
+			b.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "error", err)
 		}
 	}
-	c.view.Announce()
+	b.view.Announce()
 }
 
 // onlyPlaced filters ids to the nodes that the group is assigned to. If none is left, it returns ids unchanged.
-func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
-	p := c.node.Placements()[group]
+func (b *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
+	p := b.node.Placements()[group]
 	out := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !p.Includes(id) })
 	if len(out) == 0 {
 		return ids

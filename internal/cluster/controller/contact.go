@@ -20,36 +20,36 @@ type contacts struct {
 	worseAt     map[int32]time.Time // when a live node last reached fewer peers than this one
 }
 
-func (k *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {
-	if k.count == nil {
-		k.betterSince, k.worseAt = make(map[int32]time.Time), make(map[int32]time.Time)
+func (c *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {
+	if c.count == nil {
+		c.betterSince, c.worseAt = make(map[int32]time.Time), make(map[int32]time.Time)
 	}
-	k.count = monitor.Contacts(known)
-	maps.DeleteFunc(k.betterSince, func(id int32, _ time.Time) bool { return k.count[id] <= k.count[self] })
+	c.count = monitor.Contacts(known)
+	maps.DeleteFunc(c.betterSince, func(id int32, _ time.Time) bool { return c.count[id] <= c.count[self] })
 	for id := range known {
-		if _, noted := k.betterSince[id]; !noted && k.count[id] > k.count[self] {
-			k.betterSince[id] = now
+		if _, noted := c.betterSince[id]; !noted && c.count[id] > c.count[self] {
+			c.betterSince[id] = now
 		}
-		if k.count[id] < k.count[self] {
-			k.worseAt[id] = now
+		if c.count[id] < c.count[self] {
+			c.worseAt[id] = now
 		}
 	}
 }
 
 // worse says whether a node has fewer contacts than this one, or had within the last delay.
-func (k *contacts) worse(id, self int32, delay time.Duration) bool {
-	at, was := k.worseAt[id]
-	return k.count[id] < k.count[self] || was && time.Since(at) < delay
+func (c *contacts) worse(id, self int32, delay time.Duration) bool {
+	at, was := c.worseAt[id]
+	return c.count[id] < c.count[self] || was && time.Since(at) < delay
 }
 
 // betterConnected returns the best-connected follower that has reached more peers than this node for a while and can serve the
 // group at once; 0 if there is none.
-func (c *balancer) betterConnected(g *raftnode.Group) int32 {
-	k := &c.contacts
+func (b *balancer) betterConnected(g *raftnode.Group) int32 {
+	k := &b.contacts
 	if len(k.betterSince) == 0 {
 		return 0
 	}
-	s := c.succession(g, c.view.Known(), nil)
+	s := b.succession(g, b.view.Known(), nil)
 	for i := range s.candidates {
 		it := &s.candidates[i]
 		it.Contacts, it.MoreContactsSince = k.count[it.ID], k.betterSince[it.ID]

@@ -92,10 +92,10 @@ type links struct {
 }
 
 // submit proposes a command to the catalog, and waits for at most submitTimeout.
-func (c *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
+func (l *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	_, err := l.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 	return err
 }
 

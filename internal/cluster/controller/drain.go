@@ -29,7 +29,7 @@ func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warning
 	return warnings, nil
 }
 
-func (c *links) isDrained(id int32) bool {
-	_, nodes := c.node.CatalogNodes()
+func (l *links) isDrained(id int32) bool {
+	_, nodes := l.node.CatalogNodes()
 	return nodes[id] != nil && nodes[id].Drained
 }

@@ -51,20 +51,20 @@ func (c *Controller) LogAgeFindings() (problems, warnings []string) {
 	return nil, []string{"its Raft logs have records that are older than raft.log_max_age: they stay until every broker is up and has them"}
 }
 
-func (c *links) padLog(ctx context.Context, g *raftnode.Group) {
-	if c.view.Away(g) { // no entry would reach this node
+func (l *links) padLog(ctx context.Context, g *raftnode.Group) {
+	if l.view.Away(g) { // no entry would reach this node
 		return
 	}
 	if err := g.PadLog(ctx); err != nil {
-		c.log.Debug("cannot append to a quiet raft log now", "group", g.ID, "error", err)
+		l.log.Debug("cannot append to a quiet raft log now", "group", g.ID, "error", err)
 	}
 }
 
 // durableOnAllBrokers returns the index up to which the brokers of all voters have a group's entries on disk, and the node with
 // the lowest. The index is 0 if a broker is down, incomplete or unknown: a Raft log may then have the second copy of a record.
-func (c *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest int32) {
-	announced := c.view.Announcements()
-	for _, id := range c.node.WithBroker(g.Voters()) {
+func (l *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest int32) {
+	announced := l.view.Announcements()
+	for _, id := range l.node.WithBroker(g.Voters()) {
 		a := announced[id]
 		if !monitor.HasBroker(a) || int(g.ID) >= len(a.Groups) || a.Groups[g.ID].Incomplete > 0 {
 			return 0, id
@@ -78,9 +78,9 @@ func (c *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest in
 
 // snapshotForNewServer keeps the log's history from a server that is about to be added. A failure does not delay that: another
 // replica matters more, and its log expires like any other.
-func (c *links) snapshotForNewServer(ctx context.Context, g *raftnode.Group) {
-	durable, _ := c.durableOnAllBrokers(g)
+func (l *links) snapshotForNewServer(ctx context.Context, g *raftnode.Group) {
+	durable, _ := l.durableOnAllBrokers(g)
 	if err := g.SnapshotForNewServer(ctx, durable); err != nil && ctx.Err() == nil {
-		c.log.Warn("a new member may get old raft entries instead of a snapshot", "group", g.ID, "error", err)
+		l.log.Warn("a new member may get old raft entries instead of a snapshot", "group", g.ID, "error", err)
 	}
 }

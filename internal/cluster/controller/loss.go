@@ -125,38 +125,38 @@ var errHasLostRecords = errors.New("its broker may have the only copy of records
 // checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator
 // believed them gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it
 // lacks.
-func (c *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) error {
-	if _, requested := c.rebuilds.request(d.Topic); requested || d.Begun {
+func (r *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) error {
+	if _, requested := r.rebuilds.request(d.Topic); requested || d.Begun {
 		return nil
 	}
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+	if err := r.requests.CatalogCurrent(ctx); err != nil {
 		return err
 	}
-	ranges := slices.DeleteFunc(c.node.LostRanges().OfTopic(d.Topic), func(l fsm.Loss) bool { return l.Node == c.cfg.Self })
-	has, err := c.applier.GivenUp(ctx, ranges)
+	ranges := slices.DeleteFunc(r.node.LostRanges().OfTopic(d.Topic), func(l fsm.Loss) bool { return l.Node == r.cfg.Self })
+	has, err := r.applier.GivenUp(ctx, ranges)
 	if !has && err == nil {
 		return nil
 	}
-	if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errHasLostRecords.Error()) {
-		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errHasLostRecords)
+	if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errHasLostRecords.Error()) {
+		r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errHasLostRecords)
 	}
 	return errors.Join(errHasLostRecords, err)
 }
 
 // endLosses removes an accepted loss from the catalog once the local broker serves the partition again.
-func (c *rebuilder) endLosses(ctx context.Context) {
+func (r *rebuilder) endLosses(ctx context.Context) {
 	var losses []fsm.Loss
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	r.node.Catalog().Read(func(g *fsm.Group) {
 		for _, t := range g.Catalog.Topics {
 			losses = append(losses, t.Losses...)
 		}
 	})
 	for _, l := range losses {
-		if !c.holds(l.TP.Topic, l.TP.Partition) || !c.applier.Ready(l.TP, l.To) {
+		if !r.holds(l.TP.Topic, l.TP.Partition) || !r.applier.Ready(l.TP, l.To) {
 			continue
 		}
-		if err := c.submit(ctx, fsm.KindEndLoss, fsm.EndLoss(l)); err != nil {
-			c.log.Debug("cannot note yet that a partition is served after its loss", "partition", l.TP, "error", err)
+		if err := r.submit(ctx, fsm.KindEndLoss, fsm.EndLoss(l)); err != nil {
+			r.log.Debug("cannot note yet that a partition is served after its loss", "partition", l.TP, "error", err)
 		}
 	}
 }

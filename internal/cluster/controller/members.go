@@ -31,20 +31,20 @@ type memberReconciler struct {
 }
 
 // memberLoop reconciles the configuration of one group while this node leads it.
-func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
+func (m *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 	t := time.NewTicker(memberEvery)
 	defer t.Stop()
 	report := ""
 	for {
-		_, changed := c.node.Catalog().CatalogChanged().Changed()
+		_, changed := m.node.Catalog().CatalogChanged().Changed()
 		_, leadershipChanged := g.Leading.Changed()
 		if g.Leading.Get() == nil {
-			c.reconciled.reset(g.ID)
-		} else if err := c.reconcileMembers(ctx, g); err == nil {
+			m.reconciled.reset(g.ID)
+		} else if err := m.reconcileMembers(ctx, g); err == nil {
 			report = ""
 		} else if text := err.Error(); text != report && ctx.Err() == nil {
 			report = text
-			c.log.Info("a Raft group's membership change is waiting", "group", g.ID, "reason", text)
+			m.log.Info("a Raft group's membership change is waiting", "group", g.ID, "reason", text)
 		}
 		select {
 		case <-changed:
@@ -58,24 +58,24 @@ func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 
 // ReconciledIndex returns the catalog index that a group's configuration is known to match; 0 if this node does not lead the
 // group, or a change is pending. Any goroutine.
-func (c *memberReconciler) ReconciledIndex(group uint32) uint64 { return c.reconciled.get(group) }
+func (m *memberReconciler) ReconciledIndex(group uint32) uint64 { return m.reconciled.get(group) }
 
 // reconcileMembers makes changes until none is left, or returns why one must wait.
-func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Group) error {
+func (m *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Group) error {
 	for current := false; g.Leading.Get() != nil; {
 		// Read the catalog first, so that the configuration includes every change made for an older catalog.
-		index, nodes, place := c.readMembership(g.ID)
-		next := c.nextChange(ctx, g, nodes, place)
+		index, nodes, place := m.readMembership(g.ID)
+		next := m.nextChange(ctx, g, nodes, place)
 		if next == nil {
-			if index > c.reconciled.get(g.ID) {
-				c.reconciled.set(g.ID, index)
+			if index > m.reconciled.get(g.ID) {
+				m.reconciled.set(g.ID, index)
 			}
 			return nil
 		}
-		c.reconciled.set(g.ID, 0)
+		m.reconciled.set(g.ID, 0)
 		if !current {
 			try, cancel := context.WithTimeout(ctx, memberTimeout)
-			err := c.requests.CatalogCurrent(try)
+			err := m.requests.CatalogCurrent(try)
 			cancel()
 			if err != nil {
 				return fmt.Errorf("is the catalog up to date: %w", err)
@@ -90,8 +90,8 @@ func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 		if err := next.apply(); err != nil {
 			return fmt.Errorf("%s: %w", next.name, err)
 		}
-		c.log.Info("Raft group's members changed", "group", g.ID, "change", next.name)
-		c.view.Announce()
+		m.log.Info("Raft group's members changed", "group", g.ID, "change", next.name)
+		m.view.Announce()
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func noCheck() error { return nil }
 
 // nextChange returns the next change of the group's configuration, or nil. Nodes that left the cluster are removed before
 // others are added. Nodes that were only reassigned away from this group are removed last.
-func (c *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
+func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
 	servers := g.Servers()
 	in := make(map[string]raftnode.Server)
 	var last *memberChange // made when all placed nodes are voters
@@ -119,7 +119,7 @@ func (c *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, no
 			continue // keep it; n is nil for an initial member that has not registered yet
 		}
 		change := &memberChange{name: "remove node " + itoa(s.Node),
-			check: func() error { return c.checkRemove(g, servers, s) },
+			check: func() error { return m.checkRemove(g, servers, s) },
 			apply: func() error { return g.Remove(s.ID) }}
 		if place != nil && own && (n.BelongsInGroups() || n.State == fsm.NodeLeaving) {
 			last = cmp.Or(last, change)
@@ -134,7 +134,7 @@ func (c *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, no
 		}
 		s, ok := in[n.RaftServer()]
 		if !ok || !s.Voter {
-			if move := c.freeAddress(g, servers, n, nodes); move != nil {
+			if move := m.freeAddress(g, servers, n, nodes); move != nil {
 				return move
 			}
 		}
@@ -142,12 +142,12 @@ func (c *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, no
 		case !ok:
 			return &memberChange{name: "add node " + itoa(id) + ", without a vote", check: noCheck,
 				apply: func() error {
-					c.snapshotForNewServer(ctx, g)
+					m.snapshotForNewServer(ctx, g)
 					return g.AddNonvoter(n.RaftServer(), n.Raft)
 				}}
 		case !s.Voter:
 			return &memberChange{name: "let node " + itoa(id) + " vote",
-				check: func() error { return c.checkVote(g, n) },
+				check: func() error { return m.checkVote(g, n) },
 				apply: func() error { return g.Promote(s.ID, n.Raft) }}
 		}
 	}
@@ -156,7 +156,7 @@ func (c *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, no
 
 // freeAddress handles another server that has moved, but is still configured with the address that n now uses. Raft rejects
 // duplicate addresses, so it returns the change that updates that server; nil if there is no conflict.
-func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Server, n *fsm.CatalogNode, nodes map[int32]*fsm.CatalogNode) *memberChange {
+func (m *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Server, n *fsm.CatalogNode, nodes map[int32]*fsm.CatalogNode) *memberChange {
 	i := slices.IndexFunc(servers, func(s raftnode.Server) bool { return s.Address == n.Raft && s.ID != n.RaftServer() })
 	if i < 0 {
 		return nil
@@ -178,8 +178,8 @@ func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Ser
 }
 
 // readMembership atomically reads the catalog's index, its nodes, and the nodes assigned to a group.
-func (c *memberReconciler) readMembership(group uint32) (index uint64, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) {
-	c.node.Catalog().Read(func(g *fsm.Group) {
+func (m *memberReconciler) readMembership(group uint32) (index uint64, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) {
+	m.node.Catalog().Read(func(g *fsm.Group) {
 		index, nodes, place = g.Index, maps.Clone(g.Catalog.Nodes), g.Catalog.Placements[group]
 	})
 	return index, nodes, place

@@ -22,15 +22,15 @@ const staleAfter = 5 * time.Second
 
 // othersComplete returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
 // that the local replica may be deleted. tally defines "enough". A proof is a peer's verification result.
-func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
-	local, err := c.localPartitions(d.Topic)
+func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
+	local, err := r.localPartitions(d.Topic)
 	if err != nil {
 		return err
 	}
 
 	ask := func() (why error, stuck bool) {
-		t := newTally(local, d, c.applier.Dispensable(ctx, d.Topic), force)
-		c.askProofs(ctx, d, t, since)
+		t := newTally(local, d, r.applier.Dispensable(ctx, d.Topic), force)
+		r.askProofs(ctx, d, t, since)
 		return t.result()
 	}
 
@@ -42,16 +42,16 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 	}
 
 	if stuck {
-		c.waitForOperator(d, why.Error())
+		r.waitForOperator(d, why.Error())
 	} else if why != nil {
-		c.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, why.Error())
+		r.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, why.Error())
 	}
 	return why
 }
 
 // askProofs asks all peers in parallel how far they have verified the shared partitions. It cancels the remaining calls once
 // enough have responded, because a node whose broker is down never finishes.
-func (c *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, since time.Time) {
+func (r *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, since time.Time) {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
 
@@ -59,13 +59,13 @@ func (c *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, sin
 	progress := make(map[int32]string)
 	var wg sync.WaitGroup
 	for id, partitions := range byPeer(t.local) {
-		v := c.verificationBy(id, since)
+		v := r.verificationBy(id, since)
 		v.show = func(p *repair.VerifyProgress) {
 			mu.Lock()
 			defer mu.Unlock()
 
 			progress[id] = fmt.Sprintf("node %d: %s", id, p)
-			c.rebuilds.showProgress(d.Topic, strings.Join(slices.Sorted(maps.Values(progress)), "; "))
+			r.rebuilds.showProgress(d.Topic, strings.Join(slices.Sorted(maps.Values(progress)), "; "))
 		}
 
 		wg.Go(func() {
@@ -85,7 +85,7 @@ func (c *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, sin
 		})
 	}
 	wg.Wait()
-	c.rebuilds.showProgress(d.Topic, "")
+	r.rebuilds.showProgress(d.Topic, "")
 }
 
 // byPeer returns the partitions that each peer shares with this node.
@@ -145,23 +145,23 @@ var errNotHeld = errors.New("the catalog has no partition of the topic on this n
 
 // localPartitions returns a topic's partitions on this node. It reads the catalog, because the published metadata may not have
 // the topic yet.
-func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
+func (r *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 	var groups []uint32
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	r.node.Catalog().Read(func(g *fsm.Group) {
 		if t := g.Catalog.Topics[topic]; t != nil && t.State != fsm.TopicDeleting {
 			groups = t.Groups[:t.Opened]
 		}
 	})
 	var local []localPartition
 	for n, group := range groups {
-		g := c.node.Group(group)
+		g := r.node.Group(group)
 		if g == nil {
 			return nil, fmt.Errorf("there is no Raft group %d", group)
 		}
-		if c.view.Away(g) {
+		if r.view.Away(g) {
 			continue
 		}
-		h := localPartition{topic: topic, number: int32(n), others: raftnode.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
+		h := localPartition{topic: topic, number: int32(n), others: raftnode.Without(r.node.WithBroker(g.Voters()), r.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.start, h.end = p.LogStart, p.NextOffset
@@ -176,11 +176,11 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 }
 
 // handleVerify serves transport.MethodVerify.
-func (c *rebuilder) handleVerify(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
-	return c.applier.Verify(ctx, req), nil
+func (r *rebuilder) handleVerify(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
+	return r.applier.Verify(ctx, req), nil
 }
 
 // handleVerified serves transport.MethodVerified.
-func (c *rebuilder) handleVerified(ctx context.Context, topic uint64) ([]repair.PartitionProof, error) {
-	return c.applier.Verified(ctx, topic), nil
+func (r *rebuilder) handleVerified(ctx context.Context, topic uint64) ([]repair.PartitionProof, error) {
+	return r.applier.Verified(ctx, topic), nil
 }

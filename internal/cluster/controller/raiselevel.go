@@ -62,22 +62,22 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 }
 
 // logWaiting logs what blocks the upgrade, once, after logLevelAfter.
-func (w *levelRaise) logWaiting(c *Controller, why string) {
-	if w.why != why {
-		w.why, w.since, w.logged = why, time.Now(), false
+func (r *levelRaise) logWaiting(c *Controller, why string) {
+	if r.why != why {
+		r.why, r.since, r.logged = why, time.Now(), false
 	}
-	if !w.logged && time.Since(w.since) >= logLevelAfter {
-		w.logged = true
+	if !r.logged && time.Since(r.since) >= logLevelAfter {
+		r.logged = true
 		c.log.Info("what is new in this build waits until every member knows it", "reason", why)
 	}
 }
 
 // lasted records whether a majority supports CoordinatorLevel, and reports whether that has held for coordinateAfter.
-func (w *levelRaise) lasted(holds bool) bool {
+func (r *levelRaise) lasted(holds bool) bool {
 	if !holds {
-		w.majoritySince = time.Time{}
-	} else if w.majoritySince.IsZero() {
-		w.majoritySince = time.Now()
+		r.majoritySince = time.Time{}
+	} else if r.majoritySince.IsZero() {
+		r.majoritySince = time.Now()
 	}
-	return holds && time.Since(w.majoritySince) >= coordinateAfter
+	return holds && time.Since(r.majoritySince) >= coordinateAfter
 }

@@ -107,25 +107,25 @@ func (r *rebuilds) request(topic uint64) (o apply.RebuildOptions, requested bool
 }
 
 // Rebuilds reports on the topics that this node rebuilds, or has to. Any goroutine.
-func (c *rebuilder) Rebuilds() []monitor.RebuildStatus {
-	c.rebuilds.mu.Lock()
-	defer c.rebuilds.mu.Unlock()
-	return slices.SortedFunc(maps.Values(c.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
+func (r *rebuilder) Rebuilds() []monitor.RebuildStatus {
+	r.rebuilds.mu.Lock()
+	defer r.rebuilds.mu.Unlock()
+	return slices.SortedFunc(maps.Values(r.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
 }
 
 // Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild
 // says. It returns at once; Rebuilds shows the progress. With force one complete copy on another node is
 // enough, and a topic with records that Lockstep did not write may be deleted. Any goroutine.
-func (c *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
+func (r *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
 	o.Requested = true
-	for _, d := range c.applier.Damaged() {
+	for _, d := range r.applier.Damaged() {
 		if d.Name != topic {
 			continue
 		}
-		c.rebuilds.mu.Lock()
-		c.rebuilds.requested[d.Topic] = o
-		c.rebuilds.mu.Unlock()
-		watch.Signal(c.rebuilds.wake)
+		r.rebuilds.mu.Lock()
+		r.rebuilds.requested[d.Topic] = o
+		r.rebuilds.mu.Unlock()
+		watch.Signal(r.rebuilds.wake)
 		return nil
 	}
 	return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
@@ -133,39 +133,39 @@ func (c *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
 
 // refillLoop lifts the quarantine of empty or missing replicas, so that they are copied again. That deletes nothing, so it
 // needs no lock, no peer and no admin request.
-func (c *rebuilder) refillLoop(ctx context.Context) {
+func (r *rebuilder) refillLoop(ctx context.Context) {
 	for watch.Pause(ctx, refillEvery) {
-		c.endLosses(ctx)
-		for _, d := range c.localDamage(c.applier.Damaged()) {
-			if err := c.applier.ReleaseEmpty(ctx, d.Topic); err != nil {
-				c.log.Debug("cannot tell whether a quarantined replica is empty", "topic", d.Name, "reason", err)
+		r.endLosses(ctx)
+		for _, d := range r.localDamage(r.applier.Damaged()) {
+			if err := r.applier.ReleaseEmpty(ctx, d.Topic); err != nil {
+				r.log.Debug("cannot tell whether a quarantined replica is empty", "topic", d.Name, "reason", err)
 			}
 		}
 	}
 }
 
 // holds reports whether this node hosts a partition's Raft group. It returns true if the group is unknown.
-func (c *rebuilder) holds(topic uint64, partition int32) bool {
-	g := c.view.GroupOf(topic, partition)
-	return g == nil || !c.view.Away(g)
+func (r *rebuilder) holds(topic uint64, partition int32) bool {
+	g := r.view.GroupOf(topic, partition)
+	return g == nil || !r.view.Away(g)
 }
 
 // localDamage drops the topics whose damaged partitions are all assigned to other nodes. Their local data is left alone.
-func (c *rebuilder) localDamage(all []apply.Damage) []apply.Damage {
-	if len(c.node.Placements()) == 0 {
+func (r *rebuilder) localDamage(all []apply.Damage) []apply.Damage {
+	if len(r.node.Placements()) == 0 {
 		return all
 	}
 	return slices.DeleteFunc(all, func(d apply.Damage) bool {
-		return !d.Begun && !slices.ContainsFunc(d.Partitions, func(p apply.PartitionStatus) bool { return c.holds(p.TopicID, p.Partition) })
+		return !d.Begun && !slices.ContainsFunc(d.Partitions, func(p apply.PartitionStatus) bool { return r.holds(p.TopicID, p.Partition) })
 	})
 }
 
 // rebuildLocks returns the topics whose rebuild lock this node holds.
-func (c *rebuilder) rebuildLocks() map[uint64]*fsm.CatalogTopic {
+func (r *rebuilder) rebuildLocks() map[uint64]*fsm.CatalogTopic {
 	out := make(map[uint64]*fsm.CatalogTopic)
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	r.node.Catalog().Read(func(g *fsm.Group) {
 		for id, node := range g.Catalog.Rebuilds {
-			if node == c.cfg.Self {
+			if node == r.cfg.Self {
 				out[id] = g.Catalog.Topics[id]
 			}
 		}
@@ -175,60 +175,60 @@ func (c *rebuilder) rebuildLocks() map[uint64]*fsm.CatalogTopic {
 
 // releaseLocks releases the locks of topics that are complete again, and forgets topics that
 // are no longer damaged.
-func (c *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
+func (r *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
 	still := make(map[uint64]bool)
 	for _, d := range damaged {
 		still[d.Topic] = true
 	}
-	locks := c.rebuildLocks()
-	for _, s := range c.Rebuilds() {
+	locks := r.rebuildLocks()
+	for _, s := range r.Rebuilds() {
 		if _, mine := locks[s.TopicID]; !mine && !still[s.TopicID] {
-			c.rebuilds.forget(s.TopicID)
+			r.rebuilds.forget(s.TopicID)
 		}
 	}
 	for id, t := range locks {
 		if t == nil || still[id] {
 			continue
 		}
-		if lacks := c.incompletePartitions(t); lacks > 0 {
-			c.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", lacks, t.Opened))
+		if lacks := r.incompletePartitions(t); lacks > 0 {
+			r.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", lacks, t.Opened))
 			continue
 		}
-		if c.releaseLock(ctx, id) {
-			c.log.Info("the topic is complete again on this node's broker: released its rebuild lock", "topic", t.Name)
-			c.rebuilds.forget(id)
+		if r.releaseLock(ctx, id) {
+			r.log.Info("the topic is complete again on this node's broker: released its rebuild lock", "topic", t.Name)
+			r.rebuilds.forget(id)
 		}
 	}
 }
 
 // incompletePartitions counts a topic's partitions that this node holds and its broker cannot serve.
-func (c *rebuilder) incompletePartitions(t *fsm.CatalogTopic) int {
+func (r *rebuilder) incompletePartitions(t *fsm.CatalogTopic) int {
 	n := 0
 	for p := range t.Opened {
-		if c.holds(t.ID, p) && !c.applier.Ready(fsm.TP{Topic: t.ID, Partition: p}, 0) {
+		if r.holds(t.ID, p) && !r.applier.Ready(fsm.TP{Topic: t.ID, Partition: p}, 0) {
 			n++
 		}
 	}
 	return n
 }
 
-func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
+func (r *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 	failpoint.Hit(failpoint.RebuildLockReleased)
-	return c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.cfg.Self}) == nil
+	return r.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: r.cfg.Self}) == nil
 }
 
 // rebuild takes the lock, waits until enough other copies are verified, and rebuilds the topic.
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
-func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.RebuildOptions, job *rebuildJob) error {
-	if err := c.checkRebuildAllowed(ctx, d); err != nil {
+func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.RebuildOptions, job *rebuildJob) error {
+	if err := r.checkRebuildAllowed(ctx, d); err != nil {
 		return err
 	}
-	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.cfg.Self}); err != nil {
+	if err := r.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: r.cfg.Self}); err != nil {
 		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
-			c.rebuilds.set(d.Topic, d.Name, monitor.StageLock, ke.Message)
+			r.rebuilds.set(d.Topic, d.Name, monitor.StageLock, ke.Message)
 			if o.Force {
-				return errors.Join(err, c.breakLock(ctx, d))
+				return errors.Join(err, r.breakLock(ctx, d))
 			}
 		}
 		return err
@@ -238,28 +238,28 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 		if job.since.IsZero() {
 			job.since = time.Now()
 		}
-		c.rebuilds.noteVerifying(d.Topic, d.Name)
-		if err := c.othersComplete(ctx, d, o.Force, job.since); err != nil {
-			return errors.Join(err, c.giveUpLock(ctx, d.Topic))
+		r.rebuilds.noteVerifying(d.Topic, d.Name)
+		if err := r.othersComplete(ctx, d, o.Force, job.since); err != nil {
+			return errors.Join(err, r.giveUpLock(ctx, d.Topic))
 		}
-		o.Confirm = func(ctx context.Context) error { return c.othersComplete(ctx, d, o.Force, job.sinceForDeletion()) }
+		o.Confirm = func(ctx context.Context) error { return r.othersComplete(ctx, d, o.Force, job.sinceForDeletion()) }
 	}
 
-	c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
-	o.Unfinished, o.Searched = &job.search, c.searchProgress(d)
-	if err := c.applier.Rebuild(ctx, d.Topic, o); err != nil {
+	r.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
+	o.Unfinished, o.Searched = &job.search, r.searchProgress(d)
+	if err := r.applier.Rebuild(ctx, d.Topic, o); err != nil {
 		switch {
 		case errors.Is(err, topics.ErrNotOurs):
-			c.waitForOperator(d, err.Error())
+			r.waitForOperator(d, err.Error())
 		case errors.Is(err, saved.ErrNeedsOperator):
-			c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, err.Error())
-			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", err)
+			r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, err.Error())
+			r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", err)
 		default:
-			c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, err.Error())
+			r.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, err.Error())
 		}
-		for _, now := range c.applier.Damaged() {
+		for _, now := range r.applier.Damaged() {
 			if now.Topic == d.Topic && !now.Begun {
-				return errors.Join(err, c.giveUpLock(ctx, d.Topic))
+				return errors.Join(err, r.giveUpLock(ctx, d.Topic))
 			}
 		}
 		return err
@@ -268,43 +268,43 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 }
 
 // searchProgress returns a function that shows how far the search for records to save has come.
-func (c *rebuilder) searchProgress(d apply.Damage) func(share float64, left time.Duration) {
+func (r *rebuilder) searchProgress(d apply.Damage) func(share float64, left time.Duration) {
 	return func(share float64, left time.Duration) {
 		text := ""
 		if share < 1 {
 			text = fmt.Sprintf("after a search for records to save: %.0f%%, %s left", 100*share, left.Round(time.Second))
 		}
-		c.rebuilds.showProgress(d.Topic, text)
+		r.rebuilds.showProgress(d.Topic, text)
 	}
 }
 
 // breakLock releases the lock of an unreachable node, at an operator's request. That node may be in the middle
 // of a rebuild and never come back. The next attempt takes the lock.
-func (c *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
+func (r *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
 	var holder int32
-	c.node.Catalog().Read(func(g *fsm.Group) { holder = g.Catalog.Rebuilds[d.Topic] })
-	announced := c.view.Announcements()
-	if holder == 0 || holder == c.cfg.Self || announced[holder] != nil {
+	r.node.Catalog().Read(func(g *fsm.Group) { holder = g.Catalog.Rebuilds[d.Topic] })
+	announced := r.view.Announcements()
+	if holder == 0 || holder == r.cfg.Self || announced[holder] != nil {
 		return nil
 	}
-	if err := c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {
+	if err := r.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {
 		return err
 	}
-	c.log.Warn("broke the rebuild lock of an unreachable node: its replica of the topic may be incomplete", "topic", d.Name, "node", holder)
+	r.log.Warn("broke the rebuild lock of an unreachable node: its replica of the topic may be incomplete", "topic", d.Name, "node", holder)
 	return nil
 }
 
-func (c *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
-	if !c.releaseLock(context.WithoutCancel(ctx), topic) {
+func (r *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
+	if !r.releaseLock(context.WithoutCancel(ctx), topic) {
 		return errors.New("the rebuild lock could not be released yet")
 	}
 	return nil
 }
 
 // waitForOperator notes that the rebuild cannot go on without an operator.
-func (c *rebuilder) waitForOperator(d apply.Damage, why string) {
-	if c.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
-		c.log.Error("a quarantined topic is left as it is: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
+func (r *rebuilder) waitForOperator(d apply.Damage, why string) {
+	if r.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
+		r.log.Error("a quarantined topic is left as it is: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
 			"topic", d.Name, "reason", why)
 	}
 }

@@ -59,29 +59,29 @@ type rebuildJobs struct {
 
 // rebuildLoop starts the attempts. Each runs in its own goroutine, because it may take long, and the loop must keep
 // releasing locks.
-func (c *rebuilder) rebuildLoop(ctx context.Context) {
+func (r *rebuilder) rebuildLoop(ctx context.Context) {
 	jobs := &rebuildJobs{byTopic: make(map[uint64]*rebuildJob), done: make(chan attempt, rebuildsAtOnce)}
 	defer jobs.close()
 
 	for tick := time.Tick(rebuildEvery); ; {
 		select {
 		case <-tick:
-		case <-c.rebuilds.wake:
+		case <-r.rebuilds.wake:
 			for _, j := range jobs.byTopic {
 				j.asked, j.pause = true, 0
 			}
 		case end := <-jobs.done:
 			jobs.running--
-			c.noteAttempt(end, jobs.byTopic[end.d.Topic])
+			r.noteAttempt(end, jobs.byTopic[end.d.Topic])
 		case <-ctx.Done():
 			return
 		}
 
-		damaged := c.localDamage(c.applier.Damaged())
+		damaged := r.localDamage(r.applier.Damaged())
 		jobs.keepOnly(damaged)
-		c.releaseLocks(ctx, damaged)
+		r.releaseLocks(ctx, damaged)
 		for _, d := range damaged {
-			c.startIfDue(ctx, d, jobs)
+			r.startIfDue(ctx, d, jobs)
 		}
 	}
 }
@@ -110,11 +110,11 @@ func (jobs *rebuildJobs) close() {
 	}
 }
 
-func (c *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuildJobs) {
-	o, requested := c.rebuilds.request(d.Topic)
-	if !c.cfg.AutoRebuild && !requested && !d.Begun {
-		if c.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
-			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
+func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuildJobs) {
+	o, requested := r.rebuilds.request(d.Topic)
+	if !r.cfg.AutoRebuild && !requested && !d.Begun {
+		if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
+			r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
 		return
 	}
@@ -143,12 +143,12 @@ func (c *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 	jobs.running++
 	go func() {
 		defer cancel()
-		jobs.done <- attempt{d, c.rebuild(ctx, d, o, j)}
+		jobs.done <- attempt{d, r.rebuild(ctx, d, o, j)}
 	}()
 }
 
 // noteAttempt stores the outcome of an attempt and the time of the next one.
-func (c *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
+func (r *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 	j.stop = nil
 
 	switch {
@@ -156,16 +156,16 @@ func (c *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 		j.startOver()
 		j.retryAt, j.pause = time.Time{}, 0
 
-		c.rebuilds.mu.Lock()
-		delete(c.rebuilds.requested, end.d.Topic)
-		c.rebuilds.mu.Unlock()
-		c.rebuilds.set(end.d.Topic, end.d.Name, monitor.StageCopying, "")
+		r.rebuilds.mu.Lock()
+		delete(r.rebuilds.requested, end.d.Topic)
+		r.rebuilds.mu.Unlock()
+		r.rebuilds.set(end.d.Topic, end.d.Name, monitor.StageCopying, "")
 	case errors.Is(end.err, saved.ErrNeedsOperator):
 		j.startOver()
 		j.retryAt = time.Now().Add(operatorPause)
 	default:
 		j.pause = min(max(2*j.pause, minRebuildPause), maxRebuildPause)
 		j.retryAt, j.rested = time.Now().Add(j.pause), j.rested+j.pause
-		c.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", j.pause)
+		r.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", j.pause)
 	}
 }

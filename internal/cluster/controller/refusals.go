@@ -60,7 +60,7 @@ type peerRefusal struct {
 }
 
 // refusalLoop resolves the refusals of this node's broker, and those that other nodes reported.
-func (c *refusalResolver) refusalLoop(ctx context.Context) {
+func (rr *refusalResolver) refusalLoop(ctx context.Context) {
 	t := time.NewTicker(refusalsEvery)
 	defer t.Stop()
 	for {
@@ -69,12 +69,12 @@ func (c *refusalResolver) refusalLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		own := c.applier.Refusals()
+		own := rr.applier.Refusals()
 		for _, r := range own {
-			c.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch(), Refusal: &r})
+			rr.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch(), Refusal: &r})
 		}
-		for _, r := range c.refusals.peerRefusals(own) {
-			c.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch()}) // without Refusal: only the node whose broker refuses the batch reports it
+		for _, r := range rr.refusals.peerRefusals(own) {
+			rr.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch()}) // without Refusal: only the node whose broker refuses the batch reports it
 		}
 	}
 }
@@ -125,45 +125,45 @@ func (rs *refusals) truncationPending(b apply.Batch) bool {
 	return rs.truncations[b.TP] == b
 }
 
-func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
-	switch holder, all := c.askMembers(ctx, q); {
+func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
+	switch holder, all := rr.askMembers(ctx, q); {
 	case holder != 0 && r.Unexplained():
 		// UNKNOWN_SERVER_ERROR: the broker may be failing as a whole, and other brokers too. Keep the replica and
 		// retry.
 		return
 	case holder != 0:
-		c.applier.QuarantineRefused(r.Batch(), fmt.Sprintf("offset %d: %s, and the broker of node %d holds it", r.Offset, r.String(), holder))
+		rr.applier.QuarantineRefused(r.Batch(), fmt.Sprintf("offset %d: %s, and the broker of node %d holds it", r.Offset, r.String(), holder))
 		return
 	case !all:
 		return
 	}
-	g := c.node.Group(r.Group)
+	g := rr.node.Group(r.Group)
 	if g == nil || g.Leading.Get() == nil {
 		return // the leader resolves it
 	}
 	q.Vote = true
-	if holder, all := c.askMembers(ctx, q); holder != 0 || !all {
+	if holder, all := rr.askMembers(ctx, q); holder != 0 || !all {
 		// An earlier proposal may still be committed. It relies on the truncation votes.
-		if !c.refusals.truncationPending(q.Batch) {
+		if !rr.refusals.truncationPending(q.Batch) {
 			q.Vote, q.Release = false, true
-			c.askMembers(ctx, q)
+			rr.askMembers(ctx, q)
 		}
 		return
 	}
-	if err := c.proposeTruncation(ctx, g, &r); err != nil {
-		c.log.Warn("cannot truncate the log yet at a batch that every broker refuses", "topic", r.Topic, "partition", r.TP.Partition, "offset", r.Offset, "error", err)
+	if err := rr.proposeTruncation(ctx, g, &r); err != nil {
+		rr.log.Warn("cannot truncate the log yet at a batch that every broker refuses", "topic", r.Topic, "partition", r.TP.Partition, "offset", r.Offset, "error", err)
 		return
 	}
-	c.log.Warn("every broker refuses a committed batch: truncated the partition's log there",
+	rr.log.Warn("every broker refuses a committed batch: truncated the partition's log there",
 		"topic", r.Topic, "partition", r.TP.Partition, "group", r.Group, "offset", r.Offset, "code", r.Code, "message", r.Message)
 }
 
 // proposeTruncation proposes to this node's own Raft only. Truncation votes expire, and a forwarded proposal
 // could arrive too late.
-func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Group, r *apply.Refusal) error {
+func (rr *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Group, r *apply.Refusal) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	c.refusals.noteTruncation(r.Batch())
+	rr.refusals.noteTruncation(r.Batch())
 	cut := fsm.Control(fsm.KindTruncate, fsm.Truncate{TP: r.TP, Index: r.Index, Offset: r.Offset, Hash: r.Hash, Sequence: r.Sequence})
 	truncated := proposer.NewFuture()
 	g.Propose(cut, func(res fsm.Result, err error) {
@@ -171,7 +171,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 			err = &proxy.KafkaError{Code: res.Code, Message: res.Message}
 		}
 		if !errors.Is(err, proposer.ErrUnknownOutcome) {
-			c.refusals.truncationResolved(r.Batch())
+			rr.refusals.truncationResolved(r.Batch())
 		}
 		truncated.Complete(res, err)
 	})
@@ -186,12 +186,12 @@ func allowsTruncation(response string) bool {
 
 // askMembers asks all members with a broker, this node included. It returns a node whose broker
 // holds the batch, 0 if none does, and whether all responses allow the truncation.
-func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
+func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
-	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
-	responses := watch.Gather(raftnode.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
-		response, err := peercall.Ask[string](ctx, c.node, id, transport.MethodBatchStatus, q)
+	all = allowsTruncation(rr.batchStatus(rr.cfg.Self, q))
+	responses := watch.Gather(raftnode.Without(rr.node.WithBroker(rr.replicaNodes(q.TP)), rr.cfg.Self), func(id int32) string {
+		response, err := peercall.Ask[string](ctx, rr.node, id, transport.MethodBatchStatus, q)
 		if err != nil {
 			return apply.BatchUnknown
 		}
@@ -206,34 +206,34 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 	return holder, all
 }
 
-func (c *refusalResolver) batchStatus(asks int32, q batchQuery) string {
+func (rr *refusalResolver) batchStatus(asks int32, q batchQuery) string {
 	if q.Release {
-		c.applier.ReleaseVote(q.TP, asks)
+		rr.applier.ReleaseVote(q.TP, asks)
 	}
 	if !q.Vote {
 		asks = 0
 	}
-	return c.applier.BatchStatus(q.Batch, asks)
+	return rr.applier.BatchStatus(q.Batch, asks)
 }
 
 // handleBatchStatus serves transport.MethodBatchStatus.
-func (c *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, q batchQuery) (string, error) {
-	response := c.batchStatus(from.NodeID, q)
+func (rr *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, q batchQuery) (string, error) {
+	response := rr.batchStatus(from.NodeID, q)
 	if r := q.Refusal; r != nil && r.Index != 0 && r.Batch() == q.Batch && response == apply.BatchMissing {
-		c.refusals.notePeerRefusal(*r)
+		rr.refusals.notePeerRefusal(*r)
 	}
 	return response, nil
 }
 
 // replicaNodes returns the voters and learners of a partition's group.
-func (c *refusalResolver) replicaNodes(tp fsm.TP) []int32 {
-	g := c.view.GroupOf(tp.Topic, tp.Partition)
+func (rr *refusalResolver) replicaNodes(tp fsm.TP) []int32 {
+	g := rr.view.GroupOf(tp.Topic, tp.Partition)
 	if g == nil {
-		return c.node.Peers()
+		return rr.node.Peers()
 	}
 	servers := g.Servers()
 	if servers == nil {
-		return c.node.Peers()
+		return rr.node.Peers()
 	}
 	var ids []int32
 	for _, s := range servers {

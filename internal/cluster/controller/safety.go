@@ -9,8 +9,8 @@ import (
 )
 
 // countReplicas judges the cluster as lockstep status does. The caller leads a Raft group, or has waited for the catalog.
-func (c *links) countReplicas(announced map[int32]*monitor.Announcement) *safety.Report {
-	return safety.Count(safety.Observe(c.node, announced, true))
+func (l *links) countReplicas(announced map[int32]*monitor.Announcement) *safety.Report {
+	return safety.Count(safety.Observe(l.node, announced, true))
 }
 
 // unfit returns an error for each node of ids that cannot stand in for a node that stops or is removed: it is unhealthy, excused

@@ -15,12 +15,12 @@ type succession struct {
 }
 
 // succession lists the other voters that are assigned to the group and not leaving. upSince may be nil.
-func (c *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
-	s := succession{own: announced[c.cfg.Self].AsLeader(g)}
-	for _, id := range c.onlyPlaced(g.ID, raftnode.Without(c.node.Remaining(g.Voters()), c.cfg.Self)) {
+func (b *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
+	s := succession{own: announced[b.cfg.Self].AsLeader(g)}
+	for _, id := range b.onlyPlaced(g.ID, raftnode.Without(b.node.Remaining(g.Voters()), b.cfg.Self)) {
 		a := announced[id]
 		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(g.ID),
-			Drained: c.isDrained(id), UpSince: upSince[id]})
+			Drained: b.isDrained(id), UpSince: upSince[id]})
 	}
 	return s
 }
@@ -42,6 +42,6 @@ func (s succession) among(keep func(id int32) bool) succession {
 }
 
 // bestFollower returns the best successor for a leader that must step down, 0 if there is none. Any goroutine.
-func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
-	return c.succession(g, announced, nil).best(fitness.Leave)
+func (b *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
+	return b.succession(g, announced, nil).best(fitness.Leave)
 }

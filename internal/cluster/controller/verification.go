@@ -33,10 +33,10 @@ type verification struct {
 }
 
 // verificationBy returns a verification by a peer, or by this node.
-func (c *links) verificationBy(id int32, since time.Time) verification {
+func (l *links) verificationBy(id int32, since time.Time) verification {
 	return verification{since: since, show: func(*repair.VerifyProgress) {},
 		ask: func(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
-			return c.callVerify(ctx, id, req)
+			return l.callVerify(ctx, id, req)
 		}}
 }
 
@@ -112,11 +112,11 @@ func unknownCopies(partitions []localPartition, why error) map[fsm.TP]peerCopy {
 }
 
 // callVerify sends one request. It waits for as long as the node announces that it reads.
-func (c *links) callVerify(ctx context.Context, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
-	read := c.scrubbedBytes(id)
+func (l *links) callVerify(ctx context.Context, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
+	read := l.scrubbedBytes(id)
 	ctx, stop := whileNil(ctx, callPatience, func() error {
 		before := read
-		read = c.scrubbedBytes(id)
+		read = l.scrubbedBytes(id)
 		if read == before {
 			return errNotReading
 		}
@@ -124,10 +124,10 @@ func (c *links) callVerify(ctx context.Context, id int32, req repair.VerifyReque
 	})
 	defer stop()
 
-	if id == c.cfg.Self {
-		return c.applier.Verify(ctx, req), context.Cause(ctx)
+	if id == l.cfg.Self {
+		return l.applier.Verify(ctx, req), context.Cause(ctx)
 	}
-	return askToVerify(ctx, c.node, id, req)
+	return askToVerify(ctx, l.node, id, req)
 }
 
 // askToVerify asks a peer. One of an older build reads a whole topic before it responds, at its scrub's rate.
@@ -152,8 +152,8 @@ func askToVerify(ctx context.Context, peers peercall.Caller, id int32, req repai
 	return response, nil
 }
 
-func (c *links) scrubbedBytes(id int32) uint64 {
-	if a := c.view.Announcements()[id]; a != nil && a.Recovery != nil {
+func (l *links) scrubbedBytes(id int32) uint64 {
+	if a := l.view.Announcements()[id]; a != nil && a.Recovery != nil {
 		return a.Recovery.Scrub.Bytes
 	}
 	return 0

@@ -24,49 +24,49 @@ type voteMark struct {
 }
 
 // hasCaughtUp reports whether a learner may be promoted to voter. The first call sets its voteMark.
-func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, l fitness.Leader) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m, ok := s.marks[group]
+func (ri *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, l fitness.Leader) bool {
+	ri.mu.Lock()
+	defer ri.mu.Unlock()
+	m, ok := ri.marks[group]
 	if !ok || m.incarnation != incarnation {
 		m = voteMark{incarnation, l.Applied}
-		s.marks[group] = m
+		ri.marks[group] = m
 	}
 	if !r.MayVote(m.index, l.Expects(r)) {
 		return false
 	}
-	delete(s.marks, group)
+	delete(ri.marks, group)
 	return true
 }
 
 // reset clears a group's state when this node does not lead it.
-func (s *reconciledIndexes) reset(group uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.at[group] = 0
-	delete(s.marks, group)
+func (ri *reconciledIndexes) reset(group uint32) {
+	ri.mu.Lock()
+	defer ri.mu.Unlock()
+	ri.at[group] = 0
+	delete(ri.marks, group)
 }
 
-func (s *reconciledIndexes) get(group uint32) uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.at[group]
+func (ri *reconciledIndexes) get(group uint32) uint64 {
+	ri.mu.Lock()
+	defer ri.mu.Unlock()
+	return ri.at[group]
 }
 
-func (s *reconciledIndexes) set(group uint32, index uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.at[group] = index
+func (ri *reconciledIndexes) set(group uint32, index uint64) {
+	ri.mu.Lock()
+	defer ri.mu.Unlock()
+	ri.at[group] = index
 }
 
 // checkRemove refuses a removal that would leave the group without a reachable majority. The
 // leader does not remove itself: it first hands over (transferTarget).
-func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
-	if gone.Node == c.cfg.Self {
-		return fmt.Errorf("node %d leads the Raft group: it hands over first", c.cfg.Self)
+func (m *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
+	if gone.Node == m.cfg.Self {
+		return fmt.Errorf("node %d leads the Raft group: it hands over first", m.cfg.Self)
 	}
-	announced := c.view.Announcements()
-	if err := c.checkCatalogLast(g, gone.Node, announced); err != nil {
+	announced := m.view.Announcements()
+	if err := m.checkCatalogLast(g, gone.Node, announced); err != nil {
 		return err
 	}
 	if !gone.Voter {
@@ -78,7 +78,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 			continue
 		}
 		voters++
-		if s.Node == c.cfg.Self || announced[s.Node].Replica(g.ID).Follows() {
+		if s.Node == m.cfg.Self || announced[s.Node].Replica(g.ID).Follows() {
 			here++
 		}
 	}
@@ -87,7 +87,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 	}
 
 	// Another broker may have lost its disk since the removal was accepted.
-	if last := c.countReplicas(announced).LastReplica(g.ID, gone.Node); last != "" {
+	if last := m.countReplicas(announced).LastReplica(g.ID, gone.Node); last != "" {
 		return fmt.Errorf("remove node %d: it has the only complete replica of %s", gone.Node, last)
 	}
 	return nil
@@ -96,11 +96,11 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 // checkCatalogLast keeps a leaving node in the catalog's group until all other groups have
 // removed it. Without the catalog the node would not learn that it has to hand over its
 // leaderships.
-func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
-	if _, nodes := c.node.CatalogNodes(); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
+func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
+	if _, nodes := m.node.CatalogNodes(); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
 		return nil
 	}
-	for _, other := range c.node.Groups() {
+	for _, other := range m.node.Groups() {
 		if other.ID == fsm.CatalogGroup {
 			continue
 		}
@@ -118,9 +118,9 @@ func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 // checkVote blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
 // durability relies on a majority of replicas. Heartbeats from the node's previous incarnation (data_dir) do not count. A
 // witness has no broker, so its Raft log is checked instead.
-func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
+func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
-	announced := c.view.Announcements()
+	announced := m.view.Announcements()
 	a := announced[id]
 	if !monitor.CanVote(a) || !n.Witness && !monitor.HasBroker(a) || a.Incarnation != n.Incarnation {
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
@@ -128,7 +128,7 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 	switch r := a.Replica(g.ID); {
 	case r.Incomplete > 0 || r.Offline > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
-	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, announced[c.cfg.Self].AsLeader(g)):
+	case m.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, announced[m.cfg.Self].AsLeader(g)):
 		return nil
 	case n.Witness:
 		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)

@@ -18,10 +18,10 @@ import (
 
 const yieldAgain = 20 * time.Millisecond
 
-func (c *links) isWitness() bool { return c.node.IsWitness(c.cfg.Self) }
+func (l *links) isWitness() bool { return l.node.IsWitness(l.cfg.Self) }
 
 // yieldLoop takes the place of balanceLoop on a witness.
-func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
+func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 	var warned *raftnode.Leadership
 	for ctx.Err() == nil {
 		l, changed := g.Leading.Changed()
@@ -32,11 +32,11 @@ func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 			}
 			continue
 		}
-		if to := successor(g.ID, c.node.WithBroker(g.Voters()), c.node.Remaining(g.Voters()), c.isDrained, c.view.Announcements()); to != 0 {
-			err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" is a witness")
+		if to := successor(g.ID, b.node.WithBroker(g.Voters()), b.node.Remaining(g.Voters()), b.isDrained, b.view.Announcements()); to != 0 {
+			err := b.handOver(ctx, g, to, "node "+itoa(b.cfg.Self)+" is a witness")
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l
-				c.log.Warn("the witness has not handed over yet, and keeps trying", "group", g.ID, "to", to, "error", err)
+				b.log.Warn("the witness has not handed over yet, and keeps trying", "group", g.ID, "to", to, "error", err)
 			}
 		}
 		watch.Pause(ctx, yieldAgain)

@@ -73,12 +73,12 @@ func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time
 // admits reports whether a candidate is eligible. A node with a wrong clock leads only if partitions would otherwise be
 // offline. To prevent ping-pong, only urgent reasons accept a node with more incomplete replicas, and a drained node is
 // accepted only if Drain would not transfer the group straight back.
-func (m TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
-	if c.Drained && m > RightClock {
+func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
+	if c.Drained && t > RightClock {
 		return false
 	}
 	r := c.Replica
-	switch m {
+	switch t {
 	case Yield:
 		// Accept a candidate too: its heartbeat may predate the election, and the previous leader may be dead.
 		return c.Is(Votes) && (r.Follows() || r.Role == "candidate")
@@ -113,8 +113,8 @@ func (l Leader) Expects(r Replica) uint64 {
 }
 
 // compare ranks two candidates by the measure that matters for the reason.
-func (m TransferReason) compare(a, b Candidate) int {
-	switch m {
+func (t TransferReason) compare(a, b Candidate) int {
+	switch t {
 	case Faster:
 		return cmp.Compare(b.Replica.RecentLag, a.Replica.RecentLag)
 	case BetterConnected:

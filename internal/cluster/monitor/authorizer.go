@@ -13,9 +13,9 @@ func Serves(a *Announcement) bool { return a.Fitness().Is(fitness.Serves) }
 func (b BrokerReport) servesClients() bool { return b.Up && !b.LacksAuthorizer }
 
 // ownBroker reports on the local broker, and compares it with what the catalog requires.
-func (c *Monitor) ownBroker() BrokerReport {
-	b := c.cfg.Broker()
-	b.LacksAuthorizer = b.Authorizer != nil && !*b.Authorizer && c.node.Authorizer() == fsm.AuthorizerRequired
+func (m *Monitor) ownBroker() BrokerReport {
+	b := m.cfg.Broker()
+	b.LacksAuthorizer = b.Authorizer != nil && !*b.Authorizer && m.node.Authorizer() == fsm.AuthorizerRequired
 	return b
 }
 

@@ -57,9 +57,9 @@ type RestoreReport struct {
 }
 
 // BackupReports returns the backup reports of the nodes whose broker is up. Any goroutine.
-func (c *Monitor) BackupReports() map[int32]BackupReport {
+func (m *Monitor) BackupReports() map[int32]BackupReport {
 	reports := make(map[int32]BackupReport)
-	for id, a := range c.Announcements() {
+	for id, a := range m.Announcements() {
 		if a.Backup != nil && HasBroker(a) {
 			reports[id] = *a.Backup
 		}

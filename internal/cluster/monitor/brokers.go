@@ -1,9 +1,9 @@
 package monitor
 
 // BrokerAPIs returns each broker's last known API versions. The proxy offers clients their intersection.
-func (c *Monitor) BrokerAPIs() [][][3]int16 {
+func (m *Monitor) BrokerAPIs() [][][3]int16 {
 	var out [][][3]int16
-	for _, a := range c.store.latest() {
+	for _, a := range m.store.latest() {
 		if len(a.Broker.APIs) > 0 {
 			out = append(out, a.Broker.APIs)
 		}
@@ -22,9 +22,9 @@ func metadataVersion(announced map[int32]*Announcement) (lowest int16) {
 }
 
 // Authorizers reports whether any live peer's broker has an ACL authorizer, and whether any has none.
-func (c *Monitor) Authorizers() (with, without bool) {
-	for id, a := range c.Announcements() {
-		if has := a.Broker.Authorizer; has != nil && id != c.cfg.Self {
+func (m *Monitor) Authorizers() (with, without bool) {
+	for id, a := range m.Announcements() {
+		if has := a.Broker.Authorizer; has != nil && id != m.cfg.Self {
 			with, without = with || *has, without || !*has
 		}
 	}

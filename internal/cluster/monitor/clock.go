@@ -57,15 +57,15 @@ type askedClock struct {
 
 // judgeClock compares the local wall clock with the clocks of the catalog's voters. Network delay is ignored, so a peer's time
 // is underestimated rather than overestimated. Any goroutine.
-func (c *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
-	voters := c.node.Catalog().Voters()
-	c.clocks.mu.Lock()
-	defer c.clocks.mu.Unlock()
-	known, wallMs, now := c.Known(), c.cfg.Clock().UnixMilli(), time.Now()
+func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
+	voters := m.node.Catalog().Voters()
+	m.clocks.mu.Lock()
+	defer m.clocks.mu.Unlock()
+	known, wallMs, now := m.Known(), m.cfg.Clock().UnixMilli(), time.Now()
 	var readings []fitness.Reading
 	for _, id := range voters {
-		switch a, asked := known[id], c.clocks.asked[id]; {
-		case id == c.cfg.Self || mutant.On(mutant.TrustOwnClock):
+		switch a, asked := known[id], m.clocks.asked[id]; {
+		case id == m.cfg.Self || mutant.On(mutant.TrustOwnClock):
 			readings = append(readings, fitness.Reading{WallMs: wallMs})
 		case a == nil:
 		case a.Clock.WallMs != 0:
@@ -74,20 +74,20 @@ func (c *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 			readings = append(readings, fitness.Reading{WallMs: asked.wallMs + now.Sub(asked.at).Milliseconds()})
 		}
 	}
-	before := c.clocks.judged.Load()
+	before := m.clocks.judged.Load()
 	judged = before.Next(wallMs, readings, len(voters), now)
-	c.clocks.judged.Store(&judged)
+	m.clocks.judged.Store(&judged)
 	if judged.Wrong() && !before.Wrong() {
-		c.log.Warn("this node's clock is off: it hands over what it leads", "clock", fitness.AheadOrBehind(judged.Offset), "next", "set the clock")
+		m.log.Warn("this node's clock is off: it hands over what it leads", "clock", fitness.AheadOrBehind(judged.Offset), "next", "set the clock")
 	} else if before.Wrong() && !judged.Wrong() {
-		c.log.Info("this node's clock is right again")
+		m.log.Info("this node's clock is right again")
 	}
 	return judged, wallMs
 }
 
 // addClock adds the clock report to this node's announcement (heartbeat).
-func (c *Monitor) addClock(a *Announcement) {
-	judged, wallMs := c.judgeClock()
+func (m *Monitor) addClock(a *Announcement) {
+	judged, wallMs := m.judgeClock()
 	if a.FeatureLevel < fsm.MajorityLevel { // a test simulates an older build
 		return
 	}
@@ -117,48 +117,48 @@ func clockProblem(c fitness.Clock) string {
 }
 
 // DeleteByMs returns the current time for retention. It is unknown without a majority's clocks. Any goroutine.
-func (c *Monitor) DeleteByMs() (ms int64, known bool) {
-	judged, _ := c.judgeClock()
+func (m *Monitor) DeleteByMs() (ms int64, known bool) {
+	judged, _ := m.judgeClock()
 	return judged.DeleteByMs()
 }
 
 // ClusterTime returns the time that a majority has reached. If that is not known, it returns NowMs and false.
-func (c *Monitor) ClusterTime() (time.Time, bool) {
-	if ms, known := c.DeleteByMs(); known {
+func (m *Monitor) ClusterTime() (time.Time, bool) {
+	if ms, known := m.DeleteByMs(); known {
 		return time.UnixMilli(ms), true
 	}
-	return time.UnixMilli(c.NowMs()), false
+	return time.UnixMilli(m.NowMs()), false
 }
 
 // NowMs implements proxy.Cluster.
-func (c *Monitor) NowMs() int64 {
-	judged, wallMs := c.clocks.judged.Load(), c.cfg.Clock().UnixMilli()
+func (m *Monitor) NowMs() int64 {
+	judged, wallMs := m.clocks.judged.Load(), m.cfg.Clock().UnixMilli()
 	// A process that has just started may lead before its next announcement.
 	if _, known := judged.DeleteByMs(); !known || !judged.Holds(wallMs, time.Now()) {
-		again, wallMs := c.judgeClock()
+		again, wallMs := m.judgeClock()
 		return again.TimestampMs(wallMs)
 	}
 	return judged.TimestampMs(wallMs)
 }
 
 // askClocks polls the clocks of older builds, which do not announce their time, until ctx ends.
-func (c *Monitor) askClocks(ctx context.Context) {
+func (m *Monitor) askClocks(ctx context.Context) {
 	for watch.Pause(ctx, askClockAgain) {
-		for id, a := range c.Announcements() {
-			c.clocks.mu.Lock()
-			last := c.clocks.asked[id]
-			c.clocks.mu.Unlock()
-			if id == c.cfg.Self || a.Clock.WallMs != 0 || last.process == a.Process && time.Since(last.at) < askClockEvery {
+		for id, a := range m.Announcements() {
+			m.clocks.mu.Lock()
+			last := m.clocks.asked[id]
+			m.clocks.mu.Unlock()
+			if id == m.cfg.Self || a.Clock.WallMs != 0 || last.process == a.Process && time.Since(last.at) < askClockEvery {
 				continue
 			}
-			response, err := c.askReach(ctx, id)
+			response, err := m.askReach(ctx, id)
 			if err != nil {
-				c.log.Debug("a node of an older version does not tell its time", "node", id, "error", err)
+				m.log.Debug("a node of an older version does not tell its time", "node", id, "error", err)
 				continue
 			}
-			c.clocks.mu.Lock()
-			c.clocks.asked[id] = askedClock{a.Process, time.Unix(0, response.Sent).UnixMilli(), time.Now()}
-			c.clocks.mu.Unlock()
+			m.clocks.mu.Lock()
+			m.clocks.asked[id] = askedClock{a.Process, time.Unix(0, response.Sent).UnixMilli(), time.Now()}
+			m.clocks.mu.Unlock()
 		}
 	}
 }

@@ -13,13 +13,13 @@ import (
 // Metadata does.
 
 // hearsMajority says whether a majority of the catalog's voters is among the known nodes.
-func (c *Monitor) hearsMajority(known map[int32]*Announcement) bool {
-	voters, heard := c.node.Catalog().Voters(), 0
+func (m *Monitor) hearsMajority(known map[int32]*Announcement) bool {
+	voters, heard := m.node.Catalog().Voters(), 0
 	if len(voters) == 0 { // it has not received its first configuration
-		voters = c.node.Peers()
+		voters = m.node.Peers()
 	}
 	for _, id := range voters {
-		if id == c.cfg.Self || known[id] != nil {
+		if id == m.cfg.Self || known[id] != nil {
 			heard++
 		}
 	}
@@ -27,11 +27,11 @@ func (c *Monitor) hearsMajority(known map[int32]*Announcement) bool {
 }
 
 // contact says how well this node is connected to the cluster. catalogLeader is the one that Metadata names.
-func (c *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) proxy.Contact {
+func (m *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) proxy.Contact {
 	switch {
-	case !c.hearsMajority(known):
+	case !m.hearsMajority(known):
 		return proxy.CutOff
-	case catalogLeader >= 0 && c.node.Catalog().Leader.Get() != catalogLeader:
+	case catalogLeader >= 0 && m.node.Catalog().Leader.Get() != catalogLeader:
 		return proxy.CatalogOutOfReach
 	}
 	return proxy.InTouch
@@ -39,25 +39,25 @@ func (c *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) pr
 
 // listUnreachablePeers rewrites the broker list of a node that is cut off: unreachable peers are listed as alive. The node hides
 // itself, unless it still leads a group, or all those peers are known to have stopped.
-func (c *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
+func (m *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
 	hope := false
 	for i := range nodes {
-		if n := &nodes[i]; n.ID != c.cfg.Self && known[n.ID] == nil {
-			ended := c.Gone(n.ID) || last[n.ID] != nil && last[n.ID].Stopping
+		if n := &nodes[i]; n.ID != m.cfg.Self && known[n.ID] == nil {
+			ended := m.Gone(n.ID) || last[n.ID] != nil && last[n.ID].Stopping
 			n.Alive, hope = true, hope || !ended
 		}
 	}
 	for i := range nodes {
-		if n := &nodes[i]; n.ID == c.cfg.Self && hope && !slices.Contains(leaders, n.ID) {
+		if n := &nodes[i]; n.ID == m.cfg.Self && hope && !slices.Contains(leaders, n.ID) {
 			n.Alive = false
 		}
 	}
 }
 
 // formerLeader returns a group's last known leader, -1 if that node is known to have lost leadership.
-func (c *Monitor) formerLeader(g *raftnode.Group, last, known map[int32]*Announcement) (int32, *GroupReport) {
+func (m *Monitor) formerLeader(g *raftnode.Group, last, known map[int32]*Announcement) (int32, *GroupReport) {
 	leader, report := AnnouncedLeader(g.ID, last)
-	if leader < 0 || leader == c.cfg.Self || known[leader] != nil || c.Gone(leader) || outdatedTerm(g, report) {
+	if leader < 0 || leader == m.cfg.Self || known[leader] != nil || m.Gone(leader) || outdatedTerm(g, report) {
 		return -1, nil
 	}
 	return leader, report
@@ -71,7 +71,7 @@ func outdatedTerm(g *raftnode.Group, report *GroupReport) bool {
 
 // inSync filters ids to a group's ISR: nodes whose broker is up and that the leader hears from. The leader's report lags a
 // little, so a node also counts if this node hears both directly. direct has the heartbeats that were not relayed.
-func (c *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Announcement) []int32 {
+func (m *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Announcement) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
 		switch {
 		case known[id] == nil || !known[id].Broker.Up:
@@ -79,20 +79,20 @@ func (c *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Ann
 		case direct[id] != nil && (leader < 0 || direct[leader] != nil):
 			return false
 		}
-		return leader == c.cfg.Self || leader >= 0 && !slices.Contains(known[leader].Hears, id)
+		return leader == m.cfg.Self || leader >= 0 && !slices.Contains(known[leader].Hears, id)
 	})
 }
 
 // logContact logs when this node loses or regains contact with a majority. The first contact after start is not logged.
-func (c *Monitor) logContact(old, now *proxy.View) {
+func (m *Monitor) logContact(old, now *proxy.View) {
 	was, is := old.Contact == proxy.CutOff, now.Contact == proxy.CutOff
 	switch {
 	case is && !was:
-		c.views.wasCutOff = true
-		c.log.Warn("this node hears no majority of the members; it sends clients to the others",
+		m.views.wasCutOff = true
+		m.log.Warn("this node hears no majority of the members; it sends clients to the others",
 			"next", "start the other nodes, or check the network between them")
-	case was && !is && c.views.wasCutOff:
-		c.log.Info("this node hears a majority of the members again")
+	case was && !is && m.views.wasCutOff:
+		m.log.Info("this node hears a majority of the members again")
 	}
 }
 
@@ -110,10 +110,10 @@ func Contacts(known map[int32]*Announcement) map[int32]int {
 }
 
 // Unserved counts the partitions without a known leader, even if Metadata still names the last known one.
-func (s *Published) Unserved() (n int) {
-	for _, t := range s.View.Topics {
+func (pub *Published) Unserved() (n int) {
+	for _, t := range pub.View.Topics {
 		for i, p := range t.Partitions {
-			if g := s.topics.routes[t.ID][i]; p.Leader < 0 || s.Leaders[g] < 0 {
+			if g := pub.topics.routes[t.ID][i]; p.Leader < 0 || pub.Leaders[g] < 0 {
 				n++
 			}
 		}
@@ -122,22 +122,22 @@ func (s *Published) Unserved() (n int) {
 }
 
 // addGroups adds the leaders and replicas of all groups to the Metadata view that is being built.
-func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*fsm.Placement, last, known map[int32]*Announcement) {
-	v, direct, cutOff := s.View, c.Announcements(), !c.hearsMajority(known)
-	for _, g := range c.node.Groups() {
-		leader, report := c.groupLeader(g, places[g.ID], known)
+func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*fsm.Placement, last, known map[int32]*Announcement) {
+	v, direct, cutOff := s.View, m.Announcements(), !m.hearsMajority(known)
+	for _, g := range m.node.Groups() {
+		leader, report := m.groupLeader(g, places[g.ID], known)
 		s.Leaders = append(s.Leaders, leader)
 		if g.ID == fsm.CatalogGroup {
 			followed := leader
-			if v.Contact = c.contact(known, leader); v.Contact != proxy.InTouch {
+			if v.Contact = m.contact(known, leader); v.Contact != proxy.InTouch {
 				followed = -1
 			}
-			v.CatalogReady = c.views.catalogSeen.reached(followed, report, g.Log().Applied().Get())
+			v.CatalogReady = m.views.catalogSeen.reached(followed, report, g.Log().Applied().Get())
 		}
-		isr := c.inSync(from.isr, leader, known, direct)
+		isr := m.inSync(from.isr, leader, known, direct)
 		if leader < 0 && cutOff {
-			if leader, report = c.formerLeader(g, last, known); leader >= 0 {
-				isr = c.inSync(raftnode.Without(from.replicas, c.cfg.Self), leader, last, nil)
+			if leader, report = m.formerLeader(g, last, known); leader >= 0 {
+				isr = m.inSync(raftnode.Without(from.replicas, m.cfg.Self), leader, last, nil)
 			}
 		}
 		replicas := from.replicas
@@ -149,12 +149,12 @@ func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
 		from.full = append(from.full, disksFull(g.ID, known))
 
-		notReady, creating := c.notReadyIn(g, leader, report)
+		notReady, creating := m.notReadyIn(g, leader, report)
 		from.notReady = append(from.notReady, notReady...)
 		from.creating = append(from.creating, creating)
 	}
 	if cutOff {
-		c.listUnreachablePeers(v.Nodes, last, known, s.Leaders)
+		m.listUnreachablePeers(v.Nodes, last, known, s.Leaders)
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 
 // Complete returns the peers that a partition can be copied from: their broker is up, and has the partition online. Followers
 // come first, because they have less load. Any goroutine. It implements apply.Peers, with Call.
-func (c *Monitor) Complete(tp fsm.TP) []int32 {
-	g := c.GroupOf(tp.Topic, tp.Partition)
+func (m *Monitor) Complete(tp fsm.TP) []int32 {
+	g := m.GroupOf(tp.Topic, tp.Partition)
 	if g == nil {
 		return nil
 	}
-	announced := c.Announcements()
+	announced := m.Announcements()
 	var followers, leaders []int32
-	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
+	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(announced)), m.cfg.Self) {
 		switch rep := &announced[id].Groups[g.ID]; {
 		case !HasBroker(announced[id]), rep.Role == RoleAway, rep.offline(tp), slices.Contains(rep.NotReady, tp):
 		case rep.Leading:
@@ -32,9 +32,9 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 }
 
 // BeingCopied reports whether a healthy node may be copying a partition from a peer. Any goroutine.
-func (c *Monitor) BeingCopied(tp fsm.TP) bool {
-	g := c.GroupOf(tp.Topic, tp.Partition)
-	for _, a := range c.Announcements() {
+func (m *Monitor) BeingCopied(tp fsm.TP) bool {
+	g := m.GroupOf(tp.Topic, tp.Partition)
+	for _, a := range m.Announcements() {
 		if g != nil && HasBroker(a) && a.Groups[g.ID].mayCopy(tp) {
 			return true
 		}
@@ -50,6 +50,6 @@ func (rep *GroupReport) mayCopy(tp fsm.TP) bool {
 }
 
 // Call calls a peer; see raftnode.Node.Call.
-func (c *Monitor) Call(ctx context.Context, id int32, method uint8, payload []byte) ([]byte, error) {
-	return c.node.Call(ctx, id, method, payload)
+func (m *Monitor) Call(ctx context.Context, id int32, method uint8, payload []byte) ([]byte, error) {
+	return m.node.Call(ctx, id, method, payload)
 }

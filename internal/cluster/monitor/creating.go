@@ -20,8 +20,8 @@ func (s partitionSet) equal(other partitionSet) bool { return maps.EqualFunc(s, 
 
 // ownCreating picks, from a group's sorted partitions that are not ready, those that only wait for the local broker to create
 // them. They have never had a record. Such a partition is listed as missing once it is stuck or damaged. Any goroutine.
-func (c *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupReport) partitionSet {
-	if len(notReady) == 0 || !c.ownBroker().servesClients() {
+func (m *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupReport) partitionSet {
+	if len(notReady) == 0 || !m.ownBroker().servesClients() {
 		return nil
 	}
 	if rep.Missing.All && rep.Incomplete > 0 { // the faulty ones are not listed
@@ -41,10 +41,10 @@ func (c *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupRe
 }
 
 // BeingCreated counts those of the unserved partitions that only wait for their leader's broker to create them. That is no fault.
-func (s *Published) BeingCreated() (n int) {
-	for _, t := range s.View.Topics {
+func (pub *Published) BeingCreated() (n int) {
+	for _, t := range pub.View.Topics {
 		for i, p := range t.Partitions {
-			if p.NextLeader > 0 && p.NextLeader == s.Leaders[s.topics.routes[t.ID][i]] {
+			if p.NextLeader > 0 && p.NextLeader == pub.Leaders[pub.topics.routes[t.ID][i]] {
 				n++
 			}
 		}

@@ -37,9 +37,9 @@ func DisksFull(announced map[int32]*Announcement) bool {
 }
 
 // Disks returns the reports of the nodes that know their free space. Any goroutine.
-func (c *Monitor) Disks() map[int32]*diskspace.Report {
+func (m *Monitor) Disks() map[int32]*diskspace.Report {
 	all := make(map[int32]*diskspace.Report)
-	for id, a := range c.Announcements() {
+	for id, a := range m.Announcements() {
 		if a.Disk != nil {
 			all[id] = a.Disk
 		}
@@ -48,8 +48,8 @@ func (c *Monitor) Disks() map[int32]*diskspace.Report {
 }
 
 // LackedBytes returns the size of the committed entries that the local broker does not have yet. Any goroutine.
-func (c *Monitor) LackedBytes() (n int64) {
-	if a := c.Announcements()[c.cfg.Self]; a != nil {
+func (m *Monitor) LackedBytes() (n int64) {
+	if a := m.Announcements()[m.cfg.Self]; a != nil {
 		for i := range a.Groups {
 			n += a.Groups[i].LagBytes
 		}

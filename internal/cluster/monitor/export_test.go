@@ -17,30 +17,30 @@ const (
 )
 
 // FirstAnnouncement is the announcement that a new process would make.
-func (c *Monitor) FirstAnnouncement() *Announcement {
-	c.store.mu.Lock()
-	clear(c.store.announcements)
-	c.store.mu.Unlock()
-	return c.ownAnnouncement()
+func (m *Monitor) FirstAnnouncement() *Announcement {
+	m.store.mu.Lock()
+	clear(m.store.announcements)
+	m.store.mu.Unlock()
+	return m.ownAnnouncement()
 }
 
-func (c *Monitor) OwnGroupReport(g *raftnode.Group) GroupReport { return c.ownGroupReport(g) }
+func (m *Monitor) OwnGroupReport(g *raftnode.Group) GroupReport { return m.ownGroupReport(g) }
 
-func (c *Monitor) LocalGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
-	return c.localGroupLeader(g, announced)
+func (m *Monitor) LocalGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+	return m.localGroupLeader(g, announced)
 }
 
-func (c *Monitor) HandleAnnouncement(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-	return c.handleAnnouncement(ctx, from, payload)
+func (m *Monitor) HandleAnnouncement(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
+	return m.handleAnnouncement(ctx, from, payload)
 }
 
-func (c *Monitor) NoteLeadersApplied(a *Announcement) { c.noteLeadersApplied(a) }
+func (m *Monitor) NoteLeadersApplied(a *Announcement) { m.noteLeadersApplied(a) }
 
-func (c *Monitor) PreviousSettings(t *fsm.CatalogTopic) func(int32) (map[string]string, bool) {
-	return c.previousSettings(t)
+func (m *Monitor) PreviousSettings(t *fsm.CatalogTopic) func(int32) (map[string]string, bool) {
+	return m.previousSettings(t)
 }
 
-func (c *Monitor) BuildView() { c.buildView() }
+func (m *Monitor) BuildView() { m.buildView() }
 
 // SetChanges does what Open does first.
-func (c *Monitor) SetChanges(changes Changes) { c.changes = changes }
+func (m *Monitor) SetChanges(changes Changes) { m.changes = changes }

@@ -16,17 +16,17 @@ const featureLevelTimeout = 5 * time.Second
 
 // AwaitFeatureLevel reports whether every member supports a feature level (like Kafka's metadata.version). If all do, it waits
 // until the catalog has been raised to that level.
-func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
+func (m *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout)
 	defer cancel()
 	for {
-		_, changed := c.node.Catalog().CatalogChanged().Changed()
-		if c.node.FeatureLevel() >= level {
+		_, changed := m.node.Catalog().CatalogChanged().Changed()
+		if m.node.FeatureLevel() >= level {
 			return true
 		}
-		_, nodes := c.node.CatalogNodes()
-		announced := c.Announcements()
-		if known, _ := CommonFeatureLevel(c.node, nodes, announced); known < level {
+		_, nodes := m.node.CatalogNodes()
+		announced := m.Announcements()
+		if known, _ := CommonFeatureLevel(m.node, nodes, announced); known < level {
 			return false
 		}
 		select {

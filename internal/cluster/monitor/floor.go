@@ -39,14 +39,14 @@ func (a *Announcement) IsWitness() bool { return a != nil && a.Broker.Witness }
 
 // moveFloors passes the announced checkpoints to the Raft groups. Expired announcements count too, because a checkpoint never
 // moves back.
-func (c *Monitor) moveFloors() {
-	groups := c.node.Groups()
-	if c.node.Witness() == 0 && !slices.ContainsFunc(groups, func(g *raftnode.Group) bool { return g.Floor() != nil }) {
+func (m *Monitor) moveFloors() {
+	groups := m.node.Groups()
+	if m.node.Witness() == 0 && !slices.ContainsFunc(groups, func(g *raftnode.Group) bool { return g.Floor() != nil }) {
 		return
 	}
-	last := c.store.lastKnown()
-	_, leader := AnnouncedLeader(fsm.CatalogGroup, c.Known())
-	current := leader != nil && c.node.Catalog().Log().Applied().Get() >= leader.AppliedIndex
+	last := m.store.lastKnown()
+	_, leader := AnnouncedLeader(fsm.CatalogGroup, m.Known())
+	current := leader != nil && m.node.Catalog().Log().Applied().Get() >= leader.AppliedIndex
 	for _, g := range groups {
 		reported, limit := make(map[int32]uint64), g.OwnLogLimit()
 		voters := g.Voters()
@@ -70,7 +70,7 @@ func (c *Monitor) moveFloors() {
 }
 
 // ownFloor returns this node's report on the floor of a group, nil if there is none.
-func (c *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
+func (m *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
 	f := g.Floor()
 	if f == nil {
 		return nil
@@ -78,14 +78,14 @@ func (c *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
 	log := g.LogStatus()
 	rep := &FloorReport{Checkpoint: log.CheckpointIndex, OwnLimitBytes: g.OwnLogLimit(), Checkpoints: f.Checkpoints, Index: f.Index(),
 		RetainedBytes: log.RetainedBytes, LimitBytes: log.LimitBytes, Full: log.Throttled}
-	announced := c.Known()
+	announced := m.Known()
 	for _, id := range slices.Sorted(maps.Keys(f.Checkpoints)) {
 		// If two nodes are at the floor, blame the one whose broker is down: it will not advance.
 		if f.Checkpoints[id] == rep.Index && (rep.WaitsFor == 0 || HasBroker(announced[rep.WaitsFor]) && !HasBroker(announced[id])) {
 			rep.WaitsFor = id
 		}
 	}
-	after, span := c.own.paces[g.ID].logEnds.growth(time.Now(), log.LastIndex)
+	after, span := m.own.paces[g.ID].logEnds.growth(time.Now(), log.LastIndex)
 	rep.SecondsLeft = rep.secondsLeft(float64(g.LogBytes(after, log.LastIndex)) / span.Seconds())
 	return rep
 }

@@ -43,8 +43,8 @@ func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
 }
 
 // appliedIndexes returns this node's applied index of every group.
-func (c *Monitor) appliedIndexes() []uint64 {
-	groups := c.node.Groups()
+func (m *Monitor) appliedIndexes() []uint64 {
+	groups := m.node.Groups()
 	out := make([]uint64, len(groups))
 	for i, g := range groups {
 		out[i] = g.Log().Applied().Get()
@@ -53,20 +53,20 @@ func (c *Monitor) appliedIndexes() []uint64 {
 }
 
 // ReadReplicas implements proxy.Cluster.
-func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
+func (m *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
 	out := make([]int32, len(partitions))
 	groups := make([]*raftnode.Group, len(partitions))
 	for i, p := range partitions {
-		groups[i] = c.GroupOf(p.Topic, p.Partition)
+		groups[i] = m.GroupOf(p.Topic, p.Partition)
 	}
-	announced := c.Announcements()
-	for _, n := range c.views.published.Get().View.Nodes {
+	announced := m.Announcements()
+	for _, n := range m.views.published.Get().View.Nodes {
 		a := announced[n.ID]
-		if n.Rack != rack || n.ID == c.cfg.Self || a == nil || a.Stopping || !a.Broker.servesClients() {
+		if n.Rack != rack || n.ID == m.cfg.Self || a == nil || a.Stopping || !a.Broker.servesClients() {
 			continue
 		}
 		for i, g := range groups {
-			if out[i] == 0 && g != nil && a.canServe(g.ID, partitions[i]) && !c.hasLostOffsets(fsm.TP(partitions[i])) {
+			if out[i] == 0 && g != nil && a.canServe(g.ID, partitions[i]) && !m.hasLostOffsets(fsm.TP(partitions[i])) {
 				out[i] = n.ID
 			}
 		}
@@ -75,29 +75,29 @@ func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) [
 }
 
 // Follows implements proxy.Cluster.
-func (c *Monitor) Follows(p proxy.TopicPartition) bool {
-	if g := c.GroupOf(p.Topic, p.Partition); g != nil && (c.Away(g) || g.Leader.Get() == 0) {
+func (m *Monitor) Follows(p proxy.TopicPartition) bool {
+	if g := m.GroupOf(p.Topic, p.Partition); g != nil && (m.Away(g) || g.Leader.Get() == 0) {
 		return false // without a leader this node may be cut off, and its log old
 	}
 	tp := fsm.TP{Topic: p.Topic, Partition: p.Partition}
-	c.applier.NoteFollowerRead(tp)
-	return c.catalogCurrent() && !c.hasLostOffsets(tp) && c.ownBroker().servesClients() && c.applier.Ready(tp, 0)
+	m.applier.NoteFollowerRead(tp)
+	return m.catalogCurrent() && !m.hasLostOffsets(tp) && m.ownBroker().servesClients() && m.applier.Ready(tp, 0)
 }
 
 // catalogCurrent reports whether this node has caught up with the catalog's leader since it started or lost contact. Until
 // then it may not know that a topic was deleted, or that records were given up.
-func (c *Monitor) catalogCurrent() bool { return c.views.published.Get().View.CatalogReady }
+func (m *Monitor) catalogCurrent() bool { return m.views.published.Get().View.CatalogReady }
 
 // hasLostOffsets reports whether a partition's log still spans offsets whose loss was accepted. Only its leader serves it then:
 // a follower that returns may have records there, and finds them only after its catalog has the loss.
-func (c *Monitor) hasLostOffsets(tp fsm.TP) bool {
-	lost := c.node.LostRanges().Of(tp)
+func (m *Monitor) hasLostOffsets(tp fsm.TP) bool {
+	lost := m.node.LostRanges().Of(tp)
 	if len(lost) == 0 {
 		return false
 	}
 
 	var start int64
-	if g := c.GroupOf(tp.Topic, tp.Partition); g != nil {
+	if g := m.GroupOf(tp.Topic, tp.Partition); g != nil {
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[tp]; p != nil {
 				start = p.LogStart
@@ -109,14 +109,14 @@ func (c *Monitor) hasLostOffsets(tp fsm.TP) bool {
 
 // OthersDurable reports whether a majority of the other brokers have flushed a group's entries up to index. Brokers with an
 // incomplete replica in the group do not count, and a witness (no broker) is left out. Any goroutine.
-func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
-	g := c.node.Group(group)
-	return g != nil && c.othersDurable(c.node.WithBroker(g.Voters()), group, index)
+func (m *Monitor) OthersDurable(group uint32, index uint64) bool {
+	g := m.node.Group(group)
+	return g != nil && m.othersDurable(m.node.WithBroker(g.Voters()), group, index)
 }
 
-func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
-	announced := c.Announcements()
-	others, durable := raftnode.Without(voters, c.cfg.Self), 0
+func (m *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
+	announced := m.Announcements()
+	others, durable := raftnode.Without(voters, m.cfg.Self), 0
 	for _, id := range others {
 		a := announced[id]
 		if !HasBroker(a) || int(group) >= len(a.Groups) {
@@ -130,7 +130,7 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 }
 
 // Gone implements proxy.ConsumerGroups.
-func (c *Monitor) Gone(node int32) bool {
-	died, last := c.node.DiedAt(node), c.store.lastKnown()[node] // a later heartbeat wins: a firewall also refuses connections
+func (m *Monitor) Gone(node int32) bool {
+	died, last := m.node.DiedAt(node), m.store.lastKnown()[node] // a later heartbeat wins: a firewall also refuses connections
 	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
 }

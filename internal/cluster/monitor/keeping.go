@@ -19,14 +19,14 @@ var keepEverything = Keeping{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.
 
 // Keeping returns the larger of this node's settings and the median of the catalog's voters, so that one misconfigured node
 // cannot expire anything early. Any goroutine.
-func (c *Monitor) Keeping() Keeping {
-	announced := c.Announcements()
+func (m *Monitor) Keeping() Keeping {
+	announced := m.Announcements()
 	offsets, ids := []time.Duration{}, []int32{}
 	var memory []int
-	for _, id := range c.node.Catalog().Voters() {
+	for _, id := range m.node.Catalog().Voters() {
 		k := keepEverything
-		if a := announced[id]; id == c.cfg.Self {
-			k = c.cfg.Keeping
+		if a := announced[id]; id == m.cfg.Self {
+			k = m.cfg.Keeping
 		} else if a != nil && a.Keeping != (Keeping{}) {
 			k = a.Keeping
 		}
@@ -40,7 +40,7 @@ func (c *Monitor) Keeping() Keeping {
 	slices.Sort(ids)
 	slices.Sort(memory)
 
-	majority, own := len(ids)/2, c.cfg.Keeping
+	majority, own := len(ids)/2, m.cfg.Keeping
 	agreed := Keeping{Offsets: max(offsets[majority], own.Offsets), TransactionalIDs: max(ids[majority], own.TransactionalIDs)}
 	if memory[majority] < math.MaxInt {
 		agreed.StateMemory = max(memory[majority], own.StateMemory)

@@ -52,10 +52,11 @@ func (m *commitMarks) age(now time.Time, onBroker uint64) time.Duration {
 }
 
 // lagSeconds returns the lag of a broker that has a group's entries up to index onBroker.
-func (c *Monitor) lagSeconds(group uint32, onBroker, applied uint64) (seconds float64) {
-	m, now := &c.own.commitMarks[group], time.Now()
-	m.note(now, applied)
-	return m.age(now, onBroker).Seconds()
+func (m *Monitor) lagSeconds(group uint32, onBroker, applied uint64) (seconds float64) {
+	marks := &m.own.commitMarks[group]
+	now := time.Now()
+	marks.note(now, applied)
+	return marks.age(now, onBroker).Seconds()
 }
 
 // appliedAt returns an index that was applied at a time, 0 if none is known.

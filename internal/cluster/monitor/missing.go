@@ -123,20 +123,20 @@ func noCommandsAfter(log apply.Log, applied, end uint64) bool {
 
 // ownMissing reports on the local broker. rep has the group's indexes, and st is what the applier said of the group. It notes
 // in rep what it has measured against.
-func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStatus) *MissingReport {
-	now, index := time.Now(), &c.own.dueIndexes[rep.Group]
+func (m *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStatus) *MissingReport {
+	now, index := time.Now(), &m.own.dueIndexes[rep.Group]
 	if leading {
 		index.note(now, rep.AppliedIndex)
-	} else if _, leader := AnnouncedLeader(rep.Group, c.Known()); leader != nil {
+	} else if _, leader := AnnouncedLeader(rep.Group, m.Known()); leader != nil {
 		index.note(now, leader.AppliedIndex)
 	}
 
-	g := c.node.Group(rep.Group)
+	g := m.node.Group(rep.Group)
 	g.Read(index.noteAdopted)
 	due, known := index.at(now)
 	rep.DueIndex, rep.Adopted = due, index.adopted
 
-	b := c.cfg.Broker()
+	b := m.cfg.Broker()
 	if !known || !b.Up && !b.Witness {
 		return &MissingReport{All: true}
 	}
@@ -150,7 +150,7 @@ func (c *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStat
 		return &MissingReport{}
 	}
 
-	partitions, all := c.applier.Missing(rep.Group, due)
+	partitions, all := m.applier.Missing(rep.Group, due)
 	if all {
 		return &MissingReport{All: true}
 	}

@@ -134,60 +134,60 @@ type publisher struct {
 // the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	host, _ := os.Hostname() // only shown to operators, and may be empty
-	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
+	m := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
 		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
 			commitMarks: make([]commitMarks, len(n.Groups())), dueIndexes: make([]dueIndex, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
 		views:     publisher{viewStale: make(chan struct{}, 1), visibility: visibility{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerVisibility)}},
 		store:     newStore(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
 	if cfg.Clock == nil {
-		c.cfg.Clock = failpoint.Now
+		m.cfg.Clock = failpoint.Now
 	}
-	c.suspension.limit, c.suspension.now = cfg.Lease/2, c.cfg.Clock
-	c.clocks.asked = make(map[int32]askedClock)
-	c.clocks.judged.Store(new(fitness.Clock))
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.views.published.Set(c.buildView())
-	n.Handle(transport.MethodAnnounce, c.handleAnnouncement)
-	n.Handle(transport.MethodReach, peercall.HandlerFrom("a request to dial the caller", c.handleReach))
-	return c
+	m.suspension.limit, m.suspension.now = cfg.Lease/2, m.cfg.Clock
+	m.clocks.asked = make(map[int32]askedClock)
+	m.clocks.judged.Store(new(fitness.Clock))
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.views.published.Set(m.buildView())
+	n.Handle(transport.MethodAnnounce, m.handleAnnouncement)
+	n.Handle(transport.MethodReach, peercall.HandlerFrom("a request to dial the caller", m.handleReach))
+	return m
 }
 
 // Open starts to announce and to publish.
-func (c *Monitor) Open(changes Changes) {
-	c.changes = changes
-	for _, g := range c.node.Groups() {
-		c.wg.Go(func() { c.watchGroup(c.ctx, g) })
-		c.wg.Go(func() { c.announceChanges(c.ctx, g.LogFullChanged) })
+func (m *Monitor) Open(changes Changes) {
+	m.changes = changes
+	for _, g := range m.node.Groups() {
+		m.wg.Go(func() { m.watchGroup(m.ctx, g) })
+		m.wg.Go(func() { m.announceChanges(m.ctx, g.LogFullChanged) })
 	}
-	c.suspension.begin()
-	c.wg.Go(func() { c.watchSuspensions(c.ctx) })
-	c.wg.Go(func() { c.announceChanges(c.ctx, c.cfg.BrokerChanged) })
-	c.wg.Go(func() { c.announceChanges(c.ctx, c.applierChanged) })
-	c.wg.Go(func() { c.announceLoop(c.ctx) })
-	c.wg.Go(func() { c.publishLoop(c.ctx) })
-	c.wg.Go(func() { c.askClocks(c.ctx) })
+	m.suspension.begin()
+	m.wg.Go(func() { m.watchSuspensions(m.ctx) })
+	m.wg.Go(func() { m.announceChanges(m.ctx, m.cfg.BrokerChanged) })
+	m.wg.Go(func() { m.announceChanges(m.ctx, m.applierChanged) })
+	m.wg.Go(func() { m.announceLoop(m.ctx) })
+	m.wg.Go(func() { m.publishLoop(m.ctx) })
+	m.wg.Go(func() { m.askClocks(m.ctx) })
 }
 
 // Close returns when all goroutines have ended.
-func (c *Monitor) Close() {
-	c.cancel()
-	c.wg.Wait()
+func (m *Monitor) Close() {
+	m.cancel()
+	m.wg.Wait()
 }
 
 // Announce asks for an announcement at once. Any goroutine.
-func (c *Monitor) Announce() { watch.Signal(c.own.announceDue) }
+func (m *Monitor) Announce() { watch.Signal(m.own.announceDue) }
 
-func (c *Monitor) refreshView() { watch.Signal(c.views.viewStale) }
+func (m *Monitor) refreshView() { watch.Signal(m.views.viewStale) }
 
 // AnnounceStop announces that this node stops.
-func (c *Monitor) AnnounceStop() {
-	c.own.stopping.Store(true)
-	c.Announce()
+func (m *Monitor) AnnounceStop() {
+	m.own.stopping.Store(true)
+	m.Announce()
 }
 
 // watchGroup announces changes of leadership and of the set of partitions.
-func (c *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
+func (m *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
 		_, leaderChanged := g.Leader.Changed()
@@ -195,35 +195,35 @@ func (c *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
 		_, catalogChanged := g.CatalogChanged().Changed()
 		select {
 		case <-leadershipChanged:
-			c.Announce()
+			m.Announce()
 			if l := g.Leading.Get(); l != nil && l != leading {
-				c.announceWhenReady(l)
+				m.announceWhenReady(l)
 			}
 		case <-leaderChanged:
 		case <-shapeChanged:
-			c.Announce()
+			m.Announce()
 		case <-catalogChanged:
 		case <-ctx.Done():
 			return
 		}
-		c.refreshView()
+		m.refreshView()
 	}
 }
 
 // announceWhenReady triggers an announcement whenever a partition catches up to the offset that a new leader needs.
-func (c *Monitor) announceWhenReady(l *raftnode.Leadership) {
+func (m *Monitor) announceWhenReady(l *raftnode.Leadership) {
 	for tp, end := range l.Required {
-		if !c.applier.Ready(tp, end) {
-			c.applier.WhenVisible(tp, end, func(error) { c.Announce() })
+		if !m.applier.Ready(tp, end) {
+			m.applier.WhenVisible(tp, end, func(error) { m.Announce() })
 		}
 	}
 }
 
 // announceChanges announces each time next's channel fires. It gets the channel before announcing, to miss no change.
-func (c *Monitor) announceChanges(ctx context.Context, next func() <-chan struct{}) {
+func (m *Monitor) announceChanges(ctx context.Context, next func() <-chan struct{}) {
 	for {
 		changed := next()
-		c.Announce()
+		m.Announce()
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -232,24 +232,24 @@ func (c *Monitor) announceChanges(ctx context.Context, next func() <-chan struct
 	}
 }
 
-func (c *Monitor) applierChanged() <-chan struct{} {
-	_, changed := c.applier.Changes().Changed()
+func (m *Monitor) applierChanged() <-chan struct{} {
+	_, changed := m.applier.Changes().Changed()
 	return changed
 }
 
 // publishLoop builds a new view when its inputs may have changed, and when an announcement
 // expires.
-func (c *Monitor) publishLoop(ctx context.Context) {
+func (m *Monitor) publishLoop(ctx context.Context) {
 	expiry := time.NewTimer(announcementTTL)
 	defer expiry.Stop()
 	for {
-		begin, confirmed := time.Now(), c.suspension.confirmedCount()
-		s := c.buildView()
-		if old := c.views.published.Get(); !s.same(old) {
-			c.logContact(old.View, s.View)
-			c.views.published.Set(s)
+		begin, confirmed := time.Now(), m.suspension.confirmedCount()
+		s := m.buildView()
+		if old := m.views.published.Get(); !s.same(old) {
+			m.logContact(old.View, s.View)
+			m.views.published.Set(s)
 		}
-		c.suspension.notePublished(confirmed)
+		m.suspension.notePublished(confirmed)
 		if !s.expires.IsZero() {
 			expiry.Reset(time.Until(s.expires) + time.Millisecond)
 		}
@@ -257,7 +257,7 @@ func (c *Monitor) publishLoop(ctx context.Context) {
 			return
 		}
 		select {
-		case <-c.views.viewStale:
+		case <-m.views.viewStale:
 		case <-expiry.C:
 		case <-ctx.Done():
 			return
@@ -279,18 +279,18 @@ func roleName(s raft.RaftState) string {
 }
 
 // Announcements returns the valid announcements by node. Any goroutine.
-func (c *Monitor) Announcements() map[int32]*Announcement {
-	announced, _ := c.store.unexpired()
+func (m *Monitor) Announcements() map[int32]*Announcement {
+	announced, _ := m.store.unexpired()
 	return announced
 }
 
 // Published returns the newest published view, and a channel that is closed at the next one.
 // Any goroutine.
-func (c *Monitor) Published() (*Published, <-chan struct{}) { return c.views.published.Changed() }
+func (m *Monitor) Published() (*Published, <-chan struct{}) { return m.views.published.Changed() }
 
 // LeadershipConfirmed says whether this node may rely on its leaderships. It returns false after
 // a suspension of the process, until a majority has confirmed them. Any goroutine.
-func (c *Monitor) LeadershipConfirmed() bool { return c.suspension.leadershipConfirmed() }
+func (m *Monitor) LeadershipConfirmed() bool { return m.suspension.leadershipConfirmed() }
 
 // SetFormerTopics sets the topics of the local broker that an earlier cluster wrote.
-func (c *Monitor) SetFormerTopics(names []string) { c.own.formerTopics.Store(&names) }
+func (m *Monitor) SetFormerTopics(names []string) { m.own.formerTopics.Store(&names) }

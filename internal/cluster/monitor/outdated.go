@@ -37,33 +37,33 @@ func (o *outdatedNodes) firstSeen(a *Announcement) bool {
 }
 
 // outdatedReason says what to do about a node, empty if its build can run beside this one.
-func (c *Monitor) outdatedReason(a *Announcement) string {
-	if a.FeatureLevel >= fsm.CoordinatorLevel || fsm.FeatureLevel-c.cfg.UnknownLevels < fsm.CoordinatorLevel {
+func (m *Monitor) outdatedReason(a *Announcement) string {
+	if a.FeatureLevel >= fsm.CoordinatorLevel || fsm.FeatureLevel-m.cfg.UnknownLevels < fsm.CoordinatorLevel {
 		return ""
 	}
-	if c.node.FeatureLevel() >= fsm.CoordinatorLevel {
+	if m.node.FeatureLevel() >= fsm.CoordinatorLevel {
 		return "node " + itoa(a.Node) + " runs a build that is too old for this cluster: start it with the build of the other nodes"
 	}
 	return "node " + itoa(a.Node) + " runs a build that is too old to serve consumer groups together with the new build of node " +
-		itoa(c.cfg.Self) + ": " + upgradeWays
+		itoa(m.cfg.Self) + ": " + upgradeWays
 }
 
 // tellIfOutdated logs the upgrade advice on this node and on the outdated node, once per process.
-func (c *Monitor) tellIfOutdated(a *Announcement) {
-	if why := c.outdatedReason(a); why != "" && c.outdated.firstSeen(a) {
-		c.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
-		c.node.Tell(a.Node, why) // that peer logs it
+func (m *Monitor) tellIfOutdated(a *Announcement) {
+	if why := m.outdatedReason(a); why != "" && m.outdated.firstSeen(a) {
+		m.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
+		m.node.Tell(a.Node, why) // that peer logs it
 	}
 }
 
 // outdatedProblem returns the problem that this node announces while an older build blocks the feature level. The older build
 // shows it in its status, and assigns this node no consumer groups.
-func (c *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
-	if c.node.FeatureLevel() >= fsm.CoordinatorLevel {
+func (m *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
+	if m.node.FeatureLevel() >= fsm.CoordinatorLevel {
 		return ""
 	}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
-		if why := c.outdatedReason(announced[id]); why != "" {
+		if why := m.outdatedReason(announced[id]); why != "" {
 			return why
 		}
 	}

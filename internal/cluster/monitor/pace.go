@@ -83,10 +83,10 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 }
 
 // ownPace samples the local broker's lag in a group.
-func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
+func (m *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 	now := time.Now()
-	out := c.own.paces[rep.Group].note(now, rep.LagSeconds, c.cfg.Broker().Up && !rep.waitsForAPartition(), leading)
-	out.AppliedBefore = c.own.commitMarks[rep.Group].appliedAt(now.Add(-fitness.MaxRaftLag))
+	out := m.own.paces[rep.Group].note(now, rep.LagSeconds, m.cfg.Broker().Up && !rep.waitsForAPartition(), leading)
+	out.AppliedBefore = m.own.commitMarks[rep.Group].appliedAt(now.Add(-fitness.MaxRaftLag))
 	return out
 }
 
@@ -99,8 +99,8 @@ func (rep *GroupReport) waitsForAPartition() bool {
 
 // LagsAsFollower says whether this node follows a group with a broker that does not keep up. No
 // producer waits for that broker. Any goroutine.
-func (c *Monitor) LagsAsFollower(group uint32) bool {
-	own := c.Announcements()[c.cfg.Self]
+func (m *Monitor) LagsAsFollower(group uint32) bool {
+	own := m.Announcements()[m.cfg.Self]
 	if own == nil || int(group) >= len(own.Groups) {
 		return false
 	}

@@ -14,25 +14,25 @@ import (
 const RoleAway = "away"
 
 // Away says whether this node does not hold the group. Any goroutine.
-func (c *Monitor) Away(g *raftnode.Group) bool {
-	if c.node.Placements()[g.ID] == nil {
+func (m *Monitor) Away(g *raftnode.Group) bool {
+	if m.node.Placements()[g.ID] == nil {
 		return false
 	}
-	announced := c.Announcements()
-	return c.awayFrom(g, announced)
+	announced := m.Announcements()
+	return m.awayFrom(g, announced)
 }
 
 // awayFrom is Away for a group with a placement. It trusts the leader's list of servers. Without a leader it falls back to the
 // local Raft configuration, which may have missed this node's removal.
-func (c *Monitor) awayFrom(g *raftnode.Group, announced map[int32]*Announcement) bool {
+func (m *Monitor) awayFrom(g *raftnode.Group, announced map[int32]*Announcement) bool {
 	if g.Leading.Get() != nil {
 		return false
 	}
 	if _, report := AnnouncedLeader(g.ID, announced); report != nil && len(report.Servers) > 0 {
-		_, in := report.Servers[c.cfg.Self]
+		_, in := report.Servers[m.cfg.Self]
 		return !in
 	}
-	return !slices.ContainsFunc(g.Servers(), func(s raftnode.Server) bool { return s.Node == c.cfg.Self })
+	return !slices.ContainsFunc(g.Servers(), func(s raftnode.Server) bool { return s.Node == m.cfg.Self })
 }
 
 // AnnouncedLeader returns the node that announces itself as leader with the highest term, -1 if

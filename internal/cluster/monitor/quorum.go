@@ -9,25 +9,25 @@ import (
 )
 
 // Quorum implements proxy.Cluster. It is made from the nodes' announcements.
-func (c *Monitor) Quorum() proxy.Quorum {
-	announced := c.Announcements()
+func (m *Monitor) Quorum() proxy.Quorum {
+	announced := m.Announcements()
 	leader, report := AnnouncedLeader(fsm.CatalogGroup, announced)
 	q := proxy.Quorum{Leader: leader}
 	if report == nil {
 		return q
 	}
 	q.Term, q.Commit = report.Term, report.CommitIndex
-	last := c.store.latest()
+	last := m.store.latest()
 	for _, id := range slices.Sorted(maps.Keys(report.Servers)) {
-		m := proxy.QuorumMember{Node: id}
+		member := proxy.QuorumMember{Node: id}
 		if a := last[id]; a != nil && int(fsm.CatalogGroup) < len(a.Groups) {
-			m.Commit, m.LastAnnouncement = a.Groups[fsm.CatalogGroup].CommitIndex, a.receivedAt
-			m.CaughtUp = m.Commit >= report.CommitIndex
+			member.Commit, member.LastAnnouncement = a.Groups[fsm.CatalogGroup].CommitIndex, a.receivedAt
+			member.CaughtUp = member.Commit >= report.CommitIndex
 		}
 		if report.Servers[id] {
-			q.Voters = append(q.Voters, m)
+			q.Voters = append(q.Voters, member)
 		} else {
-			q.Observers = append(q.Observers, m)
+			q.Observers = append(q.Observers, member)
 		}
 	}
 	return q

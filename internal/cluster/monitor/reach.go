@@ -38,17 +38,17 @@ type PeerReach struct {
 
 // Reach asks the live nodes whether they reach the addresses that this node advertises, and
 // compares their clocks with its own. Any goroutine.
-func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
-	announced := c.Announcements()
+func (m *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
+	announced := m.Announcements()
 	// Skip nodes that are down: status already reports them.
-	live := slices.DeleteFunc(c.node.Peers(), func(id int32) bool { return id == c.cfg.Self || announced[id] == nil })
-	return watch.Gather(live, func(id int32) PeerReach { return c.reachFrom(ctx, id) })
+	live := slices.DeleteFunc(m.node.Peers(), func(id int32) bool { return id == m.cfg.Self || announced[id] == nil })
+	return watch.Gather(live, func(id int32) PeerReach { return m.reachFrom(ctx, id) })
 }
 
-func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
-	begin := c.suspension.now()
-	a, err := c.askReach(ctx, id)
-	end := c.suspension.now()
+func (m *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
+	begin := m.suspension.now()
+	a, err := m.askReach(ctx, id)
+	end := m.suspension.now()
 	if err != nil {
 		return PeerReach{Error: err.Error()}
 	}
@@ -58,17 +58,17 @@ func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 	return PeerReach{Dialed: a.Dialed, Clock: (came + went) / 2, Within: ((came - went) / 2).Abs()}
 }
 
-func (c *Monitor) askReach(ctx context.Context, id int32) (a reachResponse, err error) {
+func (m *Monitor) askReach(ctx context.Context, id int32) (a reachResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	return peercall.Ask[reachResponse](ctx, c.node, id, transport.MethodReach, peercall.None{})
+	return peercall.Ask[reachResponse](ctx, m.node, id, transport.MethodReach, peercall.None{})
 }
 
 // handleReach serves transport.MethodReach.
-func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachResponse, error) {
-	a := reachResponse{Received: c.suspension.now().UnixNano()}
-	addrs := []string{c.node.Address(from.NodeID)}
-	c.node.Catalog().Read(func(g *fsm.Group) {
+func (m *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachResponse, error) {
+	a := reachResponse{Received: m.suspension.now().UnixNano()}
+	addrs := []string{m.node.Address(from.NodeID)}
+	m.node.Catalog().Read(func(g *fsm.Group) {
 		if n := g.Catalog.Nodes[from.NodeID]; n != nil {
 			addrs = slices.AppendSeq(addrs, maps.Values(n.Listeners))
 			if n.Raft != "" && n.Raft != addrs[0] {
@@ -77,16 +77,16 @@ func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peerc
 		}
 	})
 	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
-	a.Dialed = watch.Gather(addrs, func(addr string) string { return c.dialOnce(ctx, addr) })
-	a.Sent = c.suspension.now().UnixNano()
+	a.Dialed = watch.Gather(addrs, func(addr string) string { return m.dialOnce(ctx, addr) })
+	a.Sent = m.suspension.now().UnixNano()
 	return a, nil
 }
 
 // dialOnce connects and closes the connection without sending anything.
-func (c *Monitor) dialOnce(ctx context.Context, addr string) (why string) {
+func (m *Monitor) dialOnce(ctx context.Context, addr string) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, reachDial)
 	defer cancel()
-	conn, err := c.node.Dial(ctx, addr)
+	conn, err := m.node.Dial(ctx, addr)
 	if err != nil {
 		return err.Error()
 	}

@@ -46,15 +46,15 @@ func (r *groupReadiness) noteTruncations(g *raftnode.Group, tps []fsm.TP) {
 
 // ownNotReady lists the partitions of a group that this node leads and cannot serve yet. The
 // caller must not change the list. Any goroutine.
-func (c *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.TP {
-	if c.ownBroker().LacksAuthorizer {
+func (m *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.TP {
+	if m.ownBroker().LacksAuthorizer {
 		var all []fsm.TP
 		g.Read(func(s *fsm.Group) { all = slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) })
 		return all
 	}
 
-	now := &groupReadiness{leadership: l, shape: g.PartitionsChanged().Get(), changes: c.applier.Changes().Get()} // read before the partitions: a later change is then found by the next call
-	r := &c.readiness
+	now := &groupReadiness{leadership: l, shape: g.PartitionsChanged().Get(), changes: m.applier.Changes().Get()} // read before the partitions: a later change is then found by the next call
+	r := &m.readiness
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.known[g.ID]
@@ -71,7 +71,7 @@ func (c *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.T
 		g.Read(func(s *fsm.Group) { ask = slices.Collect(maps.Keys(s.Partitions)) })
 	}
 	for _, tp := range ask {
-		if !c.applier.Ready(tp, now.required(tp)) {
+		if !m.applier.Ready(tp, now.required(tp)) {
 			now.notReady = append(now.notReady, tp)
 		}
 	}

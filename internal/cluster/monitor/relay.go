@@ -27,17 +27,17 @@ type relayedAnnouncement struct {
 }
 
 // missedPeers returns the peers whose announcements are overdue.
-func (c *Monitor) missedPeers(announced map[int32]*Announcement) []int32 {
-	return slices.DeleteFunc(c.node.Peers(), func(id int32) bool {
-		return id == c.cfg.Self || announced[id] != nil && time.Since(announced[id].receivedAt) < missedAfter
+func (m *Monitor) missedPeers(announced map[int32]*Announcement) []int32 {
+	return slices.DeleteFunc(m.node.Peers(), func(id int32) bool {
+		return id == m.cfg.Self || announced[id] != nil && time.Since(announced[id].receivedAt) < missedAfter
 	})
 }
 
 // relay builds the response to an announcement. It forwards only announcements received directly, which prevents loops. This
 // node's own is included, because the sender may be unable to accept connections.
-func (c *Monitor) relay(to *Announcement) ([]byte, error) {
+func (m *Monitor) relay(to *Announcement) ([]byte, error) {
 	var out []relayedAnnouncement
-	for id, a := range c.Announcements() {
+	for id, a := range m.Announcements() {
 		if slices.Contains(to.Misses, id) {
 			out = append(out, relayedAnnouncement{time.Since(a.receivedAt), a})
 		}
@@ -50,8 +50,8 @@ func (c *Monitor) relay(to *Announcement) ([]byte, error) {
 
 // takeRelayed stores the announcements in a peer's response. Their age is counted back from the request's send time, so that a
 // relayed copy never expires later than the original.
-func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
-	rejectedPeers := c.node.RejectedPeers()
+func (m *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
+	rejectedPeers := m.node.RejectedPeers()
 	if len(response) == 0 || rejectedPeers[from] != "" {
 		return nil
 	}
@@ -59,19 +59,19 @@ func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) erro
 	if err := json.Unmarshal(response, &all); err != nil {
 		return fmt.Errorf("read relayed announcements: %w", err)
 	}
-	others := raftnode.Without(c.node.Peers(), c.cfg.Self)
+	others := raftnode.Without(m.node.Peers(), m.cfg.Self)
 	for _, r := range all {
 		a := r.Announcement
 		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || rejectedPeers[a.Node] != "" {
 			continue
 		}
-		if err := a.check(a.Node, len(c.node.Groups())); err != nil {
+		if err := a.check(a.Node, len(m.node.Groups())); err != nil {
 			return err
 		}
 		a.receivedAt, a.noted.relayed = asked.Add(-r.Age), true
-		c.store.addRelayed(a)
+		m.store.addRelayed(a)
 	}
-	c.refreshView()
+	m.refreshView()
 	return nil
 }
 
@@ -83,20 +83,20 @@ func (a *Announcement) newerThan(old *Announcement) bool {
 	return old == nil || a.receivedAt.After(old.receivedAt)
 }
 
-func (r *store) addRelayed(a *Announcement) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if a.newerThan(r.relayed[a.Node]) {
-		r.relayed[a.Node] = a
+func (s *store) addRelayed(a *Announcement) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a.newerThan(s.relayed[a.Node]) {
+		s.relayed[a.Node] = a
 	}
 }
 
 // lastKnown returns the newest announcement of every node, relayed and expired ones included.
-func (r *store) lastKnown() map[int32]*Announcement {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	out := maps.Clone(r.announcements)
-	for id, a := range r.relayed {
+func (s *store) lastKnown() map[int32]*Announcement {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := maps.Clone(s.announcements)
+	for id, a := range s.relayed {
 		if a.newerThan(out[id]) {
 			out[id] = a
 		}
@@ -105,10 +105,10 @@ func (r *store) lastKnown() map[int32]*Announcement {
 }
 
 // LastKnown returns a node's newest announcement, however old, or nil. Any goroutine.
-func (c *Monitor) LastKnown(id int32) *Announcement { return c.store.lastKnown()[id] }
+func (m *Monitor) LastKnown(id int32) *Announcement { return m.store.lastKnown()[id] }
 
 // Known is like Announcements, but includes relayed announcements. Any goroutine.
-func (c *Monitor) Known() map[int32]*Announcement {
-	known, _ := unexpired(c.store.lastKnown())
+func (m *Monitor) Known() map[int32]*Announcement {
+	known, _ := unexpired(m.store.lastKnown())
 	return known
 }

@@ -30,12 +30,12 @@ type lastSeen struct {
 	at     time.Time
 }
 
-// noteProcess stores which process sent an announcement. The caller holds r.mu.
-func (r *store) noteProcess(a *Announcement) {
-	n := r.processes[a.Node]
+// noteProcess stores which process sent an announcement. The caller holds s.mu.
+func (s *store) noteProcess(a *Announcement) {
+	n := s.processes[a.Node]
 	if n == nil {
 		n = &nodeProcesses{seen: make(map[string]lastSeen)}
-		r.processes[a.Node] = n
+		s.processes[a.Node] = n
 	}
 	last, known := n.seen[a.Process]
 	switch {
@@ -51,10 +51,10 @@ func (r *store) noteProcess(a *Announcement) {
 }
 
 // duplicate describes a node that runs twice, empty if it does not.
-func (r *store) duplicate(id int32) string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	n := r.processes[id]
+func (s *store) duplicate(id int32) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := s.processes[id]
 	if n == nil || n.interleaved < duplicateAnnouncements {
 		return ""
 	}

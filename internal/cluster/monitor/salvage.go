@@ -21,22 +21,22 @@ type LastReplica struct {
 }
 
 // LastReplicas lists such partitions on this node, ordered by Raft group. Any goroutine.
-func (c *Monitor) LastReplicas() (all []LastReplica) {
-	for _, g := range c.node.Groups() {
-		if !c.Away(g) {
-			all = append(all, c.lastReplicas(g, c.applier.Status(g.ID).Offline)...)
+func (m *Monitor) LastReplicas() (all []LastReplica) {
+	for _, g := range m.node.Groups() {
+		if !m.Away(g) {
+			all = append(all, m.lastReplicas(g, m.applier.Status(g.ID).Offline)...)
 		}
 	}
 	return all
 }
 
-func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatus) (all []LastReplica) {
+func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatus) (all []LastReplica) {
 	for _, p := range offline {
 		left, tp := p.Salvage, fsm.TP{Topic: p.TopicID, Partition: p.Partition}
 		if left == nil {
 			continue
 		}
-		r := LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: c.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
+		r := LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: m.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
 		if r.NeedsBroker {
 			r.To = r.From
 			g.Read(func(s *fsm.Group) {
@@ -45,7 +45,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 				}
 			})
 		}
-		l, accepted := c.node.AcceptedLoss(tp)
+		l, accepted := m.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Covers(r.Loss)
 		// A leader acknowledges only what its broker has. Earlier leaders acknowledged only offsets below Required.
 		term := g.Leading.Get()
@@ -56,8 +56,8 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 }
 
 // countWrittenOff counts the written-off partitions: their loss was accepted, or they lack only unacknowledged records.
-func (c *Monitor) countWrittenOff(g *raftnode.Group, offline []apply.PartitionStatus) (n int) {
-	for _, r := range c.lastReplicas(g, offline) {
+func (m *Monitor) countWrittenOff(g *raftnode.Group, offline []apply.PartitionStatus) (n int) {
+	for _, r := range m.lastReplicas(g, offline) {
 		if r.Accepted || r.Unacknowledged {
 			n++
 		}

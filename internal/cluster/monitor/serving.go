@@ -11,21 +11,21 @@ import (
 // this node does. AboutToLead detects these cases, so that clients wait instead of getting an error.
 
 // AboutToLead implements proxy.Cluster.
-func (c *Monitor) AboutToLead(p proxy.TopicPartition) bool {
-	g := c.GroupOf(p.Topic, p.Partition)
-	if g == nil || c.own.stopping.Load() || !c.cfg.Broker().Up {
+func (m *Monitor) AboutToLead(p proxy.TopicPartition) bool {
+	g := m.GroupOf(p.Topic, p.Partition)
+	if g == nil || m.own.stopping.Load() || !m.cfg.Broker().Up {
 		return false
 	}
 	l, tp := g.Leading.Get(), fsm.TP(p)
 	if l == nil {
 		return false
 	}
-	if c.applier.Ready(tp, l.Required[tp]) {
+	if m.applier.Ready(tp, l.Required[tp]) {
 		return true
 	}
 
-	own := c.LastKnown(c.cfg.Self)
-	return own != nil && c.ownCreating(g, []fsm.TP{tp}, &own.Groups[g.ID]).has(tp)
+	own := m.LastKnown(m.cfg.Self)
+	return own != nil && m.ownCreating(g, []fsm.TP{tp}, &own.Groups[g.ID]).has(tp)
 }
 
 // growingTopics returns the sorted names of the topics with new partitions that Metadata does not show yet.

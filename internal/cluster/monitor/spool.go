@@ -73,9 +73,9 @@ func heldForSpools(announced map[int32]*Announcement) (held []fsm.TP) {
 
 // CopyAwaited reports whether producers wait for a copy to this node's broker. defaults returns those of topics' configs. Any
 // goroutine.
-func (c *Monitor) CopyAwaited(defaults func() map[string]string) bool {
-	announced := c.Announcements()
-	own := announced[c.cfg.Self]
+func (m *Monitor) CopyAwaited(defaults func() map[string]string) bool {
+	announced := m.Announcements()
+	own := announced[m.cfg.Self]
 	if own == nil {
 		return false
 	}
@@ -89,7 +89,7 @@ func (c *Monitor) CopyAwaited(defaults func() map[string]string) bool {
 		}
 		copies = copies || rep.Copies()
 	}
-	return copies && neededInSync(c.View(), defaults()[kafkaconfig.MinInSyncReplicas])
+	return copies && neededInSync(m.View(), defaults()[kafkaconfig.MinInSyncReplicas])
 }
 
 // neededInSync reports whether a partition is below its min.insync.replicas while this node is not in sync.

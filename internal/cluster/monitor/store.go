@@ -19,12 +19,12 @@ func newStore() *store {
 }
 
 // add stores an announcement. It returns false if it already has a newer one from the same process.
-func (r *store) add(a *Announcement) bool {
+func (s *store) add(a *Announcement) bool {
 	a.receivedAt = time.Now()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.noteProcess(a)
-	old := r.announcements[a.Node]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noteProcess(a)
+	old := s.announcements[a.Node]
 	if old != nil && old.Process == a.Process && old.Number >= a.Number {
 		return false
 	}
@@ -32,15 +32,15 @@ func (r *store) add(a *Announcement) bool {
 		a.noted.heardSince = old.noted.heardSince
 	}
 	a.noteProgress(old)
-	r.announcements[a.Node] = a
+	s.announcements[a.Node] = a
 	return true
 }
 
 // unexpired returns the valid announcements by node, and when the first of them expires.
-func (r *store) unexpired() (map[int32]*Announcement, time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return unexpired(r.announcements)
+func (s *store) unexpired() (map[int32]*Announcement, time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return unexpired(s.announcements)
 }
 
 func unexpired(all map[int32]*Announcement) (map[int32]*Announcement, time.Time) {
@@ -60,19 +60,19 @@ func unexpired(all map[int32]*Announcement) (map[int32]*Announcement, time.Time)
 }
 
 // latest returns the newest announcement of every node, expired ones included.
-func (r *store) latest() map[int32]*Announcement {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return maps.Clone(r.announcements)
+func (s *store) latest() map[int32]*Announcement {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.announcements)
 }
 
 // Heard returns when a node's last announcement arrived; zero if there was none.
-func (c *Monitor) Heard(node int32) time.Time {
-	if a := c.store.latest()[node]; a != nil {
+func (m *Monitor) Heard(node int32) time.Time {
+	if a := m.store.latest()[node]; a != nil {
 		return a.receivedAt
 	}
 	return time.Time{}
 }
 
 // LastAnnouncements returns the newest announcement of every node, expired ones included. Any goroutine.
-func (c *Monitor) LastAnnouncements() map[int32]*Announcement { return c.store.latest() }
+func (m *Monitor) LastAnnouncements() map[int32]*Announcement { return m.store.latest() }

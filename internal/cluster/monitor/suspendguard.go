@@ -42,43 +42,43 @@ func gap(from, to time.Time) time.Duration {
 	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
 }
 
-func (a *suspendGuard) begin() {
-	now := a.now()
-	a.lastCheck.Store(&now)
+func (g *suspendGuard) begin() {
+	now := g.now()
+	g.lastCheck.Store(&now)
 }
 
 // check returns how long this process was suspended since the last check, 0 if it was not.
-func (a *suspendGuard) check() time.Duration {
-	now := a.now()
-	slept := gap(*a.lastCheck.Load(), now)
-	if slept > a.limit {
-		a.suspensions.Add(1) // before lastCheck, so that no reader sees the new time with the old number
+func (g *suspendGuard) check() time.Duration {
+	now := g.now()
+	slept := gap(*g.lastCheck.Load(), now)
+	if slept > g.limit {
+		g.suspensions.Add(1) // before lastCheck, so that no reader sees the new time with the old number
 	} else {
 		slept = 0
 	}
-	a.lastCheck.Store(&now)
+	g.lastCheck.Store(&now)
 	return slept
 }
 
 // leadershipConfirmed says whether the published view is right about this node's leaderships.
-func (a *suspendGuard) leadershipConfirmed() bool {
-	now := a.now()
-	looked := a.lastCheck.Load()
+func (g *suspendGuard) leadershipConfirmed() bool {
+	now := g.now()
+	looked := g.lastCheck.Load()
 	if looked == nil || mutant.On(mutant.ServeWhenDeposed) {
 		return true // this node leads nothing before begin
 	}
-	return gap(*looked, now) <= a.limit && a.suspensions.Load() == a.published.Load()
+	return gap(*looked, now) <= g.limit && g.suspensions.Load() == g.published.Load()
 }
 
 // confirmedCount is read before a view is built, and passed to notePublished afterwards.
-func (a *suspendGuard) confirmedCount() uint64 { return a.confirmed.Load() }
+func (g *suspendGuard) confirmedCount() uint64 { return g.confirmed.Load() }
 
-func (a *suspendGuard) notePublished(confirmed uint64) { a.published.Store(confirmed) }
+func (g *suspendGuard) notePublished(confirmed uint64) { g.published.Store(confirmed) }
 
 // run checks the clock until ctx ends. confirm blocks until every earlier leadership is confirmed or lost, slept logs a
 // suspension, and shown triggers a new Metadata view.
-func (a *suspendGuard) run(ctx context.Context, confirm func(context.Context) error, slept func(time.Duration), shown func()) {
-	t := time.NewTicker(max(a.limit/checksPerLimit, time.Millisecond))
+func (g *suspendGuard) run(ctx context.Context, confirm func(context.Context) error, slept func(time.Duration), shown func()) {
+	t := time.NewTicker(max(g.limit/checksPerLimit, time.Millisecond))
 	defer t.Stop()
 	stop := func() {}
 	defer func() { stop() }()
@@ -88,24 +88,24 @@ func (a *suspendGuard) run(ctx context.Context, confirm func(context.Context) er
 		case <-ctx.Done():
 			return
 		}
-		suspended := a.check()
+		suspended := g.check()
 		if suspended == 0 {
 			continue
 		}
 		slept(suspended)
 		stop() // an earlier confirmation may rest on responses from before this suspension
-		stop = a.confirmAfter(ctx, a.suspensions.Load(), confirm, shown)
+		stop = g.confirmAfter(ctx, g.suspensions.Load(), confirm, shown)
 	}
 }
 
 // confirmAfter confirms the leaderships after a suspension, in a goroutine that stop ends.
-func (a *suspendGuard) confirmAfter(ctx context.Context, which uint64, confirm func(context.Context) error, shown func()) (stop func()) {
+func (g *suspendGuard) confirmAfter(ctx context.Context, which uint64, confirm func(context.Context) error, shown func()) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if confirm(ctx) == nil && ctx.Err() == nil {
-			a.confirmed.Store(which)
+			g.confirmed.Store(which)
 			shown()
 		}
 	}()
@@ -117,19 +117,19 @@ func (a *suspendGuard) confirmAfter(ctx context.Context, which uint64, confirm f
 
 // confirmLeaderships returns when a majority has confirmed every group that this node leads, or
 // the leadership is lost.
-func (c *Monitor) confirmLeaderships(ctx context.Context) error {
+func (m *Monitor) confirmLeaderships(ctx context.Context) error {
 	var all errgroup.Group
-	for _, g := range c.node.Groups() {
+	for _, g := range m.node.Groups() {
 		all.Go(func() error { return g.Confirm(ctx) })
 	}
 	return all.Wait()
 }
 
-func (c *Monitor) watchSuspensions(ctx context.Context) {
-	c.suspension.run(ctx, c.confirmLeaderships, func(slept time.Duration) {
-		c.log.Warn("this process was paused (stopped, or without CPU); it serves no reads until a majority confirms what it leads",
-			"for", slept.Round(time.Millisecond).String(), "limit", c.suspension.limit.String())
-	}, c.refreshView)
+func (m *Monitor) watchSuspensions(ctx context.Context) {
+	m.suspension.run(ctx, m.confirmLeaderships, func(slept time.Duration) {
+		m.log.Warn("this process was paused (stopped, or without CPU); it serves no reads until a majority confirms what it leads",
+			"for", slept.Round(time.Millisecond).String(), "limit", m.suspension.limit.String())
+	}, m.refreshView)
 }
 
 // withoutOwnLeaders returns a copy of a view without this node's leaderships. It is used while they

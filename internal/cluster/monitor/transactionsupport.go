@@ -9,9 +9,9 @@ import (
 // TransactionSupport reports whether all members' brokers support transactions. If a broker failed its examination (a
 // capability probe), or its node disables them, known is true and able false. If a broker is down or not probed yet, known is
 // false. why names that node. Any goroutine.
-func (c *Monitor) TransactionSupport() (able, known bool, why string) {
-	_, nodes := c.node.CatalogNodes()
-	return transactionSupport(c.node.WithBroker(c.node.ListedNodes(nodes)), nodes, c.Announcements())
+func (m *Monitor) TransactionSupport() (able, known bool, why string) {
+	_, nodes := m.node.CatalogNodes()
+	return transactionSupport(m.node.WithBroker(m.node.ListedNodes(nodes)), nodes, m.Announcements())
 }
 
 func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (able, known bool, why string) {

@@ -22,11 +22,11 @@ type brokerVisibility struct {
 }
 
 // update takes the state of a node's broker. It returns whether clients see the node.
-func (p *visibility) update(id int32, up bool, now time.Time) bool {
-	n := p.nodes[id]
+func (v *visibility) update(id int32, up bool, now time.Time) bool {
+	n := v.nodes[id]
 	if n == nil {
 		n = &brokerVisibility{up: up, since: now}
-		p.nodes[id] = n
+		v.nodes[id] = n
 	}
 	if n.up != up {
 		n.up, n.since = up, now
@@ -36,7 +36,7 @@ func (p *visibility) update(id int32, up bool, now time.Time) bool {
 		n.hidden = !up
 	case up && now.Sub(n.since) >= fitness.HealthyFor:
 		n.hidden = false
-	case !up && now.Sub(n.since) >= p.hideAfter:
+	case !up && now.Sub(n.since) >= v.hideAfter:
 		n.hidden = true
 	}
 	n.wasUp = n.wasUp || up
@@ -45,16 +45,16 @@ func (p *visibility) update(id int32, up bool, now time.Time) bool {
 
 // hideNodes marks the nodes that clients are not to see as not alive. If no broker is up, all
 // live nodes stay visible: a client without any address could not come back.
-func (p *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announcement) {
+func (v *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announcement) {
 	now := time.Now()
 	hidden := make(map[int32]bool)
 	alive := 0
 	for _, n := range nodes {
 		a := announced[n.ID]
 		if a == nil {
-			delete(p.nodes, n.ID)
+			delete(v.nodes, n.ID)
 		} else {
-			hidden[n.ID] = !p.update(n.ID, a.Broker.Up, now) || a.Broker.LacksAuthorizer
+			hidden[n.ID] = !v.update(n.ID, a.Broker.Up, now) || a.Broker.LacksAuthorizer
 		}
 		if n.Alive && !hidden[n.ID] {
 			alive++

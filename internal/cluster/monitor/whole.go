@@ -7,9 +7,9 @@ import (
 )
 
 // HasWhole reports whether a running broker is known to have all of a partition. Any goroutine.
-func (c *Monitor) HasWhole(tp fsm.TP) bool {
-	g := c.GroupOf(tp.Topic, tp.Partition)
-	return g != nil && hasWhole(c.Announcements(), g.ID, tp)
+func (m *Monitor) HasWhole(tp fsm.TP) bool {
+	g := m.GroupOf(tp.Topic, tp.Partition)
+	return g != nil && hasWhole(m.Announcements(), g.ID, tp)
 }
 
 // hasWhole needs positive evidence, not just that tp is not listed as offline: a lagging node may not know the partition yet,

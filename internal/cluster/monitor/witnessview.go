@@ -11,8 +11,8 @@ import (
 // a node is excused (the logs no longer wait for its broker), or no second broker receives the partition's records.
 
 // addWitness applies these rules to the view that is being built. Call it after addGroups.
-func (c *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
-	witness, excused := c.node.Witness(), c.node.Excused()
+func (m *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
+	witness, excused := m.node.Witness(), m.node.Excused()
 	if witness == 0 {
 		return
 	}
@@ -22,8 +22,8 @@ func (c *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.Catal
 	if s.View.Witness = from.witness; from.witness {
 		s.View.Replicas++
 	}
-	a := c.Announcements()[witness]
-	counts := from.witness && len(excused) == 0 && CanVote(a) && !c.Gone(witness)
+	a := m.Announcements()[witness]
+	counts := from.witness && len(excused) == 0 && CanVote(a) && !m.Gone(witness)
 	for g, leader := range from.leaders {
 		if leader == witness {
 			s.Leaders[g], from.leaders[g] = -1, -1

@@ -55,34 +55,34 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 }
 
 // votes reports whether the node counts towards a majority. A witness that is behind would hold up every commit.
-func (v *replica) votes() bool {
-	return monitor.CanVote(v.announced) && !v.astray && !(v.Witness && v.missesAll)
+func (r *replica) votes() bool {
+	return monitor.CanVote(r.announced) && !r.astray && !(r.Witness && r.missesAll)
 }
 
-func (v *replica) hasBroker() bool { return monitor.HasBroker(v.announced) }
-func (v *replica) running() bool   { return v.hasBroker() || v.Witness && monitor.CanVote(v.announced) }
-func (v *replica) misses() bool    { return v.missesAll || len(v.missing) > 0 }
+func (r *replica) hasBroker() bool { return monitor.HasBroker(r.announced) }
+func (r *replica) running() bool   { return r.hasBroker() || r.Witness && monitor.CanVote(r.announced) }
+func (r *replica) misses() bool    { return r.missesAll || len(r.missing) > 0 }
 
 // counts is false for an excused node: its broker may lose records that the Raft logs no longer have.
-func (v *replica) counts() bool       { return v.hasBroker() && !v.Excused && !v.missesAll }
-func (v *replica) has(tp fsm.TP) bool { return v.counts() && !v.missing[tp] }
-func (v *replica) hasAll() bool       { return v.counts() && len(v.missing) == 0 }
+func (r *replica) counts() bool       { return r.hasBroker() && !r.Excused && !r.missesAll }
+func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] }
+func (r *replica) hasAll() bool       { return r.counts() && len(r.missing) == 0 }
 
 // canLead reports whether the node could serve the whole group.
-func (v *replica) canLead() bool { return v.votes() && v.hasAll() && monitor.Serves(v.announced) }
+func (r *replica) canLead() bool { return r.votes() && r.hasAll() && monitor.Serves(r.announced) }
 
-func (v *replica) onlyUnrecoverable() bool {
-	n := v.report.WrittenOff
-	for _, p := range v.report.Offline {
+func (r *replica) onlyUnrecoverable() bool {
+	n := r.report.WrittenOff
+	for _, p := range r.report.Offline {
 		if apply.State(p.State) == apply.StateRefused {
 			n++
 		}
 	}
 
-	if v.report.Missing == nil || v.report.OfflineCapped() { // only the listed partitions can be told apart
-		return n > 0 && len(v.report.Offline) <= n
+	if r.report.Missing == nil || r.report.OfflineCapped() { // only the listed partitions can be told apart
+		return n > 0 && len(r.report.Offline) <= n
 	}
-	return !v.missesAll && len(v.missing) <= n
+	return !r.missesAll && len(r.missing) <= n
 }
 
 // describe sums up the replicas of one node that miss something.
@@ -108,18 +108,18 @@ func describe(lacking []*replica) string {
 }
 
 // example names one thing that the replica misses.
-func (v *replica) example() string {
-	for _, p := range v.report.Offline {
-		if v.missesAll || v.missing[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] {
+func (r *replica) example() string {
+	for _, p := range r.report.Offline {
+		if r.missesAll || r.missing[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] {
 			return fmt.Sprintf("partition %s/%d is %s", p.Topic, p.Partition, p.State)
 		}
 	}
 
-	if len(v.missing) > 0 {
-		tp := slices.MinFunc(slices.Collect(maps.Keys(v.missing)), fsm.TP.Compare)
-		if i := slices.IndexFunc(v.group.Partitions, func(p Partition) bool { return p.TP == tp }); i >= 0 {
-			return fmt.Sprintf("partition %s/%d is behind", v.group.Partitions[i].Topic, tp.Partition)
+	if len(r.missing) > 0 {
+		tp := slices.MinFunc(slices.Collect(maps.Keys(r.missing)), fsm.TP.Compare)
+		if i := slices.IndexFunc(r.group.Partitions, func(p Partition) bool { return p.TP == tp }); i >= 0 {
+			return fmt.Sprintf("partition %s/%d is behind", r.group.Partitions[i].Topic, tp.Partition)
 		}
 	}
-	return fmt.Sprintf("it has not caught up with Raft group %d", v.report.Group)
+	return fmt.Sprintf("it has not caught up with Raft group %d", r.report.Group)
 }

@@ -22,17 +22,17 @@ func (c *Coordinator) setWanted(e *modernGroup, partitions int) {
 
 // growth returns how many more partitions a group would count. If members hold more than their targets have, a changed
 // subscription may add all of its own to those.
-func (e *modernGroup) growth(wanted int, changed bool) int {
-	if changed && e.held > e.wanted {
+func (g *modernGroup) growth(wanted int, changed bool) int {
+	if changed && g.held > g.wanted {
 		return wanted
 	}
-	return wanted - e.counted
+	return wanted - g.counted
 }
 
 // shrinkOwners frees the memory of revoked partitions. A Go map keeps its size, and a group stays as long as its offsets.
-func (e *modernGroup) shrinkOwners() {
-	if e.mostOwners = max(e.mostOwners, len(e.owners)); 4*len(e.owners) < e.mostOwners {
-		e.owners, e.mostOwners = maps.Collect(maps.All(e.owners)), len(e.owners)
+func (g *modernGroup) shrinkOwners() {
+	if g.mostOwners = max(g.mostOwners, len(g.owners)); 4*len(g.owners) < g.mostOwners {
+		g.owners, g.mostOwners = maps.Collect(maps.All(g.owners)), len(g.owners)
 	}
 }
 

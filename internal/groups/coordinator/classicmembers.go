@@ -43,14 +43,14 @@ func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
 }
 
 // joining returns the member that joins or is replaced, nil for a new one.
-func (e *modernGroup) joining(j *joinRequest) (*epochMember, int16) {
+func (g *modernGroup) joining(j *joinRequest) (*epochMember, int16) {
 	switch {
-	case j.InstanceID == nil && e.members[j.MemberID] == nil:
+	case j.InstanceID == nil && g.members[j.MemberID] == nil:
 		return nil, codeNone
 	case j.InstanceID != nil && j.MemberID == "":
-		return e.members[e.static[*j.InstanceID]], codeNone
+		return g.members[g.static[*j.InstanceID]], codeNone
 	}
-	return e.findClassic(j.MemberID, j.InstanceID)
+	return g.findClassic(j.MemberID, j.InstanceID)
 }
 
 // asHeartbeat converts a JoinGroup to a ConsumerGroupHeartbeat.
@@ -74,9 +74,9 @@ func (j *joinRequest) asHeartbeat(e *modernGroup, id string, s *kmsg.ConsumerMem
 }
 
 // commonProtocol returns the first offered protocol that every classic member supports. A downgrade to classic needs one.
-func (e *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
+func (g *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
 	for _, p := range offered {
-		if e.supporters[p.Name] == e.classic {
+		if g.supporters[p.Name] == g.classic {
 			return p.Name, true
 		}
 	}
@@ -84,26 +84,26 @@ func (e *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (strin
 }
 
 // countClassic adds n (1 or -1) to the classic member and protocol counts, if m is a classic member.
-func (e *modernGroup) countClassic(m *epochMember, n int) {
+func (g *modernGroup) countClassic(m *epochMember, n int) {
 	if m.Classic != nil {
-		e.classic += n
-		countSupport(e.supporters, m.Classic.Protocols, n)
+		g.classic += n
+		countSupport(g.supporters, m.Classic.Protocols, n)
 	}
 }
 
-func (e *modernGroup) findClassic(id string, instance *string) (*epochMember, int16) {
-	if code := fenced(e.static, id, instance); code != codeNone {
+func (g *modernGroup) findClassic(id string, instance *string) (*epochMember, int16) {
+	if code := fenced(g.static, id, instance); code != codeNone {
 		return nil, code
 	}
-	if m := e.members[id]; m != nil && m.Classic != nil {
+	if m := g.members[id]; m != nil && m.Classic != nil {
 		return m, codeNone
 	}
 	return nil, kerr.UnknownMemberID.Code
 }
 
 // inEpoch is findClassic for a request that names a generation. It extends the member's session.
-func (e *modernGroup) inEpoch(id string, instance *string, generation int32) (*epochMember, int16) {
-	m, code := e.findClassic(id, instance)
+func (g *modernGroup) inEpoch(id string, instance *string, generation int32) (*epochMember, int16) {
+	m, code := g.findClassic(id, instance)
 	switch {
 	case code != codeNone:
 		return nil, code

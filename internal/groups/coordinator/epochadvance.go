@@ -180,11 +180,11 @@ func (h *EpochHeartbeat) describeThread(m *consumers.EpochMember) {
 
 // membersAfter returns copies of all members after an update: with next, and without the
 // removed ones.
-func (e *modernGroup) membersAfter(next *consumers.EpochMember, removed []string) []*consumers.EpochMember {
+func (g *modernGroup) membersAfter(next *consumers.EpochMember, removed []string) []*consumers.EpochMember {
 	all := []*consumers.EpochMember{next}
-	for _, id := range slices.Sorted(maps.Keys(e.members)) {
+	for _, id := range slices.Sorted(maps.Keys(g.members)) {
 		if id != next.ID && !slices.Contains(removed, id) {
-			m := e.members[id].EpochMember
+			m := g.members[id].EpochMember
 			all = append(all, &m)
 		}
 	}

@@ -155,10 +155,10 @@ func (c *Coordinator) handleEpochHeartbeat(g *group, h *EpochHeartbeat) *refusal
 }
 
 // find returns the member that sent a heartbeat, nil for a new one.
-func (e *modernGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *refusal) {
-	m := e.members[h.MemberID]
+func (g *modernGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *refusal) {
+	m := g.members[h.MemberID]
 	if h.InstanceID != nil {
-		now := e.members[e.static[*h.InstanceID]]
+		now := g.members[g.static[*h.InstanceID]]
 		switch {
 		case now == nil && h.MemberEpoch != epochJoins:
 			return nil, refused(kerr.UnknownMemberID, "Instance id %s is unknown.", *h.InstanceID)
@@ -180,7 +180,7 @@ func (e *modernGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *re
 		return m, nil
 	}
 	return nil, refused(kerr.FencedMemberEpoch, "The %s group member has epoch %d, the group coordinator knows %d. "+
-		"The member must abandon all its partitions and rejoin.", e.kind.name(), h.MemberEpoch, m.Epoch)
+		"The member must abandon all its partitions and rejoin.", g.kind.name(), h.MemberEpoch, m.Epoch)
 }
 
 // leaveEpochs removes a member that leaves. A static member that will return stays.

@@ -50,11 +50,11 @@ type epochMember struct {
 }
 
 // size returns the number of members; e may be nil.
-func (e *modernGroup) size() int {
-	if e == nil {
+func (g *modernGroup) size() int {
+	if g == nil {
 		return 0
 	}
-	return len(e.members)
+	return len(g.members)
 }
 
 // hasMembers says whether a consumer group has members, or members are joining it.
@@ -162,14 +162,14 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 }
 
 // release removes the member's ownership of its partitions, and its protocols.
-func (e *modernGroup) release(m *epochMember) {
-	e.countClassic(m, -1)
+func (g *modernGroup) release(m *epochMember) {
+	g.countClassic(m, -1)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		claims := e.kind.claims(&m.EpochMember, tp)
-		e.held -= min(len(claims), 1)
+		claims := g.kind.claims(&m.EpochMember, tp)
+		g.held -= min(len(claims), 1)
 		for _, one := range claims {
-			if e.owners[one] == m.ID {
-				delete(e.owners, one)
+			if g.owners[one] == m.ID {
+				delete(g.owners, one)
 			}
 		}
 	}
@@ -177,16 +177,16 @@ func (e *modernGroup) release(m *epochMember) {
 
 // isFree reports whether m may take tp, because no other member holds a conflicting claim. A static member that returns
 // inherits the claims of its last member id.
-func (e *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
-	return !slices.ContainsFunc(e.kind.claims(m, tp), func(one claim) bool {
-		owner := e.owners[one]
-		return owner != "" && owner != m.ID && owner != e.static[m.Instance]
+func (g *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
+	return !slices.ContainsFunc(g.kind.claims(m, tp), func(one claim) bool {
+		owner := g.owners[one]
+		return owner != "" && owner != m.ID && owner != g.static[m.Instance]
 	})
 }
 
 // allAway reports whether every member is a static one that has left.
-func (e *modernGroup) allAway() bool {
-	for _, m := range e.members {
+func (g *modernGroup) allAway() bool {
+	for _, m := range g.members {
 		if !m.Away {
 			return false
 		}
@@ -195,9 +195,9 @@ func (e *modernGroup) allAway() bool {
 }
 
 // sorted returns the members in the order of their ids.
-func (e *modernGroup) sorted() (all []*consumers.EpochMember) {
-	for _, id := range slices.Sorted(maps.Keys(e.members)) {
-		all = append(all, &e.members[id].EpochMember)
+func (g *modernGroup) sorted() (all []*consumers.EpochMember) {
+	for _, id := range slices.Sorted(maps.Keys(g.members)) {
+		all = append(all, &g.members[id].EpochMember)
 	}
 	return all
 }
@@ -208,17 +208,17 @@ func (m *epochMember) stopAlarms() {
 	m.step.stop()
 }
 
-func (e *modernGroup) drop(m *epochMember) {
+func (g *modernGroup) drop(m *epochMember) {
 	m.stopAlarms()
-	e.release(m)
-	delete(e.members, m.ID)
-	if e.static[m.Instance] == m.ID {
-		delete(e.static, m.Instance)
+	g.release(m)
+	delete(g.members, m.ID)
+	if g.static[m.Instance] == m.ID {
+		delete(g.static, m.Instance)
 	}
 }
 
-func (e *modernGroup) end() {
-	for _, m := range e.members {
+func (g *modernGroup) end() {
+	for _, m := range g.members {
 		m.stopAlarms()
 	}
 }
@@ -244,17 +244,17 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 }
 
 // state returns the state's name in Kafka's tools.
-func (e *modernGroup) state(t *Topics) string {
+func (g *modernGroup) state(t *Topics) string {
 	switch {
-	case len(e.members) == 0:
+	case len(g.members) == 0:
 		return "Empty"
-	case e.kind.state(t) != "":
-		return e.kind.state(t)
-	case e.Group > e.Target:
+	case g.kind.state(t) != "":
+		return g.kind.state(t)
+	case g.Group > g.Target:
 		return "Assigning"
 	}
-	for _, m := range e.members {
-		if m.Epoch != e.Target || m.Waits || len(m.Revoking) > 0 {
+	for _, m := range g.members {
+		if m.Epoch != g.Target || m.Waits || len(m.Revoking) > 0 {
 			return "Reconciling"
 		}
 	}
@@ -289,13 +289,13 @@ func (g *group) toClassic() {
 }
 
 // mayCommit decides whether a member of the consumer protocol may commit offsets.
-func (e *modernGroup) mayCommit(by Committer) int16 {
-	m := e.members[by.MemberID]
+func (g *modernGroup) mayCommit(by Committer) int16 {
+	m := g.members[by.MemberID]
 	switch {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
 	case m.Classic != nil:
-		_, code := e.inEpoch(by.MemberID, by.Instance, by.Generation)
+		_, code := g.inEpoch(by.MemberID, by.Instance, by.Generation)
 		return code
 	case by.Version < 9:
 		return kerr.UnsupportedVersion.Code
@@ -317,8 +317,8 @@ func (g *group) olderEpoch(by Committer) *epochMember {
 }
 
 // hasHad says whether a member has had a partition since an epoch.
-func (e *modernGroup) hasHad(m *epochMember, t *Topics, tp fsm.TP, epoch int32) bool {
-	tp, read := e.kind.assignedAs(t, tp)
+func (g *modernGroup) hasHad(m *epochMember, t *Topics, tp fsm.TP, epoch int32) bool {
+	tp, read := g.kind.assignedAs(t, tp)
 	since, has := m.Holds(tp)
 	return read && has && since <= epoch
 }

@@ -9,9 +9,9 @@ import (
 
 // reconcile moves a member towards its target, and notes in which epoch it got each
 // partition.
-func (e *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+func (g *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	before := *m
-	e.moveMember(m, target, topics, changed, owned)
+	g.moveMember(m, target, topics, changed, owned)
 	m.SinceEpoch = nil
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		epoch, had := before.Holds(tp)
@@ -25,8 +25,8 @@ func (e *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *
 // moveMember moves a member towards its target. First the member gives up partitions that
 // it shall not keep; until then it stays in its epoch. Then it gets those that no other
 // member has. owned is what the member reports; nil if it reports nothing.
-func (e *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
-	reads := func(tp fsm.TP) bool { return e.kind.reads(topics, m, tp) }
+func (g *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+	reads := func(tp fsm.TP) bool { return g.kind.reads(topics, m, tp) }
 	released := func(partitions []fsm.TP) bool {
 		return len(partitions) == 0 || owned != nil && !overlap(owned, partitions)
 	}
@@ -46,7 +46,7 @@ func (e *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics 
 		m.Assigned, m.Revoking = kept, lost
 		return
 	}
-	free := filter(without(wanted, kept), func(tp fsm.TP) bool { return e.isFree(m, tp) })
+	free := filter(without(wanted, kept), func(tp fsm.TP) bool { return g.isFree(m, tp) })
 	m.Assigned, m.Revoking = union(kept, free), nil
 	m.Waits = len(m.Assigned) < len(wanted)
 	if m.Epoch != target {

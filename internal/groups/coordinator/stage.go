@@ -71,8 +71,8 @@ func (c *Coordinator) mayStage(g *group, by Committer, offsets []consumers.Offse
 
 // mayStage accepts an older epoch if the member has owned all the partitions since. It returns ILLEGAL_GENERATION because
 // producers do not know STALE_MEMBER_EPOCH.
-func (e *modernGroup) mayStage(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
-	m := e.members[by.MemberID]
+func (g *modernGroup) mayStage(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
+	m := g.members[by.MemberID]
 	switch {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
@@ -82,7 +82,7 @@ func (e *modernGroup) mayStage(t *Topics, by Committer, offsets []consumers.Offs
 		return kerr.IllegalGeneration.Code
 	}
 	for i := range offsets {
-		if !e.hasHad(m, t, offsets[i].TP, by.Generation) {
+		if !g.hasHad(m, t, offsets[i].TP, by.Generation) {
 			return kerr.IllegalGeneration.Code
 		}
 	}

@@ -186,7 +186,7 @@ func (t *Takeover) runningPods(ctx context.Context, selector labels) ([]pod, err
 
 var errNotSingle = errors.New("only a cluster of one broker can be taken over")
 
-func (s *inventory) askBroker(ctx context.Context, bc broker.Config) (err error) {
+func (inv *inventory) askBroker(ctx context.Context, bc broker.Config) (err error) {
 	admin := broker.NewAdmin(bc)
 	defer func() { err = errors.Join(err, admin.Close()) }()
 	nodes, err := admin.Nodes(ctx)
@@ -197,17 +197,17 @@ func (s *inventory) askBroker(ctx context.Context, bc broker.Config) (err error)
 		return fmt.Errorf("%w: it has %d; move all partitions to one, and remove the others", errNotSingle, len(nodes))
 	}
 	id := slices.Collect(maps.Keys(nodes))[0]
-	if s.settings, err = admin.Settings(ctx, id); err != nil {
+	if inv.settings, err = admin.Settings(ctx, id); err != nil {
 		return err
 	}
-	if s.builtIn, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDefaultConfig); err != nil {
+	if inv.builtIn, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDefaultConfig); err != nil {
 		return err
 	}
-	if s.hidden, err = admin.HiddenSettings(ctx, id); err != nil {
+	if inv.hidden, err = admin.HiddenSettings(ctx, id); err != nil {
 		return err
 	}
-	s.users, _ = admin.Users(ctx) // a broker before 2.7 cannot list them, and the doctor says so
-	s.clusterID, err = admin.ClusterID(ctx)
+	inv.users, _ = admin.Users(ctx) // a broker before 2.7 cannot list them, and the doctor says so
+	inv.clusterID, err = admin.ClusterID(ctx)
 	return err
 }
 

@@ -53,24 +53,24 @@ func ofSASL(key string) bool {
 }
 
 // set returns the broker's explicitly configured settings.
-func (s *inventory) set() kafkaconf.Properties {
-	set := maps.Clone(s.settings)
+func (inv *inventory) set() kafkaconf.Properties {
+	set := maps.Clone(inv.settings)
 	maps.DeleteFunc(set, func(key, _ string) bool {
-		_, builtIn := s.builtIn[key]
+		_, builtIn := inv.builtIn[key]
 		return builtIn && key != "log."+kafkaconfig.TimestampDifferenceMaxMs // Kafka 4 has another default
 	})
 	return set
 }
 
-func (s *inventory) oldSettings(clients *kafkaconf.Listener, login bool) oldSettings {
-	set := kafkaconf.Properties(brokersettings.ForKafka4(s.set()))
-	for _, key := range s.hidden {
+func (inv *inventory) oldSettings(clients *kafkaconf.Listener, login bool) oldSettings {
+	set := kafkaconf.Properties(brokersettings.ForKafka4(inv.set()))
+	for _, key := range inv.hidden {
 		if key != "sasl.jaas.config" { // a broker reads it only with a listener's prefix
 			set[key] = hidden
 		}
 	}
 	old := oldSettings{Set: set.Of(clients.Name), Defaults: kafkaconf.Properties{}, SASL: configs.Authenticated(clients.Protocol), Login: login}
-	maps.Copy(old.Defaults, s.builtIn)
+	maps.Copy(old.Defaults, inv.builtIn)
 	for _, all := range []kafkaconf.Properties{old.Set, old.Defaults} {
 		maps.DeleteFunc(all, func(key, _ string) bool {
 			return !old.shares(key) && !slices.Contains(brokersettings.Translated(), key)

@@ -196,31 +196,31 @@ func copied(ctx context.Context, client *admin.Client, addr string, id int32) *m
 // does not jump back when the next node starts.
 type copyProgress map[int32]int
 
-func (f copyProgress) note(nodes []Node, members []status.Member) {
+func (p copyProgress) note(nodes []Node, members []status.Member) {
 	for _, n := range nodes {
-		percent, isNew := f[n.ID]
+		percent, isNew := p[n.ID]
 		if m := find(members, n.ID); !n.Witness && (m == nil || m.State != stateMember) {
-			f[n.ID] = percent
+			p[n.ID] = percent
 		} else if isNew {
-			f[n.ID] = 100
+			p[n.ID] = 100
 		}
 	}
 }
 
 // timeLeft returns the estimated rest of a node's copy, and names the nodes that have yet to start theirs.
-func (f copyProgress) timeLeft(id int32, c *monitor.CopyReport) string {
+func (p copyProgress) timeLeft(id int32, c *monitor.CopyReport) string {
 	left := c.TimeLeft()
-	for _, next := range slices.Sorted(maps.Keys(f)) {
-		if next != id && f[next] == 0 {
+	for _, next := range slices.Sorted(maps.Keys(p)) {
+		if next != id && p[next] == 0 {
 			left += fmt.Sprintf(", then node %d copies too", next)
 		}
 	}
 	return left
 }
 
-func (f copyProgress) percent() (sum int) {
-	for _, percent := range f {
+func (p copyProgress) percent() (sum int) {
+	for _, percent := range p {
 		sum += percent
 	}
-	return sum / max(1, len(f))
+	return sum / max(1, len(p))
 }

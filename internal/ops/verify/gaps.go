@@ -17,15 +17,15 @@ type gaps struct {
 }
 
 // note merges a node's report, and returns whether it had new information.
-func (h *gaps) note(node int32, i *admin.PartitionInfo) (news bool) {
-	news = i.Compacted && !h.some
-	h.some, h.noLongerCompacted = h.some || i.Compacted, h.noLongerCompacted || i.NoLongerCompacted
-	if i.Compacted && !i.OnlyLost && !slices.Contains(h.anywhere, node) {
-		h.anywhere, news = append(h.anywhere, node), true
+func (g *gaps) note(node int32, i *admin.PartitionInfo) (news bool) {
+	news = i.Compacted && !g.some
+	g.some, g.noLongerCompacted = g.some || i.Compacted, g.noLongerCompacted || i.NoLongerCompacted
+	if i.Compacted && !i.OnlyLost && !slices.Contains(g.anywhere, node) {
+		g.anywhere, news = append(g.anywhere, node), true
 	}
 	for _, l := range i.Lost {
-		if !slices.Contains(h.lost, l) {
-			h.lost, news = append(h.lost, l), true
+		if !slices.Contains(g.lost, l) {
+			g.lost, news = append(g.lost, l), true
 		}
 	}
 	return news
@@ -33,16 +33,16 @@ func (h *gaps) note(node int32, i *admin.PartitionInfo) (news bool) {
 
 // tolerateMissing reports whether compaction can explain a record that only some replicas have, and counts it if so. All nodes
 // must report compaction, because every node learns that a topic is compacted.
-func (h *gaps) tolerateMissing(all []*reading) bool {
-	if slices.ContainsFunc(all, func(r *reading) bool { return !slices.Contains(h.anywhere, r.node) }) {
+func (g *gaps) tolerateMissing(all []*reading) bool {
+	if slices.ContainsFunc(all, func(r *reading) bool { return !slices.Contains(g.anywhere, r.node) }) {
 		return false
 	}
-	h.tolerated++
+	g.tolerated++
 	return true
 }
 
 // uneven reports whether a topic that is not compacted now has records that only some brokers have.
-func (h *gaps) uneven() bool { return h.noLongerCompacted && h.tolerated > 0 }
+func (g *gaps) uneven() bool { return g.noLongerCompacted && g.tolerated > 0 }
 
 // noteTolerated reports the missing records that were tolerated in a formerly compacted topic. Their cause is unknown.
 func (p *Partition) noteTolerated() {

@@ -127,25 +127,25 @@ type merger struct {
 
 var mergers = sync.Pool{New: func() any { return new(merger) }}
 
-func (w *merger) release() {
-	w.mem = w.mem[:0]
-	mergers.Put(w)
+func (mg *merger) release() {
+	mg.mem = mg.mem[:0]
+	mergers.Put(mg)
 }
 
 // command returns a merged batch's command. A single batch is passed through unchanged.
-func (w *merger) command(tp fsm.TP, m *mergedBatch) (cmd fsm.Command, err error) {
+func (mg *merger) command(tp fsm.TP, m *mergedBatch) (cmd fsm.Command, err error) {
 	if b := m.batches[0]; b.Transaction != nil {
 		return fsm.AppendInTransactionCommand(tp, *b.Transaction, b.Batch), nil
 	}
 	if len(m.batches) == 1 {
 		return fsm.AppendCommand(tp, m.batches[0].Batch), nil
 	}
-	w.parts = w.parts[:0]
+	mg.parts = mg.parts[:0]
 	for _, b := range m.batches {
-		w.parts = append(w.parts, &b.Part)
+		mg.parts = append(mg.parts, &b.Part)
 	}
-	defer clear(w.parts)
-	cmd, w.mem, err = fsm.MergedCommand(w.mem, tp, w.parts)
+	defer clear(mg.parts)
+	cmd, mg.mem, err = fsm.MergedCommand(mg.mem, tp, mg.parts)
 	failpoint.Hit(failpoint.MergeAfter)
 	return cmd, err
 }

@@ -47,42 +47,42 @@ type outcomeWaiter struct {
 
 // beginProposal must be called before an entry is given to Raft. Its index is then above every
 // entry applied so far. endProposal must be called when its outcome is no longer needed.
-func (t *Outcomes) beginProposal() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.inFlight++
+func (o *Outcomes) beginProposal() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.inFlight++
 }
 
-func (t *Outcomes) endProposal() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.inFlight--
-	if t.inFlight == 0 {
-		t.recent, t.resultCount = nil, 0
+func (o *Outcomes) endProposal() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.inFlight--
+	if o.inFlight == 0 {
+		o.recent, o.resultCount = nil, 0
 	}
 }
 
 // outcomeOf returns a channel that receives the outcome of an entry, and a function that gives
 // up. Call it between beginProposal and endProposal.
-func (t *Outcomes) outcomeOf(index, term uint64) (<-chan entryOutcome, func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (o *Outcomes) outcomeOf(index, term uint64) (<-chan entryOutcome, func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	ch := make(chan entryOutcome, 1)
-	for _, a := range t.recent {
+	for _, a := range o.recent {
 		if a.index == index {
 			ch <- a.outcomeIn(term)
 			return ch, func() {}
 		}
 	}
 	switch {
-	case index <= t.unknownUpTo:
+	case index <= o.unknownUpTo:
 		ch <- entryOutcome{err: ErrUnknownOutcome}
-	case index <= t.lastIndex:
+	case index <= o.lastIndex:
 		ch <- entryOutcome{err: ErrNotLeader} // the entry there has no commands
 	default:
-		t.waiting = append(t.waiting, outcomeWaiter{index, term, ch})
+		o.waiting = append(o.waiting, outcomeWaiter{index, term, ch})
 	}
-	return ch, func() { t.forget(ch) }
+	return ch, func() { o.forget(ch) }
 }
 
 // weight is the entry's memory, counted in results.
@@ -102,28 +102,28 @@ func (a appliedEntry) outcomeIn(term uint64) entryOutcome {
 	return entryOutcome{results: a.results}
 }
 
-func (t *Outcomes) forget(ch chan<- entryOutcome) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.waiting = slices.DeleteFunc(t.waiting, func(w outcomeWaiter) bool { return w.deliver == ch })
+func (o *Outcomes) forget(ch chan<- entryOutcome) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.waiting = slices.DeleteFunc(o.waiting, func(w outcomeWaiter) bool { return w.deliver == ch })
 }
 
 // NoteApplied is called by Raft's FSM goroutine for every entry with commands.
-func (t *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
+func (o *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
 	a := appliedEntry{index, term, results}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.lastIndex = a.index
-	if t.inFlight > 0 {
-		t.recent = append(t.recent, a)
-		t.resultCount += a.weight()
-		for t.resultCount > recentResults && len(t.recent) > 1 {
-			t.unknownUpTo = t.recent[0].index
-			t.resultCount -= t.recent[0].weight()
-			t.recent = t.recent[1:]
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.lastIndex = a.index
+	if o.inFlight > 0 {
+		o.recent = append(o.recent, a)
+		o.resultCount += a.weight()
+		for o.resultCount > recentResults && len(o.recent) > 1 {
+			o.unknownUpTo = o.recent[0].index
+			o.resultCount -= o.recent[0].weight()
+			o.recent = o.recent[1:]
 		}
 	}
-	t.deliverUpTo(a.index, func(w outcomeWaiter) entryOutcome {
+	o.deliverUpTo(a.index, func(w outcomeWaiter) entryOutcome {
 		if w.index < a.index {
 			return entryOutcome{err: ErrNotLeader} // an entry without commands took its place
 		}
@@ -132,24 +132,24 @@ func (t *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
 }
 
 // NoteRestored is called for a leader's snapshot. The outcomes of the entries that it replaces become unknown.
-func (t *Outcomes) NoteRestored(index uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.lastIndex, t.unknownUpTo = max(t.lastIndex, index), max(t.unknownUpTo, index)
-	t.deliverUpTo(index, func(outcomeWaiter) entryOutcome { return entryOutcome{err: ErrUnknownOutcome} })
+func (o *Outcomes) NoteRestored(index uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.lastIndex, o.unknownUpTo = max(o.lastIndex, index), max(o.unknownUpTo, index)
+	o.deliverUpTo(index, func(outcomeWaiter) entryOutcome { return entryOutcome{err: ErrUnknownOutcome} })
 }
 
-// deliverUpTo delivers the outcomes of the entries up to index. Called with t.mu held.
-func (t *Outcomes) deliverUpTo(index uint64, say func(outcomeWaiter) entryOutcome) {
+// deliverUpTo delivers the outcomes of the entries up to index. Called with o.mu held.
+func (o *Outcomes) deliverUpTo(index uint64, say func(outcomeWaiter) entryOutcome) {
 	var left []outcomeWaiter
-	for _, w := range t.waiting {
+	for _, w := range o.waiting {
 		if w.index > index {
 			left = append(left, w)
 			continue
 		}
 		w.deliver <- say(w)
 	}
-	t.waiting = left
+	o.waiting = left
 }
 
 // deliver reports the outcome to the proposals that have none yet.

@@ -46,14 +46,14 @@ type electionPoll struct {
 }
 
 // before reports whether s is a better candidate than o. On a tie a witness loses: it has no broker to serve clients.
-func (s electionPoll) before(o electionPoll) bool {
-	if newer := cmp.Or(cmp.Compare(s.LastTerm, o.LastTerm), cmp.Compare(s.LastIndex, o.LastIndex)); newer != 0 {
+func (p electionPoll) before(o electionPoll) bool {
+	if newer := cmp.Or(cmp.Compare(p.LastTerm, o.LastTerm), cmp.Compare(p.LastIndex, o.LastIndex)); newer != 0 {
 		return newer > 0
 	}
-	if s.Witness != o.Witness {
+	if p.Witness != o.Witness {
 		return o.Witness
 	}
-	return s.Node < o.Node
+	return p.Node < o.Node
 }
 
 // handleLeaderGone serves transport.MethodLeaderGone.

@@ -207,8 +207,8 @@ func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, p
 }
 
 // newerThan reports whether a response is from a newer catalog than another one.
-func (a *joinResponse) newerThan(other *joinResponse) bool {
-	return cmp.Or(cmp.Compare(a.Recovery, other.Recovery), cmp.Compare(a.Catalog, other.Catalog)) > 0
+func (r *joinResponse) newerThan(other *joinResponse) bool {
+	return cmp.Or(cmp.Compare(r.Recovery, other.Recovery), cmp.Compare(r.Catalog, other.Catalog)) > 0
 }
 
 // askAll asks all peers at once and returns the responses, by node.

@@ -26,7 +26,7 @@ type rejection struct {
 	seen time.Time
 }
 
-func (s rejection) expired() bool { return time.Since(s.seen) >= rejectionTimeout }
+func (r rejection) expired() bool { return time.Since(r.seen) >= rejectionTimeout }
 
 // RejectedPeers returns the peers that get no Raft stream, with the reason.
 func (n *Node) RejectedPeers() map[int32]string {
@@ -42,14 +42,14 @@ func (n *Node) RejectedPeers() map[int32]string {
 }
 
 // note lists a peer as rejected, or unlists it if err is nil. A peer that merely has not registered yet is not listed.
-func (s *rejectedPeers) note(id int32, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (p *rejectedPeers) note(id int32, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	switch {
 	case err == nil:
-		delete(s.seen, id)
+		delete(p.seen, id)
 	case !errors.Is(err, errNotRegistered):
-		s.seen[id] = rejection{err.Error(), time.Now()}
+		p.seen[id] = rejection{err.Error(), time.Now()}
 	}
 }
 
@@ -68,10 +68,10 @@ func (n *Node) KeepOut(id int32, why string) {
 }
 
 // keepOutReason returns why KeepOut refuses a peer, nil if it does not.
-func (s *rejectedPeers) keepOutReason(id int32) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k, ok := s.keptOut[id]; ok && !k.expired() {
+func (p *rejectedPeers) keepOutReason(id int32) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if k, ok := p.keptOut[id]; ok && !k.expired() {
 		return errors.New(k.why)
 	}
 	return nil
@@ -90,10 +90,10 @@ func (n *Node) Tell(id int32, message string) {
 }
 
 // message returns what Tell has for a peer, nil if nothing.
-func (s *rejectedPeers) message(id int32) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m, ok := s.messages[id]; ok && time.Since(m.seen) < tellFor {
+func (p *rejectedPeers) message(id int32) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m, ok := p.messages[id]; ok && time.Since(m.seen) < tellFor {
 		return errors.New(m.why)
 	}
 	return nil

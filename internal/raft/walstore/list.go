@@ -48,34 +48,34 @@ func openList(f *filer) (segmentList, error) {
 	return segmentList{file, &f.rotation}, err
 }
 
-func (m segmentList) get(key string, to any) error {
-	raw, err := m.Get(metadb.MetaBucket, []byte(key))
+func (l segmentList) get(key string, to any) error {
+	raw, err := l.Get(metadb.MetaBucket, []byte(key))
 	if err != nil || raw == nil {
 		return err
 	}
 	if err := json.Unmarshal(raw, to); err != nil {
-		return fmt.Errorf("%s: %w: %w", m.Path(), err, ErrDamaged)
+		return fmt.Errorf("%s: %w: %w", l.Path(), err, ErrDamaged)
 	}
 	return nil
 }
 
-func (m segmentList) put(key string, value any) error {
+func (l segmentList) put(key string, value any) error {
 	raw, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
-	return m.Update(func(tx *boltfile.Tx) error { return tx.Put(metadb.MetaBucket, []byte(key), raw) })
+	return l.Update(func(tx *boltfile.Tx) error { return tx.Put(metadb.MetaBucket, []byte(key), raw) })
 }
 
 // Load implements types.MetaStore.
-func (m segmentList) Load(string) (s types.PersistentState, err error) {
-	err = m.get(metadb.MetaKey, &s)
+func (l segmentList) Load(string) (s types.PersistentState, err error) {
+	err = l.get(metadb.MetaKey, &s)
 	return s, err
 }
 
 // CommitState implements types.MetaStore.
-func (m segmentList) CommitState(s types.PersistentState) error {
-	return m.rotation.remember(m.put(metadb.MetaKey, s))
+func (l segmentList) CommitState(s types.PersistentState) error {
+	return l.rotation.remember(l.put(metadb.MetaKey, s))
 }
 
 // GetStable implements types.MetaStore. Term and vote are kept elsewhere.
@@ -85,19 +85,19 @@ func (segmentList) GetStable([]byte) ([]byte, error) { return nil, errors.ErrUns
 func (segmentList) SetStable(_, _ []byte) error { return errors.ErrUnsupported }
 
 // noteNewest records that a segment's file exists. Call it after syncing the file, and before appending to it.
-func (m segmentList) noteNewest(dir string, info types.SegmentInfo) error {
+func (l segmentList) noteNewest(dir string, info types.SegmentInfo) error {
 	file, err := os.Stat(filepath.Join(dir, segment.FileName(info)))
 	if err != nil {
 		return err
 	}
-	return m.put(newestKey, newest{info.ID, min(file.Size(), int64(info.SizeLimit))})
+	return l.put(newestKey, newest{info.ID, min(file.Size(), int64(info.SizeLimit))})
 }
 
 // checkNewest returns an error if the file of the newest segment is gone or was cut. noted is false
 // if a crash or an older build left no note of it.
-func (m segmentList) checkNewest(dir string, info types.SegmentInfo) (noted bool, err error) {
+func (l segmentList) checkNewest(dir string, info types.SegmentInfo) (noted bool, err error) {
 	var was *newest
-	if err := m.get(newestKey, &was); err != nil || was == nil || was.ID != info.ID {
+	if err := l.get(newestKey, &was); err != nil || was == nil || was.ID != info.ID {
 		return false, err
 	}
 	path := filepath.Join(dir, segment.FileName(info))

@@ -57,24 +57,24 @@ func (a *Applier) BatchStatus(b Batch, voteFor int32) string {
 // batchReporter tells other nodes whether a lane's broker has a refused batch. The lane's mu is held.
 type batchReporter struct{ *lane }
 
-func (l batchReporter) batchStatus(b Batch, voteFor int32) string {
+func (r batchReporter) batchStatus(b Batch, voteFor int32) string {
 	switch {
-	case l.quarantine.pending != "" || l.shown.state == StateClosed:
+	case r.quarantine.pending != "" || r.shown.state == StateClosed:
 		return BatchUnknown
-	case slices.ContainsFunc(l.history.truncations, b.truncatedBy):
+	case slices.ContainsFunc(r.history.truncations, b.truncatedBy):
 		return BatchUnknown // the asking node has not read the truncation yet
-	case l.shown.state.quarantined():
-		if l.quarantine.index == 0 || b.Index <= l.quarantine.index || !l.addVote(b, voteFor, true) {
+	case r.shown.state.quarantined():
+		if r.quarantine.index == 0 || b.Index <= r.quarantine.index || !r.addVote(b, voteFor, true) {
 			return BatchUnknown
 		}
 		return BatchMissing
-	case l.progress.acked > b.Offset:
+	case r.progress.acked > b.Offset:
 		return BatchPresent
-	case l.progress.maxAcked > b.Offset:
+	case r.progress.maxAcked > b.Offset:
 		return BatchUnknown // the broker lost a batch that a client may have seen
-	case l.refusal.current != nil && b.matches(l.refusal.current) && l.addVote(b, voteFor, true):
+	case r.refusal.current != nil && b.matches(r.refusal.current) && r.addVote(b, voteFor, true):
 		return BatchRefused
-	case l.neverHad(b) && l.addVote(b, voteFor, false):
+	case r.neverHad(b) && r.addVote(b, voteFor, false):
 		return BatchMissing
 	}
 	return BatchUnknown
@@ -84,32 +84,32 @@ func (l batchReporter) batchStatus(b Batch, voteFor int32) string {
 // leader's snapshot replaced the batch's entry, and the batch has not been copied from a peer since; or the broker refused the
 // batch and has not accepted it since. In both cases no client got an acknowledgement from this node or read the batch here. The
 // lane must have compared the broker's log end, and no copy may have reached the batch.
-func (l batchReporter) neverHad(b Batch) bool {
-	return l.progress.compared && l.copying.target > b.Offset && l.progress.maxQueued <= b.Offset &&
-		(b.Index > l.copying.completeIndex && l.f.log.Never(b.Index) || l.refusal.saved != nil && l.refusal.saved.Batch == b)
+func (r batchReporter) neverHad(b Batch) bool {
+	return r.progress.compared && r.copying.target > b.Offset && r.progress.maxQueued <= b.Offset &&
+		(b.Index > r.copying.completeIndex && r.f.log.Never(b.Index) || r.refusal.saved != nil && r.refusal.saved.Batch == b)
 }
 
 // rememberedRefusal returns the batch that the broker refused before a restart and still lacks, nil if there is none.
 // All Raft logs may begin after that batch. Then no broker refuses it again, and only the stored refusal leads to its
 // truncation.
-func (l batchReporter) rememberedRefusal() *Refusal {
-	t := l.refusal.saved
-	if t == nil || t.Details == nil || slices.ContainsFunc(l.history.truncations, t.truncatedBy) || !l.neverHad(t.Batch) {
+func (r batchReporter) rememberedRefusal() *Refusal {
+	t := r.refusal.saved
+	if t == nil || t.Details == nil || slices.ContainsFunc(r.history.truncations, t.truncatedBy) || !r.neverHad(t.Batch) {
 		return nil
 	}
-	return &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
-		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.shown.since}
+	return &Refusal{Group: r.f.id, TP: r.tp, Topic: r.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
+		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.shown.since}
 }
 
 // addVote grants node to (0: nobody) a truncation vote. It reports false if an append is in progress.
-func (l batchReporter) addVote(b Batch, to int32, pauses bool) bool {
+func (r batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true
 	}
-	if pauses && l.requests.cancelAttempt != nil {
+	if pauses && r.requests.cancelAttempt != nil {
 		return false
 	}
-	l.refusal.votes.Add(to, b.Offset, b.Index, pauses)
+	r.refusal.votes.Add(to, b.Offset, b.Index, pauses)
 	return true
 }
 

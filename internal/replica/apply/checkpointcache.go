@@ -38,10 +38,10 @@ func (f *feeder) checkpoint() (*fsm.Group, error) {
 }
 
 // raiseCheckpointIndex never lowers the index: a leader's snapshot may be newer than this node's own checkpoint.
-func (b *checkpointCache) raiseCheckpointIndex(index uint64) {
+func (c *checkpointCache) raiseCheckpointIndex(index uint64) {
 	for {
-		old := b.checkpointIndex.Load()
-		if old >= index || b.checkpointIndex.CompareAndSwap(old, index) {
+		old := c.checkpointIndex.Load()
+		if old >= index || c.checkpointIndex.CompareAndSwap(old, index) {
 			return
 		}
 	}

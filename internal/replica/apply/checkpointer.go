@@ -67,37 +67,37 @@ type checkpointer struct {
 }
 
 // addBytes notes n more bytes of entries, and reports whether a pending checkpoint is due.
-func (h *checkpointer) addBytes(n int) bool {
-	h.pendingMu.Lock()
-	defer h.pendingMu.Unlock()
-	h.newBytes += int64(n)
-	return h.newBytes >= max(h.spacing, stateFactor*h.newestSize)
+func (c *checkpointer) addBytes(n int) bool {
+	c.pendingMu.Lock()
+	defer c.pendingMu.Unlock()
+	c.newBytes += int64(n)
+	return c.newBytes >= max(c.spacing, stateFactor*c.newestSize)
 }
 
 // needsPending reports whether a log over its limit needs another pending checkpoint: there is none, or many entries came after
 // the newest. More frequent ones would only displace each other. With fewer, the log would stay over its limit after the newest
 // becomes durable.
-func (h *checkpointer) needsPending(limit int64) bool {
-	h.pendingMu.Lock()
-	defer h.pendingMu.Unlock()
-	last := len(h.pending) - 1
-	none := last < 0 || h.pending[last].state == nil
-	return h.newBytes > 0 && (none || h.newBytes >= max(limit/limitShare, min(stateFactor*h.newestSize, limit/2)))
+func (c *checkpointer) needsPending(limit int64) bool {
+	c.pendingMu.Lock()
+	defer c.pendingMu.Unlock()
+	last := len(c.pending) - 1
+	none := last < 0 || c.pending[last].state == nil
+	return c.newBytes > 0 && (none || c.newBytes >= max(limit/limitShare, min(stateFactor*c.newestSize, limit/2)))
 }
 
 // hasNewEntries reports whether an entry was applied after the newest pending checkpoint.
-func (h *checkpointer) hasNewEntries() bool {
-	h.pendingMu.Lock()
-	defer h.pendingMu.Unlock()
-	return h.newBytes > 0
+func (c *checkpointer) hasNewEntries() bool {
+	c.pendingMu.Lock()
+	defer c.pendingMu.Unlock()
+	return c.newBytes > 0
 }
 
 // restart drops the pending checkpoints after loading a checkpoint at index, whose batches the broker may lack.
-func (h *checkpointer) restart(index uint64, spacing int64) {
-	h.pendingMu.Lock()
-	defer h.pendingMu.Unlock()
-	h.pending = []*pendingCheckpoint{{index: index}}
-	h.spacing, h.newBytes, h.durable = spacing, 0, 0
+func (c *checkpointer) restart(index uint64, spacing int64) {
+	c.pendingMu.Lock()
+	defer c.pendingMu.Unlock()
+	c.pending = []*pendingCheckpoint{{index: index}}
+	c.spacing, c.newBytes, c.durable = spacing, 0, 0
 }
 
 // markIncomplete resets the durable index to unknown, because the broker lacks batches below the checkpoint.
@@ -135,18 +135,18 @@ func (f *feeder) addPending() {
 // oldest becomes applied first. If it were dropped each time, a slow broker would never reach
 // one. The checkpoint itself, which is first while it is not durable, does not count. pendingMu
 // is held.
-func (h *checkpointer) thin() {
+func (c *checkpointer) thin() {
 	first := 0
-	if h.pending[0].state == nil {
+	if c.pending[0].state == nil {
 		first = 1
 	}
-	kept := slices.Clone(h.pending[:first+1])
-	for i := first + 1; i < len(h.pending); i++ {
-		if (len(h.pending)-i)%2 == 1 {
-			kept = append(kept, h.pending[i])
+	kept := slices.Clone(c.pending[:first+1])
+	for i := first + 1; i < len(c.pending); i++ {
+		if (len(c.pending)-i)%2 == 1 {
+			kept = append(kept, c.pending[i])
 		}
 	}
-	h.pending = kept
+	c.pending = kept
 }
 
 // markApplied marks the pending checkpoints whose batches the broker has, and reports whether there are any.

@@ -6,8 +6,8 @@ import "time"
 const largeStateBytes = 2 << 20
 
 // pendingLimit returns how many pending checkpoints may be kept. pendingMu is held.
-func (h *checkpointer) pendingLimit() int {
-	if h.newestSize >= largeStateBytes {
+func (c *checkpointer) pendingLimit() int {
+	if c.newestSize >= largeStateBytes {
 		return 3
 	}
 	return maxPending
@@ -15,8 +15,8 @@ func (h *checkpointer) pendingLimit() int {
 
 // idleFactor stretches the time between two pending checkpoints, so that encoding a large state takes no more of the CPU.
 // It has a bound, because some operations wait for a checkpoint.
-func (h *checkpointer) idleFactor() time.Duration {
-	h.pendingMu.Lock()
-	defer h.pendingMu.Unlock()
-	return time.Duration(min(1+h.newestSize/largeStateBytes, 6))
+func (c *checkpointer) idleFactor() time.Duration {
+	c.pendingMu.Lock()
+	defer c.pendingMu.Unlock()
+	return time.Duration(min(1+c.newestSize/largeStateBytes, 6))
 }

@@ -32,8 +32,8 @@ type groupLinger struct {
 }
 
 // hurry sends all lingering batches now.
-func (r *groupLinger) hurry() {
-	if s := r.session.Load(); s != nil {
+func (l *groupLinger) hurry() {
+	if s := l.session.Load(); s != nil {
 		(*s).Hurry()
 	}
 }

@@ -25,9 +25,9 @@ type appendError struct {
 	ofTransaction bool
 }
 
-func (r *appendError) Error() string {
-	s := fmt.Sprintf("the broker refused an append with error %d %s", r.code, r.message)
-	if r.ofTransaction && broker.Verifies(r.code) {
+func (e *appendError) Error() string {
+	s := fmt.Sprintf("the broker refused an append with error %d %s", e.code, e.message)
+	if e.ofTransaction && broker.Verifies(e.code) {
 		s += "; it seems to verify transactions, and the node turns that off: if this stays, run lockstep doctor on this node"
 	}
 	return s
@@ -39,8 +39,8 @@ func (r *appendError) Error() string {
 const maxUnexplained = 10
 
 // permanent reports whether the batch or the topic's settings are the cause, so that a retry would fail too.
-func (r *appendError) permanent() bool {
-	switch r.code {
+func (e *appendError) permanent() bool {
+	switch e.code {
 	case kerr.CorruptMessage.Code, kerr.MessageTooLarge.Code, kerr.InvalidTopicException.Code,
 		kerr.RecordListTooLarge.Code, kerr.InvalidTimestamp.Code, kerr.UnsupportedForMessageFormat.Code,
 		kerr.UnsupportedCompressionType.Code, kerr.InvalidRecord.Code:
@@ -49,11 +49,11 @@ func (r *appendError) permanent() bool {
 	return false
 }
 
-func (r *appendError) unexplained() bool { return r.code == kerr.UnknownServerError.Code }
+func (e *appendError) unexplained() bool { return e.code == kerr.UnknownServerError.Code }
 
-func (r *appendError) badSequence() bool {
-	return r.code == kerr.OutOfOrderSequenceNumber.Code || r.code == kerr.DuplicateSequenceNumber.Code ||
-		r.code == kerr.InvalidProducerEpoch.Code
+func (e *appendError) badSequence() bool {
+	return e.code == kerr.OutOfOrderSequenceNumber.Code || e.code == kerr.DuplicateSequenceNumber.Code ||
+		e.code == kerr.InvalidProducerEpoch.Code
 }
 
 // failureStreak counts consecutive UNKNOWN_SERVER_ERROR responses for one batch.

@@ -197,60 +197,60 @@ type partitionScan struct {
 const maxAdoptedBatch = 30 << 20
 
 // take validates and hashes the next batch. It returns why the batch cannot be adopted, empty if it can.
-func (r *partitionScan) take(raw []byte) string {
+func (s *partitionScan) take(raw []byte) string {
 	b, _, err := kafkawire.ParseBatch(raw)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", r.pos, err)
+		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", s.pos, err)
 	case !b.ChecksumOK():
 		return fmt.Sprintf("is damaged at offset %d: the batch does not have its checksum", b.BaseOffset())
 	case b.IsControl() && b.Count() > 0 && partlog.Of(b).Outcome == partlog.Undecided:
 		return fmt.Sprintf("has a control batch at offset %d that is no transaction's marker", b.BaseOffset())
 	case len(b) > maxAdoptedBatch:
 		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
-	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
-		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), r.p.End)
-	case !r.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
-		return fmt.Sprintf("has an offset gap at offset %d, though it is not compacted", r.pos)
+	case partlog.LastOffset(b) >= s.p.End || b.LastOffsetDelta() < 0:
+		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), s.p.End)
+	case !s.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != s.pos && s.bytes+s.spacing > 0 || b.BaseOffset() > s.pos):
+		return fmt.Sprintf("has an offset gap at offset %d, though it is not compacted", s.pos)
 	}
-	if !r.compacted && r.spacing == 0 { // the first batch
-		r.spacing = fsm.HashPointBytes
-		if b.BaseOffset() == r.p.Start && r.p.Start > 0 {
-			r.addHashPoint()
+	if !s.compacted && s.spacing == 0 { // the first batch
+		s.spacing = fsm.HashPointBytes
+		if b.BaseOffset() == s.p.Start && s.p.Start > 0 {
+			s.addHashPoint()
 		}
 	}
-	r.addMark(b)
-	r.total, r.batches, r.records = r.total+int64(len(b)), r.batches+1, r.records+min(int64(b.Count()), partlog.LastOffset(b)+1-r.p.Start)
-	r.senders.note(b)
-	r.noteKind(b)
-	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
+	s.addMark(b)
+	s.total, s.batches, s.records = s.total+int64(len(b)), s.batches+1, s.records+min(int64(b.Count()), partlog.LastOffset(b)+1-s.p.Start)
+	s.senders.note(b)
+	s.noteKind(b)
+	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(s.topic, s.p.End, raw)) // it was parsed above
 	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a copy re-batches transactional records
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
 	}
 	it := partlog.Of(b)
-	after := partlog.Position{Offset: r.pos, Hash: r.p.Hash}.Advance(it)
-	r.pos, r.p.Hash, r.bytes = after.Offset, after.Hash, r.bytes+int64(it.Length)
-	r.p.Last = partlog.Header{}
-	if r.pos == r.p.End && partlog.IsComplete(b) {
-		r.p.Last = it.Header
+	after := partlog.Position{Offset: s.pos, Hash: s.p.Hash}.Advance(it)
+	s.pos, s.p.Hash, s.bytes = after.Offset, after.Hash, s.bytes+int64(it.Length)
+	s.p.Last = partlog.Header{}
+	if s.pos == s.p.End && partlog.IsComplete(b) {
+		s.p.Last = it.Header
 	}
-	if !r.compacted && r.bytes >= r.spacing {
-		r.addHashPoint()
+	if !s.compacted && s.bytes >= s.spacing {
+		s.addHashPoint()
 	}
 	return ""
 }
 
 // noteKind notes what a batch means for the adoption of its whole topic.
-func (r *partitionScan) noteKind(b kafkawire.Batch) {
+func (s *partitionScan) noteKind(b kafkawire.Batch) {
 	end := partlog.LastOffset(b) + 1
-	if partlog.NeedsFlatCopy(b) || !r.compacted && (b.IsFiller() || emptiedFiller(b)) {
-		r.transactions, r.trail.TransactionsEnd = true, end
+	if partlog.NeedsFlatCopy(b) || !s.compacted && (b.IsFiller() || emptiedFiller(b)) {
+		s.transactions, s.trail.TransactionsEnd = true, end
 	}
 	if b.TimestampTypeAppend() {
-		r.logAppendTime, r.trail.AppendTimeEnd = true, end
+		s.logAppendTime, s.trail.AppendTimeEnd = true, end
 	}
-	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
-		r.sameID, r.idTaken = true, sender.InTheWay(r.topic, r.p.End) // the last one counts
+	if sender := partlog.SenderOf(b); sender.Of(s.topic) {
+		s.sameID, s.idTaken = true, sender.InTheWay(s.topic, s.p.End) // the last one counts
 	}
 }
 
@@ -262,13 +262,13 @@ func emptiedFiller(b kafkawire.Batch) bool {
 
 // addHashPoint adds a hash point at pos, unless there is one. If the list is full, it drops every second point. One slot is
 // reserved for the log end.
-func (r *partitionScan) addHashPoint() {
-	r.bytes = 0
-	c := &r.p.HashPoints
-	if r.pos == 0 || len(*c) > 0 && (*c)[len(*c)-1].Offset == r.pos {
+func (s *partitionScan) addHashPoint() {
+	s.bytes = 0
+	c := &s.p.HashPoints
+	if s.pos == 0 || len(*c) > 0 && (*c)[len(*c)-1].Offset == s.pos {
 		return
 	}
-	if len(*c) >= fsm.MaxAdoptedHashPoints-1 && r.pos < r.p.End {
+	if len(*c) >= fsm.MaxAdoptedHashPoints-1 && s.pos < s.p.End {
 		kept := (*c)[:0]
 		for i, m := range *c {
 			if i%2 == 1 {
@@ -276,9 +276,9 @@ func (r *partitionScan) addHashPoint() {
 			}
 		}
 		*c = kept
-		r.spacing *= 2
+		s.spacing *= 2
 	}
-	*c = append(*c, partlog.Position{Offset: r.pos, Next: partlog.Adopted(r.pos), Hash: r.p.Hash}.Point())
+	*c = append(*c, partlog.Position{Offset: s.pos, Next: partlog.Adopted(s.pos), Hash: s.p.Hash}.Point())
 }
 
 // SameLog reports whether two scans under one topic id found the same records at the same

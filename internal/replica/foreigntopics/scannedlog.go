@@ -58,68 +58,68 @@ const markBytes = 256 << 10
 
 // addMark marks the batch that is taken next. Marks thin out with their distance from the end. So they are few, and after a
 // truncation about as much is read again as was lost.
-func (r *partitionScan) addMark(b kafkawire.Batch) {
-	marks := r.trail.Marks
+func (s *partitionScan) addMark(b kafkawire.Batch) {
+	marks := s.trail.Marks
 	if n := len(marks); n > 1 && marks[n-1].Bytes-marks[n-2].Bytes < markBytes {
 		marks = marks[:n-1]
 	} else {
 		for i := n - 2; i > 0; i-- {
-			if marks[i+1].Bytes-marks[i-1].Bytes <= r.total-marks[i+1].Bytes {
+			if marks[i+1].Bytes-marks[i-1].Bytes <= s.total-marks[i+1].Bytes {
 				marks = slices.Delete(marks, i, i+1)
 			}
 		}
 	}
 
-	r.trail.Marks = append(marks, mark{Base: b.BaseOffset(), Last: partlog.LastOffset(b), CRC: b.CRC(), Epoch: epochOf(b),
-		Hash: r.p.Hash, SincePoint: r.bytes, Bytes: r.total, Batches: r.batches, Records: r.records})
+	s.trail.Marks = append(marks, mark{Base: b.BaseOffset(), Last: partlog.LastOffset(b), CRC: b.CRC(), Epoch: epochOf(b),
+		Hash: s.p.Hash, SincePoint: s.bytes, Bytes: s.total, Batches: s.batches, Records: s.records})
 }
 
 // scanned returns what is kept of a scan that has ended.
-func (r *partitionScan) scanned(epoch int32) *scannedLog {
-	return &scannedLog{trail: r.trail, Compacted: r.compacted, LeaderEpoch: epoch, HashPoints: r.p.HashPoints, Spacing: r.spacing,
-		Senders: r.senders.all(), LastProducer: r.senders.highest}
+func (s *partitionScan) scanned(epoch int32) *scannedLog {
+	return &scannedLog{trail: s.trail, Compacted: s.compacted, LeaderEpoch: epoch, HashPoints: s.p.HashPoints, Spacing: s.spacing,
+		Senders: s.senders.all(), LastProducer: s.senders.highest}
 }
 
 // rewindTo puts a new scan into the state that an earlier one had before its mark i. If the log start has moved, the hash still
 // begins at the old one, as in any partition after retention.
-func (r *partitionScan) rewindTo(l *scannedLog, i int) {
+func (s *partitionScan) rewindTo(l *scannedLog, i int) {
 	m := l.Marks[i]
-	r.trail = l.trail
-	r.trail.Marks = slices.Clone(l.Marks[:i])
-	r.pos, r.p.Hash = m.Base, m.Hash
-	r.bytes, r.spacing = m.SincePoint, l.Spacing
-	r.total, r.batches, r.records = m.Bytes, m.Batches, m.Records
-	r.transactions = min(l.TransactionsEnd, m.Base) > r.p.Start
-	r.logAppendTime = min(l.AppendTimeEnd, m.Base) > r.p.Start
+	s.trail = l.trail
+	s.trail.Marks = slices.Clone(l.Marks[:i])
+	s.pos, s.p.Hash = m.Base, m.Hash
+	s.bytes, s.spacing = m.SincePoint, l.Spacing
+	s.total, s.batches, s.records = m.Bytes, m.Batches, m.Records
+	s.transactions = min(l.TransactionsEnd, m.Base) > s.p.Start
+	s.logAppendTime = min(l.AppendTimeEnd, m.Base) > s.p.Start
 
 	for _, h := range l.HashPoints {
-		if h.Offset >= r.p.Start && h.Offset <= m.Base {
-			r.p.HashPoints = append(r.p.HashPoints, h)
+		if h.Offset >= s.p.Start && h.Offset <= m.Base {
+			s.p.HashPoints = append(s.p.HashPoints, h)
 		}
 	}
 
-	r.senders.highest = l.LastProducer
+	s.senders.highest = l.LastProducer
 	for _, b := range l.Senders {
 		if b.Offset < m.Base {
-			r.senders.add(b)
+			s.senders.add(b)
 		}
 	}
 }
 
 // leastSize returns how many bytes the log must have on disk, unless it is compacted.
-func (r *partitionScan) leastSize() int64 {
-	for _, m := range r.trail.Marks {
-		if m.Last >= r.p.Start {
-			return r.total - m.Bytes
+func (s *partitionScan) leastSize() int64 {
+	for _, m := range s.trail.Marks {
+		if m.Last >= s.p.Start {
+			return s.total - m.Bytes
 		}
 	}
 	return 0
 }
 
 // unexpired estimates how much of a count is of batches that the log still has.
-func (r *partitionScan) unexpired(count int64) int64 {
-	if r.trail.From >= r.p.Start {
+func (s *partitionScan) unexpired(count int64) int64 {
+	if s.trail.From >= s.p.Start {
 		return count
 	}
-	return int64(float64(count) * float64(r.p.End-r.p.Start) / float64(r.p.End-r.trail.From))
+	return int64(float64(count) * float64(s.p.End-s.p.Start) / float64(s.p.End-s.trail.From))
 }

@@ -16,17 +16,17 @@ var errBehind = errors.New("the broker is still catching up")
 
 // logComparison is one reading of a log that is not served yet. It makes the scrub's checks.
 type logComparison struct {
-	c      *Fetcher
-	reader *Scrubber
-	log    scrubbedLog
+	fetcher *Fetcher
+	reader  *Scrubber
+	log     scrubbedLog
 	// want is fixed at the beginning, so that the comparison ends at a committed hash however fast producers write.
 	want *fsm.Partition
 }
 
 // CompareLog reads all of the local broker's log, at the speed of a copy. It returns nil if the log matches the committed one,
 // and a QuarantineError if it does not. Appends may continue meanwhile. It retries until ctx ends.
-func (c *Fetcher) CompareLog(ctx context.Context, scrub *Scrubber, p ScrubTarget) error {
-	lc := logComparison{c: c, reader: NewScrubber(nil, scrub.cfg, c.log), log: scrubbedLog{p: p}}
+func (f *Fetcher) CompareLog(ctx context.Context, scrub *Scrubber, p ScrubTarget) error {
+	lc := logComparison{fetcher: f, reader: NewScrubber(nil, scrub.cfg, f.log), log: scrubbedLog{p: p}}
 
 	for {
 		done, err := lc.step(ctx)
@@ -37,7 +37,7 @@ func (c *Fetcher) CompareLog(ctx context.Context, scrub *Scrubber, p ScrubTarget
 			continue
 		}
 
-		c.log.Trace("cannot compare a replica now", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
+		f.log.Trace("cannot compare a replica now", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
 		if !watch.Pause(ctx, minCopyPause) {
 			return context.Cause(ctx)
 		}
@@ -51,8 +51,8 @@ func (lc *logComparison) step(ctx context.Context) (done bool, err error) {
 	}
 
 	select {
-	case lc.c.reading <- struct{}{}:
-		defer func() { <-lc.c.reading }()
+	case lc.fetcher.reading <- struct{}{}:
+		defer func() { <-lc.fetcher.reading }()
 	case <-ctx.Done():
 		return false, context.Cause(ctx)
 	}
@@ -67,7 +67,7 @@ func (lc *logComparison) step(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := lc.c.limiter.takeInBulk(ctx, lc.log.takeUnpaid()); err != nil {
+	if err := lc.fetcher.limiter.takeInBulk(ctx, lc.log.takeUnpaid()); err != nil {
 		return false, err
 	}
 	if f != nil {
@@ -96,7 +96,7 @@ func (lc *logComparison) chooseEnd() error {
 // logStart returns the offset below which nothing will be served. Retention may raise it at any time.
 func (lc *logComparison) logStart(ctx context.Context) (int64, error) {
 	p := lc.log.p
-	start, end, err := lc.c.cfg.Broker.LogEnd(ctx, p.Topic(), p.TP().Partition)
+	start, end, err := lc.fetcher.cfg.Broker.LogEnd(ctx, p.Topic(), p.TP().Partition)
 	if err != nil {
 		return 0, err
 	}
@@ -109,9 +109,9 @@ func (lc *logComparison) logStart(ctx context.Context) (int64, error) {
 		start = max(start, now.LogStart)
 	}
 
-	lc.c.mu.Lock()
-	defer lc.c.mu.Unlock()
-	return max(start, lc.c.logStarts[p.TP()]), nil
+	lc.fetcher.mu.Lock()
+	defer lc.fetcher.mu.Unlock()
+	return max(start, lc.fetcher.logStarts[p.TP()]), nil
 }
 
 // judge returns a QuarantineError once a finding is certain.

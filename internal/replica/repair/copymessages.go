@@ -93,16 +93,16 @@ type copyResponse struct {
 	txnStatuses  broker.TxnStatuses // set only with transactions
 }
 
-func (a copyResponse) encode() []byte {
+func (r copyResponse) encode() []byte {
 	b := make([]byte, 0, copyResponseLen)
-	b = append(b, copyVersion, byte(a.status))
-	b = binary.BigEndian.AppendUint64(b, uint64(a.start))
-	b = binary.BigEndian.AppendUint64(b, uint64(a.end))
-	if a.transactions {
+	b = append(b, copyVersion, byte(r.status))
+	b = binary.BigEndian.AppendUint64(b, uint64(r.start))
+	b = binary.BigEndian.AppendUint64(b, uint64(r.end))
+	if r.transactions {
 		b[0] = transactionsVersion
-		b = appendTxnStatuses(b, &a.txnStatuses)
+		b = appendTxnStatuses(b, &r.txnStatuses)
 	}
-	return bytes.Join([][]byte{b, a.batches}, nil) // unlike make, Join does not zero the buffer
+	return bytes.Join([][]byte{b, r.batches}, nil) // unlike make, Join does not zero the buffer
 }
 
 func appendTxnStatuses(b []byte, f *broker.TxnStatuses) []byte {

@@ -33,17 +33,17 @@ type CopyProgress struct {
 }
 
 // Progress reports on the copies to this node's broker. Any goroutine may call it.
-func (c *Fetcher) Progress() CopyProgress { return c.progress(time.Now()) }
+func (f *Fetcher) Progress() CopyProgress { return f.progress(time.Now()) }
 
-func (c *Fetcher) progress(now time.Time) CopyProgress {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := CopyProgress{Percent: 100, BytesPerSecond: c.byteRate.perSecond(now), TotalBytes: c.total}
-	done, all := c.ended, c.ended
-	for tp, r := range c.runs {
+func (f *Fetcher) progress(now time.Time) CopyProgress {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	p := CopyProgress{Percent: 100, BytesPerSecond: f.byteRate.perSecond(now), TotalBytes: f.total}
+	done, all := f.ended, f.ended
+	for tp, r := range f.runs {
 		p.Partitions = append(p.Partitions, r.shown)
 		done += r.offsetsBelow(r.shown.At)
-		p.Work = p.Work.Plus(r.work(c.logStarts[tp]))
+		p.Work = p.Work.Plus(r.work(f.logStarts[tp]))
 		all += r.offsetsBelow(r.shown.To)
 	}
 	slices.SortFunc(p.Partitions, func(a, b PartitionCopy) int {
@@ -53,7 +53,7 @@ func (c *Fetcher) progress(now time.Time) CopyProgress {
 		p.Percent = 100 * float64(done) / float64(all)
 	}
 	if done < all {
-		p.Left = c.timeLeft(now)
+		p.Left = f.timeLeft(now)
 	}
 	return p
 }
@@ -71,52 +71,52 @@ func (r *copyRun) offsetsBelow(offset int64) int64 {
 func (r *copyRun) register(from int64) {
 	compacted := !r.local && r.p.Gaps().Anywhere
 
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
 	r.shown = PartitionCopy{Topic: r.p.Topic(), TopicID: r.p.TP().Topic, Partition: r.p.TP().Partition, Peer: -1,
 		From: from, At: from, To: r.want.NextOffset, Started: time.Now()}
 	r.logStart, r.committed, r.compacted = r.want.LogStart, committedSample(r.want), compacted
-	r.c.runs[r.p.TP()] = r
+	r.fetcher.runs[r.p.TP()] = r
 }
 
 func (r *copyRun) unregister() {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
-	if r.c.runs[r.p.TP()] == r {
-		delete(r.c.runs, r.p.TP())
-		r.c.ended += r.offsetsBelow(r.shown.At)
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
+	if r.fetcher.runs[r.p.TP()] == r {
+		delete(r.fetcher.runs, r.p.TP())
+		r.fetcher.ended += r.offsetsBelow(r.shown.At)
 	}
-	if len(r.c.runs) == 0 {
-		r.c.ended, r.c.read = 0, sample{}
+	if len(r.fetcher.runs) == 0 {
+		r.fetcher.ended, r.fetcher.read = 0, sample{}
 	}
 }
 
 func (r *copyRun) showPeer(node int32, reason string) {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
 	r.shown.Peer, r.shown.Reason = node, reason
 }
 
 func (r *copyRun) showBytes(n int) {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
 	r.shown.Bytes += int64(n)
-	r.c.total += int64(n)
-	r.c.byteRate.add(time.Now(), int64(n))
+	r.fetcher.total += int64(n)
+	r.fetcher.byteRate.add(time.Now(), int64(n))
 }
 
 func (r *copyRun) showSample(s sample) {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
 	r.read.add(s)
 	if !r.compacted || r.files == nil {
-		r.c.read.add(s)
+		r.fetcher.read.add(s)
 	}
 }
 
 func (r *copyRun) showAt(offset, cost int64) {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
-	r.c.costRate.add(time.Now(), cost)
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
+	r.fetcher.costRate.add(time.Now(), cost)
 	r.shown.At = offset
 }

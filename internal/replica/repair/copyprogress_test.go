@@ -10,7 +10,7 @@ import (
 func TestProgressKeepsEndedCopies(t *testing.T) {
 	other := fsm.TP{Topic: copyTP.Topic + 1}
 	c := &Fetcher{runs: map[fsm.TP]*copyRun{other: {shown: PartitionCopy{To: 100}}}}
-	r := &copyRun{c: c, p: &memPartition{}, shown: PartitionCopy{At: 100, To: 100}}
+	r := &copyRun{fetcher: c, p: &memPartition{}, shown: PartitionCopy{At: 100, To: 100}}
 	c.runs[copyTP] = r
 	r.unregister()
 	if got := c.Progress().Percent; got != 50 {

@@ -17,11 +17,11 @@ import (
 // copyRun copies one partition from peers, and verifies it against hash points (offsets with the committed hash of the log below
 // them). It belongs to the goroutine of Fill, except what c.mu guards.
 type copyRun struct {
-	c    *Fetcher
-	p    CopyTarget
-	want *fsm.Partition
-	push func(base int64, b kafkawire.Batch) error
-	last kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
+	fetcher *Fetcher
+	p       CopyTarget
+	want    *fsm.Partition
+	push    func(base int64, b kafkawire.Batch) error
+	last    kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
 
 	failed  map[int32]bool // nodes from which copying has failed
 	local   bool           // it is a Replay
@@ -60,12 +60,12 @@ func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.
 // admit waits for the throttle, and while the disk is low on space. While it waits, it does not block the deletions that free
 // space.
 func (r *copyRun) admit(ctx context.Context, b kafkawire.Batch) error {
-	err := r.c.cfg.Writes.Take(ctx, r.cost(len(b), int64(b.Count())))
-	if err != nil || r.c.cfg.Room == nil {
+	err := r.fetcher.cfg.Writes.Take(ctx, r.cost(len(b), int64(b.Count())))
+	if err != nil || r.fetcher.cfg.Room == nil {
 		return err
 	}
 
-	return r.c.cfg.Room(ctx, int64(len(b)), func(why string) {
+	return r.fetcher.cfg.Room(ctx, int64(len(b)), func(why string) {
 		r.showPeer(r.shown.Peer, why)
 		r.p.ShowCopyError(why)
 	})
@@ -141,14 +141,14 @@ func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error
 	}
 
 	for range emptyReads {
-		raw, _, err := r.c.cfg.Broker.Range(ctx, r.p.Topic(), r.p.TP().Partition, from, to, copyBytes)
+		raw, _, err := r.fetcher.cfg.Broker.Range(ctx, r.p.Topic(), r.p.TP().Partition, from, to, copyBytes)
 		if err != nil && !errors.Is(err, broker.ErrNoBatch) {
 			return nil, fmt.Errorf("read what the broker holds: %w", err)
 		}
 		if len(raw) > 0 {
 			return r.p.AsCommitted(raw), nil
 		}
-		_, end, eerr := r.c.cfg.Broker.LogEnd(ctx, r.p.Topic(), r.p.TP().Partition)
+		_, end, eerr := r.fetcher.cfg.Broker.LogEnd(ctx, r.p.Topic(), r.p.TP().Partition)
 		switch {
 		case eerr != nil:
 			return nil, fmt.Errorf("read the log end offset: %w", eerr)

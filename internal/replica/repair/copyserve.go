@@ -14,9 +14,9 @@ import (
 // this node serves the partition, because only then the log is known to be right, or if an operator accepted a data loss and
 // this replica is what is left. It waits while many other requests are being served. find returns a partition, nil if this node
 // does not hold it. Any goroutine may call Serve.
-func (c *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
-	if len(payload) > 0 && payload[0] == sizesVersion && c.cfg.Sizes != nil {
-		return c.serveSizes(ctx, payload)
+func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
+	if len(payload) > 0 && payload[0] == sizesVersion && f.cfg.Sizes != nil {
+		return f.serveSizes(ctx, payload)
 	}
 
 	req, err := decodeCopyRequest(payload)
@@ -24,14 +24,14 @@ func (c *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) C
 		return nil, err
 	}
 	select {
-	case c.serving <- struct{}{}:
+	case f.serving <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
-	case <-c.ctx.Done():
-		return nil, context.Cause(c.ctx)
+	case <-f.ctx.Done():
+		return nil, context.Cause(f.ctx)
 	}
-	defer func() { <-c.serving }()
-	response, err := c.response(ctx, req, find(req.tp))
+	defer func() { <-f.serving }()
+	response, err := f.response(ctx, req, find(req.tp))
 	if err != nil {
 		return nil, err
 	}
@@ -41,15 +41,15 @@ func (c *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) C
 
 // response reads the local broker's log up to the offset that was compared with the committed
 // log.
-func (c *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
+func (f *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
 	if p == nil {
 		return copyResponse{status: copyUnknown}, nil
 	}
 	good, ready := p.ServedEnd()
 	if !ready {
-		return c.respondSalvaged(ctx, req, p)
+		return f.respondSalvaged(ctx, req, p)
 	}
-	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, good, min(req.max, mostCopyBytes))
+	a, err := readLocal(ctx, f.cfg.Broker, p, req.from, good, min(req.max, mostCopyBytes))
 	switch {
 	case err == nil && req.from >= good:
 		return a, nil
@@ -64,21 +64,21 @@ func (c *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (
 	if _, still := p.ServedEnd(); !still {
 		return copyResponse{status: copyNotReady}, nil // another topic may have the name now
 	}
-	a.status = c.responseStatus(p)
+	a.status = f.responseStatus(p)
 	return a, nil
 }
 
 // responseStatus tells a peer whether the log may have offset gaps. The peer may not know the topic's settings yet, and would
 // take gaps for faults. An older build that does not know this status gets copyOK if the topic's own settings name compaction.
 // The topic is marked as compacted before the broker compacts, so any batch read before this call is covered.
-func (c *Fetcher) responseStatus(p CopySource) copyStatus {
+func (f *Fetcher) responseStatus(p CopySource) copyStatus {
 	if !p.Compacted() {
 		return copyOK
 	}
 	if !p.Gaps().Anywhere {
 		return copyLost
 	}
-	if c.cfg.GapsKnown != nil && c.cfg.GapsKnown() {
+	if f.cfg.GapsKnown != nil && f.cfg.GapsKnown() {
 		return copyGaps
 	}
 	if p.SettingsAllowGaps() {

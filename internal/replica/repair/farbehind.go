@@ -34,7 +34,7 @@ type givenUp struct {
 
 // weighRebuild returns a QuarantineError if the topic should be rebuilt instead.
 func (r *copyRun) weighRebuild(ctx context.Context) error {
-	c, tp := r.c, r.p.TP()
+	c, tp := r.fetcher, r.p.TP()
 	if r.files != nil || c.cfg.RebuildPeers == nil || time.Since(r.weighed) < weighEvery {
 		return nil
 	}
@@ -85,19 +85,19 @@ func (r *copyRun) warnOfFillers(left time.Duration) {
 	}
 
 	r.warned = true
-	r.c.log.Warn("a copy writes fillers for a long time, which a rebuild from segment files would save",
+	r.fetcher.log.Warn("a copy writes fillers for a long time, which a rebuild from segment files would save",
 		"topic", r.p.Topic(), "partition", r.p.TP().Partition, "left", copytime.About(left.Seconds()),
 		"next", "set recovery.write_segments: true and recovery.rebuild: auto on this node, upgrade all nodes, and see lockstep status")
 }
 
 // giveUp reports whether a copy that began at started may ask for a rebuild, and notes that it does. If the rebuild's load fails,
 // the fillers begin again. So each attempt gets twice the time of the one before, and one of them reaches the end.
-func (c *Fetcher) giveUp(topic uint64, started, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (f *Fetcher) giveUp(topic uint64, started, now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 
-	maps.DeleteFunc(c.topics.givenUp, func(_ uint64, g givenUp) bool { return now.Sub(g.at) > g.respite+forgetRespite })
-	last, found := c.topics.givenUp[topic]
+	maps.DeleteFunc(f.topics.givenUp, func(_ uint64, g givenUp) bool { return now.Sub(g.at) > g.respite+forgetRespite })
+	last, found := f.topics.givenUp[topic]
 	switch {
 	case found && started.Before(last.at): // another partition has asked for this rebuild
 		return true
@@ -105,18 +105,18 @@ func (c *Fetcher) giveUp(topic uint64, started, now time.Time) bool {
 		return false
 	}
 
-	c.topics.givenUp[topic] = givenUp{at: now, respite: max(firstRespite, 2*last.respite)}
+	f.topics.givenUp[topic] = givenUp{at: now, respite: max(firstRespite, 2*last.respite)}
 	return true
 }
 
 // fillersLeft counts the offsets that a topic's copies have yet to fill.
-func (c *Fetcher) fillersLeft(topic uint64) (n int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (f *Fetcher) fillersLeft(topic uint64) (n int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 
-	for tp, r := range c.runs {
+	for tp, r := range f.runs {
 		if tp.Topic == topic {
-			n += r.work(c.logStarts[tp]).Fillers
+			n += r.work(f.logStarts[tp]).Fillers
 		}
 	}
 	return n

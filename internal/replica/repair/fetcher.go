@@ -131,9 +131,9 @@ var errRetry = errors.New("the copy begins again")
 // base offset. It verifies the batches against the hashes in want. last is the last batch on the local broker, nil if there is
 // none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It returns a QuarantineError if
 // the local broker's log is wrong.
-func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
+func (f *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
-	r := &copyRun{c: c, p: p, want: want}
+	r := &copyRun{fetcher: f, p: p, want: want}
 	err := r.fill(ctx, from, last, push)
 	if _, wrong := errors.AsType[*QuarantineError](err); wrong && whole && p.Compacted() {
 		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // gaps looked like faults
@@ -142,7 +142,7 @@ func (c *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafka
 }
 
 func (r *copyRun) fill(ctx context.Context, from int64, last kafkawire.Batch, push func(base int64, b kafkawire.Batch) error) error {
-	c, p, want := r.c, r.p, r.want
+	c, p, want := r.fetcher, r.p, r.want
 	flat := last != nil && partlog.Of(last).ByCopyProducer()
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // generated locally, so no peer has it to compare
@@ -197,7 +197,7 @@ var errUndecided = errors.New("the peer's log is not what the local broker holds
 // badPeerLog says how a peer's log differs from the committed log.
 type badPeerLog struct{ reason string }
 
-func (w *badPeerLog) Error() string { return w.reason }
+func (b *badPeerLog) Error() string { return b.reason }
 
 func badPeerLogf(format string, args ...any) error { return &badPeerLog{fmt.Sprintf(format, args...)} }
 
@@ -208,7 +208,7 @@ const noCompletePeer = "no other node says that it holds all of the partition"
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = noCompletePeer
 	asked, against, gaps := 0, 0, 0
-	for _, node := range r.c.sources(r.p.TP()) {
+	for _, node := range r.fetcher.sources(r.p.TP()) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
 		}
@@ -231,7 +231,7 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		case ctx.Err() != nil:
 			return "", nil
 		case errors.As(err, &bad):
-			r.c.log.Warn("a peer's broker does not hold what was committed: copying from another one",
+			r.fetcher.log.Warn("a peer's broker does not hold what was committed: copying from another one",
 				"topic", r.p.Topic(), "partition", r.p.TP().Partition, "node", node, "reason", bad.reason)
 		case errors.Is(err, errUndecided):
 			against++
@@ -271,7 +271,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 	}
 	defer slot.release()
 
-	r.c.forgetSalvage(r.p.TP())
+	r.fetcher.forgetSalvage(r.p.TP())
 	r.showPeer(node, "")
 	if err := r.compareLast(ctx, node); err != nil {
 		return err
@@ -283,7 +283,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 // ask requests batches from a node, from an offset on. It waits as long as the rate limit
 // requires.
 func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (copyResponse, error) {
-	response, err := r.c.ask(ctx, node, copyRequest{tp: r.p.TP(), from: from, max: most})
+	response, err := r.fetcher.ask(ctx, node, copyRequest{tp: r.p.TP(), from: from, max: most})
 	if err != nil {
 		return copyResponse{}, err
 	}
@@ -294,7 +294,7 @@ func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (
 func (r *copyRun) received(ctx context.Context, response *copyResponse) error {
 	size := copyResponseLen + len(response.batches)
 	r.showBytes(size)
-	if err := r.c.limiter.take(ctx, int64(size)); err != nil {
+	if err := r.fetcher.limiter.take(ctx, int64(size)); err != nil {
 		return err
 	}
 	if response.status.hasGaps() {
@@ -304,10 +304,10 @@ func (r *copyRun) received(ctx context.Context, response *copyResponse) error {
 }
 
 // ask sends one request to a node. It returns an error if the node does not serve the partition.
-func (c *Fetcher) ask(ctx context.Context, node int32, req copyRequest) (copyResponse, error) {
+func (f *Fetcher) ask(ctx context.Context, node int32, req copyRequest) (copyResponse, error) {
 	ctx, cancel := transport.WithIdleTimeout(ctx, copyCallTimeout)
 	defer cancel()
-	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req.encode())
+	raw, err := f.cfg.Peers.Call(ctx, node, f.cfg.Method, req.encode())
 	if err != nil {
 		return copyResponse{}, fmt.Errorf("ask for the log from offset %d: %w", req.from, err)
 	}
@@ -322,13 +322,13 @@ func (c *Fetcher) ask(ctx context.Context, node int32, req copyRequest) (copyRes
 }
 
 // refusal returns an error unless the node serves the partition.
-func (a *copyResponse) refusal(req copyRequest) error {
+func (r *copyResponse) refusal(req copyRequest) error {
 	switch {
-	case a.status == copyBelowStart && a.start <= req.from:
-		return fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, a.start)
-	case a.status == copyNotReady:
+	case r.status == copyBelowStart && r.start <= req.from:
+		return fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, r.start)
+	case r.status == copyNotReady:
 		return errors.New("the partition is not ready there")
-	case a.status == copyUnknown:
+	case r.status == copyUnknown:
 		return errors.New("the partition is unknown there")
 	}
 	return nil

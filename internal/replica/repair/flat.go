@@ -35,107 +35,107 @@ func (r *copyRun) hasTransactions() bool { return r.want.HadTransactions() || r.
 
 // mayMissMarkers reports whether the rest of the copy may have a part of a transaction. If not, it is copied like a log that
 // never had one.
-func (s *peerCopy) mayMissMarkers() bool {
-	past := s.at.Offset > s.r.p.Unhashed() && s.r.want.NoTransactionsFrom(s.at.Position)
-	return s.r.hasTransactions() && !past
+func (pc *peerCopy) mayMissMarkers() bool {
+	past := pc.at.Offset > pc.r.p.Unhashed() && pc.r.want.NoTransactionsFrom(pc.at.Position)
+	return pc.r.hasTransactions() && !past
 }
 
 // beginFlat lets a new copy begin with a flat part. The peer's log may have one even if the target state predates the first
 // transaction.
-func (s *peerCopy) beginFlat(response *copyResponse) {
-	if s.at.Offset == 0 && (response.transactions || s.r.hasTransactions()) {
-		s.at.Flat = true
+func (pc *peerCopy) beginFlat(response *copyResponse) {
+	if pc.at.Offset == 0 && (response.transactions || pc.r.hasTransactions()) {
+		pc.at.Flat = true
 	}
 }
 
 // fillFirst pushes the fillers below the peer's first batch, and reports whether there were any. Then the peer is asked again:
 // fillers may take minutes, and its log start may have moved meanwhile. Only the flat part can skip to the new log start.
-func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
+func (pc *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
 	first, _, malformed := kafkawire.ParseBatch(batches)
-	if malformed != nil || !s.at.Flat || !s.gapBelow || s.r.files != nil {
+	if malformed != nil || !pc.at.Flat || !pc.gapBelow || pc.r.files != nil {
 		return false, nil // takeAll reports a malformed batch
 	}
-	to := min(first.BaseOffset(), s.nextAsk)
-	if to <= s.at.Offset {
+	to := min(first.BaseOffset(), pc.nextAsk)
+	if to <= pc.at.Offset {
 		return false, nil
 	}
-	if err := s.gap(ctx, partlog.Position{Offset: to}); err != nil {
+	if err := pc.gap(ctx, partlog.Position{Offset: to}); err != nil {
 		return false, err
 	}
-	return true, s.flush()
+	return true, pc.flush()
 }
 
 // takeItem flattens, replays, copies or skips the peer's next batch, depending on the part of the log.
-func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
-	compacted, unhashed := s.r.p.Compacted(), s.r.p.Unhashed()
+func (pc *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
+	compacted, unhashed := pc.r.p.Compacted(), pc.r.p.Unhashed()
 	switch adopted := it.Base < unhashed; {
-	case !compacted && it.Base > s.nextAsk && !s.gapBelow:
-		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, s.nextAsk)
-	case compacted && s.lost.Cover(it.Base, it.End()): // a returning peer may still have records declared lost
+	case !compacted && it.Base > pc.nextAsk && !pc.gapBelow:
+		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, pc.nextAsk)
+	case compacted && pc.lost.Cover(it.Base, it.End()): // a returning peer may still have records declared lost
 		return nil
-	case s.at.Flat && (compacted || adopted):
-		return s.flatten(ctx, it, txnStatus)
+	case pc.at.Flat && (compacted || adopted):
+		return pc.flatten(ctx, it, txnStatus)
 	case adopted, compacted && it.ByCopyProducer():
 		return errGap
-	case compacted && s.mayMissMarkers():
-		return s.replay(ctx, it)
+	case compacted && pc.mayMissMarkers():
+		return pc.replay(ctx, it)
 	case compacted:
-		return s.takeSurvivors(ctx, it)
+		return pc.takeSurvivors(ctx, it)
 	case it.ByCopyProducer() && it.Kind == partlog.Filler: // the peer has not deleted it yet
 		return nil
 	case it.ByCopyProducer():
 		return badPeerLogf("the batch at offset %d is a flat copy, of a log that is not compacted", it.Base)
 	}
-	return s.take(ctx, it)
+	return pc.take(ctx, it)
 }
 
 // flatten takes an item into the flat part, or ends that part with it.
-func (s *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
-	s.at.anchored = false
+func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
+	pc.at.anchored = false
 	begins := partlog.Position{Offset: it.Base}
 	switch {
 	case txnStatus == broker.Aborted, it.Kind == partlog.Marker, it.Batch.Count() == 0:
 		return nil
-	case txnStatus == broker.Open && it.Base < max(s.at.Offset, s.r.p.Unhashed()):
+	case txnStatus == broker.Open && it.Base < max(pc.at.Offset, pc.r.p.Unhashed()):
 		return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
 	case txnStatus == broker.Open:
-		if err := s.gap(ctx, begins); err != nil {
+		if err := pc.gap(ctx, begins); err != nil {
 			return err
 		}
-		return s.replay(ctx, it)
+		return pc.replay(ctx, it)
 	case it.Batch.IsFiller():
 		return nil
 	}
-	flat, whole := it.Flattened(s.r.p.TP().Topic)
-	if !whole || it.Base < s.at.Offset || it.End() > s.r.want.NextOffset {
-		return s.takeRecords(ctx, it)
+	flat, whole := it.Flattened(pc.r.p.TP().Topic)
+	if !whole || it.Base < pc.at.Offset || it.End() > pc.r.want.NextOffset {
+		return pc.takeRecords(ctx, it)
 	}
-	if err := s.gap(ctx, begins); err != nil {
+	if err := pc.gap(ctx, begins); err != nil {
 		return err
 	}
-	s.hold(flat)
-	return s.flushIfLarge()
+	pc.hold(flat)
+	return pc.flushIfLarge()
 }
 
 // replay takes an item of a compacted log as it is.
-func (s *peerCopy) replay(ctx context.Context, it partlog.Item) error {
+func (pc *peerCopy) replay(ctx context.Context, it partlog.Item) error {
 	intact := partlog.IsComplete(it.Batch) && !it.Batch.TimesMoved()
 	if it.Kind == partlog.Marker {
 		intact = it.Outcome != partlog.Undecided
 	}
-	if !intact || it.Base != s.at.Offset || it.End() > s.r.want.NextOffset {
+	if !intact || it.Base != pc.at.Offset || it.End() > pc.r.want.NextOffset {
 		return errGap
 	}
 	if it.Kind == partlog.Filler { // replaced keyless records before the first transaction
-		if err := s.noteGap(); err != nil {
+		if err := pc.noteGap(); err != nil {
 			return err
 		}
 	}
-	if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
+	if err := pc.advanceTo(ctx, it.At(it.Base)); err != nil {
 		return err
 	}
-	s.hold(it)
-	return s.flushIfLarge()
+	pc.hold(it)
+	return pc.flushIfLarge()
 }
 
 // openWriters are the transactions that a replay has opened and not ended, by their producer id on the broker.

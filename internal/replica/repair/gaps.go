@@ -29,8 +29,8 @@ type Gaps struct {
 
 // FirstRecord returns the first offset in [from, to) at which the local broker has a record or a marker. Any goroutine may call
 // it.
-func (c *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
-	b, topic, partition := c.cfg.Broker, p.Topic(), p.TP().Partition
+func (f *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
+	b, topic, partition := f.cfg.Broker, p.Topic(), p.TP().Partition
 	start, end, err := b.LogEnd(ctx, topic, partition)
 	if err != nil {
 		return 0, false, fmt.Errorf("read the log end offset: %w", err)

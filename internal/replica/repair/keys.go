@@ -55,26 +55,26 @@ type peerKeys struct {
 	limiter *rateLimiter
 }
 
-func (l peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
-	response, err := l.c.ask(ctx, l.node, copyRequest{tp: l.tp, from: from, max: maxBytes})
+func (k peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
+	response, err := k.c.ask(ctx, k.node, copyRequest{tp: k.tp, from: from, max: maxBytes})
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("node %d: %w", l.node, err)
+		return nil, 0, 0, fmt.Errorf("node %d: %w", k.node, err)
 	}
 	batches, start, end = response.committed()
-	return batches, start, end, l.limiter.takeInBulk(ctx, int64(len(response.batches)))
+	return batches, start, end, k.limiter.takeInBulk(ctx, int64(len(response.batches)))
 }
 
 // Peek returns where a partition's log starts on another node's broker, and some of its batches from an
 // offset on. Any goroutine may call it.
-func (c *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
-	response, err := c.ask(ctx, node, copyRequest{tp: tp, from: from, max: maxBytes})
+func (f *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
+	response, err := f.ask(ctx, node, copyRequest{tp: tp, from: from, max: maxBytes})
 	return response.start, response.batches, err
 }
 
 // CompareKeys returns how the last values of a served partition's keys differ from those on a node's broker, nil if they do not.
 // An operator waits for it, so it bypasses the rate limit of copies. Any goroutine may call it.
-func (c *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
-	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, newRateLimiter(0), false}, node)
+func (f *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
+	return f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, newRateLimiter(0), false}, node)
 }
 
 // keyTurns bounds the memory of comparisons: several run at a time, but only one that remembers more than fewKeys.
@@ -85,17 +85,17 @@ func newKeyTurns() keyTurns {
 }
 
 // compareInTurn compares within the bounds of keyTurns. Only the scrub (the periodic replica check) bypasses them.
-func (c *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
-	there := peerKeys{c, here.p.TP(), node, here.limiter}
+func (f *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+	there := peerKeys{f, here.p.TP(), node, here.limiter}
 
 	small := newKeyComparison(here, there, fewKeys)
 	small.mustFit = true
-	d, err := small.runInTurn(ctx, c.comparing.small)
+	d, err := small.runInTurn(ctx, f.comparing.small)
 	if !errors.Is(err, errManyKeys) {
 		return d, err
 	}
 
-	return newKeyComparison(here, there, maxKeys).runInTurn(ctx, c.comparing.large)
+	return newKeyComparison(here, there, maxKeys).runInTurn(ctx, f.comparing.large)
 }
 
 func (c *keyComparison) runInTurn(ctx context.Context, turns chan struct{}) (*KeyDifference, error) {
@@ -108,30 +108,30 @@ func (c *keyComparison) runInTurn(ctx context.Context, turns chan struct{}) (*Ke
 	return c.run(ctx)
 }
 
-func (c *Fetcher) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
-	return compareKeys(ctx, here, peerKeys{c, here.p.TP(), node, here.limiter}, maxKeys)
+func (f *Fetcher) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+	return compareKeys(ctx, here, peerKeys{f, here.p.TP(), node, here.limiter}, maxKeys)
 }
 
 // ProveKeys returns nil when a comparison with a peer shows that a copy with offset gaps missed no tombstone, and a
 // QuarantineError if it missed one. It retries until ctx ends.
-func (c *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
-	defer c.forgetSalvage(p.TP())
+func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
+	defer f.forgetSalvage(p.TP())
 	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
-		peers := c.cfg.Peers.Complete(p.TP())
-		_, lost := c.loss(p.TP())
-		if lost && len(peers) == 0 || c.cfg.Alone != nil && c.cfg.Alone() {
-			c.log.Warn("a copy of a compacted log is served without comparing its keys, because no other node is left",
+		peers := f.cfg.Peers.Complete(p.TP())
+		_, lost := f.loss(p.TP())
+		if lost && len(peers) == 0 || f.cfg.Alone != nil && f.cfg.Alone() {
+			f.log.Warn("a copy of a compacted log is served without comparing its keys, because no other node is left",
 				"topic", p.Topic(), "partition", p.TP().Partition, "effect", "a key that was deleted meanwhile may have its old value")
 			return nil
 		}
 		problem := noCompletePeer
 		if end, _ := p.ServedEnd(); len(peers) == 0 {
-			c.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end})
+			f.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end})
 		} else {
-			c.forgetSalvage(p.TP())
+			f.forgetSalvage(p.TP())
 		}
 		for _, node := range peers {
-			d, err := c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, c.limiter, true}, node)
+			d, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, f.limiter, true}, node)
 			if err != nil {
 				problem = err.Error()
 				continue

@@ -28,21 +28,21 @@ func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, 
 
 // committed returns the response as a read_committed consumer sees it: the log ends at the last stable offset, and
 // markers and aborted batches have no records.
-func (a *copyResponse) committed() (batches []byte, start, end int64) {
-	if !a.transactions {
-		return a.batches, a.start, a.end
+func (r *copyResponse) committed() (batches []byte, start, end int64) {
+	if !r.transactions {
+		return r.batches, r.start, r.end
 	}
-	for raw := a.batches; len(raw) > 0 && a.txnStatuses.Decided; {
+	for raw := r.batches; len(raw) > 0 && r.txnStatuses.Decided; {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		switch {
 		case err != nil: // the reader will find it
 			batches, rest = append(batches, raw...), nil
-		case b.ChecksumOK() && (b.IsControl() || a.txnStatuses.Of(b) == broker.Aborted):
+		case b.ChecksumOK() && (b.IsControl() || r.txnStatuses.Of(b) == broker.Aborted):
 			batches = kafkawire.AppendEmptied(batches, b)
 		default:
 			batches = append(batches, b...)
 		}
 		raw = rest
 	}
-	return batches, a.start, max(min(a.end, a.txnStatuses.Stable), a.start)
+	return batches, r.start, max(min(r.end, r.txnStatuses.Stable), r.start)
 }

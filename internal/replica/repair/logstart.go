@@ -13,19 +13,19 @@ import (
 )
 
 // noteLogStart notes where a partition's log began at the peer.
-func (c *Fetcher) noteLogStart(tp fsm.TP, start int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if start > c.logStarts[tp] { // most logs begin at 0, and need no entry
-		c.logStarts[tp] = start
+func (f *Fetcher) noteLogStart(tp fsm.TP, start int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if start > f.logStarts[tp] { // most logs begin at 0, and need no entry
+		f.logStarts[tp] = start
 	}
 }
 
 // ForgetLogStart is called before a new copy, and when the partition is deleted.
-func (c *Fetcher) ForgetLogStart(tp fsm.TP) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.logStarts, tp)
+func (f *Fetcher) ForgetLogStart(tp fsm.TP) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.logStarts, tp)
 }
 
 // errStartsLater means that a peer's log starts later than another peer's. Its broker may have deleted them by itself.
@@ -33,32 +33,32 @@ var errStartsLater = errors.New("another node's log starts earlier")
 
 // anotherStartsBelow reports whether the log of another peer than node starts below an offset.
 func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int64) bool {
-	return slices.ContainsFunc(r.c.cfg.Peers.Complete(r.p.TP()), func(other int32) bool {
+	return slices.ContainsFunc(r.fetcher.cfg.Peers.Complete(r.p.TP()), func(other int32) bool {
 		if other == node || r.failed[other] {
 			return false
 		}
-		start, _, err := r.c.Peek(ctx, other, r.p.TP(), beyondEveryLog, 1)
+		start, _, err := r.fetcher.Peek(ctx, other, r.p.TP(), beyondEveryLog, 1)
 		return err == nil && start < offset
 	})
 }
 
 // StartsAboveZero reports whether the partition was copied by this process from a log that began above offset 0.
-func (c *Fetcher) StartsAboveZero(tp fsm.TP) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.logStarts[tp] > 0
+func (f *Fetcher) StartsAboveZero(tp fsm.TP) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.logStarts[tp] > 0
 }
 
 // RestoreLogStart raises the broker's log start past the fillers (placeholder batches) at the beginning of a copy, and to the
 // committed log start. The broker checkpoints its log start once a minute, so a crash may lower it. start and end are the
 // broker's; the result is the new log start. The applier calls it on every reconnect, before the partition is served.
-func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, start, end int64) (int64, error) {
-	c.mu.Lock()
-	least := max(c.logStarts[p.TP()], committed)
-	c.mu.Unlock()
+func (f *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, start, end int64) (int64, error) {
+	f.mu.Lock()
+	least := max(f.logStarts[p.TP()], committed)
+	f.mu.Unlock()
 	least = min(max(least, start), end)
 	if !p.Compacted() && least >= p.Unhashed() { // compacted and imported logs may have fillers anywhere
-		found, err := c.afterFillers(ctx, p, least, end)
+		found, err := f.afterFillers(ctx, p, least, end)
 		if err != nil {
 			return start, err
 		}
@@ -67,24 +67,24 @@ func (c *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, s
 	if least <= start {
 		return start, nil
 	}
-	if err := c.checkLastWriter(ctx, p, end); err != nil {
+	if err := f.checkLastWriter(ctx, p, end); err != nil {
 		return start, err
 	}
-	now, err := c.cfg.Broker.DeleteRecords(ctx, p.Topic(), p.TP().Partition, least)
+	now, err := f.cfg.Broker.DeleteRecords(ctx, p.Topic(), p.TP().Partition, least)
 	switch {
 	case broker.RefusesDeletion(err):
 		return start, nil // clients do not see what is below the committed log start
 	case err != nil:
 		return start, fmt.Errorf("raise the broker's log start: %w", err)
 	}
-	c.log.Info("raised the log start on the broker", "topic", p.Topic(), "partition", p.TP().Partition, "from", start, "to", now)
+	f.log.Info("raised the log start on the broker", "topic", p.Topic(), "partition", p.TP().Partition, "from", start, "to", now)
 	return now, nil
 }
 
 // checkLastWriter quarantines a log that another program has continued. Its records have offsets at which the cluster has
 // written and deleted other ones, so the committed log start says nothing about them.
-func (c *Fetcher) checkLastWriter(ctx context.Context, p Partition, end int64) error {
-	raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, end-1, end, 1)
+func (f *Fetcher) checkLastWriter(ctx context.Context, p Partition, end int64) error {
+	raw, _, err := f.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, end-1, end, 1)
 	if err != nil && !errors.Is(err, broker.ErrNoBatch) {
 		return fmt.Errorf("read the last batch: %w", err)
 	}
@@ -99,10 +99,10 @@ func (c *Fetcher) checkLastWriter(ctx context.Context, p Partition, end int64) e
 
 // afterFillers returns the first offset from start on that is not in a filler. The caller deletes everything below it, so every
 // batch is checked: an adopted log may have records between fillers.
-func (c *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
+func (f *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
 	at := start
 	for size := int32(1); at < end; size = copyBytes { // nearly every log has no filler, and one batch shows that
-		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, at, end, size)
+		raw, _, err := f.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, at, end, size)
 		switch {
 		case errors.Is(err, broker.ErrNoBatch):
 			return start, nil // retention is deleting batches

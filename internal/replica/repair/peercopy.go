@@ -32,41 +32,41 @@ type bufferedBatch struct {
 }
 
 // run takes batches from the peer until the copy is complete.
-func (s *peerCopy) run(ctx context.Context, slot *slot) error {
-	end := s.r.want.NextOffset
-	peer := readAhead{r: s.r, node: s.node, size: copyBytes}
+func (pc *peerCopy) run(ctx context.Context, slot *slot) error {
+	end := pc.r.want.NextOffset
+	peer := readAhead{r: pc.r, node: pc.node, size: copyBytes}
 	defer peer.close()
-	for s.at.Offset < end && s.nextAsk < end {
+	for pc.at.Offset < end && pc.nextAsk < end {
 		if err := slot.check(); err != nil {
 			return err
 		}
 
-		response, err := peer.read(ctx, s.nextAsk)
+		response, err := peer.read(ctx, pc.nextAsk)
 		if err != nil {
 			return err
 		}
-		s.beginFlat(&response)
-		s.start, s.lost = max(s.start, response.start), s.r.p.Gaps().Lost
+		pc.beginFlat(&response)
+		pc.start, pc.lost = max(pc.start, response.start), pc.r.p.Gaps().Lost
 		if response.status == copyBelowStart {
-			if s.r.anotherStartsBelow(ctx, s.node, min(response.start, end)) {
+			if pc.r.anotherStartsBelow(ctx, pc.node, min(response.start, end)) {
 				return errStartsLater
 			}
-			if s.r.files != nil && s.at.Offset > 0 {
+			if pc.r.files != nil && pc.at.Offset > 0 {
 				return &pushError{errOvertaken}
 			}
-			s.r.c.noteLogStart(s.r.p.TP(), min(response.start, end))
-			s.nextAsk, s.gapBelow = min(response.start, end), true
+			pc.r.fetcher.noteLogStart(pc.r.p.TP(), min(response.start, end))
+			pc.nextAsk, pc.gapBelow = min(response.start, end), true
 			continue
 		}
 		if len(response.batches) == 0 {
-			if err := s.handleEndOfPeerLog(ctx, &response); err != nil {
+			if err := pc.handleEndOfPeerLog(ctx, &response); err != nil {
 				return err
 			}
 			continue
 		}
-		filled, err := s.fillFirst(ctx, response.batches)
+		filled, err := pc.fillFirst(ctx, response.batches)
 		if err == nil && !filled {
-			err = s.takeAll(ctx, &response)
+			err = pc.takeAll(ctx, &response)
 		}
 		if err != nil {
 			return err
@@ -74,166 +74,166 @@ func (s *peerCopy) run(ctx context.Context, slot *slot) error {
 	}
 
 	peer.close() // the last fillers may take minutes
-	return s.finish(ctx)
+	return pc.finish(ctx)
 }
 
 // handleEndOfPeerLog handles a response that says that the peer has no more batches.
-func (s *peerCopy) handleEndOfPeerLog(ctx context.Context, response *copyResponse) error {
-	if response.end < s.r.want.NextOffset {
+func (pc *peerCopy) handleEndOfPeerLog(ctx context.Context, response *copyResponse) error {
+	if response.end < pc.r.want.NextOffset {
 		return fmt.Errorf("its log ends at offset %d", response.end)
 	}
-	if !s.r.p.Compacted() && !s.gapBelow {
-		return badPeerLogf("there is nothing at offset %d", s.nextAsk)
+	if !pc.r.p.Compacted() && !pc.gapBelow {
+		return badPeerLogf("there is nothing at offset %d", pc.nextAsk)
 	}
-	if l, accepted := s.r.c.loss(s.r.p.TP()); accepted && l.Node == s.node {
-		if err := s.r.recordLostRange(ctx, l, s.nextAsk); err != nil {
+	if l, accepted := pc.r.fetcher.loss(pc.r.p.TP()); accepted && l.Node == pc.node {
+		if err := pc.r.recordLostRange(ctx, l, pc.nextAsk); err != nil {
 			return err
 		}
 	}
-	s.nextAsk = s.r.want.NextOffset
+	pc.nextAsk = pc.r.want.NextOffset
 	return nil
 }
 
 // takeAll validates and buffers the batches of one response.
-func (s *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
+func (pc *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 	for raw := response.batches; len(raw) > 0; {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		if err != nil {
-			return badPeerLogf("the bytes at offset %d are no batch: %v", s.nextAsk, err)
+			return badPeerLogf("the bytes at offset %d are no batch: %v", pc.nextAsk, err)
 		}
-		it, err := readItem(s.r.p.TP().Topic, b)
+		it, err := readItem(pc.r.p.TP().Topic, b)
 		if err != nil {
 			return err
 		}
-		if b.BaseOffset() >= s.r.want.NextOffset {
-			s.nextAsk = s.r.want.NextOffset
+		if b.BaseOffset() >= pc.r.want.NextOffset {
+			pc.nextAsk = pc.r.want.NextOffset
 			return nil
 		}
 		behind := it.End()
-		if behind <= s.nextAsk {
-			return badPeerLogf("the batch at offset %d comes when offset %d was asked for", b.BaseOffset(), s.nextAsk)
+		if behind <= pc.nextAsk {
+			return badPeerLogf("the batch at offset %d comes when offset %d was asked for", b.BaseOffset(), pc.nextAsk)
 		}
-		if err := s.takeItem(ctx, it, response.txnStatuses.Of(b)); err != nil {
+		if err := pc.takeItem(ctx, it, response.txnStatuses.Of(b)); err != nil {
 			return err
 		}
-		s.nextAsk, s.gapBelow = behind, false
+		pc.nextAsk, pc.gapBelow = behind, false
 		raw = rest
 	}
 	return nil
 }
 
 // take validates and buffers one batch of a log without gaps.
-func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
+func (pc *peerCopy) take(ctx context.Context, it partlog.Item) error {
 	b := it.Batch
 	switch base := it.Base; {
-	case !partlog.IsComplete(b) || it.End() > s.r.want.NextOffset:
-		return badPeerLogf("the batch at offset %d+%d has missing records, or passes the end at offset %d", base, b.LastOffsetDelta(), s.r.want.NextOffset)
-	case base < s.at.Offset && s.r.last == nil && s.at.Offset == s.r.shown.From:
-		return s.takeRest(ctx, it)
-	case base < s.at.Offset:
-		return badPeerLogf("the batch at offset %d should be at offset %d", base, s.at.Offset)
+	case !partlog.IsComplete(b) || it.End() > pc.r.want.NextOffset:
+		return badPeerLogf("the batch at offset %d+%d has missing records, or passes the end at offset %d", base, b.LastOffsetDelta(), pc.r.want.NextOffset)
+	case base < pc.at.Offset && pc.r.last == nil && pc.at.Offset == pc.r.shown.From:
+		return pc.takeRest(ctx, it)
+	case base < pc.at.Offset:
+		return badPeerLogf("the batch at offset %d should be at offset %d", base, pc.at.Offset)
 	}
-	if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
+	if err := pc.advanceTo(ctx, it.At(it.Base)); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(s.r.want.HashPoints, func(cp partlog.HashPoint) bool { return cp.Offset == it.Base }); i >= 0 && !s.at.anchored {
-		if err := s.compareHash(ctx, s.r.want.HashPoints[i]); err != nil { // the hash begins here
+	if i := slices.IndexFunc(pc.r.want.HashPoints, func(cp partlog.HashPoint) bool { return cp.Offset == it.Base }); i >= 0 && !pc.at.anchored {
+		if err := pc.compareHash(ctx, pc.r.want.HashPoints[i]); err != nil { // the hash begins here
 			return err
 		}
 	}
-	s.hold(it)
-	for _, cp := range s.r.want.HashPoints {
+	pc.hold(it)
+	for _, cp := range pc.r.want.HashPoints {
 		switch {
-		case cp.Offset == s.at.Offset:
-			return s.compareHash(ctx, cp)
-		case cp.Offset > b.BaseOffset() && cp.Offset < s.at.Offset:
+		case cp.Offset == pc.at.Offset:
+			return pc.compareHash(ctx, cp)
+		case cp.Offset > b.BaseOffset() && cp.Offset < pc.at.Offset:
 			return badPeerLogf("the batch at offset %d+%d passes over offset %d, where one ends", b.BaseOffset(), b.LastOffsetDelta(), cp.Offset)
 		}
 	}
-	if s.bytes > maxBufferedBytes && s.at.Offset < s.r.want.NextOffset {
-		s.r.proved = false
-		return s.flush()
+	if pc.bytes > maxBufferedBytes && pc.at.Offset < pc.r.want.NextOffset {
+		pc.r.proved = false
+		return pc.flush()
 	}
 	return nil
 }
 
 // takeRest continues an empty local log that starts inside the peer's batch.
-func (s *peerCopy) takeRest(ctx context.Context, it partlog.Item) error {
-	rest, err := it.From(s.r.p.TP().Topic, s.at.Offset)
+func (pc *peerCopy) takeRest(ctx context.Context, it partlog.Item) error {
+	rest, err := it.From(pc.r.p.TP().Topic, pc.at.Offset)
 	if err != nil {
 		return badPeerLogf("the records at offset %d: %v", it.Base, err)
 	}
-	s.at.anchored = false
-	return s.take(ctx, rest)
+	pc.at.anchored = false
+	return pc.take(ctx, rest)
 }
 
 // advanceTo prepares for an item that begins at a position. It fills the gap before it, and
 // checks that the item may come next.
-func (s *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
-	if err := s.gap(ctx, to); err != nil {
+func (pc *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
+	if err := pc.gap(ctx, to); err != nil {
 		return err
 	}
-	if err := s.at.Admits(to.Next); err != nil {
-		return badPeerLogf("the batch at offset %d %v", s.at.Offset, err)
+	if err := pc.at.Admits(to.Next); err != nil {
+		return badPeerLogf("the batch at offset %d %v", pc.at.Offset, err)
 	}
 	return nil
 }
 
-// hold buffers a complete item, which begins at s.at.
-func (s *peerCopy) hold(it partlog.Item) {
-	s.at.Position = s.at.Advance(it)
-	s.buffered = append(s.buffered, bufferedBatch{it, s.at})
-	s.bytes += int64(it.Length)
-	s.open.note(it)
+// hold buffers a complete item, which begins at pc.at.
+func (pc *peerCopy) hold(it partlog.Item) {
+	pc.at.Position = pc.at.Advance(it)
+	pc.buffered = append(pc.buffered, bufferedBatch{it, pc.at})
+	pc.bytes += int64(it.Length)
+	pc.open.note(it)
 }
 
 // compareHash checks the running hash against a hash point, or starts hashing there, and flushes the buffer.
-func (s *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error {
-	if s.at.anchored && s.at.Hash != cp.Hash {
-		return s.r.findFault(ctx, s.node, cp)
+func (pc *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error {
+	if pc.at.anchored && pc.at.Hash != cp.Hash {
+		return pc.r.findFault(ctx, pc.node, cp)
 	}
-	s.at.Hash, s.at.anchored = cp.Hash, true
-	if err := s.flush(); err != nil {
+	pc.at.Hash, pc.at.anchored = cp.Hash, true
+	if err := pc.flush(); err != nil {
 		return err
 	}
-	s.r.at = s.at
-	s.r.hashPoint, s.r.proved = cp, true
+	pc.r.at = pc.at
+	pc.r.hashPoint, pc.r.proved = cp, true
 	return nil
 }
 
-func (s *peerCopy) flush() error {
-	for i := range s.buffered {
-		h := &s.buffered[i]
-		if err := s.r.push(h.Base, h.Batch); err != nil {
+func (pc *peerCopy) flush() error {
+	for i := range pc.buffered {
+		h := &pc.buffered[i]
+		if err := pc.r.push(h.Base, h.Batch); err != nil {
 			return &pushError{err}
 		}
-		s.r.at = h.after
-		s.r.showAt(h.after.Offset, s.r.cost(h.Length, int64(h.Count)))
+		pc.r.at = h.after
+		pc.r.showAt(h.after.Offset, pc.r.cost(h.Length, int64(h.Count)))
 	}
-	clear(s.buffered)
-	s.buffered, s.bytes = s.buffered[:0], 0
+	clear(pc.buffered)
+	pc.buffered, pc.bytes = pc.buffered[:0], 0
 	return nil
 }
 
 // finish compares the end of the copy with the committed log, and pushes the rest.
-func (s *peerCopy) finish(ctx context.Context) error {
-	w := s.r.want
-	if err := s.gap(ctx, w.End()); err != nil {
+func (pc *peerCopy) finish(ctx context.Context) error {
+	w := pc.r.want
+	if err := pc.gap(ctx, w.End()); err != nil {
 		return err
 	}
-	if err := s.open.check(w); err != nil {
+	if err := pc.open.check(w); err != nil {
 		return err
 	}
-	if s.r.p.Compacted() {
-		return s.flush()
+	if pc.r.p.Compacted() {
+		return pc.flush()
 	}
-	if s.at.anchored && s.at.Hash != w.Hash {
-		return s.r.findFault(ctx, s.node, w.End().Point())
+	if pc.at.anchored && pc.at.Hash != w.Hash {
+		return pc.r.findFault(ctx, pc.node, w.End().Point())
 	}
-	if n := len(s.buffered); n > 0 && w.LastBatch.Count > 0 && s.buffered[n-1].Kind.Committed() {
-		if got := s.buffered[n-1].Header; got != w.LastBatch && (s.at.anchored || !got.IsRestOf(w.LastBatch)) {
+	if n := len(pc.buffered); n > 0 && w.LastBatch.Count > 0 && pc.buffered[n-1].Kind.Committed() {
+		if got := pc.buffered[n-1].Header; got != w.LastBatch && (pc.at.anchored || !got.IsRestOf(w.LastBatch)) {
 			return badPeerLogf("its last batch, at offset %d+%d, is not the one committed at %d+%d", got.Base, got.Count, w.LastBatch.Base, w.LastBatch.Count)
 		}
 	}
-	return s.flush()
+	return pc.flush()
 }

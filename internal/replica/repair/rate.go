@@ -27,41 +27,41 @@ func newRateLimiter(rate int64) *rateLimiter {
 }
 
 // take takes n bytes and waits until the rate allows them.
-func (b *rateLimiter) take(ctx context.Context, n int64) error {
-	if wait := b.reserve(n); wait > 0 && !watch.Pause(ctx, wait) {
+func (l *rateLimiter) take(ctx context.Context, n int64) error {
+	if wait := l.reserve(n); wait > 0 && !watch.Pause(ctx, wait) {
 		return context.Cause(ctx)
 	}
-	return b.gate.Take(ctx, n)
+	return l.gate.Take(ctx, n)
 }
 
 // bulkBytes is how much small reads may take before one of them waits.
 const bulkBytes = 256 << 10
 
 // takeInBulk is take for reads that are often small. Each would otherwise queue behind the large reads of all copies.
-func (b *rateLimiter) takeInBulk(ctx context.Context, n int64) error {
-	if b.owed.Add(n) < bulkBytes {
+func (l *rateLimiter) takeInBulk(ctx context.Context, n int64) error {
+	if l.owed.Add(n) < bulkBytes {
 		return nil
 	}
-	return b.take(ctx, b.owed.Swap(0))
+	return l.take(ctx, l.owed.Swap(0))
 }
 
 // reserve takes n bytes and returns how long the caller must wait for the refill.
-func (b *rateLimiter) reserve(n int64) time.Duration {
-	if b.rate <= 0 {
+func (l *rateLimiter) reserve(n int64) time.Duration {
+	if l.rate <= 0 {
 		return 0
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now, rate := b.now(), float64(b.rate)
-	if !b.at.IsZero() {
-		b.have = min(rate, b.have+rate*now.Sub(b.at).Seconds())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, rate := l.now(), float64(l.rate)
+	if !l.at.IsZero() {
+		l.have = min(rate, l.have+rate*now.Sub(l.at).Seconds())
 	}
-	b.at = now
-	b.have -= float64(n)
-	if b.have >= 0 {
+	l.at = now
+	l.have -= float64(n)
+	if l.have >= 0 {
 		return 0
 	}
-	return time.Duration(-b.have / rate * float64(time.Second))
+	return time.Duration(-l.have / rate * float64(time.Second))
 }
 
 // meterSeconds is the period that a meter covers.

@@ -126,7 +126,7 @@ func FuzzCopyFromAPeer(f *testing.F) {
 	f.Add([]byte(rewritten(w.full.batches[0], nil, 0)), true)
 	f.Fuzz(func(t *testing.T, raw []byte, compacted bool) {
 		w.p.compacted.Store(compacted)
-		r := &copyRun{c: w.c, p: w.p, want: w.want(), push: func(int64, kafkawire.Batch) error { return nil }}
+		r := &copyRun{fetcher: w.c, p: w.p, want: w.want(), push: func(int64, kafkawire.Batch) error { return nil }}
 		s := &peerCopy{r: r, open: make(openWriters)}
 		if err := s.takeAll(t.Context(), &copyResponse{batches: raw}); err == nil && s.at.Offset > w.want().NextOffset {
 			t.Fatalf("took up to %d", s.at.Offset)

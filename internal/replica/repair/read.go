@@ -19,11 +19,11 @@ type Stretch struct {
 }
 
 // ReadComplete is Read from any other node with a complete replica, at the rate of copies. Any goroutine may call it.
-func (c *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got Stretch, err error) {
+func (f *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got Stretch, err error) {
 	err = errors.New(noCompletePeer)
-	for _, node := range c.cfg.Peers.Complete(tp) {
-		if got, err = c.Read(ctx, node, tp, from, nil); err == nil {
-			return got, c.limiter.take(ctx, int64(len(got.Batches)))
+	for _, node := range f.cfg.Peers.Complete(tp) {
+		if got, err = f.Read(ctx, node, tp, from, nil); err == nil {
+			return got, f.limiter.take(ctx, int64(len(got.Batches)))
 		}
 	}
 	return Stretch{}, err
@@ -31,13 +31,13 @@ func (c *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got 
 
 // Read fetches batches of a node's log from an offset on, as the replica fetcher does. The node may be this one: find is as for
 // Serve. Any goroutine may call it.
-func (c *Fetcher) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
+func (f *Fetcher) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
 	req := copyRequest{tp: tp, from: from, max: copyBytes}
 	var a copyResponse
 	var err error
-	if node != c.cfg.Self {
-		a, err = c.ask(ctx, node, req)
-	} else if a, err = c.response(ctx, req, find(tp)); err == nil {
+	if node != f.cfg.Self {
+		a, err = f.ask(ctx, node, req)
+	} else if a, err = f.response(ctx, req, find(tp)); err == nil {
 		err = a.refusal(req)
 	}
 	return Stretch{a.start, a.end, a.batches, a.status.hasGaps(), a.txnStatuses}, err

@@ -59,7 +59,7 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 	a.release() // copies of large batches take turns with those that wait for their first response
 	if !a.small {
 		select {
-		case a.r.c.large <- struct{}{}:
+		case a.r.fetcher.large <- struct{}{}:
 			a.holds = true
 		case <-ctx.Done():
 			return copyResponse{}, context.Cause(ctx)
@@ -91,7 +91,7 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 	if err := a.r.received(ctx, &q.response); err != nil {
 		return copyResponse{}, err
 	}
-	if a.small && a.r.c.cfg.Memory > 0 && s.end > from && s.end < a.r.want.NextOffset {
+	if a.small && a.r.fetcher.cfg.Memory > 0 && s.end > from && s.end < a.r.want.NextOffset {
 		a.begin(ctx, s.end)
 	}
 	return q.response, nil
@@ -99,7 +99,7 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 
 func (a *readAhead) begin(ctx context.Context, from int64) {
 	a.stop()
-	c := a.r.c
+	c := a.r.fetcher
 	a.size = max(min(a.size, c.maxFetchBytes()), leastCopyBytes)
 	req := copyRequest{tp: a.r.p.TP(), from: from, max: int32(a.size)}
 	ctx, cancel := context.WithCancel(ctx)
@@ -121,7 +121,7 @@ func (a *readAhead) close() {
 func (a *readAhead) release() {
 	if a.holds {
 		a.holds = false
-		<-a.r.c.large
+		<-a.r.fetcher.large
 	}
 }
 
@@ -136,9 +136,9 @@ func (a *readAhead) stop() {
 
 // maxFetchBytes returns the largest response that fits one copy's share of the memory. Under a rate limit it is smaller, to
 // smooth the peer's load.
-func (c *Fetcher) maxFetchBytes() int64 {
-	most := min(max((c.cfg.Memory/int64(max(len(c.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
-	for _, rate := range []int64{c.cfg.BytesPerSecond, c.cfg.Reads.Rate()} {
+func (f *Fetcher) maxFetchBytes() int64 {
+	most := min(max((f.cfg.Memory/int64(max(len(f.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
+	for _, rate := range []int64{f.cfg.BytesPerSecond, f.cfg.Reads.Rate()} {
 		if rate > 0 {
 			most = min(most, rate/16)
 		}

@@ -121,7 +121,7 @@ func TestLargeBatchesAreCopiedByFewLanes(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			peers := &farPeers{memPeers: w.peers, distance: time.Millisecond}
 			w.c = NewFetcher(t.Context(), CopyConfig{Peers: peers, Memory: 128 << 20, Broker: w.local, Method: 17}, hclog.NewNullLogger())
-			peer := readAhead{r: &copyRun{c: w.c, p: w.p, want: w.want()}, node: 2, size: copyBytes}
+			peer := readAhead{r: &copyRun{fetcher: w.c, p: w.p, want: w.want()}, node: 2, size: copyBytes}
 			if _, err := peer.read(t.Context(), 0); err != nil {
 				t.Fatal(err)
 			}

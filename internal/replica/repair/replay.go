@@ -13,32 +13,32 @@ import (
 type Replay struct{ run *copyRun }
 
 // BeginReplay shows a Replay until its End. One goroutine uses it.
-func (c *Fetcher) BeginReplay(p CopyTarget, from int64, want *fsm.Partition) *Replay {
-	r := &copyRun{c: c, p: p, want: want, local: true}
+func (f *Fetcher) BeginReplay(p CopyTarget, from int64, want *fsm.Partition) *Replay {
+	r := &copyRun{fetcher: f, p: p, want: want, local: true}
 	r.register(from)
-	r.showPeer(c.cfg.Self, "")
+	r.showPeer(f.cfg.Self, "")
 	return &Replay{r}
 }
 
 // Admit waits until the broker may get the next item.
-func (p *Replay) Admit(ctx context.Context, it partlog.Item) error {
-	if p == nil {
+func (r *Replay) Admit(ctx context.Context, it partlog.Item) error {
+	if r == nil {
 		return nil
 	}
-	if err := p.run.admit(ctx, it.Batch); err != nil {
+	if err := r.run.admit(ctx, it.Batch); err != nil {
 		return err
 	}
 
 	cost := throttle.Cost(it.Length, int64(it.Count))
-	p.run.showBytes(it.Length)
-	p.run.showSample(sample{offsets: int64(it.Count), cost: cost, bytes: int64(it.Length)})
-	p.run.showAt(it.End(), cost)
+	r.run.showBytes(it.Length)
+	r.run.showSample(sample{offsets: int64(it.Count), cost: cost, bytes: int64(it.Length)})
+	r.run.showAt(it.End(), cost)
 	return nil
 }
 
 // End removes the Replay from the progress.
-func (p *Replay) End() {
-	if p != nil {
-		p.run.unregister()
+func (r *Replay) End() {
+	if r != nil {
+		r.run.unregister()
 	}
 }

@@ -43,105 +43,105 @@ type salvaged struct {
 }
 
 // noteSalvage notes a Salvage until ctx ends or it is forgotten.
-func (c *Fetcher) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage) {
-	if c.cfg.Loss == nil {
+func (f *Fetcher) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage) {
+	if f.cfg.Loss == nil {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.salvaged[tp] = &salvaged{s, ctx}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.salvaged[tp] = &salvaged{s, ctx}
 }
 
-func (c *Fetcher) salvageOf(tp fsm.TP) *salvaged {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.salvaged[tp]; s != nil && s.ctx.Err() == nil {
+func (f *Fetcher) salvageOf(tp fsm.TP) *salvaged {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if s := f.salvaged[tp]; s != nil && s.ctx.Err() == nil {
 		return s
 	}
 	return nil
 }
 
-func (c *Fetcher) forgetSalvage(tp fsm.TP) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.salvaged, tp)
+func (f *Fetcher) forgetSalvage(tp fsm.TP) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.salvaged, tp)
 }
 
 // Salvage returns what is left of a partition, nil unless it is known that no peer has a complete replica. Any goroutine may
 // call it.
-func (c *Fetcher) Salvage(tp fsm.TP) *Salvage {
-	if s := c.salvageOf(tp); s != nil {
+func (f *Fetcher) Salvage(tp fsm.TP) *Salvage {
+	if s := f.salvageOf(tp); s != nil {
 		return new(s.Salvage)
 	}
 	return nil
 }
 
-func (c *Fetcher) loss(tp fsm.TP) (fsm.Loss, bool) {
-	if c.cfg.Loss == nil {
+func (f *Fetcher) loss(tp fsm.TP) (fsm.Loss, bool) {
+	if f.cfg.Loss == nil {
 		return fsm.Loss{}, false
 	}
-	return c.cfg.Loss(tp)
+	return f.cfg.Loss(tp)
 }
 
 // sources returns the nodes to copy from. The survivor of an accepted loss is used only if no peer is complete.
-func (c *Fetcher) sources(tp fsm.TP) []int32 {
-	complete := c.cfg.Peers.Complete(tp)
-	if l, accepted := c.loss(tp); len(complete) == 0 && accepted && l.Node != c.cfg.Self {
+func (f *Fetcher) sources(tp fsm.TP) []int32 {
+	complete := f.cfg.Peers.Complete(tp)
+	if l, accepted := f.loss(tp); len(complete) == 0 && accepted && l.Node != f.cfg.Self {
 		return []int32{l.Node}
 	}
 	return complete
 }
 
 // Examine keeps a quarantined replica's Salvage up to date while no peer has the partition, until ctx ends.
-func (c *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
-	defer c.forgetSalvage(p.TP())
+func (f *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
+	defer f.forgetSalvage(p.TP())
 	kept, began := int64(-1), p.Now()
-	for c.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
-		if len(c.cfg.Peers.Complete(p.TP())) > 0 {
-			c.forgetSalvage(p.TP())
+	for f.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
+		if len(f.cfg.Peers.Complete(p.TP())) > 0 {
+			f.forgetSalvage(p.TP())
 			continue
 		}
 		if kept < 0 {
 			if !p.ReadUpTo(began) { // during Raft log replay the broker is ahead of the state machine
 				continue
 			}
-			end, err := c.intactEnd(ctx, p, cause)
+			end, err := f.intactEnd(ctx, p, cause)
 			if err != nil {
-				c.log.Debug("cannot read a quarantined replica yet", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
+				f.log.Debug("cannot read a quarantined replica yet", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
 				continue
 			}
 			kept = end
 		}
-		c.noteSalvage(ctx, p.TP(), Salvage{Kept: kept, Resumes: -1})
+		f.noteSalvage(ctx, p.TP(), Salvage{Kept: kept, Resumes: -1})
 	}
 }
 
 // intactEnd verifies the local log batch by batch, and returns the offset from which it differs from the committed log.
-func (c *Fetcher) intactEnd(ctx context.Context, p ScrubTarget, cause Cause) (int64, error) {
+func (f *Fetcher) intactEnd(ctx context.Context, p ScrubTarget, cause Cause) (int64, error) {
 	want := p.Committed()
 	if want == nil {
 		return 0, errNotServed
 	}
-	start, end, err := c.cfg.Broker.LogEnd(ctx, p.Topic(), p.TP().Partition)
+	start, end, err := f.cfg.Broker.LogEnd(ctx, p.Topic(), p.TP().Partition)
 	if err != nil || start > want.LogStart { // what is kept must reach back to the log start
 		return 0, err
 	}
 	to := min(end, want.NextOffset)
 	r := newReading(min(want.LogStart, to), p.Unhashed(), want)
 	first := r.Offset
-	if to, err = c.readIntact(ctx, p, r, want, to); err != nil {
+	if to, err = f.readIntact(ctx, p, r, want, to); err != nil {
 		return 0, err
 	}
 	if cause == CauseDivergent { // its batches look right, so only a hash tells
 		to = min(to, r.proved())
 	}
-	return c.decidedEnd(ctx, p, max(to, first))
+	return f.decidedEnd(ctx, p, max(to, first))
 }
 
 // readIntact returns the offset of the first fault below to, or to.
-func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want *fsm.Partition, to int64) (int64, error) {
+func (f *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want *fsm.Partition, to int64) (int64, error) {
 	for r.Offset < to {
-		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.Offset, to, copyBytes)
+		raw, _, err := f.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.Offset, to, copyBytes)
 		code, refused := errors.AsType[*broker.CodeError](err)
 		switch {
 		case errors.Is(err, broker.ErrNoBatch), errors.Is(err, broker.ErrMalformed), refused && code.Code == kerr.CorruptMessage.Code:
@@ -153,7 +153,7 @@ func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 		case len(raw) == 0:
 			return r.Offset, nil
 		}
-		if err := c.limiter.take(ctx, int64(len(raw))); err != nil {
+		if err := f.limiter.take(ctx, int64(len(raw))); err != nil {
 			return 0, err
 		}
 		gaps := p.Gaps()
@@ -162,8 +162,8 @@ func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 			if malformed != nil {
 				return r.Offset, nil
 			}
-			if f := r.checkBatch(p.TP(), b, want, to, gaps); f != nil {
-				return min(f.offset, r.Offset), nil
+			if fault := r.checkBatch(p.TP(), b, want, to, gaps); fault != nil {
+				return min(fault.offset, r.Offset), nil
 			}
 			raw = rest
 		}
@@ -172,17 +172,17 @@ func (c *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 }
 
 // decidedEnd lowers an offset to the broker's stable offset: the marker of an open transaction may be lost.
-func (c *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64, error) {
+func (f *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64, error) {
 	if !p.HadTransactions() || end == 0 {
 		return end, nil
 	}
-	stable, err := c.cfg.Broker.StableOffset(ctx, p.Topic(), p.TP().Partition)
+	stable, err := f.cfg.Broker.StableOffset(ctx, p.Topic(), p.TP().Partition)
 	return min(end, stable), err
 }
 
 // fillAcceptedLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with placeholder batches.
 func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
-	c, tp := r.c, r.p.TP()
+	c, tp := r.fetcher, r.p.TP()
 	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
 		c.forgetSalvage(tp)
 		return nil
@@ -223,9 +223,9 @@ func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from i
 	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
 		return nil
 	}
-	kept := r.c.cfg.KeepsLost()
+	kept := r.fetcher.cfg.KeepsLost()
 	if kept {
-		if err := r.c.cfg.Lose(ctx, l); err != nil {
+		if err := r.fetcher.cfg.Lose(ctx, l); err != nil {
 			return fmt.Errorf("note the lost offsets in the catalog: %w", err)
 		}
 	}
@@ -233,21 +233,21 @@ func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from i
 }
 
 // respondSalvaged responds for the survivor of an accepted loss: its intact part, and a gap up to the end of the loss.
-func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
-	s := c.salvageOf(req.tp)
-	l, accepted := c.loss(req.tp)
-	if s == nil || !accepted || l.Node != c.cfg.Self || l.From > s.Kept {
+func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
+	s := f.salvageOf(req.tp)
+	l, accepted := f.loss(req.tp)
+	if s == nil || !accepted || l.Node != f.cfg.Self || l.From > s.Kept {
 		return copyResponse{status: copyNotReady}, nil
 	}
-	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
+	a, err := readLocal(ctx, f.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
 	a.status, a.end = copyGaps, max(l.To, a.start)
-	if c.cfg.KeepsLost() && !p.Gaps().Anywhere {
+	if f.cfg.KeepsLost() && !p.Gaps().Anywhere {
 		a.status = copyLost
 	}
 	if errors.Is(err, broker.ErrNoBatch) && a.start > req.from {
 		a.status, err = copyBelowStart, nil
 	}
-	_, end, endErr := c.cfg.Broker.LogEnd(ctx, p.Topic(), req.tp.Partition)
+	_, end, endErr := f.cfg.Broker.LogEnd(ctx, p.Topic(), req.tp.Partition)
 	if err := errors.Join(err, endErr); err != nil {
 		return copyResponse{}, fmt.Errorf("read the local broker for a copy: %w", err)
 	}
@@ -256,10 +256,10 @@ func (c *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySo
 	}
 	// Only now is the gap certain. A peer that still has these batches in its Raft log would not have asked.
 	if len(a.batches) == 0 && l.From < l.To && s.Resumes < 0 {
-		if len(c.cfg.Peers.Complete(req.tp)) > 0 { // producers may be writing again
+		if len(f.cfg.Peers.Complete(req.tp)) > 0 { // producers may be writing again
 			return copyResponse{status: copyNotReady}, nil
 		}
-		if err := c.cfg.Forget(ctx, l); err != nil {
+		if err := f.cfg.Forget(ctx, l); err != nil {
 			return copyResponse{}, fmt.Errorf("give up the lost batches (see lockstep accept-loss at that node): %w", err)
 		}
 	}

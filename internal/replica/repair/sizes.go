@@ -27,13 +27,13 @@ type topicSizes struct {
 	bytes []int64
 }
 
-func (c *Fetcher) serveSizes(ctx context.Context, payload []byte) ([]byte, error) {
+func (f *Fetcher) serveSizes(ctx context.Context, payload []byte) ([]byte, error) {
 	req, err := decodeCopyRequest(append([]byte{copyVersion}, payload[1:]...))
 	if err != nil {
 		return nil, err
 	}
 
-	sizes, err := c.cfg.Sizes(ctx, req.tp.Topic)
+	sizes, err := f.cfg.Sizes(ctx, req.tp.Topic)
 	if err != nil {
 		return nil, fmt.Errorf("read the sizes of a topic's logs: %w", err)
 	}
@@ -41,23 +41,23 @@ func (c *Fetcher) serveSizes(ctx context.Context, payload []byte) ([]byte, error
 }
 
 // peerSizes returns the bytes of each partition of tp's topic, nil if they are unknown.
-func (c *Fetcher) peerSizes(ctx context.Context, node int32, tp fsm.TP) []int64 {
-	if c.cfg.Sizes == nil {
+func (f *Fetcher) peerSizes(ctx context.Context, node int32, tp fsm.TP) []int64 {
+	if f.cfg.Sizes == nil {
 		return nil
 	}
 
-	c.mu.Lock()
-	s := c.topics.sizes[tp.Topic]
+	f.mu.Lock()
+	s := f.topics.sizes[tp.Topic]
 	asks := s == nil || time.Since(s.asked) > sizesValid
 	if asks {
-		maps.DeleteFunc(c.topics.sizes, func(_ uint64, old *topicSizes) bool { return time.Since(old.asked) > sizesValid })
+		maps.DeleteFunc(f.topics.sizes, func(_ uint64, old *topicSizes) bool { return time.Since(old.asked) > sizesValid })
 		s = &topicSizes{asked: time.Now(), known: make(chan struct{})}
-		c.topics.sizes[tp.Topic] = s
+		f.topics.sizes[tp.Topic] = s
 	}
-	c.mu.Unlock()
+	f.mu.Unlock()
 
 	if asks {
-		s.bytes = c.askSizes(ctx, node, tp)
+		s.bytes = f.askSizes(ctx, node, tp)
 		close(s.known)
 	}
 
@@ -69,15 +69,15 @@ func (c *Fetcher) peerSizes(ctx context.Context, node int32, tp fsm.TP) []int64 
 	}
 }
 
-func (c *Fetcher) askSizes(ctx context.Context, node int32, tp fsm.TP) (sizes []int64) {
+func (f *Fetcher) askSizes(ctx context.Context, node int32, tp fsm.TP) (sizes []int64) {
 	ctx, cancel := context.WithTimeout(ctx, sizesTimeout)
 	defer cancel()
 
 	req := copyRequest{tp: tp, max: 1}.encode()
 	req[0] = sizesVersion
-	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req)
+	raw, err := f.cfg.Peers.Call(ctx, node, f.cfg.Method, req)
 	if err != nil {
-		c.log.Debug("a peer does not tell the sizes of a topic's logs", "node", node, "topic-id", tp.Topic, "reason", err)
+		f.log.Debug("a peer does not tell the sizes of a topic's logs", "node", node, "topic-id", tp.Topic, "reason", err)
 		return nil
 	}
 
@@ -94,9 +94,9 @@ func (r *copyRun) learnSize(ctx context.Context, node int32) {
 		return
 	}
 
-	if sizes := r.c.peerSizes(ctx, node, tp); int(tp.Partition) < len(sizes) {
-		r.c.mu.Lock()
-		defer r.c.mu.Unlock()
+	if sizes := r.fetcher.peerSizes(ctx, node, tp); int(tp.Partition) < len(sizes) {
+		r.fetcher.mu.Lock()
+		defer r.fetcher.mu.Unlock()
 		r.size = sizes[tp.Partition]
 	}
 }

@@ -27,14 +27,14 @@ func (r *copyRun) takeSlot(ctx context.Context) (*slot, error) {
 	s := &slot{r: r, long: r.isLong()}
 	if s.long {
 		select {
-		case r.c.longSlots <- struct{}{}:
+		case r.fetcher.longSlots <- struct{}{}:
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
 
 	select {
-	case r.c.slots <- struct{}{}:
+	case r.fetcher.slots <- struct{}{}:
 		return s, nil
 	case <-ctx.Done():
 		s.releaseLong()
@@ -49,7 +49,7 @@ func (s *slot) check() error {
 	}
 
 	select {
-	case s.r.c.longSlots <- struct{}{}:
+	case s.r.fetcher.longSlots <- struct{}{}:
 		s.long = true
 		return nil
 	default:
@@ -58,24 +58,24 @@ func (s *slot) check() error {
 }
 
 func (s *slot) release() {
-	<-s.r.c.slots
+	<-s.r.fetcher.slots
 	s.releaseLong()
 }
 
 func (s *slot) releaseLong() {
 	if s.long {
-		<-s.r.c.longSlots
+		<-s.r.fetcher.longSlots
 	}
 }
 
 // isLong judges by what the copy has read, and by an estimate of what is left.
 func (r *copyRun) isLong() bool {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
+	r.fetcher.mu.Lock()
+	defer r.fetcher.mu.Unlock()
 
 	d, _ := r.density()
 	d.cost = max(d.cost, throttle.OffsetCost)
-	left, _ := r.workLeft(r.c.logStarts[r.p.TP()], d)
+	left, _ := r.workLeft(r.fetcher.logStarts[r.p.TP()], d)
 	if r.files != nil {
 		return float64(r.read.bytes)+left > longCopy
 	}

@@ -16,7 +16,7 @@ func TestLongCopiesLeaveSlotsForShortOnes(t *testing.T) {
 		defer cancel()
 
 		for range 2 * cap(c.slots) {
-			long := &copyRun{c: c, p: &memPartition{}, shown: PartitionCopy{To: 1 << 30}}
+			long := &copyRun{fetcher: c, p: &memPartition{}, shown: PartitionCopy{To: 1 << 30}}
 			go func() { _, _ = long.takeSlot(ctx) }()
 		}
 		synctest.Wait()
@@ -24,7 +24,7 @@ func TestLongCopiesLeaveSlotsForShortOnes(t *testing.T) {
 			t.Fatal("long copies have all slots")
 		}
 
-		short := &copyRun{c: c, p: &memPartition{}, shown: PartitionCopy{To: 1000}}
+		short := &copyRun{fetcher: c, p: &memPartition{}, shown: PartitionCopy{To: 1000}}
 		s, err := short.takeSlot(ctx)
 		if err != nil || s.check() != nil {
 			t.Fatalf("a short copy may not run: %v", err)

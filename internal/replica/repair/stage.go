@@ -30,15 +30,15 @@ const maxWrongLogs = 3
 
 // Stage is Fill for segment files: it continues them up to the log end offset of want. Nobody has read them, so wrong ones are
 // not quarantined, but copied again. If that does not help, they stay empty, and the copy by Produce reports the fault.
-func (c *Fetcher) Stage(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
+func (f *Fetcher) Stage(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
 	for wrongLogs := 0; wrongLogs < maxWrongLogs; {
-		err := c.stageOnce(ctx, p, want, files)
+		err := f.stageOnce(ctx, p, want, files)
 		if ctx.Err() != nil { // its cause may be a QuarantineError, which says nothing of the files
 			return err
 		}
 
 		if wrong, is := errors.AsType[*QuarantineError](err); is {
-			c.log.Info("the staged segment files do not lead to the committed log: their copy begins again",
+			f.log.Info("the staged segment files do not lead to the committed log: their copy begins again",
 				"topic", p.Topic(), "partition", p.TP().Partition, "reason", wrong.Reason)
 			wrongLogs++
 		} else if !errors.Is(err, errOvertaken) {
@@ -52,7 +52,7 @@ func (c *Fetcher) Stage(ctx context.Context, p CopyTarget, want *fsm.Partition, 
 	return nil
 }
 
-func (c *Fetcher) stageOnce(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
+func (f *Fetcher) stageOnce(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
 	last := files.Last()
 	switch {
 	case last == nil && files.End() > 0: // only the log start was written
@@ -61,7 +61,7 @@ func (c *Fetcher) stageOnce(ctx context.Context, p CopyTarget, want *fsm.Partiti
 		return nil
 	}
 
-	r := &copyRun{c: c, p: p, want: want, files: &stagedFiles{StagedLog: files, begun: last != nil}}
+	r := &copyRun{fetcher: f, p: p, want: want, files: &stagedFiles{StagedLog: files, begun: last != nil}}
 	return r.fill(ctx, files.End(), last, r.files.push)
 }
 
@@ -110,30 +110,30 @@ func (f *stagedFiles) readSome(from, to int64) ([]byte, error) {
 
 // skip passes the offsets of a gap that need no filler, and returns the rest. In segment files those are the offsets below the
 // log start, and all of a compacted log. Other logs must stay without gaps, which is how the scrub finds a missing batch.
-func (s *peerCopy) skip(run partlog.Run) partlog.Run {
-	f, to := s.r.files, run.From.Offset
+func (pc *peerCopy) skip(run partlog.Run) partlog.Run {
+	f, to := pc.r.files, run.From.Offset
 	if f == nil {
 		return run
 	}
 
-	if !f.begun && len(s.buffered) == 0 {
-		f.start = max(s.start, s.r.want.LogStart)
+	if !f.begun && len(pc.buffered) == 0 {
+		f.start = max(pc.start, pc.r.want.LogStart)
 		to = f.start
 	}
-	if s.r.p.Gaps().Anywhere {
+	if pc.r.p.Gaps().Anywhere {
 		to = run.To
 	}
 
 	// The broker learns the log end offset and the applier's sequence from the last batch, so the last offset keeps its filler.
-	to = min(to, run.To, s.r.want.NextOffset-1)
+	to = min(to, run.To, pc.r.want.NextOffset-1)
 	if to > run.From.Offset {
 		run = run.Rest(to)
-		s.at = logPoint{Position: run.From}
+		pc.at = logPoint{Position: run.From}
 	}
 	return run
 }
 
 // takesCleaned reports whether the destination takes a batch from which the cleaner has removed records. Produce does not.
-func (s *peerCopy) takesCleaned(it partlog.Item) bool {
-	return s.r.files != nil && it.Batch.Count() > 0
+func (pc *peerCopy) takesCleaned(it partlog.Item) bool {
+	return pc.r.files != nil && it.Batch.Count() > 0
 }

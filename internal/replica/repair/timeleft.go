@@ -86,14 +86,14 @@ func (r *copyRun) work(peerStart int64) copytime.Work {
 // timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers
 // (placeholder batches) are written. Above it, the size per offset is estimated from what was read of this log, else from its
 // committed size, else from the other logs. The caller holds mu.
-func (c *Fetcher) timeLeft(now time.Time) time.Duration {
+func (f *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes, spooled float64
 	var load copytime.Work
-	for tp, r := range c.runs {
-		_, records := r.offsetsLeft(c.logStarts[tp])
+	for tp, r := range f.runs {
+		_, records := r.offsetsLeft(f.logStarts[tp])
 		d, known := r.density()
 		if !known {
-			d, known = c.read.density()
+			d, known = f.read.density()
 		}
 		if r.files != nil {
 			load.Partitions++
@@ -102,28 +102,28 @@ func (c *Fetcher) timeLeft(now time.Time) time.Duration {
 		if !known && records > 0 && r.size == 0 {
 			return -1
 		}
-		work, limited := r.workLeft(c.logStarts[tp], d)
+		work, limited := r.workLeft(f.logStarts[tp], d)
 		cost += work
 		if !r.local {
 			bytes += limited
 		}
-		if c.cfg.Spooled != nil {
-			spooled += float64(c.cfg.Spooled(tp, r.shown.To))
+		if f.cfg.Spooled != nil {
+			spooled += float64(f.cfg.Spooled(tp, r.shown.To))
 		}
 	}
 
-	rate := c.costRate.perSecond(now)
+	rate := f.costRate.perSecond(now)
 	if load.Partitions > 0 { // the first batches of each partition await their hash point
-		rate = max(rate, c.byteRate.perSecond(now))
+		rate = max(rate, f.byteRate.perSecond(now))
 	}
-	if c.cfg.BytesPerSecond > 0 && c.limiter.reserve(0) > 0 { // at a low limit, batches await their hash point for minutes
-		rate = max(rate, float64(c.cfg.BytesPerSecond))
+	if f.cfg.BytesPerSecond > 0 && f.limiter.reserve(0) > 0 { // at a low limit, batches await their hash point for minutes
+		rate = max(rate, float64(f.cfg.BytesPerSecond))
 	}
 	if rate <= 0 {
 		return -1
 	}
 	seconds := (cost + spooled) / rate
-	if limit := c.cfg.BytesPerSecond; limit > 0 { // the spool is not bound by it, so the measured rate says nothing of that
+	if limit := f.cfg.BytesPerSecond; limit > 0 { // the spool is not bound by it, so the measured rate says nothing of that
 		seconds = max(cost/rate, bytes/float64(limit))
 	}
 	return load.AsSegments() + time.Duration(min(max(seconds, 0), 1e9)*float64(time.Second))

@@ -177,32 +177,32 @@ type reconciliation struct {
 	starts map[int32]int64 // of the nodes that serve the partition
 }
 
-func (s *reconciliation) askStarts(ctx context.Context) error {
+func (r *reconciliation) askStarts(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	own, _, err := s.broker.LogEnd(ctx, s.topic, s.tp.Partition)
+	own, _, err := r.broker.LogEnd(ctx, r.topic, r.tp.Partition)
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(slices.Clone(s.voters), func(id int32) bool { return id == s.self })
-	s.starts = watch.Gather(others, func(id int32) int64 {
-		if start, _, err := s.peers.PeerLog(ctx, id, s.tp, math.MaxInt64, 1); err == nil {
+	others := slices.DeleteFunc(slices.Clone(r.voters), func(id int32) bool { return id == r.self })
+	r.starts = watch.Gather(others, func(id int32) int64 {
+		if start, _, err := r.peers.PeerLog(ctx, id, r.tp, math.MaxInt64, 1); err == nil {
 			return start
 		}
 		return -1
 	})
-	maps.DeleteFunc(s.starts, func(_ int32, start int64) bool { return start < 0 })
-	s.starts[s.self] = own
+	maps.DeleteFunc(r.starts, func(_ int32, start int64) bool { return start < 0 })
+	r.starts[r.self] = own
 	return nil
 }
 
-func (s *reconciliation) highest() int64 { return slices.Max(slices.Collect(maps.Values(s.starts))) }
+func (r *reconciliation) highest() int64 { return slices.Max(slices.Collect(maps.Values(r.starts))) }
 
 // longest returns the node with the lowest log start offset, preferring this node.
-func (s *reconciliation) longest() int32 {
-	node := s.self
-	for _, id := range s.voters {
-		if start, known := s.starts[id]; known && start < s.starts[node] {
+func (r *reconciliation) longest() int32 {
+	node := r.self
+	for _, id := range r.voters {
+		if start, known := r.starts[id]; known && start < r.starts[node] {
 			node = id
 		}
 	}
@@ -210,26 +210,26 @@ func (s *reconciliation) longest() int32 {
 }
 
 // committableStart returns the highest log start of a broker that may be committed.
-func (s *reconciliation) committableStart(ctx context.Context, now moment) (int64, error) {
+func (r *reconciliation) committableStart(ctx context.Context, now moment) (int64, error) {
 	var ofVoters []int64 // descending
-	for _, id := range s.voters {
-		ofVoters = append(ofVoters, s.starts[id]) // 0 if unknown: that broker may have everything
+	for _, id := range r.voters {
+		ofVoters = append(ofVoters, r.starts[id]) // 0 if unknown: that broker may have everything
 	}
 	slices.Sort(ofVoters)
 	slices.Reverse(ofVoters)
-	right := s.start
+	right := r.start
 	if n := len(ofVoters); n > 0 {
-		right = max(right, ofVoters[n-1], min(ofVoters[n/2], s.brokerRetentionEnd))
+		right = max(right, ofVoters[n-1], min(ofVoters[n/2], r.brokerRetentionEnd))
 	}
-	expired, err := s.expiredUpTo(ctx, right, now)
+	expired, err := r.expiredUpTo(ctx, right, now)
 	if err != nil {
 		return 0, err
 	}
-	for _, start := range slices.Backward(slices.Sorted(maps.Values(s.starts))) {
+	for _, start := range slices.Backward(slices.Sorted(maps.Values(r.starts))) {
 		if start <= max(right, expired) {
 			return max(right, start), nil
 		}
-		if tooLarge, err := s.reachesRetentionBytes(ctx, start); tooLarge || err != nil {
+		if tooLarge, err := r.reachesRetentionBytes(ctx, start); tooLarge || err != nil {
 			return start, err
 		}
 	}
@@ -238,14 +238,14 @@ func (s *reconciliation) committableStart(ctx context.Context, now moment) (int6
 
 // expiredUpTo returns the start of the first batch at or after from that is within retention.ms. It reads no further than to the
 // highest log start.
-func (s *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
-	node := s.longest()
-	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
-	if node != s.self {
-		x.broker = peerRanger{s.peers, node, s.tp}
+func (r *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
+	node := r.longest()
+	x := &expiry{partitionLog: &r.partitionLog, broker: r.broker, budget: math.MaxInt64}
+	if node != r.self {
+		x.broker = peerRanger{r.peers, node, r.tp}
 	}
-	begin := max(from, s.starts[node])
-	end, err := x.read(ctx, begin, s.highest(), func(b kafkawire.Batch) bool { return s.limits.batchExpired(b, 0, now) })
+	begin := max(from, r.starts[node])
+	end, err := x.read(ctx, begin, r.highest(), func(b kafkawire.Batch) bool { return r.limits.batchExpired(b, 0, now) })
 	if end == begin { // no batch expired, so the offsets below begin are not proven expired
 		return from, err
 	}
@@ -253,13 +253,13 @@ func (s *reconciliation) expiredUpTo(ctx context.Context, from int64, now moment
 }
 
 // reachesRetentionBytes reports whether the log has at least retention.bytes from an offset on.
-func (s *reconciliation) reachesRetentionBytes(ctx context.Context, start int64) (full bool, err error) {
-	if s.limits.bytes < 0 || s.starts[s.self] > start {
+func (r *reconciliation) reachesRetentionBytes(ctx context.Context, start int64) (full bool, err error) {
+	if r.limits.bytes < 0 || r.starts[r.self] > start {
 		return false, nil
 	}
-	missing := s.limits.bytes
-	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
-	_, err = x.read(ctx, start, s.end, func(b kafkawire.Batch) bool {
+	missing := r.limits.bytes
+	x := &expiry{partitionLog: &r.partitionLog, broker: r.broker, budget: math.MaxInt64}
+	_, err = x.read(ctx, start, r.end, func(b kafkawire.Batch) bool {
 		missing -= int64(len(b))
 		return missing > 0
 	})

@@ -115,44 +115,44 @@ func New(cfg Config) *Enforcer {
 }
 
 // Open starts to follow the catalog. It is called once.
-func (a *Enforcer) Open() {
+func (e *Enforcer) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
-	a.cancel = cancel
-	a.wg.Go(func() { a.run(ctx) })
-	a.wg.Go(func() { a.confirm(ctx) })
-	a.wg.Go(func() { a.renew(ctx, &a.aclsValidity) })
-	a.wg.Go(func() { a.renew(ctx, &a.usersValidity) })
-	a.wg.Go(func() { a.compareWithPeers(ctx) })
+	e.cancel = cancel
+	e.wg.Go(func() { e.run(ctx) })
+	e.wg.Go(func() { e.confirm(ctx) })
+	e.wg.Go(func() { e.renew(ctx, &e.aclsValidity) })
+	e.wg.Go(func() { e.renew(ctx, &e.usersValidity) })
+	e.wg.Go(func() { e.compareWithPeers(ctx) })
 }
 
 // Close returns when no change is in flight. It may be called more than once.
-func (a *Enforcer) Close() error {
-	if a.cancel != nil {
-		a.cancel()
+func (e *Enforcer) Close() error {
+	if e.cancel != nil {
+		e.cancel()
 	}
-	a.wg.Wait()
+	e.wg.Wait()
 	return nil
 }
 
 // Applied is the revision of the catalog's ACLs, quotas and users (fsm.Access) that the broker has.
-func (a *Enforcer) Applied() *watch.Index { return &a.applied }
+func (e *Enforcer) Applied() *watch.Index { return &e.applied }
 
-func (a *Enforcer) run(ctx context.Context) {
-	if !a.awaitConfirmation(ctx) {
+func (e *Enforcer) run(ctx context.Context) {
+	if !e.awaitConfirmation(ctx) {
 		return
 	}
-	timer := time.NewTimer(a.cfg.Interval)
+	timer := time.NewTimer(e.cfg.Interval)
 	defer timer.Stop()
 	backoff := minBackoff
 	due := true
 	for ctx.Err() == nil {
-		brokerChanged := a.cfg.BrokerChanged()
-		_, changed := a.cfg.Catalog.CatalogChanged().Changed()
-		if due || a.revision() > a.applied.Get() {
-			wait := a.cfg.Interval
-			if err := a.enforce(ctx); err != nil {
-				a.log.Debug("cannot synchronize the broker's ACLs and quotas yet", "error", err)
-				wait, backoff = backoff, min(2*backoff, a.cfg.Interval)
+		brokerChanged := e.cfg.BrokerChanged()
+		_, changed := e.cfg.Catalog.CatalogChanged().Changed()
+		if due || e.revision() > e.applied.Get() {
+			wait := e.cfg.Interval
+			if err := e.enforce(ctx); err != nil {
+				e.log.Debug("cannot synchronize the broker's ACLs and quotas yet", "error", err)
+				wait, backoff = backoff, min(2*backoff, e.cfg.Interval)
 			} else {
 				backoff = minBackoff
 			}
@@ -170,36 +170,36 @@ func (a *Enforcer) run(ctx context.Context) {
 	}
 }
 
-func (a *Enforcer) revision() (r uint64) {
-	a.cfg.Catalog.Read(func(g *fsm.Group) { r = g.Catalog.Access.Revision })
+func (e *Enforcer) revision() (r uint64) {
+	e.cfg.Catalog.Read(func(g *fsm.Group) { r = g.Catalog.Access.Revision })
 	return r
 }
 
 // enforce compares the broker with the catalog once, and removes the differences.
-func (a *Enforcer) enforce(ctx context.Context) error {
-	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
+func (e *Enforcer) enforce(ctx context.Context) error {
+	if err := e.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	s := &comparison{run: a.cfg.BrokerChanged()}
+	s := &comparison{run: e.cfg.BrokerChanged()}
 	var want *fsm.Access
-	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
-	err := a.enforceUsers(ctx, want, s)
+	e.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
+	err := e.enforceUsers(ctx, want, s)
 	if err == nil {
-		a.outdated.Set(&outdatedUsers{s.run, s.outdated})
-		a.usersValidity.applied.Set(want.Revision)
-	} else if !a.acls.Get().valid() { // do not publish the ACLs first: that admits clients
+		e.outdated.Set(&outdatedUsers{s.run, s.outdated})
+		e.usersValidity.applied.Set(want.Revision)
+	} else if !e.acls.Get().valid() { // do not publish the ACLs first: that admits clients
 		return err
 	}
-	ofACLs := a.enforceACLs(ctx, want, s)
+	ofACLs := e.enforceACLs(ctx, want, s)
 	if ofACLs == nil {
-		a.aclsValidity.applied.Set(want.Revision)
+		e.aclsValidity.applied.Set(want.Revision)
 	}
 	// A failure with users, ACLs or quotas does not stop the other two.
-	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
+	err = errors.Join(err, ofACLs, e.enforceQuotas(ctx, want, s))
 	s.whole = err == nil
-	a.compared.Store(s)
+	e.compared.Store(s)
 	if err == nil {
-		a.applied.Set(want.Revision)
+		e.applied.Set(want.Revision)
 	}
 	return err
 }
@@ -210,11 +210,11 @@ func byRevision[K comparable](rules map[K]fsm.Rule) []K {
 }
 
 // warnOnce logs a warning once per process.
-func (a *Enforcer) warnOnce(msg string, args ...any) {
+func (e *Enforcer) warnOnce(msg string, args ...any) {
 	key := fmt.Sprint(append([]any{msg}, args...)...)
-	if len(a.warned) > 1000 || a.warned[key] {
+	if len(e.warned) > 1000 || e.warned[key] {
 		return
 	}
-	a.warned[key] = true
-	a.log.Warn(msg, args...)
+	e.warned[key] = true
+	e.log.Warn(msg, args...)
 }

@@ -34,21 +34,21 @@ func (k *knownACLs) valid() bool {
 
 // HostRules returns the per-host ACL rules while the broker's ACLs are known to match the cluster's. Otherwise it returns nil,
 // because the broker may allow a request on a deleted ALLOW or a missing DENY.
-func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
-	if k := a.acls.Get(); k.valid() && a.leaseValid(&a.aclsValidity) {
+func (e *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
+	if k := e.acls.Get(); k.valid() && e.leaseValid(&e.aclsValidity) {
 		return k.hosts
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclsWait)
 	defer cancel()
 	for {
-		k, changed := a.acls.Changed()
-		_, renewed := a.aclsValidity.until.Changed()
+		k, changed := e.acls.Changed()
+		_, renewed := e.aclsValidity.until.Changed()
 		switch {
-		case k.valid() && a.leaseValid(&a.aclsValidity):
+		case k.valid() && e.leaseValid(&e.aclsValidity):
 			return k.hosts
-		case !a.cfg.BrokerUp():
+		case !e.cfg.BrokerUp():
 			return nil
-		case !a.cfg.Authorizes(): // the broker turned out to have no authorizer
+		case !e.cfg.Authorizes(): // the broker turned out to have no authorizer
 			return new(hostrules.Rules)
 		}
 		select {
@@ -61,32 +61,32 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 }
 
 // enforceACLs reconciles the broker's ACLs, and publishes the result for HostRules.
-func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
-	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
-		a.acls.Set(a.acls.Get()) // wakes HostRules
+func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
+	if len(want.ACLs) == 0 && !e.cfg.Authorizes() {
+		e.acls.Set(e.acls.Get()) // wakes HostRules
 		return nil
 	}
 	read := time.Now()
 	acls, err := []kafkawire.ACL(nil), broker.ErrNoAuthorizer
-	if !a.cfg.NoACLs {
-		acls, err = a.cfg.Broker.ACLs(ctx)
+	if !e.cfg.NoACLs {
+		acls, err = e.cfg.Broker.ACLs(ctx)
 	}
 	asked := err == nil
 	switch {
 	case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
 		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
 			const next = "give every broker the same authorizer (authorizer.class.name)"
-			a.warnOnce("this node's broker does not accept ACLs, but other brokers do", "error", err, "next", next)
+			e.warnOnce("this node's broker does not accept ACLs, but other brokers do", "error", err, "next", next)
 			s.warn("its broker does not accept ACLs, and the cluster has some: %s", next)
 		}
 	case err != nil:
-		if broker.IsPermanent(err) && !a.acls.Get().valid() {
+		if broker.IsPermanent(err) && !e.acls.Get().valid() {
 			s.problem("it serves no client, because it cannot read its broker's ACLs (%v): "+
 				"make Lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false", err)
 		}
 		return err
 	default:
-		if acls, err = a.changeACLs(ctx, want, acls, s); err != nil {
+		if acls, err = e.changeACLs(ctx, want, acls, s); err != nil {
 			return err
 		}
 		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
@@ -94,13 +94,13 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 	if named := unenforceable(acls); named != "" {
 		s.warn("its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s; replace them with ACLs for host *", named)
 	}
-	a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, asked, time.Now()), read: read, run: s.run})
+	e.acls.Set(&knownACLs{hosts: e.hostACLs.rules(acls, want, asked, time.Now()), read: read, run: s.run})
 	return nil
 }
 
 // changeACLs creates ACLs before it deletes any, in the order of the log: if one permission replaces another, the client
 // always has one. It returns the broker's ACLs afterwards.
-func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *comparison) ([]kafkawire.ACL, error) {
+func (e *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *comparison) ([]kafkawire.ACL, error) {
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	for _, acl := range acls {
 		has[acl] = true
@@ -116,8 +116,8 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 			has[acl] = true
 		}
 	}
-	if k := a.acls.Get(); len(create) > 0 && k.valid() { // enforce a host's DENY before the broker gets a new ALLOW
-		a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, false, time.Now()), read: k.read, run: k.run})
+	if k := e.acls.Get(); len(create) > 0 && k.valid() { // enforce a host's DENY before the broker gets a new ALLOW
+		e.acls.Set(&knownACLs{hosts: e.hostACLs.rules(acls, want, false, time.Now()), read: k.read, run: k.run})
 	}
 	var refusals []string
 	refused := func(acl kafkawire.ACL, err error) {
@@ -126,16 +126,16 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 		if want.ACLs[acl].Deleted {
 			has[acl] = true
 		}
-		a.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
+		e.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
 			"next", "compare the brokers' releases")
 	}
 	if len(create) > 0 {
-		if err := a.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {
+		if err := e.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {
 			return nil, err
 		}
 	}
 	if len(remove) > 0 {
-		if err := a.cfg.Broker.DeleteACLs(ctx, remove, refused); err != nil {
+		if err := e.cfg.Broker.DeleteACLs(ctx, remove, refused); err != nil {
 			return nil, err
 		}
 	}
@@ -143,7 +143,7 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 		s.problem("its broker refuses to create or delete these ACLs: %s; make Lockstep's user one of its super.users, and compare the brokers' releases", joinFirst(refusals))
 	}
 	if len(create)+len(remove) > len(refusals) {
-		a.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
+		e.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
 	}
 	return slices.Collect(maps.Keys(has)), nil
 }

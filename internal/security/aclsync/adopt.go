@@ -19,23 +19,23 @@ type Rules interface {
 
 // Adopt imports the local broker's ACLs and quotas into the catalog (the replicated metadata), except those that the catalog has
 // or has deleted. Users cannot be imported, because brokers do not reveal passwords.
-func (a *Enforcer) Adopt(ctx context.Context, rules Rules) error {
+func (e *Enforcer) Adopt(ctx context.Context, rules Rules) error {
 	var acls []kafkawire.ACL
 	var err error
-	if !a.cfg.NoACLs {
-		acls, err = a.cfg.Broker.ACLs(ctx)
+	if !e.cfg.NoACLs {
+		acls, err = e.cfg.Broker.ACLs(ctx)
 	}
 	if err != nil && !errors.Is(err, broker.ErrNoAuthorizer) && !errors.Is(err, broker.ErrUnsupported) {
 		return err
 	}
-	quotas, err := a.cfg.Broker.Quotas(ctx)
+	quotas, err := e.cfg.Broker.Quotas(ctx)
 	if err != nil && !errors.Is(err, broker.ErrUnsupported) {
 		return err
 	}
-	for _, q := range a.ownQuotas() {
+	for _, q := range e.ownQuotas() {
 		delete(quotas, q)
 	}
-	a.cfg.Catalog.Read(func(g *fsm.Group) {
+	e.cfg.Catalog.Read(func(g *fsm.Group) {
 		known := g.Catalog.Access
 		acls = slices.DeleteFunc(acls, func(acl kafkawire.ACL) bool { return known.ACLs[acl].Revision > 0 })
 		maps.DeleteFunc(quotas, func(q kafkawire.Quota, _ float64) bool { return known.Quotas[q].Revision > 0 })
@@ -53,7 +53,7 @@ func (a *Enforcer) Adopt(ctx context.Context, rules Rules) error {
 		err = errors.Join(err, rules.CreateACLs(ctx, acls))
 	}
 	if err == nil && len(acls)+len(changes) > 0 {
-		a.log.Info("adopted the broker's ACLs and quotas", "acls", len(acls), "quotas", len(changes))
+		e.log.Info("adopted the broker's ACLs and quotas", "acls", len(acls), "quotas", len(changes))
 	}
 	return err
 }

@@ -29,37 +29,37 @@ type validity struct {
 	until   watch.Index // in nanoseconds since the Enforcer was made
 }
 
-func (a *Enforcer) leaseValid(l *validity) bool { return uint64(time.Since(a.made)) < l.until.Get() }
+func (e *Enforcer) leaseValid(l *validity) bool { return uint64(time.Since(e.made)) < l.until.Get() }
 
 // confirm keeps asking whether the catalog is current. Without authentication and authorization, once is enough.
-func (a *Enforcer) confirm(ctx context.Context) {
-	every := a.cfg.CurrentFor / confirmations
+func (e *Enforcer) confirm(ctx context.Context) {
+	every := e.cfg.CurrentFor / confirmations
 	for pause, backoff := time.Duration(0), minBackoff; watch.Pause(ctx, pause); {
-		if pause = every; a.confirmed.Get() != nil && !a.checksClients() {
+		if pause = every; e.confirmed.Get() != nil && !e.checksClients() {
 			continue
 		}
 		asked := time.Now()
-		if err := a.cfg.Current(ctx); err != nil {
-			a.log.Debug("the catalog may lack changes of ACLs, quotas and users", "error", err)
+		if err := e.cfg.Current(ctx); err != nil {
+			e.log.Debug("the catalog may lack changes of ACLs, quotas and users", "error", err)
 			pause, backoff = backoff, min(2*backoff, every)
 			continue
 		}
 		backoff = minBackoff
-		a.confirmed.Set(&confirmation{asked, a.revision()})
+		e.confirmed.Set(&confirmation{asked, e.revision()})
 	}
 }
 
-func (a *Enforcer) checksClients() bool { return a.cfg.Authenticates || a.cfg.Authorizes() }
+func (e *Enforcer) checksClients() bool { return e.cfg.Authenticates || e.cfg.Authorizes() }
 
 // renew extends a validity at each confirmation, once the broker has its revision.
-func (a *Enforcer) renew(ctx context.Context, l *validity) {
+func (e *Enforcer) renew(ctx context.Context, l *validity) {
 	for {
-		c, changed := a.confirmed.Changed()
+		c, changed := e.confirmed.Changed()
 		if c != nil {
 			if _, err := l.applied.Wait(ctx, c.revision); err != nil {
 				return
 			}
-			l.until.Set(uint64(c.asked.Sub(a.made) + a.cfg.CurrentFor))
+			l.until.Set(uint64(c.asked.Sub(e.made) + e.cfg.CurrentFor))
 		}
 		select {
 		case <-changed:
@@ -70,8 +70,8 @@ func (a *Enforcer) renew(ctx context.Context, l *validity) {
 }
 
 // awaitConfirmation reports false if ctx ends before the first confirmation.
-func (a *Enforcer) awaitConfirmation(ctx context.Context) bool {
-	c, changed := a.confirmed.Changed()
+func (e *Enforcer) awaitConfirmation(ctx context.Context) bool {
+	c, changed := e.confirmed.Changed()
 	if c != nil {
 		return true
 	}
@@ -84,8 +84,8 @@ func (a *Enforcer) awaitConfirmation(ctx context.Context) bool {
 }
 
 // unconfirmed returns the problem of a node whose ACLs and users have expired for lack of a confirmation.
-func (a *Enforcer) unconfirmed() []string {
-	if c := a.confirmed.Get(); c == nil || time.Since(c.asked) < a.cfg.CurrentFor || !a.checksClients() {
+func (e *Enforcer) unconfirmed() []string {
+	if c := e.confirmed.Get(); c == nil || time.Since(c.asked) < e.cfg.CurrentFor || !e.checksClients() {
 		return nil
 	}
 	return []string{"it authorizes no request and no SCRAM login, because its catalog may lack changes of ACLs and users: check the network between it and the catalog's leader"}

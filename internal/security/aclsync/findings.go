@@ -33,16 +33,16 @@ type comparison struct {
 	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
 }
 
-func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }
+func (c *comparison) current() bool { return c != nil && !watch.Closed(c.run) }
 
 // Findings returns the problems and warnings for lockstep status.
-func (a *Enforcer) Findings() (problems, warnings []string) {
-	s := a.compared.Load()
+func (e *Enforcer) Findings() (problems, warnings []string) {
+	s := e.compared.Load()
 	if !s.current() {
 		return nil, nil
 	}
-	lacking := cmp.Or(a.lacking.Load(), new(findings))
-	return slices.Concat(a.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
+	lacking := cmp.Or(e.lacking.Load(), new(findings))
+	return slices.Concat(e.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
 }
 
 // joinFirst joins the first maxNamed names, and counts the rest.

@@ -98,7 +98,7 @@ func (keys Keys) decrypt(u kafkawire.User, encrypted []byte) (kafkawire.Credenti
 }
 
 // Opens returns an error unless this node can decrypt a user's credential.
-func (a *Enforcer) Opens(u fsm.EncryptedUser) error {
-	_, err := a.cfg.Keys.decrypt(u.User, u.Encrypted)
+func (e *Enforcer) Opens(u fsm.EncryptedUser) error {
+	_, err := e.cfg.Keys.decrypt(u.User, u.Encrypted)
 	return err
 }

@@ -24,21 +24,21 @@ func (o OnBrokers) HasUser(name string) bool {
 func (o OnBrokers) HasQuota(q kafkawire.Quota) bool { return o[q.String()] }
 
 // OnBrokers asks the local broker, and the other nodes that respond.
-func (a *Enforcer) OnBrokers(ctx context.Context) (OnBrokers, error) {
-	users, err := a.cfg.Broker.Users(ctx)
+func (e *Enforcer) OnBrokers(ctx context.Context) (OnBrokers, error) {
+	users, err := e.cfg.Broker.Users(ctx)
 	if err != nil && !broker.IsPermanent(err) { // it may have no SCRAM at all
 		return nil, fmt.Errorf("ask the broker for its users: %w", err)
 	}
-	quotas, err := a.cfg.Broker.Quotas(ctx)
+	quotas, err := e.cfg.Broker.Quotas(ctx)
 	if err != nil && !broker.IsPermanent(err) {
 		return nil, fmt.Errorf("ask the broker for its quotas: %w", err)
 	}
 	var names []string
-	a.cfg.Catalog.Read(func(g *fsm.Group) {
+	e.cfg.Catalog.Read(func(g *fsm.Group) {
 		known := g.Catalog.Access
 		names = append(direct(slices.Values(users), known.Users, kafkawire.User.String), direct(maps.Keys(quotas), known.Quotas, kafkawire.Quota.String)...)
 	})
-	for _, h := range a.askPeers(ctx) {
+	for _, h := range e.askPeers(ctx) {
 		names = append(names, h.Users...)
 		for _, q := range h.Quotas {
 			names = append(names, q[:max(0, strings.LastIndex(q, " = "))]) // without its value

@@ -16,17 +16,17 @@ type outdatedUsers struct {
 
 // OutdatedUsers returns the users whose logins must be rejected; do not modify the map. known is false if the running broker is
 // not reconciled with up-to-date metadata in time.
-func (a *Enforcer) OutdatedUsers(ctx context.Context) (_ map[kafkawire.User]bool, known bool) {
-	if !a.cfg.Authenticates {
+func (e *Enforcer) OutdatedUsers(ctx context.Context) (_ map[kafkawire.User]bool, known bool) {
+	if !e.cfg.Authenticates {
 		return nil, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclsWait)
 	defer cancel()
-	if _, err := a.usersValidity.until.Wait(ctx, uint64(time.Since(a.made))); err != nil {
+	if _, err := e.usersValidity.until.Wait(ctx, uint64(time.Since(e.made))); err != nil {
 		return nil, false
 	}
 	for {
-		o, changed := a.outdated.Changed()
+		o, changed := e.outdated.Changed()
 		if o != nil && !watch.Closed(o.run) {
 			return o.users, true
 		}

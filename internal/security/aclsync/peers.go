@@ -68,9 +68,9 @@ func lacks(own, theirs []string) string {
 }
 
 // HandleCall returns this node's Holdings to a peer, or nothing if known is their digest.
-func (a *Enforcer) HandleCall(known []byte) ([]byte, error) {
-	h := Holdings{User: a.cfg.User, Keys: a.cfg.Keys.ids()}
-	if s := a.compared.Load(); s.current() {
+func (e *Enforcer) HandleCall(known []byte) ([]byte, error) {
+	h := Holdings{User: e.cfg.User, Keys: e.cfg.Keys.ids()}
+	if s := e.compared.Load(); s.current() {
 		h.Users, h.ACLs, h.Quotas = s.Users, s.ACLs, s.Quotas
 	}
 	raw, err := json.Marshal(h)
@@ -91,14 +91,14 @@ func parseHoldings(raw []byte) (*Holdings, error) {
 }
 
 // askPeers returns the Holdings of the other nodes that respond. An older build does not.
-func (a *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
-	last := a.peers.Get()
-	all := watch.Gather(a.cfg.Peers(), func(node int32) *Holdings {
+func (e *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
+	last := e.peers.Get()
+	all := watch.Gather(e.cfg.Peers(), func(node int32) *Holdings {
 		var known []byte
 		if h := last[node]; h != nil {
 			known = []byte(h.digest)
 		}
-		raw, err := a.cfg.Call(ctx, node, known)
+		raw, err := e.cfg.Call(ctx, node, known)
 		if err == nil && len(raw) == 0 {
 			return last[node]
 		}
@@ -109,19 +109,19 @@ func (a *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
 		return h
 	})
 	maps.DeleteFunc(all, func(_ int32, h *Holdings) bool { return h == nil })
-	a.peers.Set(all)
+	e.peers.Set(all)
 	return all
 }
 
 // compareWithPeers finds what this node's broker lacks, until ctx ends.
-func (a *Enforcer) compareWithPeers(ctx context.Context) {
-	for watch.Pause(ctx, a.cfg.Interval) {
-		a.lacking.Store(a.findLacking(a.askPeers(ctx)))
+func (e *Enforcer) compareWithPeers(ctx context.Context) {
+	for watch.Pause(ctx, e.cfg.Interval) {
+		e.lacking.Store(e.findLacking(e.askPeers(ctx)))
 	}
 }
 
-func (a *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
-	f, own := new(findings), a.compared.Load()
+func (e *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
+	f, own := new(findings), e.compared.Load()
 	if !own.current() {
 		return f
 	}
@@ -137,7 +137,7 @@ func (a *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
 			f.warn("its broker lacks quotas that node %d has: %s; set or delete them through a node", id, quotas)
 		}
 	}
-	if why := a.keyProblem(peers); why != "" && len(a.cfg.Keys) > 0 {
+	if why := e.keyProblem(peers); why != "" && len(e.cfg.Keys) > 0 {
 		f.warn("%s", why)
 	}
 	return f

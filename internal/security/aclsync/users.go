@@ -21,15 +21,15 @@ type written struct {
 }
 
 // enforceUsers reconciles the broker's SCRAM users with the catalog (the replicated metadata).
-func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *comparison) error {
-	if len(want.Users) == 0 && !a.cfg.Authenticates {
+func (e *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *comparison) error {
+	if len(want.Users) == 0 && !e.cfg.Authenticates {
 		return nil
 	}
 	s.outdated = make(map[kafkawire.User]bool)
-	users, err := a.cfg.Broker.Users(ctx)
+	users, err := e.cfg.Broker.Users(ctx)
 	if err == nil {
 		s.Users = direct(slices.Values(users), want.Users, kafkawire.User.String)
-		err = a.changeUsers(ctx, want, users, s)
+		err = e.changeUsers(ctx, want, users, s)
 	}
 	switch {
 	case len(want.Users) == 0: // the broker may have no SCRAM at all
@@ -44,11 +44,11 @@ func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *compar
 	return err
 }
 
-func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []kafkawire.User, s *comparison) error {
-	if a.written.run != s.run {
-		a.written = written{s.run, make(map[kafkawire.User]uint64)}
+func (e *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []kafkawire.User, s *comparison) error {
+	if e.written.run != s.run {
+		e.written = written{s.run, make(map[kafkawire.User]uint64)}
 	}
-	changes, undecryptable := a.userChanges(want, users)
+	changes, undecryptable := e.userChanges(want, users)
 	if len(undecryptable) > 0 {
 		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", joinFirst(undecryptable))
 	}
@@ -56,44 +56,44 @@ func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 		return nil
 	}
 	refused := make(map[kafkawire.User]error)
-	if err := a.cfg.Broker.AlterUsers(ctx, changes, func(u kafkawire.User, err error) { refused[u] = err }); err != nil {
+	if err := e.cfg.Broker.AlterUsers(ctx, changes, func(u kafkawire.User, err error) { refused[u] = err }); err != nil {
 		return err
 	}
 	var names []string
 	for _, c := range changes {
-		delete(a.written.revisions, c.User)
+		delete(e.written.revisions, c.User)
 		if refused[c.User] != nil {
 			s.outdated[c.User] = true
 			names = append(names, fmt.Sprintf("%s: %v", c.User, refused[c.User]))
 		} else if !c.Delete {
-			a.written.revisions[c.User] = want.Users[c.User].Revision
+			e.written.revisions[c.User] = want.Users[c.User].Revision
 		}
 	}
 	if len(names) > 0 {
 		s.problem("its broker refuses SCRAM users of the cluster: %s", joinFirst(names))
 	}
 	if len(changes) > len(names) {
-		a.log.Info("changed the broker's SCRAM users", "changed", len(changes)-len(names), "revision", want.Revision)
+		e.log.Info("changed the broker's SCRAM users", "changed", len(changes)-len(names), "revision", want.Revision)
 	}
 	return nil
 }
 
 // userChanges returns what the broker needs. A user whose credential cannot be decrypted is deleted there, because the
 // broker may have an earlier password.
-func (a *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (changes []kafkawire.UserChange, undecryptable []string) {
+func (e *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (changes []kafkawire.UserChange, undecryptable []string) {
 	has := make(map[kafkawire.User]bool, len(users))
 	for _, u := range users {
 		has[u] = true
 	}
 	for _, u := range byRevision(want.Users) {
 		rule := want.Users[u]
-		if u.Name == a.cfg.User || !rule.Deleted && has[u] && a.written.revisions[u] == rule.Revision {
+		if u.Name == e.cfg.User || !rule.Deleted && has[u] && e.written.revisions[u] == rule.Revision {
 			continue
 		}
 		c := kafkawire.UserChange{User: u, Delete: rule.Deleted}
 		if !c.Delete {
 			var err error
-			if c.Credential, err = a.cfg.Keys.decrypt(u, []byte(rule.Encrypted)); err != nil {
+			if c.Credential, err = e.cfg.Keys.decrypt(u, []byte(rule.Encrypted)); err != nil {
 				c.Delete, undecryptable = true, append(undecryptable, u.String())
 			}
 		}
@@ -111,17 +111,17 @@ type Refusal struct {
 }
 
 // Encrypt encrypts credential changes for the catalog, and returns a Refusal or nil for each. The catalog must be up to date.
-func (a *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.EncryptedUser, []*Refusal, error) {
-	peers := a.askPeers(ctx)
-	exists, err := a.existingUsers(ctx, peers)
+func (e *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.EncryptedUser, []*Refusal, error) {
+	peers := e.askPeers(ctx)
+	exists, err := e.existingUsers(ctx, peers)
 	if err != nil {
 		return nil, nil, err
 	}
-	own := map[string]bool{a.cfg.User: true}
+	own := map[string]bool{e.cfg.User: true}
 	for _, h := range peers {
 		own[h.User] = true
 	}
-	keyless := a.keyProblem(peers)
+	keyless := e.keyProblem(peers)
 	var encrypted []fsm.EncryptedUser
 	refusals := make([]*Refusal, len(changes))
 	for i, c := range changes {
@@ -135,15 +135,15 @@ func (a *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) 
 		case keyless != "":
 			refusals[i] = &Refusal{kerr.InvalidRequest.Code, keyless}
 		default:
-			encrypted = append(encrypted, fsm.EncryptedUser{User: c.User, Encrypted: a.cfg.Keys.encrypt(c.User, c.Credential)})
+			encrypted = append(encrypted, fsm.EncryptedUser{User: c.User, Encrypted: e.cfg.Keys.encrypt(c.User, c.Credential)})
 		}
 	}
 	return encrypted, refusals, nil
 }
 
 // existingUsers returns a predicate: whether the catalog or any broker has a user.
-func (a *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings) (func(kafkawire.User) bool, error) {
-	users, err := a.cfg.Broker.Users(ctx)
+func (e *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings) (func(kafkawire.User) bool, error) {
+	users, err := e.cfg.Broker.Users(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (a *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings)
 			elsewhere[name] = true
 		}
 	}
-	a.cfg.Catalog.Read(func(g *fsm.Group) {
+	e.cfg.Catalog.Read(func(g *fsm.Group) {
 		for u, rule := range g.Catalog.Access.Users {
 			here[u] = !rule.Deleted
 		}
@@ -165,12 +165,12 @@ func (a *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings)
 }
 
 // keyProblem says why a password cannot be set now, "" if it can.
-func (a *Enforcer) keyProblem(peers map[int32]*Holdings) string {
-	if len(a.cfg.Keys) == 0 {
+func (e *Enforcer) keyProblem(peers map[int32]*Holdings) string {
+	if len(e.cfg.Keys) == 0 {
 		return "passwords are replicated only when encrypted: give every node the same scram.key_file (openssl rand -hex 32 makes one)"
 	}
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
-		if !slices.Contains(peers[id].Keys, a.cfg.Keys.ids()[0]) {
+		if !slices.Contains(peers[id].Keys, e.cfg.Keys.ids()[0]) {
 			return fmt.Sprintf("node %d lacks the first key of this node's scram.key_file: give every node the same file", id)
 		}
 	}

@@ -41,38 +41,38 @@ type keyedParts struct {
 	err     error
 }
 
-func (c *keyedParts) add(r kafkawire.Record) error {
-	if hasKey := r.Key != nil; c.count > 0 && hasKey != (len(c.records) > 0) || c.count == kafkawire.MaxFillerCount && !hasKey {
-		if err := c.close(); err != nil {
+func (p *keyedParts) add(r kafkawire.Record) error {
+	if hasKey := r.Key != nil; p.count > 0 && hasKey != (len(p.records) > 0) || p.count == kafkawire.MaxFillerCount && !hasKey {
+		if err := p.close(); err != nil {
 			return err
 		}
 	}
-	c.count++
+	p.count++
 	if r.Key != nil {
-		c.records = append(c.records, r)
+		p.records = append(p.records, r)
 	} else {
-		c.dropped = true
+		p.dropped = true
 	}
 	return nil
 }
 
 // close turns the current run of records into a batch.
-func (c *keyedParts) close() error {
-	if c.count == 0 {
+func (p *keyedParts) close() error {
+	if p.count == 0 {
 		return nil
 	}
-	offset := c.it.Base + int64(c.from)
+	offset := p.it.Base + int64(p.from)
 	var part partlog.Item
 	var err error
-	if len(c.records) > 0 {
-		part, err = c.it.RecordsAt(c.topic, offset, c.codec, c.records)
+	if len(p.records) > 0 {
+		part, err = p.it.RecordsAt(p.topic, offset, p.codec, p.records)
 	} else {
-		part, err = c.it.FillerAt(c.topic, offset, c.count)
+		part, err = p.it.FillerAt(p.topic, offset, p.count)
 	}
 	if err != nil {
 		return err
 	}
-	c.parts = append(c.parts, c.it.Part(part))
-	c.from, c.count, c.records = c.from+c.count, 0, nil
+	p.parts = append(p.parts, p.it.Part(part))
+	p.from, p.count, p.records = p.from+p.count, 0, nil
 	return nil
 }

@@ -22,7 +22,7 @@ type Truncation struct {
 // request. Those before the checkpoint are kept too, because a restart may find an older checkpoint.
 const MaxTruncations = 1024
 
-func (c Truncation) Place() fsm.LogPosition { return fsm.LogPosition{Index: c.Index, Nth: c.Nth} }
+func (t Truncation) Place() fsm.LogPosition { return fsm.LogPosition{Index: t.Index, Nth: t.Nth} }
 
 // Truncations of one partition, oldest first. They are never modified in place.
 type Truncations []Truncation

@@ -21,25 +21,25 @@ type TruncationVote struct {
 type TruncationVotes map[int32]TruncationVote
 
 // Add records a vote for a node, in place of an earlier one.
-func (p *TruncationVotes) Add(to int32, offset int64, index uint64, pauses bool) {
-	if *p == nil {
-		*p = make(TruncationVotes)
+func (t *TruncationVotes) Add(to int32, offset int64, index uint64, pauses bool) {
+	if *t == nil {
+		*t = make(TruncationVotes)
 	}
-	(*p)[to] = TruncationVote{offset, index, time.Now().Add(voteLifetime), pauses}
+	(*t)[to] = TruncationVote{offset, index, time.Now().Add(voteLifetime), pauses}
 }
 
-func (p TruncationVotes) Drop(over func(*TruncationVote) bool) {
-	maps.DeleteFunc(p, func(_ int32, v TruncationVote) bool { return over(&v) })
+func (t TruncationVotes) Drop(over func(*TruncationVote) bool) {
+	maps.DeleteFunc(t, func(_ int32, v TruncationVote) bool { return over(&v) })
 }
 
-func (p TruncationVotes) dropExpired() {
-	p.Drop(func(v *TruncationVote) bool { return !time.Now().Before(v.until) })
+func (t TruncationVotes) dropExpired() {
+	t.Drop(func(v *TruncationVote) bool { return !time.Now().Before(v.until) })
 }
 
 // Pause reports whether a vote forbids every append.
-func (p TruncationVotes) Pause() bool {
-	p.dropExpired()
-	for _, v := range p {
+func (t TruncationVotes) Pause() bool {
+	t.dropExpired()
+	for _, v := range t {
 		if v.pauses {
 			return true
 		}
@@ -48,9 +48,9 @@ func (p TruncationVotes) Pause() bool {
 }
 
 // Forbid reports whether a vote forbids appending a batch that was copied from a peer.
-func (p TruncationVotes) Forbid(it *Item) bool {
-	p.dropExpired()
-	for _, v := range p {
+func (t TruncationVotes) Forbid(it *Item) bool {
+	t.dropExpired()
+	for _, v := range t {
 		if it.End() > v.Offset {
 			return true
 		}

@@ -73,32 +73,32 @@ func Start(ctx context.Context, cfg Config) *Loader {
 }
 
 // Wait waits for the work to end. Cancel the context of Start first.
-func (s *Loader) Wait() { s.wg.Wait() }
+func (l *Loader) Wait() { l.wg.Wait() }
 
-func (s *Loader) choiceOf(topic uint64) *choice {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (l *Loader) choiceOf(topic uint64) *choice {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
-	if s.choices[topic] == nil {
-		s.choices[topic] = new(choice)
+	if l.choices[topic] == nil {
+		l.choices[topic] = new(choice)
 	}
-	return s.choices[topic]
+	return l.choices[topic]
 }
 
 // Choose returns the Load that a lane must wait for, nil if it may append. empty says that the broker has nothing of the lane's
 // partition. The lane has a permit.
-func (s *Loader) Choose(ctx context.Context, topic uint64, empty bool) (*Load, error) {
-	c := s.choiceOf(topic)
+func (l *Loader) Choose(ctx context.Context, topic uint64, empty bool) (*Load, error) {
+	c := l.choiceOf(topic)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	b, _ := s.cfg.Topics.Binding(topic)
+	b, _ := l.cfg.Topics.Binding(topic)
 	if c.load != nil && (!empty || c.load.uuid != b.UUID) {
 		c.load.cancel()
 	}
 
 	if empty && c.load == nil && !c.producesTo(b) {
-		if err := s.begin(ctx, topic, c); err != nil {
+		if err := l.begin(ctx, topic, c); err != nil {
 			return nil, err
 		}
 	}
@@ -111,30 +111,30 @@ func (s *Loader) Choose(ctx context.Context, topic uint64, empty bool) (*Load, e
 }
 
 // begin starts a Load, if the topic has something to copy and can be loaded. c.mu is held.
-func (s *Loader) begin(ctx context.Context, topic uint64, c *choice) error {
-	open := s.cfg.Topics.Opened(topic)
-	if open == nil || !s.cfg.Area.Status().Enabled || !s.needsCopy(open) {
+func (l *Loader) begin(ctx context.Context, topic uint64, c *choice) error {
+	open := l.cfg.Topics.Opened(topic)
+	if open == nil || !l.cfg.Area.Status().Enabled || !l.needsCopy(open) {
 		return nil
 	}
 
-	files, uuid, err := s.cfg.Topics.Stage(ctx, open)
+	files, uuid, err := l.cfg.Topics.Stage(ctx, open)
 	if errors.Is(err, topics.ErrNotEmpty) || errors.Is(err, staging.ErrUnusable) {
-		s.cfg.Logger.Debug("a topic is copied by Produce", "topic", open.Name, "reason", err)
+		l.cfg.Logger.Debug("a topic is copied by Produce", "topic", open.Name, "reason", err)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
-	load := newLoad(s, open, uuid, files)
+	load := newLoad(l, open, uuid, files)
 	c.load = load
-	s.wg.Go(func() { s.end(c, load, load.run()) })
+	l.wg.Go(func() { l.end(c, load, load.run()) })
 	return nil
 }
 
-func (s *Loader) needsCopy(open *fsm.Open) bool {
+func (l *Loader) needsCopy(open *fsm.Open) bool {
 	for n := range open.Total {
-		if open.AdoptedEnd(n) > 0 || s.cfg.Need(fsm.TP{Topic: open.Topic, Partition: n}) == Copy {
+		if open.AdoptedEnd(n) > 0 || l.cfg.Need(fsm.TP{Topic: open.Topic, Partition: n}) == Copy {
 			return true
 		}
 	}
@@ -142,45 +142,45 @@ func (s *Loader) needsCopy(open *fsm.Open) bool {
 }
 
 // end lets the lanes go on. Unless the Load has settled the way, the next one continues its files.
-func (s *Loader) end(c *choice, load *Load, settled bool) {
+func (l *Loader) end(c *choice, load *Load, settled bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if settled {
-		b, _ := s.cfg.Topics.Binding(load.topic)
+		b, _ := l.cfg.Topics.Binding(load.topic)
 		c.produces = &b.UUID
-		s.discard(topics.StagingKey(load.topic, load.name))
+		l.discard(topics.StagingKey(load.topic, load.name))
 	}
 	c.load = nil
 	close(load.done)
 }
 
 // sweep removes the files of topics that were deleted, or are written by Produce.
-func (s *Loader) sweep() {
-	for _, key := range s.cfg.Area.Keys() {
+func (l *Loader) sweep() {
+	for _, key := range l.cfg.Area.Keys() {
 		topic, ours := topics.StagedTopic(key)
 		if !ours {
 			continue
 		}
 
-		c := s.choiceOf(topic)
+		c := l.choiceOf(topic)
 		c.mu.Lock()
-		if b, bound := s.cfg.Topics.Binding(topic); c.load == nil && (!bound || b.Gone || c.producesTo(b)) {
-			s.discard(key)
+		if b, bound := l.cfg.Topics.Binding(topic); c.load == nil && (!bound || b.Gone || c.producesTo(b)) {
+			l.discard(key)
 		}
 		c.mu.Unlock()
 	}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.choices, func(topic uint64, _ *choice) bool {
-		b, _ := s.cfg.Topics.Binding(topic)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.choices, func(topic uint64, _ *choice) bool {
+		b, _ := l.cfg.Topics.Binding(topic)
 		return b.Gone
 	})
 }
 
-func (s *Loader) discard(key staging.Key) {
-	if err := s.cfg.Area.Discard(key); err != nil {
-		s.cfg.Logger.Warn("cannot remove staged segment files: check the broker's log directories", "topic", key.Name, "error", err)
+func (l *Loader) discard(key staging.Key) {
+	if err := l.cfg.Area.Discard(key); err != nil {
+		l.cfg.Logger.Warn("cannot remove staged segment files: check the broker's log directories", "topic", key.Name, "error", err)
 	}
 }

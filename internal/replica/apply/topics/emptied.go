@@ -84,13 +84,13 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 }
 
 // emptyOnTheBroker reports whether the broker has the bound topic, without records.
-func (h *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
-	info, err := h.k.broker.Topic(ctx, h.Open.Name)
-	if err != nil || !h.bound || info.UUID != h.binding.UUID {
+func (lk *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
+	info, err := lk.k.broker.Topic(ctx, lk.Open.Name)
+	if err != nil || !lk.bound || info.UUID != lk.binding.UUID {
 		return false, err
 	}
 	for n := range info.Partitions {
-		if start, end, err := h.k.broker.LogEnd(ctx, info.Name, n); err != nil || start < end {
+		if start, end, err := lk.k.broker.LogEnd(ctx, info.Name, n); err != nil || start < end {
 			return false, err
 		}
 	}

@@ -96,16 +96,16 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	return h, nil
 }
 
-func (h *Locked) Release() {
-	if h.undo != nil {
-		h.acceptWrites()
+func (lk *Locked) Release() {
+	if lk.undo != nil {
+		lk.acceptWrites()
 	}
-	h.owner.unlock()
+	lk.owner.unlock()
 }
 
 // MayDelete returns an error unless the broker's topic is empty or this node's replica (now or earlier).
-func (h *Locked) MayDelete(ctx context.Context) error {
-	k, want := h.k, h.Open
+func (lk *Locked) MayDelete(ctx context.Context) error {
+	k, want := lk.k, lk.Open
 	info, err := k.broker.Topic(ctx, want.Name)
 	switch {
 	case errors.Is(err, broker.ErrNoTopic):
@@ -113,11 +113,11 @@ func (h *Locked) MayDelete(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
 	}
-	if earlier, err := k.isEarlierReplica(ctx, h.binding, want, info); earlier || err != nil {
+	if earlier, err := k.isEarlierReplica(ctx, lk.binding, want, info); earlier || err != nil {
 		return err
 	}
-	if h.bound {
-		if ours, err := k.matchesBinding(ctx, h.binding, want, info, 0); ours || err != nil {
+	if lk.bound {
+		if ours, err := k.matchesBinding(ctx, lk.binding, want, info, 0); ours || err != nil {
 			return err
 		}
 	}
@@ -134,16 +134,16 @@ func (h *Locked) MayDelete(ctx context.Context) error {
 }
 
 // Recreate deletes the topic on the broker, creates it again and stores its new topic id.
-func (h *Locked) Recreate(ctx context.Context) error {
-	if err := h.k.revoke(ctx, h.Open.Topic); err != nil {
+func (lk *Locked) Recreate(ctx context.Context) error {
+	if err := lk.k.revoke(ctx, lk.Open.Topic); err != nil {
 		return err
 	}
-	if !h.Absent {
-		if err := h.k.broker.DeleteTopic(ctx, h.Open.Name); err != nil {
+	if !lk.Absent {
+		if err := lk.k.broker.DeleteTopic(ctx, lk.Open.Name); err != nil {
 			return err
 		}
 	}
-	h.undo = nil
+	lk.undo = nil
 	failpoint.Hit(failpoint.RebuildDeleted)
-	return h.k.create(ctx, h.Open.Topic, h.Open)
+	return lk.k.create(ctx, lk.Open.Topic, lk.Open)
 }

@@ -21,13 +21,13 @@ type lookup struct {
 const sharedFor = 100 * time.Millisecond
 
 // lookUp returns a lookup that began after since.
-func (h *Locked) lookUp(ctx context.Context, since time.Time) (l lookup, err error) {
-	if l = h.owner.inherited; l.asked.After(since) && time.Since(l.answered) < sharedFor {
+func (lk *Locked) lookUp(ctx context.Context, since time.Time) (l lookup, err error) {
+	if l = lk.owner.inherited; l.asked.After(since) && time.Since(l.answered) < sharedFor {
 		return l, nil
 	}
 
 	l.asked = time.Now()
-	l.info, err = h.k.broker.Topic(ctx, h.Open.Name)
+	l.info, err = lk.k.broker.Topic(ctx, lk.Open.Name)
 	l.answered = time.Now()
 	return l, err
 }

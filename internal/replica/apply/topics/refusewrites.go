@@ -21,17 +21,17 @@ const refuseTimeout = 5 * time.Second
 
 // RefuseWrites makes the broker refuse every batch for the topic, until Recreate or Release. A broker that cannot
 // change that config goes on accepting them.
-func (h *Locked) RefuseWrites(ctx context.Context) error {
-	k, name := h.k, h.Open.Name
-	if err := k.revoke(ctx, h.Open.Topic); err != nil {
+func (lk *Locked) RefuseWrites(ctx context.Context) error {
+	k, name := lk.k, lk.Open.Name
+	if err := k.revoke(ctx, lk.Open.Topic); err != nil {
 		return err
 	}
 
 	own, err := k.broker.OwnTopicConfig(ctx, name)
 	if err == nil {
-		h.undo = map[string]*string{kafkaconfig.MaxMessageBytes: nil}
+		lk.undo = map[string]*string{kafkaconfig.MaxMessageBytes: nil}
 		if limit, set := own[kafkaconfig.MaxMessageBytes]; set {
-			h.undo[kafkaconfig.MaxMessageBytes] = &limit
+			lk.undo[kafkaconfig.MaxMessageBytes] = &limit
 		}
 		err = k.setShown(ctx, name, map[string]*string{kafkaconfig.MaxMessageBytes: new(noBatchFits)}, kafkaconfig.MaxMessageBytes, refuseTimeout)
 	}
@@ -51,14 +51,14 @@ func (h *Locked) RefuseWrites(ctx context.Context) error {
 }
 
 // acceptWrites undoes RefuseWrites. If it fails, the next lane that connects sends the topic's configs.
-func (h *Locked) acceptWrites() {
-	k := h.k
+func (lk *Locked) acceptWrites() {
+	k := lk.k
 	k.mu.Lock()
-	delete(k.configs.seen, h.Open.Topic)
+	delete(k.configs.seen, lk.Open.Topic)
 	k.mu.Unlock()
 
-	if err := k.broker.AlterConfig(k.ctx, kmsg.ConfigResourceTypeTopic, h.Open.Name, h.undo); err != nil {
-		k.log.Warn("cannot let a topic accept writes again", "topic", h.Open.Name, "config", kafkaconfig.MaxMessageBytes, "error", err)
+	if err := k.broker.AlterConfig(k.ctx, kmsg.ConfigResourceTypeTopic, lk.Open.Name, lk.undo); err != nil {
+		k.log.Warn("cannot let a topic accept writes again", "topic", lk.Open.Name, "config", kafkaconfig.MaxMessageBytes, "error", err)
 	}
 	watch.Pause(k.ctx, settingDelay)
 }

@@ -21,9 +21,9 @@ type incompleteReplica struct {
 
 // noteIncompleteReplicas collects these replicas from each node's last heartbeat, even an expired one: going down repairs
 // nothing.
-func (f *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
-	copiesCount := f.witness || len(f.replicas) <= 2
-	for _, id := range f.replicas {
+func (in *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
+	copiesCount := in.witness || len(in.replicas) <= 2
+	for _, id := range in.replicas {
 		if last[id] == nil {
 			continue
 		}
@@ -43,10 +43,10 @@ func (f *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 			if listed == maxOffline && rep.Incomplete > listed && len(found) > 0 {
 				found = missingReplicas(id, rep)
 			}
-			f.lacks = append(f.lacks, found...)
+			in.lacks = append(in.lacks, found...)
 		}
 	}
-	slices.SortFunc(f.lacks, incompleteReplica.compare)
+	slices.SortFunc(in.lacks, incompleteReplica.compare)
 }
 
 func (r incompleteReplica) compare(o incompleteReplica) int {
@@ -68,10 +68,10 @@ func missingReplicas(node int32, rep *GroupReport) (all []incompleteReplica) {
 }
 
 // receivingNodes filters ids to the nodes whose broker will receive the partition's next record. The leader always does.
-func (f *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
+func (in *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
 	lacks := func(id int32) bool {
-		_, this := slices.BinarySearchFunc(f.lacks, incompleteReplica{id, group, tp}, incompleteReplica.compare)
-		_, all := slices.BinarySearchFunc(f.lacks, incompleteReplica{node: id, group: group}, incompleteReplica.compare)
+		_, this := slices.BinarySearchFunc(in.lacks, incompleteReplica{id, group, tp}, incompleteReplica.compare)
+		_, all := slices.BinarySearchFunc(in.lacks, incompleteReplica{node: id, group: group}, incompleteReplica.compare)
 		return id != leader && (this || all)
 	}
 
@@ -82,11 +82,11 @@ func (f *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, leade
 }
 
 // noteMembers records the full members that have a broker, and whether a node is being replaced.
-func (f *topicInputs) noteMembers(nodes []*fsm.CatalogNode) {
+func (in *topicInputs) noteMembers(nodes []*fsm.CatalogNode) {
 	for _, n := range nodes {
 		if n.State == fsm.NodeMember && !n.Witness {
-			f.members = append(f.members, n.ID)
+			in.members = append(in.members, n.ID)
 		}
-		f.replacing = f.replacing || n.PreviousIncarnation != "" && (n.State == fsm.NodeAwaited || n.State == fsm.NodeJoining)
+		in.replacing = in.replacing || n.PreviousIncarnation != "" && (n.State == fsm.NodeAwaited || n.State == fsm.NodeJoining)
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 // CopyAdvances reports whether a node that may be copying a partition receives batches, of that one or of those that have their
 // turn before it. Any goroutine.
-func (c *Monitor) CopyAdvances(tp fsm.TP) bool {
-	g := c.GroupOf(tp.Topic, tp.Partition)
-	for _, a := range c.Announcements() {
+func (m *Monitor) CopyAdvances(tp fsm.TP) bool {
+	g := m.GroupOf(tp.Topic, tp.Partition)
+	for _, a := range m.Announcements() {
 		if g != nil && a.Recovery.CopyAdvances() && a.Groups[g.ID].mayCopy(tp) {
 			return true
 		}
@@ -24,8 +24,8 @@ func (r *RecoveryReport) CopyAdvances() bool {
 }
 
 // DisksLast reports whether the disks of all running brokers are known to stay above their reserve for that long. Any goroutine.
-func (c *Monitor) DisksLast(d time.Duration) bool {
-	for _, a := range c.Announcements() {
+func (m *Monitor) DisksLast(d time.Duration) bool {
+	for _, a := range m.Announcements() {
 		if HasBroker(a) && !a.diskLasts(d) {
 			return false
 		}
