@@ -11,11 +11,11 @@ import (
 )
 
 // A topic that brokers held before Lockstep is adopted: its partitions start with the offsets, log start offset and hash of the
-// existing log. Nodes compare, copy and hash its records as if the applier (which writes committed batches to the broker) had
-// written them from offset 0: with its producer id, epoch 0, and the offset modulo 2^31 as the sequence. The broker that held the
-// records keeps its own bytes; see partlog.AsCommitted.
+// existing log. Nodes compare, copy and hash its records as if the applier had written them from offset 0: with its producer
+// id, epoch 0, and the offset modulo 2^31 as the sequence. The broker that held the records keeps its own bytes; see
+// partlog.AsCommitted.
 
-// MaxAdoptedHashPoints limits an adopted partition's hash points (offset and running hash), because every Open carries them.
+// MaxAdoptedHashPoints limits an adopted partition's hash points, because every Open carries them.
 const MaxAdoptedHashPoints = 16
 
 // maxReserved is the most topic ids that may be reserved at a time.
@@ -33,8 +33,8 @@ type Adopted struct {
 	// Discard are the ids of diverging replicas that the operator gave up. Their brokers may delete them.
 	Discard    []string           `json:"discard,omitempty"`
 	Partitions []AdoptedPartition `json:"partitions"`
-	// Transactions says that the logs have had transactions. The source brokers keep their bytes and the others get
-	// flat copies (committed records only), so no hash describes the adopted part. It needs TransactionLevel.
+	// Transactions says that the logs have had transactions. The source brokers keep their bytes and the others get flat copies,
+	// so no hash describes the adopted part. It needs TransactionLevel.
 	Transactions bool `json:"transactions,omitempty"`
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A broker may hold topics from before Lockstep, which the cluster adopts (imports in place). Until the catalog has their names,
-// no topic may be reported as unknown or be created. Everything here needs feature level WitnessLevel.
+// A broker may hold topics from before Lockstep, which the cluster adopts. Until the catalog has their names, no topic may be
+// reported as unknown or be created. Everything here needs feature level WitnessLevel.
 
 // Adoption tracks the import of the brokers' existing topics and clients. It is replaced, never modified.
 type Adoption struct {

@@ -4,8 +4,8 @@ import "lockstep/kafkawire"
 
 // Idempotent producers keep working when Lockstep takes over their broker. Everything here needs feature level WitnessLevel.
 
-// AdoptProducers loads the producers' last batches into an adopted (imported) partition, so that retries are deduplicated. It is
-// ignored once the log has grown.
+// AdoptProducers loads the producers' last batches into an adopted partition, so that retries are deduplicated. It is ignored
+// once the log has grown.
 type AdoptProducers struct {
 	TP      TP             `json:"tp"`
 	End     int64          `json:"end"`

@@ -62,7 +62,7 @@ type CatalogTopic struct {
 // CatalogNode is a node in the catalog.
 type CatalogNode struct {
 	ID          int32             `json:"id"`
-	Incarnation string            `json:"incarnation"`
+	Incarnation string            `json:"incarnation"` // the random id of its data_dir
 	Rack        string            `json:"rack,omitempty"`
 	Listeners   map[string]string `json:"listeners"` // advertised host:port by listener name
 	Admin       string            `json:"admin,omitempty"`
@@ -89,7 +89,7 @@ type CoordinatorSlot struct {
 	Epoch int64 `json:"epoch"`
 }
 
-// Catalog is the cluster-wide part of group 0. Topics and nodes are never modified in
+// Catalog is the cluster's metadata, replicated in Raft group 0. Topics and nodes are never modified in
 // place, so readers may keep pointers to them. Consumer groups are modified in place.
 type Catalog struct {
 	Version      uint64 // index of the last change, for readers' caches
@@ -182,8 +182,8 @@ type CreatePartitions struct {
 	Groups uint32 `json:"groups"`
 }
 
-// RegisterNode adds a node, or updates its addresses. It is rejected if the node is registered with another incarnation (the id
-// of its data directory), because the node has then lost its disk.
+// RegisterNode adds a node, or updates its addresses. It is rejected if the node is registered with another incarnation,
+// because the node has then lost its disk.
 type RegisterNode struct {
 	Node CatalogNode `json:"node"`
 }

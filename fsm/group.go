@@ -159,7 +159,7 @@ func (g *Group) ApplyInTerm(term, index uint64, data []byte) ([]Result, error) {
 	return g.applyEntry(term, index, data, nil)
 }
 
-// gains appends one command's items (batches and markers) to partition logs, and collects them if items is not nil.
+// gains appends one command's items to partition logs, and collects them if items is not nil.
 type gains struct {
 	group *Group
 	at    LogPosition

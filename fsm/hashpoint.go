@@ -2,8 +2,8 @@ package fsm
 
 import "slices"
 
-// A partition gets a hash point (an offset with the log's running hash) every HashPointBytes of batches. At
-// MaxHashPoints, every second one is dropped and the distance doubles.
+// A partition gets a hash point every HashPointBytes of batches. At MaxHashPoints, every second one is dropped
+// and the distance doubles.
 const (
 	HashPointBytes = 1 << 20
 	MaxHashPoints  = 128

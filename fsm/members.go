@@ -14,7 +14,7 @@ type NodeState string
 
 // An operator adds a node: it is awaited until it registers, joining until it is a voter in every Raft group, then a member. An
 // operator removes it: it is leaving until no group has it, then gone. If the removal is cancelled, the node is joining again.
-// Founders (the nodes of the initial cluster) start as members.
+// Founders start as members.
 const (
 	NodeMember  NodeState = ""
 	NodeAwaited NodeState = "awaited"
@@ -23,7 +23,7 @@ const (
 	NodeGone    NodeState = "gone"
 )
 
-// incarnationInServerID is how many characters of the incarnation (the data directory's id) go into a Raft server id.
+// incarnationInServerID is how many characters of the incarnation go into a Raft server id.
 const incarnationInServerID = 16
 
 // RaftServer returns the node's id in the Raft groups' configurations: a founder's decimal

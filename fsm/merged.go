@@ -92,8 +92,8 @@ func decodeMerged(body []byte) (any, error) {
 	return a, nil
 }
 
-// appendMerged checks each part (one producer's batch) as if it had come alone. Usually all are new, and the merged
-// batch is appended as it is. Otherwise it is rebuilt without the duplicates and rejected parts.
+// appendMerged checks each part as if it had come alone. Usually all are new, and the merged batch is appended as it is.
+// Otherwise it is rebuilt without the duplicates and rejected parts.
 func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 	p, ok := g.Partitions[a.tp]
 	if !ok {

@@ -20,8 +20,8 @@ const MaxOpenTransactions = MaxProducers / 2
 type partitionTransactions struct {
 	completedBelow uint64 // lower transaction numbers are completed in the catalog
 	written        bool   // the log has ever had a transactional batch or marker
-	// byProducer has the newest transaction of each broker producer (the producer id that brokers see for a transactional id).
-	// Its next transaction begins only once a broker has the marker, which can then no longer be truncated.
+	// byProducer has the newest transaction of each broker producer. Its next transaction begins only once a broker has the
+	// marker, which can then no longer be truncated.
 	byProducer map[int64]*partitionTransaction
 	open       []*partitionTransaction // with records and without a marker, by their first offset
 }
@@ -205,8 +205,8 @@ func (p *Partition) StableOffset() int64 {
 	return p.NextOffset
 }
 
-// HadTransactions reports whether the log ever had a transactional batch. If so, the sequence of the applier (which writes
-// committed batches to the broker) can no longer be computed from offsets.
+// HadTransactions reports whether the log ever had a transactional batch. If so, the sequence of the applier can no longer be
+// computed from offsets.
 func (p *Partition) HadTransactions() bool { return p.transactions.written }
 
 // NoTransactionsFrom reports whether all transactions are sure to have ended below a position of the log. Their batches

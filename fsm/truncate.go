@@ -31,7 +31,7 @@ type Truncate struct {
 	Index    uint64 `json:"index"`
 	Offset   int64  `json:"offset"`   // of the refused batch
 	Hash     uint64 `json:"hash"`     // Partition.Hash just before it
-	Sequence int32  `json:"sequence"` // the next sequence of the applier (the node's producer to its broker), at Offset
+	Sequence int32  `json:"sequence"` // the next sequence of the applier, at Offset
 }
 
 // Recover continues a group that lost its quorum, with a higher recovery number. A number

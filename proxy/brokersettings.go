@@ -18,8 +18,8 @@ type BrokerSettings interface {
 	// called for every batch.
 	RefusedCodecs() kafkawire.Codecs
 
-	// Compacted reports whether a topic's local logs may have fillers (batches that only use up offsets). That is so if they may
-	// have been compacted, or are flat copies (copies in which fillers replace aborted records and transaction markers).
+	// Compacted reports whether a topic's local logs may have fillers. That is so if they may have been compacted,
+	// or are flat copies.
 	Compacted(topic uint64) bool
 
 	// Overrides returns, by name, the local broker's configs whose effective value for clients differs. The caller owns the map.

@@ -79,8 +79,8 @@ type Cluster interface {
 	// may read it, or 0. The node is alive, and its copy was complete a moment ago.
 	ReadReplicas(rack string, partitions []TopicPartition) []int32
 
-	// Follows reports whether the local broker may serve a partition to consumers as a follower. The replica may lag, but is not
-	// quarantined (taken out of service as suspect).
+	// Follows reports whether the local broker may serve a partition to consumers as a follower. The replica may
+	// lag, but is not quarantined.
 	Follows(partition TopicPartition) bool
 
 	// ProducerID returns a producer id that no other call on any node returns. Ids begin at

@@ -6,7 +6,7 @@ import (
 
 // ConsumerGroups is what the rest of the node knows of consumer groups.
 type ConsumerGroups interface {
-	// Coordinator returns the group coordinator if this node leads the catalog (the metadata Raft group) and is ready, else nil.
+	// Coordinator returns the group coordinator if this node leads the catalog and is ready, else nil.
 	Coordinator() Coordinator
 	// AwaitCoordinator reports whether this node has a Coordinator. It waits as long as one may be
 	// about to begin: while the catalog has no leader, or this node leads it.

@@ -11,9 +11,9 @@ import (
 
 // Transactions is the transaction coordinator, as request handlers use it. Any goroutine may call its methods.
 //
-// The coordinator is the leader of the catalog (the metadata Raft group). On other nodes, and for an unknown outcome, the methods
-// return NOT_COORDINATOR. They do not block, queue their commands in call order, and call done exactly once. A fenced producer
-// gets PRODUCER_FENCED, which the caller maps for older request versions.
+// The coordinator is the leader of the catalog. On other nodes, and for an unknown outcome, the methods return NOT_COORDINATOR.
+// They do not block, queue their commands in call order, and call done exactly once. A fenced producer gets PRODUCER_FENCED,
+// which the caller maps for older request versions.
 type Transactions interface {
 	// CatalogIndex returns the applied index of the catalog. A connection notes it when it is accepted.
 	CatalogIndex() uint64

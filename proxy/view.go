@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// View is an immutable snapshot of the cluster metadata that clients see, from the catalog (the metadata Raft group).
+// View is an immutable snapshot of the cluster metadata that clients see, from the catalog.
 type View struct {
 	ClusterID  string
 	Self       int32
@@ -39,7 +39,7 @@ type View struct {
 	Adoption Adoption
 }
 
-// Adoption lists the brokers' topics from before Lockstep that the cluster has not imported (adopted) yet.
+// Adoption lists the brokers' topics from before Lockstep that the cluster has not adopted yet.
 type Adoption struct {
 	Unlisted bool     // any topic may exist: the initial topic listing of the brokers is not complete
 	Waiting  []string // sorted

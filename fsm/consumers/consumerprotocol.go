@@ -11,9 +11,9 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// Groups that use the consumer protocol (KIP-848). Members do not wait for a common generation: each moves to the next epoch once
-// it has revoked the partitions that go to others. The coordinator (the catalog's leader) decides; the state machine stores its
-// decisions and rejects outdated ones.
+// Groups that use the consumer protocol (KIP-848). Members do not wait for a common generation: each moves to the next epoch
+// once it has revoked the partitions that go to others. The coordinator decides; the state machine stores its decisions and
+// rejects outdated ones.
 
 // EpochMembers are the members of a consumer group that uses the consumer protocol. They
 // are replaced, never modified: readers may keep them.

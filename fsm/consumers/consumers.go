@@ -1,6 +1,6 @@
-// Package consumers is the catalog's consumer group state: committed offsets, staged offsets (pending in a transaction), the
-// members of both protocols, the commands that change them, and their encoding. Like package fsm, which dispatches the commands
-// here, it is deterministic: no clock, randomness or I/O.
+// Package consumers is the catalog's consumer group state: committed offsets, staged offsets, the members of both protocols,
+// the commands that change them, and their encoding. Like package fsm, which dispatches the commands here, it is deterministic:
+// no clock, randomness or I/O.
 package consumers
 
 import (

@@ -75,7 +75,7 @@ func (h Header) EpochSequence() EpochSequence {
 	return EpochSequence{h.Epoch, h.Sequence, true}
 }
 
-// Item is what a broker stores as one batch.
+// Item is what a broker stores as one batch: records, or a transaction marker.
 type Item struct {
 	Kind Kind
 	Header

@@ -2,8 +2,8 @@ package partlog
 
 import "lockstep/kafkawire"
 
-// An item (a batch in the log) may be written to a broker in parts. Each part keeps the item's producer id and epoch, with the
-// sequences of its own offsets. So the parts of a transactional batch commit or abort with it.
+// An item may be written to a broker in parts. Each part keeps the item's producer id and epoch, with the sequences of its own
+// offsets. So the parts of a transactional batch commit or abort with it.
 
 // RecordsAt returns the part with these records that begins at an offset of the item.
 func (it Item) RecordsAt(topic uint64, offset int64, codec int8, records []kafkawire.Record) (Item, error) {
@@ -17,7 +17,7 @@ func (it Item) RecordsAt(topic uint64, offset int64, codec int8, records []kafka
 	return madeInTransaction(offset, raw)
 }
 
-// FillerAt is RecordsAt for a filler (an empty batch that pads an offset gap).
+// FillerAt is RecordsAt for a filler.
 func (it Item) FillerAt(topic uint64, offset int64, count int32) (Item, error) {
 	if it.Kind != Transactional {
 		return it.At(offset).NewFiller(topic, count)

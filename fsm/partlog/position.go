@@ -7,7 +7,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Position is an offset between two items (batches), with the producer sequence and running hash that the next one continues.
+// Position is an offset between two items, with the producer sequence and running hash that the next one continues.
 type Position struct {
 	Offset int64
 	Next   EpochSequence
@@ -92,8 +92,8 @@ func (r Run) Rest(offset int64) Run {
 	return Run{from, r.To}
 }
 
-// Gap splits the offsets up to a later position into runs, one per producer epoch. Fillers (empty batches that pad the gap) must
-// carry the epochs and sequences of the missing batches, because a broker accepts no others.
+// Gap splits the offsets up to a later position into runs, one per producer epoch. Fillers must carry the epochs and sequences
+// of the missing batches, because a broker accepts no others.
 func (p Position) Gap(to Position) ([]Run, error) {
 	here, next, n := p.Next, to.Next, to.Offset-p.Offset
 	switch {

@@ -8,8 +8,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A transaction reaches the brokers under an identity of its own, the same in all its partitions: a broker producer (a
-// producer id), and a turn (which of that id's transactions it is). Each turn has eight epochs:
+// A transaction reaches the brokers under an identity of its own, the same in all its partitions: a broker producer, and a turn
+// (which of that id's transactions it is). Each turn has eight epochs:
 //
 //	                      producer epoch   coordinator epoch
 //	records of turn t     8t

@@ -30,8 +30,8 @@ const (
 const MaxTransactionalID = 1<<15 - 1
 
 const (
-	// counterBits is the width of the counter in a transaction number. The recovery number (the count of quorum recoveries) is
-	// above it, so a catalog that lost entries never reuses a number.
+	// counterBits is the width of the counter in a transaction number. The recovery number is above it, so a catalog that lost
+	// entries never reuses a number.
 	counterBits = 48
 	// meanIDBytes is the average id length that transactions.max_ids allows for. Longer ids use up the limit sooner.
 	meanIDBytes = 256
@@ -162,7 +162,7 @@ func (ts *Transactions) CompletedBelow(recovery int16) uint64 {
 	return ts.nextTransaction(recovery)
 }
 
-// NextWriter returns the broker producer (the producer id that brokers see) for the next transaction, if it needs a new one.
+// NextWriter returns the broker producer for the next transaction, if it needs a new one.
 func (ts *Transactions) NextWriter(seed uint64, recovery int16) partlog.Writer {
 	return partlog.NewWriter(seed + ts.nextTransaction(recovery))
 }

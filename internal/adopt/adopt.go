@@ -11,7 +11,7 @@ import (
 )
 
 // A foreign topic is one that a broker holds from before Lockstep. To adopt it, the node that gets the admin request reads and
-// compares the brokers' copies, and enters the topic in the catalog (the replicated metadata). It is then an ordinary topic;
+// compares the brokers' copies, and enters the topic in the catalog. It is then an ordinary topic;
 // internal/replica/apply/adoptedlog.go turns the copies into replicas.
 //
 // Until that entry only a topic id is reserved, so the request can be retried after a crash.

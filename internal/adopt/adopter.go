@@ -35,7 +35,7 @@ type Config struct {
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
 	HandBackRetention func(ctx context.Context) error
 	// HandBackSettings writes all topic configs to the local broker, and returns the topics that are still being written to.
-	// WithFillers counts the topics that may have fillers (empty batches in offset gaps). Both may be nil.
+	// WithFillers counts the topics that may have fillers. Both may be nil.
 	HandBackSettings func(ctx context.Context) (busy []string, err error)
 	WithFillers      func() int
 
@@ -60,7 +60,7 @@ type View interface {
 type Requests interface {
 	// Submit commits a command in a Raft group.
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
-	// CatalogCurrent waits until this node's catalog (the replicated metadata) has every acknowledged change.
+	// CatalogCurrent waits until this node's catalog has every acknowledged change.
 	CatalogCurrent(ctx context.Context) error
 	// CheckSettingsKnown refuses settings that an older build in the cluster would ignore.
 	CheckSettingsKnown(ctx context.Context, before, config map[string]string) error

@@ -16,8 +16,8 @@ const (
 	adoptBackoff = time.Minute
 )
 
-// adoptLoop logs the local broker's foreign topics (those from before Lockstep) once. On the catalog's leader it also lists all
-// brokers' topics, and with AutoAdopt adopts those whose copies do not conflict.
+// adoptLoop logs the local broker's foreign topics once. On the catalog's leader it also lists all brokers' topics, and with
+// AutoAdopt adopts those whose copies do not conflict.
 func (a *Adopter) adoptLoop(ctx context.Context) {
 	every := cmp.Or(a.cfg.AdoptEvery, adoptEvery)
 	warned, done, last := false, false, time.Now()

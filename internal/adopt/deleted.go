@@ -10,7 +10,7 @@ import (
 )
 
 // A broker keeps a deleted topic if its node lost data_dir before it applied the deletion. The topic then looks like one from
-// before Lockstep. So the catalog (the replicated metadata) remembers deleted names, to prevent their automatic adoption.
+// before Lockstep. So the catalog remembers deleted names, to prevent their automatic adoption.
 
 // warnAtDeletedNames is the number of remembered names of deleted topics at which status warns of their limit.
 const warnAtDeletedNames = fsm.MaxDeletedNames * 4 / 5

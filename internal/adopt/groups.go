@@ -30,8 +30,8 @@ func (a *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) err
 	return nil
 }
 
-// submitAdoption enters a topic in the catalog (the replicated metadata). Large sets of offsets are sent first, in parts. After
-// an error, the next reservation of a topic id discards the parts.
+// submitAdoption enters a topic in the catalog. Large sets of offsets are sent first, in parts. After an error, the next
+// reservation of a topic id discards the parts.
 func (a *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
 	if err := a.checkDeadLettersKnown(ctx, command.GroupConfigs); err != nil {
 		return err

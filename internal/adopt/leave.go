@@ -16,8 +16,8 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// When Lockstep is removed (lockstep leave), every broker has all records, but consumer groups' committed offsets are only in the
-// catalog (the replicated metadata). So each node commits them to its broker, and hands retention back to the broker.
+// When Lockstep is removed (lockstep leave), every broker has all records, but consumer groups' committed offsets are only in
+// the catalog. So each node commits them to its broker, and hands retention back to the broker.
 
 // OffsetBroker is the part of the local broker's consumer group API that commits offsets. Any
 // goroutine; a call may take as long as its context allows.

@@ -14,9 +14,9 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// A restore writes topics to one broker, and then adopts them: enters them in the catalog (the replicated metadata). Until then
-// its node lists them as foreign (the broker's own), so clients get a retriable error and cannot create them. If the node loses
-// data_dir, records on its broker still mark them as unfinished (package foreigntopics).
+// A restore writes topics to one broker, and then adopts them: enters them in the catalog. Until then its node lists them as
+// foreign (the broker's own), so clients get a retriable error and cannot create them. If the node loses data_dir, records on
+// its broker still mark them as unfinished (package foreigntopics).
 
 // restoreOf describes the restore that owns the topic in byNode, "" if there is none.
 func restoreOf(byNode map[int32][]foreigntopics.ForeignTopic) (why string) {

@@ -20,9 +20,9 @@ import (
 	"lockstep/proxy"
 )
 
-// In a takeover, a node that founds a cluster alone replaces its broker for clients that keep running. It accepts no client until
-// it has adopted (imported) the broker's topics, offsets, producers and ACLs, so clients only see a slow restart. Every step is
-// idempotent. The takeover ends when the catalog (the replicated metadata) has the initial topic listing.
+// In a takeover, a node that founds a cluster alone replaces its broker for clients that keep running. It accepts no client
+// until it has adopted the broker's topics, offsets, producers and ACLs, so clients only see a slow restart. Every step is
+// idempotent. The takeover ends when the catalog has the initial topic listing.
 
 // TakeOver are the settings of topics.adopt: all.
 type TakeOver struct {

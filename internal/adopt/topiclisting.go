@@ -16,8 +16,8 @@ import (
 	"lockstep/proxy"
 )
 
-// The leader of the catalog (the replicated metadata) lists the topics that brokers held before Lockstep, and records which await
-// adoption (import). So every node can give clients a retriable error for them, even while their broker is down.
+// The leader of the catalog lists the topics that brokers held before Lockstep, and records which await adoption. So every node
+// can give clients a retriable error for them, even while their broker is down.
 
 const (
 	// firstListingEvery is the pause between attempts in a new cluster, whose clients wait.

@@ -63,7 +63,7 @@ type Log struct {
 	ShareOffsets []format.Entry[format.Bytes, int64] `json:"q,omitempty"`
 }
 
-// clusterState is the input of a point (a restore point): the catalog, and the bounds of the logs.
+// clusterState is the input of a point: the catalog, and the bounds of the logs.
 type clusterState struct {
 	*Catalog
 	at      time.Time

@@ -15,9 +15,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A broker's log cleaner may remove a value because of a newer one beyond the end of the point (the restore point), and later
-// remove the tombstone of a value that is backed up. So a compacted partition is whole (restorable) only if the batches since the
-// last point match the committed hash. If the cleaner ran first, the partition is reread from one broker:
+// A broker's log cleaner may remove a value because of a newer one beyond the end of the point, and later remove the tombstone
+// of a value that is backed up. So a compacted partition is whole (restorable) only if the batches since the last point match
+// the committed hash. If the cleaner ran first, the partition is reread from one broker:
 //
 //   - The record that superseded a removed value lies below the next point's end. The range up to there must be uncompacted.
 //   - No tombstone is missed if the reading took less than delete.retention.ms, because the cleaner keeps it

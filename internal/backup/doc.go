@@ -1,5 +1,5 @@
-// Package backup writes the continuous backup. One node, the uploader, stores a point (a restore point) every few seconds: the
-// catalog (cluster metadata), and the batches since the last point. A generation is a full backup and the points after it.
+// Package backup writes the continuous backup. One node, the uploader, stores a point every few seconds: the catalog, and the
+// batches since the last point. A generation is a full backup and the points after it.
 //
 // The cluster never waits for the backup. Records are read back from the brokers, so a store that hangs uses no memory and blocks
 // no producer. Two concurrent uploaders are harmless.

@@ -14,7 +14,7 @@ import (
 // probeTimeout bounds the check whether the store has an object.
 const probeTimeout = 30 * time.Second
 
-// generation is the upload state of a generation: a full backup and its increments, the points (restore points).
+// generation is the upload state of a generation: a full backup and its increments, the points.
 type generation struct {
 	position
 	first    format.Name // its Number is 0 before the first object

@@ -22,8 +22,8 @@ const (
 	deletesAtOnce = 8
 )
 
-// keeper verifies the backup by reading it back, and deletes expired generations (a full backup and its restore points). Both are
-// slow, so it has its own goroutine. It keeps running while uploads fail, because deleting may free a full store.
+// keeper verifies the backup by reading it back, and deletes expired generations. Both are slow, so it has its own goroutine.
+// It keeps running while uploads fail, because deleting may free a full store.
 type keeper struct {
 	u     *Uploader
 	given watch.Value[*ownListing] // nil while this node is not the uploader

@@ -21,7 +21,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Requests waits until the local catalog (the replicated metadata) is current, and submits Raft commands.
+// Requests waits until the local catalog is current, and submits Raft commands.
 type Requests interface {
 	CatalogCurrent(ctx context.Context) error
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)

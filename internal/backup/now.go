@@ -24,8 +24,8 @@ type Taken struct {
 	Time  time.Time `json:"time,omitzero"`
 }
 
-// Now waits until a complete point (a restore point) covers all writes acknowledged before the call, and the store lists every
-// object that it needs. With full, it starts a new full backup. Any goroutine.
+// Now waits until a complete point covers all writes acknowledged before the call, and the store lists every object that it
+// needs. With full, it starts a new full backup. Any goroutine.
 func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	if full {
 		u.fullDue.Store(true)

@@ -21,7 +21,7 @@ const readTimeout = 5 * time.Second
 
 var (
 	errBehind = errors.New("its broker does not have the newest records yet")
-	// errOvertaken: the point (restore point) has consumer offsets from before the deletion, so a consumer would miss records.
+	// errOvertaken: the point has consumer offsets from before the deletion, so a consumer would miss records.
 	errOvertaken = errors.New("records were deleted before they could be stored")
 	errNoSource  = errors.New("no node that serves it responds")
 )
@@ -188,7 +188,7 @@ func wrongHash(node int32) error {
 	return fmt.Errorf("the batches of node %d are not those that were committed: run lockstep verify", node)
 }
 
-// takeBatches adds batches to the object, except transaction markers, fillers (padding for offset gaps) and aborted batches.
+// takeBatches adds batches to the object, except transaction markers, fillers and aborted batches.
 func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.Stretch) (err error) {
 	log := p.c.logs[fsm.TP(at)]
 	kept, newestMs := s.Batches[:0], int64(0) // filters in place

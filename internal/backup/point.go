@@ -46,7 +46,7 @@ func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	return maps.Clone(m)
 }
 
-// point takes one restore point: it uploads objects until a generation (a full backup and its increments) matches c.
+// point takes one restore point: it uploads objects until a generation matches c.
 type point struct {
 	u *Uploader
 	g *generation

@@ -27,7 +27,7 @@ type outcome struct {
 	result
 }
 
-// round reads the cluster's state once, and adds a restore point to each generation (a full backup and its increments) in use.
+// round reads the cluster's state once, and adds a restore point to each generation in use.
 func (u *Uploader) round(ctx context.Context) outcome {
 	o := outcome{round: u.begun.Add(1)}
 	full := u.fullDue.Swap(false)

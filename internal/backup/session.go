@@ -13,8 +13,7 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// session caches the store's generations (a full backup and its restore points). It goes stale when anything fails, another node
-// writes, or a new listing is due.
+// session caches the store's generations. It goes stale when anything fails, another node writes, or a new listing is due.
 type session struct {
 	folder   string
 	listedAt time.Time

@@ -2,10 +2,10 @@ package broker
 
 import "time"
 
-// A request can carry the batches or markers (items) of only one transaction. Partitions that work off a backlog at their own
-// pace drift to different transactions, and then every item needs its own request. The other brokers needed fewer requests, so
-// this broker might never catch up. Therefore an item waits for its producer's earlier items in other partitions, which realigns
-// the partitions.
+// A request can carry the batches or markers of only one transaction. Partitions that work off a backlog at
+// their own pace drift to different transactions, and then every item needs its own request. The other brokers
+// needed fewer requests, so this broker might never catch up. Therefore an item waits for its producer's
+// earlier items in other partitions, which realigns the partitions.
 
 const (
 	// nextItemWithin is how soon after a response the applier queues the next item of a partition with a backlog.

@@ -12,7 +12,7 @@ import (
 )
 
 // A broker that served clients itself, or was restored from a backup, may have open transactions. This file finds and aborts
-// those of one topic, before the topic is adopted (imported into the cluster).
+// those of one topic, before the topic is adopted.
 
 // Producer is what a broker remembers of a producer in a partition.
 type Producer struct {

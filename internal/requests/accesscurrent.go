@@ -16,9 +16,9 @@ import (
 // accessCheckTimeout bounds each of AccessCurrent's two attempts: the leader, then the other nodes.
 const accessCheckTimeout = 2 * time.Second
 
-// AccessCurrent returns nil if this node's catalog (the replicated metadata) has every ACL, quota and user change that was
-// acknowledged before the call. If the catalog's leader is unreachable, it asks the other nodes instead, so a node behind a
-// broken link keeps serving until one of these changes. Safe for concurrent use.
+// AccessCurrent returns nil if this node's catalog has every ACL, quota and user change that was acknowledged before the call.
+// If the catalog's leader is unreachable, it asks the other nodes instead, so a node behind a broken link keeps serving until
+// one of these changes. Safe for concurrent use.
 func (rq *Requests) AccessCurrent(ctx context.Context) error {
 	direct, cancel := context.WithTimeout(ctx, accessCheckTimeout)
 	defer cancel()

@@ -92,7 +92,7 @@ func (rq *Requests) Committed(ctx context.Context, groups []string) (map[string]
 	return out, nil
 }
 
-// committedOffsets also lists partitions that have only a staged offset (one pending in an open transaction).
+// committedOffsets also lists partitions that have only a staged offset.
 func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
 	var committed map[fsm.TP]consumers.CommittedOffset
 	if g := cat.Consumers.Groups[group]; g != nil {

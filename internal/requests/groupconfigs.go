@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy"
 )
 
-// GroupConfig returns a group's effective config, from the local catalog (the replicated metadata).
+// GroupConfig returns a group's effective config, from the local catalog.
 func (rq *Requests) GroupConfig(group string) groupconfig.Config {
 	config := groupconfig.Config{Brokers: rq.cfg.GroupSettings().Brokers}
 	rq.node.Catalog().Read(func(s *fsm.Group) { config.Own = s.Catalog.Consumers.Configs[group] })

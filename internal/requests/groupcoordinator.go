@@ -15,8 +15,8 @@ import (
 	"lockstep/proxy"
 )
 
-// From feature level fsm.CoordinatorLevel on, the leader of the catalog (the metadata Raft group) coordinates all consumer
-// groups. The coordinator starts from the committed state, and stops when the leadership ends.
+// From feature level fsm.CoordinatorLevel on, the leader of the catalog coordinates all consumer groups. The coordinator starts
+// from the committed state, and stops when the leadership ends.
 
 // groupCoordinator holds this node's coordinator of consumer groups, if it has one.
 type groupCoordinator struct {
@@ -51,8 +51,8 @@ func (rq *Requests) AwaitCoordinator(ctx context.Context) bool {
 	}
 }
 
-// manageGroups starts and stops coordinators until the context ends. A witness (a node that only votes) runs none: no member can
-// reach it, so it would expire them all.
+// manageGroups starts and stops coordinators until the context ends. A witness runs none: no member can reach
+// it, so it would expire them all.
 func (rq *Requests) manageGroups(ctx context.Context) {
 	if rq.node.IsWitness(rq.cfg.Self) {
 		return

@@ -179,8 +179,8 @@ func (ga *groupAppends) Failed(b *proposer.Batch, err error) {
 	}
 }
 
-// Committed implements proposer.Sink. The batches that the command appended wait for the broker together. A duplicate (a retried
-// batch) waits separately, because its records are at the original's offsets.
+// Committed implements proposer.Sink. The batches that the command appended wait for the broker together. A duplicate waits
+// separately, because its records are at the original's offsets.
 func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stored func()) {
 	now, appended := time.Now(), make([]*pendingAppend, 0, len(batches))
 	for _, b := range batches {

@@ -76,7 +76,7 @@ func (rq *Requests) CatalogCurrent(ctx context.Context) error {
 	return rq.catalogCheck.wait(ctx, rq.ctx.Done())
 }
 
-// followCatalog gets the leader's read index, and waits until the local catalog (the replicated metadata) has applied it.
+// followCatalog gets the leader's read index, and waits until the local catalog has applied it.
 func (rq *Requests) followCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()

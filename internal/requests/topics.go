@@ -30,7 +30,7 @@ func (rq *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, bod
 	return r, nil
 }
 
-// awaitView waits until ok accepts the published view (the cluster metadata that clients see).
+// awaitView waits until ok accepts the published view.
 func (rq *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bool) error {
 	for {
 		s, changed := rq.view.Published()

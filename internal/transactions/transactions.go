@@ -109,8 +109,8 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 	return c
 }
 
-// Open starts to coordinate whenever this node leads the catalog. A witness (a voter without a broker) never coordinates:
-// producers cannot reach it, so their transactions would time out.
+// Open starts to coordinate whenever this node leads the catalog. A witness never coordinates: producers cannot reach it, so
+// their transactions would time out.
 func (c *Transactions) Open() {
 	if c.node.IsWitness(c.cfg.Self) {
 		return

@@ -19,9 +19,9 @@ import (
 
 // CreateAcls 1 to 3 and DeleteAcls 1 to 3. The broker serves DescribeAcls.
 //
-// The catalog (the replicated metadata) holds the ACLs, and every broker enforces them. Deviation from Kafka: a matching ACL that
-// was set directly on the local broker is deleted too, but one set only on another broker is not found. ACLs that name a host are
-// rejected unless the node can enforce them (package hostrules).
+// The catalog holds the ACLs, and every broker enforces them. Deviation from Kafka: a matching ACL that was set directly on the
+// local broker is deleted too, but one set only on another broker is not found. ACLs that name a host are rejected unless the
+// node can enforce them (package hostrules).
 
 func describeACLs(r *client.Request, req *kmsg.DescribeACLsRequest) (kmsg.Response, error) {
 	return client.PassThrough(r, req, rights.Describe)

@@ -17,10 +17,10 @@ import (
 
 // IncrementalAlterConfigs 0 to 1 and AlterConfigs 0 to 2.
 //
-// Topics: the local broker validates the request, so that permissions and errors are Kafka's own. Then the catalog (the
-// replicated metadata) is changed, and the response is sent when every Raft group has the change. Brokers: a resource with this
-// node's id goes to the local broker, under the broker's own id; the unnamed resource (the cluster-wide default) goes to all
-// brokers. Deviation from Kafka: unsupported settings get INVALID_CONFIG (package topicsettings).
+// Topics: the local broker validates the request, so that permissions and errors are Kafka's own. Then the catalog is changed,
+// and the response is sent when every Raft group has the change. Brokers: a resource with this node's id goes to the local
+// broker, under the broker's own id; the unnamed resource (the cluster-wide default) goes to all brokers. Deviation from Kafka:
+// unsupported settings get INVALID_CONFIG (package topicsettings).
 func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly}
 	for _, asked := range req.Resources {

@@ -13,9 +13,9 @@ const metadataTopic = "__cluster_metadata"
 
 // DescribeQuorum 0 to 2.
 //
-// The Raft group of the catalog (the replicated metadata) is reported as Kafka's metadata quorum: its term as the epoch, its
-// learners as observers, and its commit index + 1 as the high watermark. Deviations from Kafka: a node's progress is from its
-// last announcement (a periodic status report), so it may be slightly stale; there are no controller endpoints.
+// The Raft group of the catalog is reported as Kafka's metadata quorum: its term as the epoch, its learners as observers, and
+// its commit index + 1 as the high watermark. Deviations from Kafka: a node's progress is from its last announcement, so it may
+// be slightly stale; there are no controller endpoints.
 func describeQuorum(r *client.Request, req *kmsg.DescribeQuorumRequest) (kmsg.Response, error) {
 	denied, err := r.Denied(r.May().DescribeCluster(r.Context))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// Group configs are stored in the catalog (the replicated metadata). The broker only authorizes the client.
+// Group configs are stored in the catalog. The broker only authorizes the client.
 
 var errNoGroupName = proxy.Errorf(kerr.InvalidRequest, "Group name must not be empty")
 

@@ -12,9 +12,9 @@ import (
 	"lockstep/proxy"
 )
 
-// A client may have learned of a topic, partition or leader from a node with newer metadata. An error here would lose an acks=0
-// record, or fail an offset commit. So a node refreshes its View (its metadata snapshot) before it responds that a partition is
-// unknown or led by another node.
+// A client may have learned of a topic, partition or leader from a node with newer metadata. An error here
+// would lose an acks=0 record, or fail an offset commit. So a node refreshes its View before it responds that
+// a partition is unknown or led by another node.
 
 // catchUpTimeout bounds that wait. It outlasts an election, and ends before clients' timeouts.
 const catchUpTimeout = 4 * time.Second

@@ -10,9 +10,9 @@ import (
 // ElectionWait is longer than an election takes, and shorter than clients' timeouts.
 const ElectionWait = 1500 * time.Millisecond
 
-// CoordinatorView returns the View against which a coordinator request is checked. The coordinator is the leader of the catalog
-// (the metadata Raft group), so this waits briefly during an election, or while this node leads but is not ready. Other nodes may
-// already direct clients here, and after an error clients back off for long or give up.
+// CoordinatorView returns the View against which a coordinator request is checked. The coordinator is the leader of the
+// catalog, so this waits briefly during an election, or while this node leads but is not ready. Other nodes may already direct
+// clients here, and after an error clients back off for long or give up.
 func (r *Request) CoordinatorView() *proxy.View {
 	ready := func(v *proxy.View) bool {
 		return v.Contact != proxy.InTouch || v.Coordinator == v.Self && v.CatalogReady

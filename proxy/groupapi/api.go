@@ -1,8 +1,7 @@
 // Package groupapi serves the requests about consumer groups, share groups and streams groups.
 //
-// The leader of the catalog (the metadata Raft group) coordinates all groups (internal/groups/coordinator), and the catalog
-// stores their offsets. Other nodes return NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only
-// authorizes the client.
+// The leader of the catalog coordinates all groups (internal/groups/coordinator), and the catalog stores their offsets. Other
+// nodes return NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only authorizes the client.
 package groupapi
 
 import (

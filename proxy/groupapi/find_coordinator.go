@@ -17,9 +17,9 @@ const (
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator 0 to 6. The leader of the catalog (the metadata Raft group) coordinates groups and transactions. If the broker
-// cannot authorize the request, the response is COORDINATOR_NOT_AVAILABLE and the connection closes, so that the client tries
-// another node. A node that is cut off from the majority closes it without a response.
+// FindCoordinator 0 to 6. The leader of the catalog coordinates groups and transactions. If the broker cannot authorize the
+// request, the response is COORDINATOR_NOT_AVAILABLE and the connection closes, so that the client tries another node. A node
+// that is cut off from the majority closes it without a response.
 func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	keys := req.CoordinatorKeys
 	if r.Version < 4 {

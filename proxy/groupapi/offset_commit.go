@@ -28,8 +28,8 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 		return resp, nil
 	}
 	c.Commit(req, retention(r, req), offsets, func(code int16, each []int16) {
-		// Adoption (importing a standalone broker's topics) does not import group members, which may still be running. Java's
-		// consumer rejoins on UNKNOWN_MEMBER_ID, but fails on GROUP_ID_NOT_FOUND.
+		// Adoption does not import group members, which may still be running. Java's consumer rejoins on UNKNOWN_MEMBER_ID, but
+		// fails on GROUP_ID_NOT_FOUND.
 		if code == kerr.GroupIDNotFound.Code && hasAdopted(v, resp) {
 			code = kerr.UnknownMemberID.Code
 		}

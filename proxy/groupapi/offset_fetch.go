@@ -58,8 +58,8 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 	return oneGroup(r, req, &results[0]), nil
 }
 
-// awaitsOffsets reports whether offsets from before Lockstep may still await adoption (import from a broker). A consumer that got
-// no offset would reset its position.
+// awaitsOffsets reports whether offsets from before Lockstep may still await adoption. A consumer that got no
+// offset would reset its position.
 func awaitsOffsets(v *proxy.View, asked []kmsg.OffsetFetchRequestGroupTopic) bool {
 	return v.Adoption.Unlisted || slices.ContainsFunc(asked, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Awaits(t.Topic) })
 }

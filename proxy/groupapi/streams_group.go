@@ -47,8 +47,8 @@ func (a *API) streamsGroupHeartbeat(r *client.Request, req *kmsg.StreamsGroupHea
 	return resp, nil
 }
 
-// checkTopology rejects internal, invalid or unauthorized topics. It makes the member retry while a topic may still await
-// adoption (import from a broker).
+// checkTopology rejects internal, invalid or unauthorized topics. It makes the member retry while a topic may
+// still await adoption.
 func checkTopology(r *client.Request, t *kmsg.StreamsGroupHeartbeatRequestTopology) *proxy.KafkaError {
 	var topics []string
 	for _, s := range t.Subtopologies {

@@ -22,8 +22,8 @@ const (
 	streamPause = 30 * time.Second
 )
 
-// mayStream reports whether the response can be patched in place. Its length changes if the node hides fillers (batches
-// that only use up offsets), splits a merged batch to fit a small limit, or replaces names by topic ids.
+// mayStream reports whether the response can be patched in place. Its length changes if the node hides fillers, splits a merged
+// batch to fit a small limit, or replaces names by topic ids.
 func (f *fetchState) mayStream() bool {
 	return !f.compacted && !f.small && f.ids == nil && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
 }

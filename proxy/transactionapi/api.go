@@ -1,8 +1,8 @@
 // Package transactionapi serves the requests about producers and their transactions, in the transaction protocol before
 // KIP-890.
 //
-// The leader of the catalog (the metadata Raft group) coordinates all transactions (internal/transactions). Other nodes return
-// NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only authorizes the client.
+// The leader of the catalog coordinates all transactions (internal/transactions). Other nodes return NOT_COORDINATOR, and the
+// client looks for the coordinator again. The local broker only authorizes the client.
 package transactionapi
 
 import (

@@ -73,7 +73,7 @@ type Config struct {
 	// Forecast says how long an empty broker takes to get what this one has, "" if that is not known. It may be nil.
 	Forecast func(ctx context.Context) string
 	Defaults func() *topicdefaults.State
-	// Drained reports whether the node is drained (has given up its leaderships). The channel is closed when the catalog changes.
+	// Drained reports whether the node is drained. The channel is closed when the catalog changes.
 	Drained func() (drained bool, changed <-chan struct{})
 }
 

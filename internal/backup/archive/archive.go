@@ -1,5 +1,5 @@
-// Package archive reads a backup without a cluster: it lists the generations (a full backup and its increments) and their points
-// (restore points, one object each), and reads the state and the batches of a point.
+// Package archive reads a backup without a cluster: it lists the generations and their points, and reads the
+// state and the batches of a point.
 package archive
 
 import (

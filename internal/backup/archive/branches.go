@@ -11,9 +11,9 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// A branch is a chain of points (restore points), each the child of the one before; its last point is its tip. Two uploaders
-// of one cluster leave branches of the same history, so the newest tip is the one to restore. But a clone of the cluster may
-// have written a different history to the folder before it detected that it is a clone. This file detects that.
+// A branch is a chain of points, each the child of the one before; its last point is its tip. Two uploaders of one cluster
+// leave branches of the same history, so the newest tip is the one to restore. But a clone of the cluster may have written a
+// different history to the folder before it detected that it is a clone. This file detects that.
 //
 //   - Whole, of a partition: all its records up to the log end are stored.
 //   - Complete, of a point: all its partitions are Whole.
@@ -27,7 +27,7 @@ const (
 	maxUploaderOverlap = 10 * time.Minute
 )
 
-// tip is a point with its generation (a full backup and its increments).
+// tip is a point with its generation.
 type tip struct {
 	of *Generation
 	Point

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Wanted selects a point (a restore point), from the flags of lockstep restore.
+// Wanted selects a point, from the flags of lockstep restore.
 type Wanted struct {
 	Topic   string    // empty: all
 	At      time.Time // zero: the last
@@ -109,7 +109,7 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 	return a.setPoint(ctx, c, l.last, w, h.lost)
 }
 
-// forAll takes the newest complete point (all partitions fully stored), or with w.Incomplete a later one with newer data.
+// forAll takes the newest complete point, or with w.Incomplete a later one with newer data.
 func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
 	t, found := latest(generations, w.At, true)
 	newer, _ := latest(generations, w.At, false)

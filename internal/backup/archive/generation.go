@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Generation is a full backup and its increments: points (restore points), sorted by number, then time. Each point names its
-// parent. Two concurrent uploaders leave two valid branches (chains of points).
+// Generation is a full backup and its increments: points, sorted by number, then time. Each point names its parent. Two
+// concurrent uploaders leave two valid branches.
 type Generation struct {
 	*format.Generation
 	Points []Point

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// Event is the creation, change or deletion of a topic, seen between two points (restore points).
+// Event is the creation, change or deletion of a topic, seen between two points.
 type Event struct {
 	Time   time.Time `json:"time"`            // of the first point that shows the change
 	Before time.Time `json:"before,omitzero"` // of the last point that restores the topic as it was before
@@ -76,7 +76,7 @@ func (a *Archive) History(ctx context.Context, generations []*Generation, name s
 	return w.h, nil
 }
 
-// walk follows a topic name through all branches (chains of points).
+// walk follows a topic name through all branches.
 type walk struct {
 	a          *Archive
 	h          *History

@@ -23,8 +23,8 @@ const (
 	unpackedBytes = 1 << 20
 )
 
-// Objects yields the headers of points (restore points) in order, and continues after an error. For an unreadable object it
-// yields the copy of its header that the next point holds, if any.
+// Objects yields the headers of points in order, and continues after an error. For an unreadable object it yields the copy of
+// its header that the next point holds, if any.
 func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
 	return prefetch(ctx, bytesAhead, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {

@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Summary describes a generation: a full backup and its increments, the points (restore points).
-// A point is complete if it has every partition up to its log end.
+// Summary describes a generation: a full backup and its increments, the points. A point is complete if it has
+// every partition up to its log end.
 type Summary struct {
 	Cluster    string    `json:"cluster"`
 	Generation int       `json:"generation"`
@@ -95,8 +95,7 @@ func (a *Archive) explainEmpty(ctx context.Context, err error) error {
 	return err
 }
 
-// summary covers every branch (a chain of points; concurrent uploaders leave one each). bad has the errors of
-// unreadable objects, by their ids.
+// summary covers every branch. bad has the errors of unreadable objects, by their ids.
 func (g *Generation) summary(bad map[uint64]error) Summary {
 	s := Summary{Cluster: g.Cluster, Generation: g.Number}
 	problem := func(err error) {

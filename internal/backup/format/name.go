@@ -1,5 +1,5 @@
-// Package format defines the backup's format: object names, the content of a point (a restore point), and encryption. Every later
-// build must read version 1. See docs/reference/backup-format.md.
+// Package format defines the backup's format: object names, the content of a point, and encryption. Every later build must read
+// version 1. See docs/reference/backup-format.md.
 package format
 
 import (

@@ -8,7 +8,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// State is the cluster's metadata at a point (a restore point). The batches are stored separately, in frames.
+// State is the cluster's metadata at a point. The batches are stored separately, in frames.
 type State struct {
 	Cluster    Cluster
 	Topics     map[uint64]Topic // by the catalog's id

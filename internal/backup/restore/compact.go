@@ -21,7 +21,7 @@ const (
 	maxKeys = 20_000_000
 	// recordBytes is about what a record takes besides its payload.
 	recordBytes = 8
-	// offsetGapBytes is the cost of an offset gap: a filler (a padding batch), and the header of the next batch.
+	// offsetGapBytes is the cost of an offset gap: a filler, and the header of the next batch.
 	offsetGapBytes = 2*kafkawire.BatchHeaderLen + 2*recordBytes
 )
 

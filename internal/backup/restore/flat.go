@@ -15,8 +15,8 @@ import (
 
 const noTopic = foreigntopics.RestoreWriter
 
-// Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain records, and
-// fillers (batches without content) for all other offsets.
+// Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain records, and fillers
+// for all other offsets.
 type Log struct {
 	At            int64 // its current log end offset
 	LogAppendTime bool  // its topic's message.timestamp.type

@@ -26,7 +26,7 @@ import (
 const (
 	minPause, maxPause = 200 * time.Millisecond, 30 * time.Second
 	roomEvery          = 200 * time.Millisecond
-	// topicsAtOnce is how many topics are created, or adopted (entered in the cluster's catalog), concurrently.
+	// topicsAtOnce is how many topics are created, or adopted, concurrently.
 	topicsAtOnce = 8
 	// producerDistance makes new producer ids skip those that running clients got after the restore point. Otherwise the broker
 	// could deduplicate one producer's batch as another's retry.

@@ -1,6 +1,6 @@
-// Package controller reconciles topics, members and leaders with the catalog (the replicated cluster metadata). Each loop
-// compares the catalog with the actual state and makes the next change. No loop relies on events, so after a leader failure
-// the next leader finds the same difference and continues.
+// Package controller reconciles topics, members and leaders with the catalog. Each loop compares the catalog with the actual
+// state and makes the next change. No loop relies on events, so after a leader failure the next leader finds the same
+// difference and continues.
 package controller
 
 import (
@@ -25,7 +25,7 @@ import (
 type Config struct {
 	Self int32
 
-	// AutoRebuild (recovery.rebuild: auto) recopies quarantined (damaged) replicas without an admin request.
+	// AutoRebuild (recovery.rebuild: auto) recopies quarantined replicas without an admin request.
 	AutoRebuild bool
 	// ReplicationFactor is the number of nodes that a rebalance assigns to each Raft group.
 	ReplicationFactor int
@@ -45,7 +45,7 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// View is what this node knows about the others from their announcements (heartbeats); see monitor.Monitor.
+// View is what this node knows about the others from their announcements; see monitor.Monitor.
 type View interface {
 	Announcements() map[int32]*monitor.Announcement
 	Known() map[int32]*monitor.Announcement

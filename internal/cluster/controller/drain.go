@@ -8,8 +8,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// Drain marks a node as drained (it leads only if no other node can), or clears the mark. Each leader's balancer then moves
-// leadership. It returns warnings for the operator. Any goroutine, on any node.
+// Drain marks a node as drained, or clears the mark. Each leader's balancer then moves leadership. It returns warnings for the
+// operator. Any goroutine, on any node.
 func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// With a witness (a voter without a broker), the Raft logs retain entries until every broker has them, and producers block
-// when a log is full. Excusing a node lets the logs be trimmed without waiting for its broker. The catalog's leader clears the
-// excused flag when that broker has caught up.
+// With a witness, the Raft logs retain entries until every broker has them, and producers block when a log is
+// full. Excusing a node lets the logs be trimmed without waiting for its broker. The catalog's leader clears
+// the excused flag when that broker has caught up.
 
 const (
 	// excuseAfter is how long one node must block producers before raft.excuse_at_limit excuses it. A broker that is merely
@@ -119,7 +119,7 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 }
 
 // hasEverything reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
-// Raft log no longer holds. A heartbeat from before the node was excused does not count.
+// Raft log no longer holds. An announcement from before the node was excused does not count.
 func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64) bool {
 	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
 		return false

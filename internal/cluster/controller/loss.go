@@ -119,7 +119,7 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 	return c.requests.CatalogCurrent(ctx)
 }
 
-// errHasLostRecords blocks an automatic rebuild (deleting the local topic and copying it from peers).
+// errHasLostRecords blocks an automatic rebuild.
 var errHasLostRecords = errors.New("its broker may have the only copy of records whose loss was accepted, which lockstep rebuild saves in data_dir")
 
 // checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator
@@ -167,8 +167,8 @@ func (c *Controller) onlyWrittenOff(id int32, a *monitor.Announcement) bool {
 	if !a.OnlyWrittenOff() {
 		return false
 	}
-	// An excused node (the Raft logs no longer wait for its broker) stays excused while it has written-off partitions. So
-	// check directly that its other partitions are online and not far behind.
+	// An excused node stays excused while it has written-off partitions. So check directly that its other
+	// partitions are online and not far behind.
 	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool {
 		return len(rep.Offline) > rep.WrittenOff || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
 	})

@@ -12,10 +12,9 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// The catalog (cluster metadata) lists the members; each Raft group's configuration lists its voters. Each group's leader
-// compares the two and changes one server at a time, so after a failure the next leader can continue. When all groups match,
-// the catalog's leader moves the joining or leaving node to its next state. docs/internals/catalog.md has the states and crash
-// points.
+// The catalog lists the members; each Raft group's configuration lists its voters. Each group's leader compares the two and
+// changes one server at a time, so after a failure the next leader can continue. When all groups match, the catalog's leader
+// moves the joining or leaving node to its next state. docs/internals/catalog.md has the states and crash points.
 
 const (
 	// memberEvery is the retry interval of a blocked change.

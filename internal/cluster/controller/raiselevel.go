@@ -27,8 +27,7 @@ type levelRaise struct {
 	majoritySince time.Time // since when monitor.MajorityCoordinates holds; zero if it does not
 }
 
-// raiseFeatureLevel raises the feature level (like Kafka's metadata.version) to the highest that every member supports. Only
-// the catalog's leader calls it.
+// raiseFeatureLevel raises the feature level to the highest that every member supports. Only the catalog's leader calls it.
 func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	now := c.node.FeatureLevel()
 	_, nodes := c.node.CatalogNodes()

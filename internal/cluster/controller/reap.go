@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// If no node has received an announcement (heartbeat) from a member for raft.reap_after, the catalog's leader removes that
-// member, with the same checks as for an admin request.
+// If no node has received an announcement from a member for raft.reap_after, the catalog's leader removes that member, with the
+// same checks as for an admin request.
 
 const (
 	// maxDowntimeStep is the most downtime that one check adds, so that a pause of this process is not blamed on peers.
@@ -81,8 +81,8 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 	return dead
 }
 
-// heardBySome returns the nodes that any node receives heartbeats from, so that one broken link does not count as a failure. A
-// replaced node cannot appear here, because no node accepts its heartbeats.
+// heardBySome returns the nodes that any node receives announcements from, so that one broken link does not count as a failure.
+// A replaced node cannot appear here, because no node accepts its announcements.
 func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
 	heard := make(map[int32]bool)
 	for id, a := range announced {

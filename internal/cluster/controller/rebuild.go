@@ -20,10 +20,9 @@ import (
 	"lockstep/proxy"
 )
 
-// A rebuild repairs a quarantined (damaged, not served) replica: the topic is deleted on the local broker and copied from
-// peers. A lock in the catalog lets one node at a time rebuild a topic. The rebuild starts only when enough peers have
-// verified their own replicas (tally.go). Otherwise the partition stays quarantined, and if too few replicas can become
-// complete, an operator must decide.
+// A rebuild repairs a quarantined replica: the topic is deleted on the local broker and copied from peers. A lock in the
+// catalog lets one node at a time rebuild a topic. The rebuild starts only when enough peers have verified their own replicas
+// (tally.go). Otherwise the partition stays quarantined, and if too few replicas can become complete, an operator must decide.
 
 const (
 	rebuildEvery = 500 * time.Millisecond

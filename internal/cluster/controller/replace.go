@@ -26,7 +26,7 @@ const (
 // replacer is the catalog leader's state for the node that requests a replacement.
 type replacer struct {
 	mu     sync.Mutex // held while a request is checked and its replacement proposed
-	asker  string     // the requester's incarnation (the random id of its data_dir)
+	asker  string     // the requester's incarnation
 	asked  time.Time
 	marks  reaper // the indexes that the other brokers must reach; see onlyCopy
 	logged string // the last logged reason for rejecting the request

@@ -13,8 +13,8 @@ func (l *links) countReplicas(announced map[int32]*monitor.Announcement) *safety
 	return safety.Count(safety.Observe(l.node, announced, true))
 }
 
-// unfit returns an error for each node of ids that cannot stand in for a node that stops or is removed: it is unhealthy, excused
-// (the Raft logs do not wait for its broker), or its replicas are not complete. A witness only has to be able to vote.
+// unfit returns an error for each node of ids that cannot stand in for a node that stops or is removed: it is unhealthy,
+// excused, or its replicas are not complete. A witness only has to be able to vote.
 func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	counted := c.countReplicas(announced)
 	for _, id := range ids {

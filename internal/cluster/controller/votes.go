@@ -116,8 +116,8 @@ func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 }
 
 // checkVote blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
-// durability relies on a majority of replicas. Heartbeats from the node's previous incarnation (data_dir) do not count. A
-// witness has no broker, so its Raft log is checked instead.
+// durability relies on a majority of replicas. Announcements from the node's previous incarnation do not count. A witness has
+// no broker, so its Raft log is checked instead.
 func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := m.view.Announcements()

@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A witness (a voter without a broker) may win an election, because it may have the only log with an acknowledged entry. No
-// client is served while it leads, so it transfers leadership at once and retries until that succeeds: Raft aborts a transfer
-// after one election timeout, even if the target is still catching up.
+// A witness may win an election, because it may have the only log with an acknowledged entry. No client is served while it
+// leads, so it transfers leadership at once and retries until that succeeds: Raft aborts a transfer after one election timeout,
+// even if the target is still catching up.
 
 const yieldAgain = 20 * time.Millisecond
 

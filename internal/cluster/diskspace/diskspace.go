@@ -1,5 +1,5 @@
 // Package diskspace monitors the free space of a node's disks. Equal disks fill at the same moment, and a broker with a full
-// disk dies. So writes are rejected at disk.reserve (the space to keep free), and status warns a day ahead.
+// disk dies. So writes are rejected at disk.reserve, and status warns a day ahead.
 package diskspace
 
 import (

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// MaxClockOff is how far two clocks may differ and still agree. It is far above a heartbeat's network delay, and far below any
-// practical retention time.
+// MaxClockOff is how far two clocks may differ and still agree. It is far above an announcement's network delay, and far below
+// any practical retention time.
 const MaxClockOff = 30 * time.Second
 
 // latestMs is in the year 2248. Below it every difference of two clocks fits a time.Duration.

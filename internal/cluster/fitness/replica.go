@@ -36,7 +36,7 @@ type Replica struct {
 	Applied    uint64 // by its state machine
 	Broker     uint64 // its broker has every entry up to this one
 	Durable    uint64 // and up to this one on disk
-	Checkpoint uint64 // its Raft log may be trimmed up to here; 0 without a witness (a voter without a broker)
+	Checkpoint uint64 // its Raft log may be trimmed up to here; 0 without a witness
 
 	Lag        time.Duration // the age of the oldest entry that its broker lacks
 	RecentLag  time.Duration // the higher of Lag and its recent peak
@@ -105,7 +105,7 @@ type Progress struct {
 	caughtUp time.Time // when that broker last had everything that was applied here
 }
 
-// Next returns the progress after a heartbeat, given the peer's broker index and the local applied index.
+// Next returns the progress after an announcement, given the peer's broker index and the local applied index.
 func (p Progress) Next(broker, applied uint64, now time.Time) Progress {
 	next := Progress{applied, now, p.caughtUp}
 	switch {

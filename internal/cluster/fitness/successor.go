@@ -10,8 +10,7 @@ import (
 type TransferReason int
 
 const (
-	// Yield: the leader is a witness (no broker by design). Any other node is better: even with its broker down, it can
-	// coordinate consumer groups.
+	// Yield: the leader is a witness. Any other node is better: even with its broker down, it can coordinate consumer groups.
 	Yield TransferReason = iota
 	// Leave: the leader stops, leaves the cluster or has lost its broker, or an operator asks.
 	Leave
@@ -34,8 +33,8 @@ const (
 const (
 	// HealthyFor is how long a broker must have been up after a failure before it counts again.
 	HealthyFor = time.Second
-	// betterFor is how long a node must have reached more peers. It covers two heartbeat timeouts, because nodes notice a
-	// peer's failure or start at different times.
+	// betterFor is how long a node must have reached more peers. It is twice the time in which an announcement expires, because
+	// nodes notice a peer's failure or start at different times.
 	betterFor = 3 * time.Second
 	// fasterBy is the factor by which a candidate's lag must be lower than a slow leader's. So leadership does not move while
 	// all brokers are about equally slow.
@@ -80,7 +79,7 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	r := c.Replica
 	switch t {
 	case Yield:
-		// Accept a candidate too: its heartbeat may predate the election, and the previous leader may be dead.
+		// Accept a candidate too: its announcement may predate the election, and the previous leader may be dead.
 		return c.Is(Votes) && (r.Follows() || r.Role == "candidate")
 	case Leave:
 		return c.Is(Serves) && r.Follows()

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// announceEvery is the interval of announcements (heartbeats with the node's state). A change is sent at once.
+	// announceEvery is the interval of announcements. A change is sent at once.
 	announceEvery = 250 * time.Millisecond
 	// announcementTTL is how long an announcement is valid. If a leader's last announcement is
 	// older, clients are told that there is no leader.

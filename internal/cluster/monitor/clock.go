@@ -85,7 +85,7 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	return judged, wallMs
 }
 
-// addClock adds the clock report to this node's announcement (heartbeat).
+// addClock adds the clock report to this node's announcement.
 func (m *Monitor) addClock(a *Announcement) {
 	judged, wallMs := m.judgeClock()
 	if a.FeatureLevel < fsm.MajorityLevel { // a test simulates an older build

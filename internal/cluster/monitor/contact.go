@@ -70,7 +70,7 @@ func outdatedTerm(g *raftnode.Group, report *GroupReport) bool {
 }
 
 // inSync filters ids to a group's ISR: nodes whose broker is up and that the leader hears from. The leader's report lags a
-// little, so a node also counts if this node hears both directly. direct has the heartbeats that were not relayed.
+// little, so a node also counts if this node hears both directly. direct has the announcements that were not relayed.
 func (m *Monitor) inSync(ids []int32, leader int32, known, direct map[int32]*Announcement) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
 		switch {
@@ -158,7 +158,7 @@ func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 	}
 }
 
-// FailsToHear reports whether a's node gets no heartbeats from b's, although both have been up for long enough.
+// FailsToHear reports whether a's node gets no announcements from b's, although both have been up for long enough.
 func (a *Announcement) FailsToHear(b *Announcement) bool {
 	together := min(a.receivedAt.Sub(b.noted.heardSince), b.receivedAt.Sub(a.noted.heardSince))
 	return len(a.Hears) > 0 && !slices.Contains(a.Hears, b.Node) && together > 2*announcementTTL && b.receivedAt.Sub(a.receivedAt) > -missedAfter

@@ -14,8 +14,8 @@ import (
 // featureLevelTimeout bounds the wait until the catalog has a feature level that all members announce.
 const featureLevelTimeout = 5 * time.Second
 
-// AwaitFeatureLevel reports whether every member supports a feature level (like Kafka's metadata.version). If all do, it waits
-// until the catalog has been raised to that level.
+// AwaitFeatureLevel reports whether every member supports a feature level. If all do, it waits until the catalog has been
+// raised to that level.
 func (m *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout)
 	defer cancel()

@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// This file converts announcements (node heartbeats) to the inputs of package fitness, which judges node health.
+// This file converts announcements to the inputs of package fitness, which judges node health.
 
 // Fitness returns the node-wide health in an announcement, nil if a is nil.
 func (a *Announcement) Fitness() *fitness.Node {

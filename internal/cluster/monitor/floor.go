@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// With a witness (a voter without a broker), no Raft log is trimmed above the floor: the lowest checkpoint of the nodes with a
-// broker. Nodes gossip all checkpoints that they know, so the floor is known even while the slowest node is down.
+// With a witness, no Raft log is trimmed above the floor: the lowest checkpoint of the nodes with a broker. Nodes gossip all
+// checkpoints that they know, so the floor is known even while the slowest node is down.
 
 // growthWindow is the time over which the growth of a log is averaged.
 const growthWindow = time.Minute

@@ -16,7 +16,7 @@ type replicaProgress struct {
 	progress []fitness.Progress // by group
 }
 
-// noteProgress updates the broker's catch-up state from the node's previous announcement (heartbeat); old may be nil.
+// noteProgress updates the broker's catch-up state from the node's previous announcement; old may be nil.
 func (a *Announcement) noteProgress(old *Announcement) {
 	if len(a.noted.applied) != len(a.Groups) {
 		return // this node's own announcement
@@ -108,7 +108,7 @@ func (m *Monitor) hasLostOffsets(tp fsm.TP) bool {
 }
 
 // OthersDurable reports whether a majority of the other brokers have flushed a group's entries up to index. Brokers with an
-// incomplete replica in the group do not count, and a witness (no broker) is left out. Any goroutine.
+// incomplete replica in the group do not count, and a witness is left out. Any goroutine.
 func (m *Monitor) OthersDurable(group uint32, index uint64) bool {
 	g := m.node.Group(group)
 	return g != nil && m.othersDurable(m.node.WithBroker(g.Voters()), group, index)
@@ -131,6 +131,6 @@ func (m *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 
 // Gone implements proxy.ConsumerGroups.
 func (m *Monitor) Gone(node int32) bool {
-	died, last := m.node.DiedAt(node), m.store.lastKnown()[node] // a later heartbeat wins: a firewall also refuses connections
+	died, last := m.node.DiedAt(node), m.store.lastKnown()[node] // a later announcement wins: a firewall also refuses connections
 	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
 }

@@ -8,9 +8,9 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// A node's checkpoint skips a quarantined (damaged) partition, so no Raft log retains records for that replica. With only two
-// brokers or a witness (a voter without a broker), a replica that is being copied leaves the older records with one copy.
-// Such replicas are left out of the ISR, and the witness does not count in their place.
+// A node's checkpoint skips a quarantined partition, so no Raft log retains records for that replica. With only two brokers or
+// a witness, a replica that is being copied leaves the older records with one copy. Such replicas are left out of the ISR, and
+// the witness does not count in their place.
 
 // incompleteReplica identifies one such replica.
 type incompleteReplica struct {
@@ -19,8 +19,8 @@ type incompleteReplica struct {
 	tp    fsm.TP // zero: the offline list was capped, so any partition may be affected
 }
 
-// noteIncompleteReplicas collects these replicas from each node's last heartbeat, even an expired one: going down repairs
-// nothing.
+// noteIncompleteReplicas collects these replicas from each node's last announcement, even an expired one:
+// going down repairs nothing.
 func (in *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 	copiesCount := in.witness || len(in.replicas) <= 2
 	for _, id := range in.replicas {

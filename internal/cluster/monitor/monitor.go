@@ -82,8 +82,8 @@ type Changes interface {
 	ReconciledIndex(group uint32) uint64
 }
 
-// Monitor tracks which nodes are up and which of them lead. It exchanges announcements (heartbeats with a node's state) with
-// the peers, and publishes the view from which clients get their Metadata.
+// Monitor tracks which nodes are up and which of them lead. It exchanges announcements with the peers, and publishes the view
+// from which clients get their Metadata.
 type Monitor struct {
 	cfg     Config
 	log     hclog.Logger

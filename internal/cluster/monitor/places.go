@@ -8,7 +8,7 @@ import (
 )
 
 // A placement assigns a Raft group to a subset of the nodes. On the other nodes the group's Raft instance is idle: it gets no
-// entries and grants no votes. Those nodes learn the group's leader only from announcements (heartbeats).
+// entries and grants no votes. Those nodes learn the group's leader only from announcements.
 
 // RoleAway is the role of a node that does not hold the group.
 const RoleAway = "away"

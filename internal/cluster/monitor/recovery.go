@@ -15,7 +15,7 @@ type RecoveryReport struct {
 	Copy *CopyReport `json:"copy,omitempty"` // nil if nothing is copied
 
 	Copied int64 `json:"copied_bytes"` // received from peers
-	// Throttle is nil on a witness (no broker), and on builds without a copy throttle.
+	// Throttle is nil on a witness, and on builds without a copy throttle.
 	Throttle *throttle.Report `json:"throttle,omitempty"`
 
 	Scrub       repair.ScrubStatus      `json:"scrub"`

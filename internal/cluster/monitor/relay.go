@@ -16,8 +16,8 @@ import (
 //
 // An older build asks for none and responds with none.
 
-// missedAfter is how long a peer may be silent before its announcement (heartbeat) is requested from the others. It is short
-// enough for their response to arrive before Raft's election timeout.
+// missedAfter is how long a peer may be silent before its announcement is requested from the others. It is short enough for
+// their response to arrive before Raft's election timeout.
 const missedAfter = announceEvery * 3 / 2
 
 // relayedAnnouncement is a part of the response to transport.MethodAnnounce.

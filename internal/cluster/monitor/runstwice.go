@@ -10,8 +10,8 @@ import (
 // Two machines may run as the same node by mistake, from copies of one data_dir.
 
 const (
-	// duplicateAnnouncements is how many heartbeats must arrive from an older process, after a newer one appeared, before both
-	// count as running. A single heartbeat may just have been delayed.
+	// duplicateAnnouncements is how many announcements must arrive from an older process, after a newer one appeared, before
+	// both count as running. A single announcement may just have been delayed.
 	duplicateAnnouncements = 3
 	// duplicateWindow is how long a process counts as running after its last announcement.
 	duplicateWindow = 10 * time.Second
@@ -21,7 +21,7 @@ const (
 type nodeProcesses struct {
 	newest      string // the process that appeared last
 	seen        map[string]lastSeen
-	interleaved int // heartbeats from other processes since newest appeared
+	interleaved int // announcements from other processes since newest appeared
 }
 
 type lastSeen struct {

@@ -2,7 +2,7 @@ package monitor
 
 import "strings"
 
-// MaxShareGroups caps the share groups in heartbeats and in status, to the first by name. Metrics cover all groups.
+// MaxShareGroups caps the share groups in announcements and in status, to the first by name. Metrics cover all groups.
 const MaxShareGroups = 20
 
 // ShareGroupReport sums a share group's lag and record locks over the partitions that a node leads.
@@ -12,7 +12,7 @@ type ShareGroupReport struct {
 	Locks int64  `json:"locks"`
 }
 
-// MaxBacklogs caps the Backlog entries in one heartbeat.
+// MaxBacklogs caps the Backlog entries in one announcement.
 const MaxBacklogs = 256
 
 // Backlog is a share-partition with records that its leader could deliver now.

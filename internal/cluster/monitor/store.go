@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// store holds the newest announcement (heartbeat) of every node, this one included.
+// store holds the newest announcement of every node, this one included.
 type store struct {
 	mu            sync.Mutex
 	announcements map[int32]*Announcement

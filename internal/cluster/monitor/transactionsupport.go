@@ -6,9 +6,9 @@ import (
 	"lockstep/fsm"
 )
 
-// TransactionSupport reports whether all members' brokers support transactions. If a broker failed its examination (a
-// capability probe), or its node disables them, known is true and able false. If a broker is down or not probed yet, known is
-// false. why names that node. Any goroutine.
+// TransactionSupport reports whether all members' brokers support transactions. If a broker failed its
+// examination, or its node disables them, known is true and able false. If a broker is down or not probed yet,
+// known is false. why names that node. Any goroutine.
 func (m *Monitor) TransactionSupport() (able, known bool, why string) {
 	_, nodes := m.node.CatalogNodes()
 	return transactionSupport(m.node.WithBroker(m.node.ListedNodes(nodes)), nodes, m.Announcements())

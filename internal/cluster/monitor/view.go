@@ -16,13 +16,13 @@ import (
 	"lockstep/proxy"
 )
 
-// Published is one view (the cluster as Metadata shows it), with what the node needs to route requests.
+// Published is one view, with what the node needs to route requests.
 type Published struct {
 	View    *proxy.View
 	topics  *publishedTopics
 	Leaders []int32   // by group: the leader that clients can trust, -1 if none
 	expires time.Time // when the first announcement that it was built from expires
-	heard   int       // number of unexpired announcements (heartbeats); a change must wake the view's waiters
+	heard   int       // number of unexpired announcements; a change must wake the view's waiters
 
 	unconfirmed func() *proxy.View // withoutOwnLeaders of View, built at the first call
 }
@@ -59,7 +59,7 @@ type topicInputs struct {
 	groupISR      [][]int32 // by group: its in-sync replicas, in place of isr
 	groupReplicas [][]int32 // by group: its replicas, the preferred leader first
 	notReady      []fsm.TP  // sorted
-	witness       bool      // the cluster has a witness (a voter without a broker)
+	witness       bool      // the cluster has a witness
 	witnessed     []bool    // by group: the witness counts as an in-sync replica
 	members       []int32   // the full members that have a broker
 	replacing     bool      // a replacement node has not finished joining

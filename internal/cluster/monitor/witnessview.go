@@ -6,9 +6,9 @@ import (
 	"lockstep/fsm"
 )
 
-// Clients never see a witness (a voter without a broker); a group that it leads appears leaderless. But it counts for
-// min.insync.replicas, because its Raft log retains acknowledged records until every broker has them. It stops counting while
-// a node is excused (the logs no longer wait for its broker), or no second broker receives the partition's records.
+// Clients never see a witness; a group that it leads appears leaderless. But it counts for min.insync.replicas, because its
+// Raft log retains acknowledged records until every broker has them. It stops counting while a node is excused, or no second
+// broker receives the partition's records.
 
 // addWitness applies these rules to the view that is being built. Call it after addGroups.
 func (m *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {

@@ -12,13 +12,13 @@ import (
 type Cluster struct {
 	Nodes  []Node  // by ascending id
 	Groups []Group // by id
-	// Announced has the unexpired announcements (heartbeats), by node.
+	// Announced has the unexpired announcements, by node.
 	Announced map[int32]*monitor.Announcement
 	// Current says that Groups lists all partitions. Otherwise a group without any may have some.
 	Current bool
 }
 
-// Node is what the catalog (cluster metadata) says of a node.
+// Node is what the catalog says of a node.
 type Node struct {
 	ID          int32
 	Incarnation string // the id of its data_dir; empty if the catalog does not have the node yet

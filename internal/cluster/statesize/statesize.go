@@ -25,7 +25,7 @@ type Limits struct {
 	Memory         int // of all Raft groups, on the heap
 }
 
-// Default allows the state half of a snapshot's 1 GiB, because a snapshot also holds a checkpoint (an older state).
+// Default allows the state half of a snapshot's 1 GiB, because a snapshot also holds a checkpoint.
 var Default = Limits{State: 512 << 20, ConsumerGroups: 384 << 20, Memory: 512 << 20}
 
 // Group is a Raft group's state machine.

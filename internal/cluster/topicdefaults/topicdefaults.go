@@ -1,7 +1,7 @@
 // Package topicdefaults computes the default topic configs. In Kafka they come from the broker's config: log.retention.ms is
 // the default of retention.ms. In Lockstep each node has its own broker, so the nodes exchange their brokers' settings and all
-// compute the same defaults. The catalog (cluster metadata) stores the cluster-wide configs and the last effective values
-// (inforce.go), so that losing a broker cannot shorten the retention.
+// compute the same defaults. The catalog stores the cluster-wide configs and the last effective values (inforce.go), so that
+// losing a broker cannot shorten the retention.
 package topicdefaults
 
 import (
@@ -57,7 +57,7 @@ type Config struct {
 	Ask func(ctx context.Context) (map[string]string, error)
 	// AskDynamic reads the local broker's dynamic defaults. It is needed with a Catalog.
 	AskDynamic func(ctx context.Context) (map[string]string, error)
-	// Catalog is nil on a witness (a voter without a broker).
+	// Catalog is nil on a witness.
 	Catalog Catalog
 	// RefusedCodecs returns the names of the compression codecs that the local broker refuses.
 	RefusedCodecs func() []string

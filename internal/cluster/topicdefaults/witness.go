@@ -8,9 +8,8 @@ import (
 	"lockstep/internal/broker"
 )
 
-// A witness (a voter without a broker) joins the exchange of topic defaults without settings of its own. It gives a starting
-// node the defaults of a broker that is down. It also forms a majority with one broker, which would otherwise wait for the
-// other broker forever.
+// A witness joins the exchange of topic defaults without settings of its own. It gives a starting node the defaults of a broker
+// that is down. It also forms a majority with one broker, which would otherwise wait for the other broker forever.
 
 // NewWitness is New for a witness. It needs only Self, Nodes, Call and Logger.
 func NewWitness(cfg Config) *Defaults {

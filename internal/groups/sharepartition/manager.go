@@ -26,7 +26,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Config are the settings of a Manager. A witness (a voter without a broker) has neither Broker nor Applier, and serves nothing.
+// Config are the settings of a Manager. A witness has neither Broker nor Applier, and serves nothing.
 type Config struct {
 	Self    int32
 	Broker  Broker

@@ -11,9 +11,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// An offset is never skipped just because the broker lacks it. A gap is trusted only below a batch that the broker returned, in a
-// topic that may be compacted, and if the applier (which writes the local replica) considered the replica valid throughout. After
-// an empty response, or if the broker's log starts too late, the read is retried.
+// An offset is never skipped just because the broker lacks it. A gap is trusted only below a batch that the broker returned, in
+// a topic that may be compacted, and if the applier considered the replica valid throughout. After an empty response, or if the
+// broker's log starts too late, the read is retried.
 
 var (
 	errNotServed = errors.New("the broker's copy is not ready")

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// NoApplier returns a no-op Applier for a witness (a node that votes but has no broker). It never reports lag.
+// NoApplier returns a no-op Applier for a witness. It never reports lag.
 func NoApplier(n *raftnode.Node) Applier { return &noApplier{node: n} }
 
 type noApplier struct {

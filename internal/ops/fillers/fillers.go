@@ -1,6 +1,6 @@
-// Package fillers removes the records from fillers (placeholder batches that Lockstep writes for offset gaps) in the log
-// directory of a stopped Apache Kafka broker, so that it can be used without Lockstep. No Kafka request can do that: a broker
-// rejects empty batches, and its log cleaner skips the active segment and topics that are not compacted.
+// Package fillers removes the records from fillers in the log directory of a stopped Apache Kafka broker, so that it can be
+// used without Lockstep. No Kafka request can do that: a broker rejects empty batches, and its log cleaner skips the active
+// segment and topics that are not compacted.
 //
 // An emptied batch keeps its offset range, like those that the log cleaner leaves. Kafka rebuilds missing segment indexes.
 package fillers

@@ -153,8 +153,8 @@ func removal(m status.Member) Step {
 	return Step{Action: admin.MemberRemove, Node: Node{ID: m.ID, Address: m.Raft, Witness: m.Witness}}
 }
 
-// addition returns the step for the first listed node that is not a member yet. The witness (a voter without a broker) comes
-// last: next to a single broker it would add a vote but no second copy.
+// addition returns the step for the first listed node that is not a member yet. The witness comes last: next to a single broker
+// it would add a vote but no second copy.
 func (g Goal) addition(members []status.Member) Step {
 	if !g.Add {
 		return Step{}

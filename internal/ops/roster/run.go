@@ -118,8 +118,8 @@ func send(ctx context.Context, client *admin.Client, addr string, s Step) (warni
 	return client.ChangeMember(ctx, addr, s.Action, s.Node.ID, s.Node.Address)
 }
 
-// Members returns the member list from the first node that knows the leader of the catalog (the metadata Raft group). The list of
-// a joining, removed or partitioned node may be wrong.
+// Members returns the member list from the first node that knows the leader of the catalog. The list of a joining, removed or
+// partitioned node may be wrong.
 func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []status.Member, _ error) {
 	var errs []error
 	for _, addr := range addrs {

@@ -54,7 +54,7 @@ func (p *Partition) noteTolerated() {
 }
 
 // noGap reports a difference if no replica has a record in [from, to) and nothing explains that. It skips transactional logs:
-// markers and aborted records leave gaps too, which only a node's scrub (its background log check) can tell apart.
+// markers and aborted records leave gaps too, which only a node's scrub can tell apart.
 func (p *Partition) noGap(from, to int64) {
 	h := &p.run.gaps
 	if from >= to || len(h.anywhere) > 0 || p.run.flat {

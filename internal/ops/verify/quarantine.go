@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// noteQuarantines asks each node which replicas it has quarantined (taken out of service as untrusted). They are still compared,
-// to show where they differ, but the partition never counts as identical.
+// noteQuarantines asks each node which replicas it has quarantined. They are still compared, to show where they differ, but the
+// partition never counts as identical.
 func (r *run) noteQuarantines(ctx context.Context) error {
 	for _, n := range r.nodes {
 		st, _, err := r.client.Status(ctx, n.addr)

@@ -11,8 +11,7 @@ import (
 
 var errNotRegistered = errors.New("not registered yet")
 
-// Admit implements transport.Gate. It checks a peer's incarnation (the random id of its data_dir), and its recovery number
-// (how often lockstep recover has rebuilt its cluster from a single node).
+// Admit implements transport.Gate. It checks a peer's incarnation, and its recovery number.
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	member := n.Member()
 	if member && peer.Recovery > n.identity.Load().Recovery {

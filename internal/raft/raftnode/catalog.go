@@ -7,7 +7,7 @@ import (
 	"lockstep/fsm"
 )
 
-// These methods read the local copy of the catalog (the replicated cluster metadata). Any goroutine may call them.
+// These methods read the local copy of the catalog. Any goroutine may call them.
 
 // FeatureLevel is the feature level that every member knows. Commands of a newer one must not be
 // proposed.

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// checkpoint is the state machine as of an index that the local broker has flushed. After a restart the applier (which writes
-// committed batches to the broker) replays the log from there.
+// checkpoint is the state machine as of an index that the local broker has flushed. After a restart the
+// applier replays the log from there.
 type checkpoint struct {
 	mu    sync.Mutex // guards what follows
 	index uint64
@@ -49,8 +49,8 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 }
 
 // retained returns the log bytes that cannot be trimmed, and the limit above which producers block. These are the bytes after
-// the checkpoint or, if lower, after the floor: the lowest checkpoint of the nodes that the log waits for. Only a
-// cluster with a witness (a voter without a broker) has a floor.
+// the checkpoint or, if lower, after the floor: the lowest checkpoint of the nodes that the log waits for. Only a cluster with
+// a witness has a floor.
 func (m *machine) retained() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {

@@ -41,7 +41,7 @@ type Config struct {
 	Timing    Timing
 	Retention Retention
 
-	// Self is this node's catalog entry. Init fills in its id and incarnation (the random id of its data_dir).
+	// Self is this node's catalog entry. Init fills in its id and incarnation.
 	Self fsm.CatalogNode
 
 	// Broker detects an old or lost data_dir; nil turns that off. See setback.go.

@@ -15,9 +15,9 @@ import (
 // other, in place of Raft's pre-vote. If a majority has seen the process end, the one with the newest log
 // starts an election, as after a leadership transfer.
 //
-// A slow or suspended leader keeps its connections, so it is not taken for dead. A firewall can make it look dead to one
-// follower, but that is no majority. If it looks dead to all, the leader is cut off, and the followers wait until its read
-// lease (the time in which it serves reads without a quorum check) has expired.
+// A slow or suspended leader keeps its connections, so it is not taken for dead. A firewall can make it look
+// dead to one follower, but that is no majority. If it looks dead to all, the leader is cut off, and the
+// followers wait until its read lease has expired.
 
 const (
 	// earlyFor is how long a follower tries for an early election. Raft's own timeouts keep running meanwhile.

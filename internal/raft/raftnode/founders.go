@@ -12,7 +12,7 @@ import (
 	"lockstep/transport"
 )
 
-// founders returns the nodes that bootstrap (found) the cluster, by ascending id.
+// founders returns the nodes that bootstrap the cluster, by ascending id.
 func (n *Node) founders() []int32 {
 	if len(n.cfg.Founders) == 0 {
 		return slices.Sorted(maps.Keys(n.cfg.Peers))

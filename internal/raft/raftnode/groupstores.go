@@ -45,8 +45,8 @@ func (g *Group) openSnapshots(s *stores) error {
 	return s.check(incarnation)
 }
 
-// prepare creates the stores of a node that is not a member yet. On a founder (a node that bootstraps the cluster) they get
-// the first configuration; otherwise the leader fills them. It may be repeated until identity.json says Member.
+// prepare creates the stores of a node that is not a member yet. On a founder they get the first configuration; otherwise the
+// leader fills them. It may be repeated until identity.json says Member.
 func (g *Group) prepare(founders *raft.Configuration) error {
 	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {

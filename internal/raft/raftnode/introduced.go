@@ -2,9 +2,9 @@ package raftnode
 
 import "maps"
 
-// A founder (an initial member) knows only the founders that it saw while bootstrapping, and learns of the others from the
-// catalog. If it never saw the catalog's leader, it would reject that leader's Raft streams forever. So until it has a
-// catalog, it accepts the incarnations (data_dir ids) that a known member reports.
+// A founder knows only the founders that it saw while bootstrapping, and learns of the others from the catalog. If it never saw
+// the catalog's leader, it would reject that leader's Raft streams forever. So until it has a catalog, it accepts the
+// incarnations that a known member reports.
 
 // noteIntroductions notes the incarnations that known members name in their responses.
 func (n *Node) noteIntroductions(responses map[int32]joinResponse) {

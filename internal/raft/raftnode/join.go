@@ -20,9 +20,9 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A node without state asks every peer. The founders (the initial members) bootstrap a cluster if a majority of them responds,
-// no peer has state, none rejects the handshake and no broker objects. If a peer is already a member, this node waits until
-// the cluster knows its incarnation (the random id of its data_dir): from the bootstrap, or from a committed registration.
+// A node without state asks every peer. The founders bootstrap a cluster if a majority of them responds, no peer has state,
+// none rejects the handshake and no broker objects. If a peer is already a member, this node waits until the cluster knows its
+// incarnation: from the bootstrap, or from a committed registration.
 //
 // A node that returns with a new incarnation has lost its disk. hashicorp/raft would let it vote with an empty log, which
 // could lose records that it acknowledged. So it gets no Raft stream and starts no group.
@@ -38,7 +38,7 @@ type joinRequest struct {
 	// member that knows another incarnation of the node must be able to object.
 	Enter bool            `json:"enter,omitempty"`
 	Node  fsm.CatalogNode `json:"node"`
-	// EnterAsWitness replaces Enter on a witness (no broker), which an older build would register as a full node.
+	// EnterAsWitness replaces Enter on a witness, which an older build would register as a full node.
 	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
 	// Served is set if this data_dir has belonged to a member before.
 	Served bool `json:"served,omitempty"`

@@ -152,8 +152,8 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	return nil
 }
 
-// register retries until the catalog has this node's incarnation (the random id of its data_dir) and address. If the node
-// moved, it hears from no leader, and its peers register it.
+// register retries until the catalog has this node's incarnation and address. If the node moved, it hears from no leader, and
+// its peers register it.
 func (n *Node) register(ctx context.Context) {
 	for ctx.Err() == nil {
 		try, cancel := context.WithTimeout(ctx, registerTimeout)

@@ -93,7 +93,7 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 type leaderSources struct {
 	mu        sync.Mutex // guards what follows
 	raft      int32      // from Raft on this node; set by watchLeader
-	announced int32      // from the peers' announcements (heartbeats)
+	announced int32      // from the peers' announcements
 }
 
 // NoteAnnouncedLeader sets the leader of a group that this node does not hold, 0 if it is

@@ -85,7 +85,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	return results
 }
 
-// mergeCounts counts applied merged batches (several producers' batches in one), their parts, and duplicate parts.
+// mergeCounts counts applied merged batches, their parts, and duplicate parts.
 type mergeCounts struct{ batches, parts, repeats atomic.Int64 }
 
 // noteMerges counts merged batches, and reports the partitions where merging must pause after a rejected batch. Followers do

@@ -192,7 +192,7 @@ func (n *Node) checkServerID(c *fsm.CatalogNode) {
 	n.setProblem(&n.problems.serverID, "this member cannot lead", why)
 }
 
-// dropRemovedPeers closes the connections of removed incarnations (data_dir ids), which were admitted before the removal.
+// dropRemovedPeers closes the connections of removed incarnations, which were admitted before the removal.
 func (n *Node) dropRemovedPeers(old *identity, nodes map[int32]*fsm.CatalogNode) {
 	for id, c := range nodes {
 		if id != n.cfg.NodeID && c.PreviousIncarnation != "" && old.Known[id] == c.PreviousIncarnation {

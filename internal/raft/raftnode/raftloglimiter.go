@@ -18,9 +18,9 @@ import (
 // limit that may change several times a second.
 const warnAgain = time.Minute
 
-// raftLogLimiter bounds a group's log in bytes. It snapshots when enough was applied, or enough could be trimmed. It delays
-// new records while the log after the checkpoint (what the broker has flushed) is over its limit. Raft's own trigger counts
-// entries, not bytes, and checks only every few minutes.
+// raftLogLimiter bounds a group's log in bytes. It snapshots when enough was applied, or enough could be
+// trimmed. It delays new records while the log after the checkpoint is over its limit. Raft's own trigger
+// counts entries, not bytes, and checks only every few minutes.
 type raftLogLimiter struct {
 	log           hclog.Logger
 	snapshotBytes int64 // bytes between two snapshots
@@ -50,8 +50,7 @@ func (l *raftLogLimiter) connect(m *machine, s *stores) {
 	s.disk.onResize = l.updateFull
 }
 
-// noteProgress is called with the bytes applied, or with 0 when the checkpoint or the floor (the lowest checkpoint in a
-// cluster with a witness) moved. It never blocks.
+// noteProgress is called with the bytes applied, or with 0 when the checkpoint or the floor moved. It never blocks.
 func (l *raftLogLimiter) noteProgress(bytes int) {
 	if bytes == 0 {
 		l.updateFull()

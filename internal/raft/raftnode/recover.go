@@ -38,9 +38,9 @@ type RecoveredGroup struct {
 // Entries of this node that were not committed become committed. No node can tell how far this
 // node's log was committed.
 //
-// Every log gets two entries in a new term: a configuration of this node alone, and the new recovery number (the count of
-// recoveries), which is also the producer epoch for writes to the broker. raft.RecoverCluster is not used, because it deletes
-// the log that the broker may still need.
+// Every log gets two entries in a new term: a configuration of this node alone, and the new recovery number,
+// which is also the producer epoch for writes to the broker. raft.RecoverCluster is not used, because it
+// deletes the log that the broker may still need.
 //
 // The recovery number is saved first. Nodes of the old cluster are rejected from then on, and stop unless they
 // still are a majority. After a crash Recover may be repeated.

@@ -6,8 +6,8 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// A node trims its log when Raft asks after a snapshot, but no further than trimRules and the floor allow. The floor (the
-// lowest checkpoint of any broker) exists only in a cluster with a witness, and retains what those brokers may lack.
+// A node trims its log when Raft asks after a snapshot, but no further than trimRules and the floor allow. The floor exists
+// only in a cluster with a witness, and retains what those brokers may lack.
 
 // trimRules limit how much of a log may be deleted.
 type trimRules struct {

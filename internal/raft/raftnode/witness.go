@@ -15,9 +15,9 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// A witness is a voter without a broker (Config.Self.Witness). It retains its logs down to the floor: the lowest checkpoint
-// (flushed index) of the nodes with a broker. The methods of Node here read the catalog, so they must not be called from
-// within its Read. Any goroutine may call them.
+// A witness is a voter without a broker (Config.Self.Witness). It retains its logs down to the floor: the lowest checkpoint of
+// the nodes with a broker. The methods of Node here read the catalog, so they must not be called from within its Read. Any
+// goroutine may call them.
 
 // witnessCacheBytes replaces cacheBytes. Only a witness's own state machine reads its newest entries.
 const witnessCacheBytes = 2 << 20

@@ -10,8 +10,7 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// adoptedLog is the part of an adopted partition's log that is older than the adoption (the import of an existing topic). It
-// never changes.
+// adoptedLog is the part of an adopted partition's log that is older than the adoption. It never changes.
 type adoptedLog struct {
 	end      int64          // batches below it keep their original producer ids; 0: the topic was not adopted
 	unhashed int64          // the log hash omits offsets below it: end if adopted with transactions, else 0

@@ -65,8 +65,8 @@ type Config struct {
 	// backpressure then, so entries are given up as if the broker were down. nil: never. It is called like
 	// OthersDurable.
 	LagsAsFollower func(group uint32) bool
-	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness (a voter
-	// without a broker). Nothing is given up then. nil: never. It is called like OthersDurable.
+	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness. Nothing
+	// is given up then. nil: never. It is called like OthersDurable.
 	Awaited func(group uint32) bool
 	// SpoolLimit returns the size limit of a Raft group's spool that holds some bytes. nil: none. It is called like OthersDurable.
 	SpoolLimit func(held int64) int64

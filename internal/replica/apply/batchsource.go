@@ -8,9 +8,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// batchSource says where the batches of a lane (a partition's append queue) come from: the feeder (the Raft group's log reader),
-// or a catch-up that reads the Raft log again after the lane fell behind. A new lane follows the feeder. The lane's mu guards
-// it.
+// batchSource says where the batches of a lane come from: the feeder, or a catch-up that reads the Raft log again after the
+// lane fell behind. A new lane follows the feeder. The lane's mu guards it.
 type batchSource struct {
 	following bool               // the lane takes the feeder's batches
 	entry     uint64             // the newest entry of which it took some

@@ -34,11 +34,11 @@ func (b Batch) truncatedBy(c backlog.Truncation) bool {
 // BatchStatus reports whether the local broker has a batch. voteFor is the node that asks for a truncation vote, 0 for
 // none.
 //
-// A truncation must not remove a batch that was acknowledged to a client. But a lane (a partition's append queue) retries a
-// refused batch, because an operator may have changed the broker's settings. If a retry succeeded after this node reported
-// "refused", the batch could be acknowledged and then truncated. So the node that wants to truncate asks for a vote. A lane that
-// reports "refused" then stops retrying, and one in the middle of a retry reports "unknown". Each asking node gets its own vote,
-// which only that node can release.
+// A truncation must not remove a batch that was acknowledged to a client. But a lane retries a refused batch,
+// because an operator may have changed the broker's settings. If a retry succeeded after this node reported
+// "refused", the batch could be acknowledged and then truncated. So the node that wants to truncate asks for a
+// vote. A lane that reports "refused" then stops retrying, and one in the middle of a retry reports "unknown".
+// Each asking node gets its own vote, which only that node can release.
 //
 // Votes are kept in memory only. A restart also disconnects all waiting clients. After it, this node responds to
 // clients about that batch only as the leader of a later term. Such a leader has either applied the truncation, or the

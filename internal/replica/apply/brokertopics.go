@@ -25,7 +25,7 @@ func (a *Applier) IsBound(info broker.TopicInfo) bool { return a.topics.IsBound(
 // HadTopic reports whether a topic of the catalog has or had that name on this node.
 func (a *Applier) HadTopic(name string) bool { return a.topics.HadName(name) }
 
-// Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers (placeholder batches).
+// Compacted reports whether the local broker's copy of a topic may have offset gaps or fillers.
 func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic) }
 
 // SetTopicDefaults sets the defaults of topic settings: the local broker's, and the cluster's.

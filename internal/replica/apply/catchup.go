@@ -15,8 +15,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// catchUp reads the Raft log for a lane (a partition's append queue) that fell behind the feeder (the Raft group's shared log
-// reader). It runs in its own goroutine until it reaches the feeder's position.
+// catchUp reads the Raft log for a lane that fell behind the feeder. It runs in its own goroutine until it
+// reaches the feeder's position.
 type catchUp struct {
 	l   *lane
 	gen uint64 // its number; only the lane's newest catch-up may push

@@ -9,8 +9,7 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// checkpointCache caches a Raft group's newest checkpoint (the state snapshot that reading resumes from), so that many
-// restarting lanes (per-partition append queues) decode it only once.
+// checkpointCache caches a Raft group's newest checkpoint, so that many restarting lanes decode it only once.
 type checkpointCache struct {
 	checkpointIndex atomic.Uint64 // of the newest known checkpoint
 

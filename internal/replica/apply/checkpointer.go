@@ -31,8 +31,7 @@ const idleAfter = 5 * time.Second
 // warnAgainAfter is the least time between two warnings that Raft entries were given up (trimmed before the broker had them).
 const warnAgainAfter = time.Minute
 
-// pendingCheckpoint is a snapshot of the feeder (the Raft group's log reader). It becomes the checkpoint once the broker has its
-// batches on disk.
+// pendingCheckpoint is a snapshot of the feeder. It becomes the checkpoint once the broker has its batches on disk.
 type pendingCheckpoint struct {
 	index uint64
 	state []byte // nil: the checkpoint itself, which the broker may not hold durably yet
@@ -48,7 +47,7 @@ type pendingCheckpoint struct {
 // checkpointer advances a Raft group's checkpoint: where the feeder resumes after a restart, and up to where the Raft
 // log may be trimmed. Pending checkpoints become applied (the broker has their batches), then durable, in order.
 type checkpointer struct {
-	// blocker is the lane (partition queue) that blocks the oldest unapplied pending checkpoint, whose index is blockedAt.
+	// blocker is the lane that blocks the oldest unapplied pending checkpoint, whose index is blockedAt.
 	blocker       atomic.Pointer[lane]
 	blockedAt     atomic.Uint64
 	invalidations atomic.Uint64 // grows when the broker may have lost applied batches

@@ -16,8 +16,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// connection is the state of one broker connection of a pipe (the sender of a lane, a partition's append queue). It reads the
-// broker's log end offset once, and compares it with the committed log. The pipe sends nothing until they agree.
+// connection is the state of one broker connection of a pipe. It reads the broker's log end offset once, and compares it with
+// the committed log. The pipe sends nothing until they agree.
 type connection struct {
 	p              *pipe
 	sess           Session

@@ -18,7 +18,7 @@ const (
 	// Batches below smallCopy share the first connection, because the per-request overhead dominates their cost. The broker
 	// reads every record, so an offset counts as a byte.
 	smallCopy = 8 << 10
-	// keepSession is how long a lane (a partition's append queue) sticks to the connection that it chose.
+	// keepSession is how long a lane sticks to the connection that it chose.
 	keepSession = time.Second
 )
 

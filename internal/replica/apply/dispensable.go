@@ -48,7 +48,7 @@ func (l *lane) quarantineReason() string {
 }
 
 // explain adds to the report on an unready replica whether it is dispensable or still catching up. Another node needs that to
-// decide whether it may rebuild (delete and re-replicate) its own replica.
+// decide whether it may rebuild its own replica.
 func (l *lane) explain(ctx context.Context, p repair.PartitionProof) repair.PartitionProof {
 	switch {
 	case p.Ready:

@@ -17,8 +17,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// feeder reads one Raft group's committed log and dispatches its batches to the lanes (per-partition append queues). Only its
-// goroutine changes machine.
+// feeder reads one Raft group's committed log and dispatches its batches to the lanes. Only its goroutine changes machine.
 type feeder struct {
 	a   *Applier
 	id  uint32

@@ -48,7 +48,7 @@ func (l *lane) setFlatEnd(end int64) error {
 }
 
 // lastOfFlatPart returns a substitute for the broker's last batch, if the copy producer wrote that batch and it has been
-// deleted. That happens on reconnect, which deletes the fillers (placeholder batches) of an interrupted copy.
+// deleted. That happens on reconnect, which deletes the fillers of an interrupted copy.
 func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
 	if end == 0 || end > (repairLane{l}).FlatEnd() {
 		return nil

@@ -10,8 +10,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// laneInput is how the feeder (a Raft group's log reader) passes committed changes to a lane (a partition's append queue). Only
-// the feeder uses it, with the feeder's mu held.
+// laneInput is how the feeder passes committed changes to a lane. Only the feeder uses it, with the feeder's mu held.
 type laneInput struct{ *lane }
 
 // push queues a batch from the feeder. A lane without room falls behind instead, but only between two entries.

@@ -52,7 +52,7 @@ type Log interface {
 	First() uint64
 	// Applied is the applied index of the group's state machine.
 	Applied() *watch.Index
-	// Checkpoint returns the newest checkpoint (state snapshot), which the caller owns. Reading resumes after its index.
+	// Checkpoint returns the newest checkpoint, which the caller owns. Reading resumes after its index.
 	Checkpoint() (*fsm.Group, error)
 	// SetCheckpoint moves the checkpoint. The local broker has every entry up to index on disk, or is known to need a
 	// copy from a peer. state is the encoded state machine at index.

@@ -12,7 +12,7 @@ import (
 // An offset gap in a log copied from a peer may have been a tombstone, whose key still has a value below the gap. So a
 // copy with gaps is not served until the last values of its keys were compared with a peer's.
 
-// keyProof is the state of that comparison for a lane (a partition's append queue). The lane's mu guards it.
+// keyProof is the state of that comparison for a lane. The lane's mu guards it.
 type keyProof struct {
 	due     bool   // persisted in notes.unproved
 	gaps    uint64 // counts gaps: a comparison that began before the newest one is void

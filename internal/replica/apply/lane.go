@@ -44,7 +44,7 @@ func (s State) quarantined() bool { return s == StateQuarantined || s == StateRe
 func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
 // lane is one partition's append queue to the local broker. This struct is the state that its parts share under one lock; its
-// methods maintain the invariants across parts. The feeder is the Raft group's log reader.
+// methods maintain the invariants across parts.
 //
 //	laneInput      takes committed batches, truncations and snapshots from the feeder (input.go)
 //	catchUp        reads the Raft log or a peer's broker while the lane is behind the feeder (catchup.go)

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/replica/apply/loading"
 )
 
-// laneProgress is the broker's position in a partition's committed log. The mu of the lane (its append queue) guards it.
+// laneProgress is the broker's position in a partition's committed log. The mu of the lane guards it.
 type laneProgress struct {
 	acked     int64        // the broker is verified to have every batch below it
 	required  int64        // highest acked so far, or the end of a copy; below it the lane is not ready

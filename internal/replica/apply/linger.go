@@ -14,8 +14,8 @@ import (
 // wait once somebody needs them.
 
 const (
-	// maxLaneLingering is how many batches a lane (a partition's append queue) may hold and still linger. With more it has a
-	// backlog, and needs all of backlog.MaxInFlight.
+	// maxLaneLingering is how many batches a lane may hold and still linger. With more it has a backlog, and needs all of
+	// backlog.MaxInFlight.
 	maxLaneLingering = 3
 	// lingerEntries is how many Raft entries may overtake a lingering batch. Other nodes measure a broker's lag in
 	// entries, and must not mistake lingering for lag.

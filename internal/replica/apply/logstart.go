@@ -23,8 +23,8 @@ type logStart struct {
 	// that raised it, or the broker has deleted records by itself.
 	ahead   int64
 	aheadAt repair.Moment
-	// atConnect is set if the lane (the partition's append queue) found ahead while connecting, which keeps it unready. A ready
-	// lane stays ready, because consumers have already seen this log start offset.
+	// atConnect is set if the lane found ahead while connecting, which keeps it unready. A ready lane stays ready, because
+	// consumers have already seen this log start offset.
 	atConnect bool
 }
 
@@ -117,8 +117,8 @@ func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64
 	return a.fetcher.Peek(ctx, node, tp, from, maxBytes)
 }
 
-// restoreLogStart raises the broker's log start to the committed one, and past the fillers (placeholder batches) that begin a
-// copied log. start and end are the broker's; the result is the new log start.
+// restoreLogStart raises the broker's log start to the committed one, and past the fillers that begin a copied log. start and
+// end are the broker's; the result is the new log start.
 func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
 	l := conn.p.l
 	if l.a.fetcher == nil {
@@ -134,8 +134,7 @@ func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (
 }
 
 // deleteRecords raises the broker's log start offset to the committed one, once the broker has the records below it. If the
-// broker refuses, the lane goes on, because the proxy hides those records. The scrub (the periodic replica check) triggers a
-// retry.
+// broker refuses, the lane goes on, because the proxy hides those records. The scrub triggers a retry.
 func (p *pipe) deleteRecords(ctx context.Context) error {
 	l := p.l
 	l.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// take removes all batches from the lane (the partition's append queue). They count as used memory until released.
+// take removes all batches from the lane. They count as used memory until released.
 func (p *pipe) take() []backlog.Item {
 	l := p.l
 	l.mu.Lock()

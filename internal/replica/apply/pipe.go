@@ -16,9 +16,8 @@ import (
 // maxSequenceRefusals sequence errors in a row, without progress, show that reconnecting does not help.
 const maxSequenceRefusals = 5
 
-// lateAppends is how long a lane (a partition's append queue) waits after a lost connection if the broker does not recognise
-// duplicates: it may still append what it received. If it appends even later, the next batch gets a wrong offset and the lane
-// quarantines the partition.
+// lateAppends is how long a lane waits after a lost connection if the broker does not recognise duplicates: it may still append
+// what it received. If it appends even later, the next batch gets a wrong offset and the lane quarantines the partition.
 const lateAppends = 500 * time.Millisecond
 
 const (
@@ -158,7 +157,7 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 }
 
 // updateState sets the lane's state. barred, if not empty, is why the broker must not host the partition. After a copy from a
-// peer it may ask to reconnect, which deletes the leading fillers (placeholder batches) and compares the last stable offset.
+// peer it may ask to reconnect, which deletes the leading fillers and compares the last stable offset.
 func (p *pipe) updateState(ctx context.Context, barred string) error {
 	l := p.l
 	missing := l.f.log.Missing()

@@ -11,8 +11,8 @@ import (
 // ErrNotQuarantined is returned when a partition that is not quarantined is rebuilt.
 var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 
-// laneQuarantine is the quarantine state of a lane (a partition's append queue). A quarantined replica differs from the
-// committed log and is not served. The lane's mu guards the fields, but not the channel.
+// laneQuarantine is the quarantine state of a lane. A quarantined replica differs from the committed log and is not served. The
+// lane's mu guards the fields, but not the channel.
 type laneQuarantine struct {
 	pending string        // reason of a quarantine that the lane's goroutine has not begun yet
 	index   uint64        // the broker has no batch from Raft entries after it; 0: unknown

@@ -14,8 +14,8 @@ import (
 )
 
 // A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot be truncated. Then its lanes
-// (per-partition append queues) copy everything from a peer. That is safe only while the other copies are complete. The caller
-// ensures that, under the topic's rebuild lock in the catalog.
+// copy everything from a peer. That is safe only while the other copies are complete. The caller ensures that, under the
+// topic's rebuild lock in the catalog.
 //
 // What a restart finds after a crash (the mark is the stored flag that a rebuild began):
 //

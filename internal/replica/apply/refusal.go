@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	// errReconnect makes a lane (a partition's append queue) reconnect, and so compare the broker's log again.
+	// errReconnect makes a lane reconnect, and so compare the broker's log again.
 	errReconnect = errors.New("reconnect")
 	// errConnectionLost is a lost connection. The broker may come back without the batches that
 	// it had not flushed.

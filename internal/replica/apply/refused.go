@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// laneRefusal tracks the committed batches that the broker rejected in a lane (a partition's append queue). Guarded by lane.mu.
+// laneRefusal tracks the committed batches that the broker rejected in a lane. Guarded by lane.mu.
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
 	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none

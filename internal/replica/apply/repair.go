@@ -37,7 +37,7 @@ func (a *Applier) CopyFrom(cfg repair.CopyConfig) {
 	a.fetcher = repair.NewFetcher(a.ctx, cfg, a.log.Named("copy"))
 }
 
-// ScrubWith sets up the scrub (the periodic check of replicas). It is called at most once, before Open.
+// ScrubWith sets up the scrub. It is called at most once, before Open.
 func (a *Applier) ScrubWith(cfg repair.ScrubConfig) {
 	a.scrubber = repair.NewScrubber(scrubHost{a}, cfg, a.log.Named("scrub"))
 }

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// repairLane adapts a lane (a partition's append queue) to package repair. Any goroutine may call its methods.
+// repairLane adapts a lane to package repair. Any goroutine may call its methods.
 type repairLane struct{ l *lane }
 
 var (
@@ -107,7 +107,7 @@ func (r repairLane) Reconnect(reason string) {
 	r.l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReconnect))
 }
 
-// scrubHost adapts the applier to the scrub (the periodic check of replicas).
+// scrubHost adapts the applier to the scrub.
 type scrubHost struct{ a *Applier }
 
 func (h scrubHost) Partitions() []repair.ScrubTarget {

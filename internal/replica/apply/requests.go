@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// laneRequests holds requests to the goroutine of a lane (a partition's append queue), whose pipe sends the batches. The lane's
-// mu guards it, but not the channels.
+// laneRequests holds requests to the goroutine of a lane, whose pipe sends the batches. The lane's mu guards
+// it, but not the channels.
 type laneRequests struct {
 	restart       bool                    // start over at the newest checkpoint
 	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none

@@ -14,8 +14,8 @@ import (
 	"lockstep/internal/replica/apply/spool"
 )
 
-// A checkpoint passes a lane (a partition's append queue) that copies from a peer, once the lane's batches up to there are
-// synced to the spool. So this node's disks have every batch at all times: in the Raft log, in the spool, or on the broker.
+// A checkpoint passes a lane that copies from a peer, once the lane's batches up to there are synced to the spool. So this
+// node's disks have every batch at all times: in the Raft log, in the spool, or on the broker.
 
 const (
 	// Checkpoints pass copies when the Raft log holds limit/spoolShare. A short copy needs no spool.

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// worker is the goroutine of a lane (a partition's append queue). It connects and appends until an error (one attempt), backs
-// off, and tries again. It also waits out a quarantine.
+// worker is the goroutine of a lane. It connects and appends until an error (one attempt), backs off, and tries again. It also
+// waits out a quarantine.
 type worker struct {
 	l       *lane
 	p       *pipe

@@ -12,7 +12,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Content is the result of scanning a whole topic on a broker for its adoption (import into the cluster).
+// Content is the result of scanning a whole topic on a broker for its adoption.
 type Content struct {
 	CopyID       string                  `json:"uuid"`               // see CopyID
 	Config       map[string]string       `json:"config,omitempty"`   // the topic's own settings, and its cleanup.policy
@@ -25,7 +25,7 @@ type Content struct {
 	Ignored []string `json:"ignored,omitempty"`
 	// LogAppendTime says that some records have the broker's time (LogAppendTime).
 	LogAppendTime bool `json:"stamped,omitempty"`
-	// Transactions says that the topic has transactions or fillers (placeholder batches), so new replicas get only its committed
+	// Transactions says that the topic has transactions or fillers, so new replicas get only its committed
 	// records; see fsm.Adopted.
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
@@ -152,8 +152,8 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	return out, s.noteProducers(ctx, info.Name, topic, out, read)
 }
 
-// beginHashAtEnd drops the last batch and the hash points (offsets with the hash of the log below them) inside the log. Replicas
-// that get only the committed records could not match them.
+// beginHashAtEnd drops the last batch and the hash points inside the log. Replicas that get only the committed
+// records could not match them.
 func beginHashAtEnd(p *fsm.AdoptedPartition) {
 	if p.Last, p.HashPoints = (partlog.Header{}), nil; p.End > 0 {
 		p.HashPoints = []partlog.HashPoint{partlog.Position{Offset: p.End, Next: partlog.Adopted(p.End), Hash: p.Hash}.Point()}

@@ -10,9 +10,8 @@ import (
 	"lockstep/fsm"
 )
 
-// CopyID identifies one broker's copy of a topic in fsm.Adopted (the record of an import). It is the broker's topic id or,
-// without topic ids, the node plus a digest of the log end offsets. Such an id changes as the copy grows, and is "" if it is
-// empty.
+// CopyID identifies one broker's copy of a topic in fsm.Adopted. It is the broker's topic id or, without topic ids, the node
+// plus a digest of the log end offsets. Such an id changes as the copy grows, and is "" if it is empty.
 func CopyID(node int32, uuid [16]byte, ends []int64) string {
 	if uuid != [16]byte{} {
 		return hex.EncodeToString(uuid[:])

@@ -1,6 +1,6 @@
-// Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and offsets, their whole
-// content for an adoption (import), and whether one collides with a new topic. It changes nothing, unless it is told to abort
-// open transactions.
+// Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and offsets,
+// their whole content for an adoption, and whether one collides with a new topic. It changes nothing, unless
+// it is told to abort open transactions.
 package foreigntopics
 
 import (

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Cause is why a replica is quarantined (taken out of service). It is a metric label. The reason that operators read begins with
-// the cause and a colon.
+// Cause is why a replica is quarantined. It is a metric label. The reason that operators read begins with the
+// cause and a colon.
 type Cause string
 
 // The causes.

@@ -14,8 +14,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// copyRun copies one partition from peers, and verifies it against hash points (offsets with the committed hash of the log below
-// them). It belongs to the goroutine of Fill, except what c.mu guards.
+// copyRun copies one partition from peers, and verifies it against hash points. It belongs to the goroutine of
+// Fill, except what c.mu guards.
 type copyRun struct {
 	fetcher *Fetcher
 	p       CopyTarget

@@ -74,9 +74,8 @@ const (
 	// RequestsAtOnce is how many requests of other nodes are served at the same time.
 	RequestsAtOnce = 4
 
-	// maxBufferedBytes may wait in memory for the next hash point (an offset with the committed hash of the log below
-	// it), which verifies them. In a large partition, hash points are further apart. Then batches are appended
-	// unverified, and the partition is quarantined if the copy turns out wrong.
+	// maxBufferedBytes may wait in memory for the next hash point, which verifies them. In a large partition, hash points are
+	// further apart. Then batches are appended unverified, and the partition is quarantined if the copy turns out wrong.
 	maxBufferedBytes = 4 << 20
 
 	copyCallTimeout = 30 * time.Second

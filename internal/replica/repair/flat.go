@@ -16,11 +16,10 @@ import (
 // marker would keep a transaction open, or end it with the next one's outcome. So a replay never passes missing data:
 // offsets below the peer's log start, an offset gap, or anything that its log cleaner has changed.
 //
-// Gaps may follow the last transaction, and lie in the beginning of a copy, its flat part.
-// There the copy producer (a reserved producer id) writes what a
-// read_committed consumer gets as non-transactional records, and fillers (placeholder batches) for all other offsets. If the log
-// has a committed hash, that part ends at the peer's log start. Otherwise it ends at the first batch whose transaction is still
-// open at the peer. The peer's cleaner has not got that far.
+// Gaps may follow the last transaction, and lie in the beginning of a copy, its flat part. There the copy producer (a reserved
+// producer id) writes what a read_committed consumer gets as non-transactional records, and fillers for all other offsets. If
+// the log has a committed hash, that part ends at the peer's log start. Otherwise it ends at the first batch whose transaction
+// is still open at the peer. The peer's cleaner has not got that far.
 
 // errGap means that a replay cannot go on with this peer.
 var errGap = errors.New("its log has a gap, and a log with transactions is not continued over one")

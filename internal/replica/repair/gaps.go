@@ -23,7 +23,7 @@ type Gaps struct {
 	Growing bool
 	// Lost are the offsets whose loss an operator accepted. The log must have no record there.
 	Lost fsm.LostRanges
-	// AdoptedEnd is the end of the part that was imported. An earlier cluster may have left fillers (placeholder batches) there.
+	// AdoptedEnd is the end of the part that was imported. An earlier cluster may have left fillers there.
 	AdoptedEnd int64
 }
 
@@ -63,7 +63,7 @@ func (f *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) 
 // A loss accepted before feature level fsm.LostRangesLevel is not recorded, so its gap looks like compaction. But a peer whose
 // log is not marked as compacted proves that the topic never was. If that peer has the records, this replica is rebuilt from it.
 
-// askedPeers records when the scrub (the periodic replica check) last asked about a gap, and which peers.
+// askedPeers records when the scrub last asked about a gap, and which peers.
 type askedPeers struct {
 	at    time.Time
 	nodes []int32

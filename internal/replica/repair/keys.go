@@ -84,7 +84,7 @@ func newKeyTurns() keyTurns {
 	return keyTurns{small: make(chan struct{}, comparedAtOnce), large: make(chan struct{}, 1)}
 }
 
-// compareInTurn compares within the bounds of keyTurns. Only the scrub (the periodic replica check) bypasses them.
+// compareInTurn compares within the bounds of keyTurns. Only the scrub bypasses them.
 func (f *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
 	there := peerKeys{f, here.p.TP(), node, here.limiter}
 

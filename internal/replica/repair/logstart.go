@@ -49,9 +49,9 @@ func (f *Fetcher) StartsAboveZero(tp fsm.TP) bool {
 	return f.logStarts[tp] > 0
 }
 
-// RestoreLogStart raises the broker's log start past the fillers (placeholder batches) at the beginning of a copy, and to the
-// committed log start. The broker checkpoints its log start once a minute, so a crash may lower it. start and end are the
-// broker's; the result is the new log start. The applier calls it on every reconnect, before the partition is served.
+// RestoreLogStart raises the broker's log start past the fillers at the beginning of a copy, and to the committed log start.
+// The broker checkpoints its log start once a minute, so a crash may lower it. start and end are the broker's; the result is
+// the new log start. The applier calls it on every reconnect, before the partition is served.
 func (f *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, start, end int64) (int64, error) {
 	f.mu.Lock()
 	least := max(f.logStarts[p.TP()], committed)

@@ -1,6 +1,6 @@
-// Package repair finds and repairs faults in the local broker's logs. Fetcher copies missing batches from other nodes'
-// brokers and serves their requests. Scrubber compares the logs with the committed hashes in the background. Package
-// apply serves the partitions, and quarantines (stops serving) wrong ones.
+// Package repair finds and repairs faults in the local broker's logs. Fetcher copies missing batches from other nodes' brokers
+// and serves their requests. Scrubber compares the logs with the committed hashes in the background. Package apply serves the
+// partitions, and quarantines wrong ones.
 package repair
 
 import "lockstep/fsm"
@@ -13,8 +13,8 @@ type Partition interface {
 	Compacted() bool
 	// Gaps says where such gaps are allowed.
 	Gaps() Gaps
-	// Unhashed returns the end of the part that was adopted (imported) with transactions, 0 if there is none. No hash covers it:
-	// brokers batch its records differently, and may have fillers (placeholder batches) there.
+	// Unhashed returns the end of the part that was adopted with transactions, 0 if there is none. No hash covers it: brokers
+	// batch its records differently, and may have fillers there.
 	Unhashed() int64
 	// AsCommitted converts batches of the local broker's log to the form in which they are
 	// compared.

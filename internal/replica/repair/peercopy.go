@@ -10,8 +10,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// peerCopy copies from one peer. It buffers (holds) the batches until a hash point (an offset with the committed hash of the log
-// below it) verifies them.
+// peerCopy copies from one peer. It holds the batches until a hash point verifies them.
 type peerCopy struct {
 	r        *copyRun
 	node     int32

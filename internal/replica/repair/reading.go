@@ -33,13 +33,12 @@ func newFinding(cause Cause, offset int64, format string, args ...any) *finding 
 	return &finding{cause: cause, offset: offset, text: fmt.Sprintf(format, args...), confirmations: confirmations}
 }
 
-// reading is one pass of the scrub (the periodic replica check) over a partition's log, from its start on. Everything below its
-// position was checked.
+// reading is one pass of the scrub over a partition's log, from its start on. Everything below its position was checked.
 type reading struct {
 	from    int64  // where it began
 	first   bool   // nothing was read yet
 	size    int64  // in bytes
-	records bool   // a batch other than a filler (a placeholder batch) was read
+	records bool   // a batch other than a filler was read
 	gap     *int64 // the first gap of a compacted log that is no lost range; nil: none
 	partlog.Position
 
@@ -48,8 +47,7 @@ type reading struct {
 	unhashed int64 // see Partition
 }
 
-// newReading begins at a log's start. The hash begins with the empty log, or at the first hash point (an offset with the
-// committed hash of the log below it).
+// newReading begins at a log's start. The hash begins with the empty log, or at the first hash point.
 func newReading(start, unhashed int64, want *fsm.Partition) *reading {
 	r := &reading{from: start, first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
 	for _, c := range want.HashPoints {

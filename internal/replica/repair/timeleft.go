@@ -83,9 +83,9 @@ func (r *copyRun) work(peerStart int64) copytime.Work {
 	return copytime.Work{Bytes: int64(min(records*d.bytes, 1<<50)), Fillers: int64(fillers), Partitions: 1}
 }
 
-// timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers
-// (placeholder batches) are written. Above it, the size per offset is estimated from what was read of this log, else from its
-// committed size, else from the other logs. The caller holds mu.
+// timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers are
+// written. Above it, the size per offset is estimated from what was read of this log, else from its committed size, else from
+// the other logs. The caller holds mu.
 func (f *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes, spooled float64
 	var load copytime.Work

@@ -13,9 +13,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// The state machine knows the size and timestamps of each span (offset range) of a log, which mostly tells what has expired. The
-// broker's log is read if the oldest span's size and timestamps are unknown (Unread), if keeping it would exceed the retention
-// by an eighth (as after the retention was lowered), or if compaction has made the log smaller than its spans say.
+// The state machine knows the size and timestamps of each span of a log, which mostly tells what has expired. The broker's log
+// is read if the oldest span's size and timestamps are unknown (Unread), if keeping it would exceed the retention by an eighth
+// (as after the retention was lowered), or if compaction has made the log smaller than its spans say.
 const (
 	leeway = 8
 

@@ -45,8 +45,7 @@ func (l *leader) run(ctx context.Context) {
 	}
 }
 
-// keepSpans turns on the Raft group's record of spans (offset ranges with size and timestamps) once every node supports it, and
-// advances the group's clock.
+// keepSpans turns on the Raft group's record of spans once every node supports it, and advances the group's clock.
 func (l *leader) keepSpans(ctx context.Context) {
 	due := l.needsClock.Load() && time.Since(l.ticked) >= clockStep
 	l.g.Read(func(s *fsm.Group) { due = due || !s.KeepsSpans })

@@ -62,8 +62,7 @@ func (l limits) expired(timestampMs int64, now moment) bool {
 	return l.ms >= 0 && now.wallMs-timestampMs > l.ms
 }
 
-// untimedExpired reports whether the batches without timestamps in a span (an offset range) are older than retention.ms. See
-// fsm.Span.UntimedMs.
+// untimedExpired reports whether the batches without timestamps in a span are older than retention.ms. See fsm.Span.UntimedMs.
 func (l limits) untimedExpired(untimedMs int64, now moment) bool {
 	return untimedMs == 0 || l.ms >= 0 && now.clockMs-untimedMs >= l.ms
 }

@@ -41,7 +41,7 @@ type unreconciled struct {
 }
 
 func (e *Enforcer) reconcileLoop(ctx context.Context) {
-	checked := make(map[fsm.TP]time.Time) // last check, for Raft groups that keep no spans (per-range sizes and timestamps)
+	checked := make(map[fsm.TP]time.Time) // last check, for Raft groups that keep no spans
 	for watch.Pause(ctx, reconcileAgain) {
 		defaults, known := e.cfg.Defaults()
 		if !known {

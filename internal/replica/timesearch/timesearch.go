@@ -2,7 +2,7 @@
 //
 // Kafka searches only the first segment that has such a record, deleted or not. If all its matches lie below the log start
 // offset, it reports that there is none. A broker frees deleted segments minutes later, and a segment with the log start in it
-// stays. The timestamps in the state machine's spans (offset ranges) say where to read instead.
+// stays. The timestamps in the state machine's spans say where to read instead.
 package timesearch
 
 import (

@@ -1,5 +1,5 @@
-// Package aclsync reconciles the local broker's ACLs, quotas and SCRAM users with the catalog (the replicated metadata), and
-// reads back the host ACLs and quotas that the node enforces itself.
+// Package aclsync reconciles the local broker's ACLs, quotas and SCRAM users with the catalog, and reads back the host ACLs and
+// quotas that the node enforces itself.
 package aclsync
 
 import (

@@ -17,8 +17,8 @@ type Rules interface {
 	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error
 }
 
-// Adopt imports the local broker's ACLs and quotas into the catalog (the replicated metadata), except those that the catalog has
-// or has deleted. Users cannot be imported, because brokers do not reveal passwords.
+// Adopt imports the local broker's ACLs and quotas into the catalog, except those that the catalog has or has deleted. Users
+// cannot be imported, because brokers do not reveal passwords.
 func (e *Enforcer) Adopt(ctx context.Context, rules Rules) error {
 	var acls []kafkawire.ACL
 	var err error

@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A node that is partitioned from the leader of the catalog (the replicated metadata) misses revoked permissions. So the broker's
-// ACLs and users are trusted only under a lease, renewed when a majority confirms that they are up to date.
+// A node that is partitioned from the leader of the catalog misses revoked permissions. So the broker's ACLs and users are
+// trusted only under a lease, renewed when a majority confirms that they are up to date.
 
 const (
 	// currentFor is the lease's length. It outlasts several elections, so that clients notice none.

@@ -32,7 +32,7 @@ type Holdings struct {
 	digest string // of the JSON, so that the peer need not resend it
 }
 
-// direct describes the broker's entries that the catalog (the replicated metadata) does not know. It never returns nil.
+// direct describes the broker's entries that the catalog does not know. It never returns nil.
 func direct[K comparable](has iter.Seq[K], catalog map[K]fsm.Rule, describe func(K) string) []string {
 	names := []string{}
 	for k := range has {

@@ -20,7 +20,7 @@ type written struct {
 	revisions map[kafkawire.User]uint64
 }
 
-// enforceUsers reconciles the broker's SCRAM users with the catalog (the replicated metadata).
+// enforceUsers reconciles the broker's SCRAM users with the catalog.
 func (e *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.Users) == 0 && !e.cfg.Authenticates {
 		return nil

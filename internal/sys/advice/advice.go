@@ -1,6 +1,6 @@
-// Package advice has the operator instructions that can lose records. A node that has lost its state, or is rejected, cannot know
-// whether another broker has its records: its peers may be witnesses (nodes without a broker). So no other package advises
-// emptying a broker or a data_dir; TestNoAdviceEmptiesTheOnlyCopy checks that.
+// Package advice has the operator instructions that can lose records. A node that has lost its state, or is rejected, cannot
+// know whether another broker has its records: its peers may be witnesses. So no other package advises emptying a broker or a
+// data_dir; TestNoAdviceEmptiesTheOnlyCopy checks that.
 package advice
 
 import "fmt"

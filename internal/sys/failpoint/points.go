@@ -22,7 +22,7 @@ const (
 	ApplyAfter      Point = "apply-after"      // the state machine has applied it
 	ResultAfter     Point = "verdict-after"    // the proposer has the result and waits for its broker
 	DispatchBefore  Point = "deal-before"      // the applier is about to read an entry
-	DispatchAfter   Point = "deal-after"       // the partitions' append queues (lanes) have its batches
+	DispatchAfter   Point = "deal-after"       // the partitions' lanes have its batches
 	AppendBefore    Point = "append-before"    // before batches are sent to the broker
 	AppendAfter     Point = "append-after"     // they were sent
 	AppendResponded Point = "append-answered"  // the broker's response arrived and was not processed

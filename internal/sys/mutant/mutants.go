@@ -40,8 +40,8 @@ const (
 	MarkerTwice Mutant = "marker-twice"
 	// AcceptAbandonedConnection accepts a delayed EndTxn on a connection that its client has abandoned.
 	AcceptAbandonedConnection Mutant = "no-rule-of-connections"
-	// IgnoreFloor trims the Raft logs although a broker still needs them, in a cluster with a witness (a node without a broker).
-	// The simulator must find it too.
+	// IgnoreFloor trims the Raft logs although a broker still needs them, in a cluster with a witness. The
+	// simulator must find it too.
 	IgnoreFloor Mutant = "ignore-floor"
 	// TrustOwnClock uses this node's wall clock instead of the majority's, so a leader with a wrong clock deletes records.
 	TrustOwnClock Mutant = "trust-own-clock"

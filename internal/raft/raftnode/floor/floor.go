@@ -1,7 +1,7 @@
-// Package floor tracks a Raft group's floor: the lowest checkpoint (log index flushed by a broker) among its voters.
+// Package floor tracks a Raft group's floor: the lowest checkpoint among its voters.
 //
-// Only a cluster with a witness (a voter without a broker) has floors. Its majority may have a single broker, so a node that
-// was down must be able to catch up from a Raft log: no node trims its log at or above the floor.
+// Only a cluster with a witness has floors. Its majority may have a single broker, so a node that was down must be able to
+// catch up from a Raft log: no node trims its log at or above the floor.
 package floor
 
 import (
@@ -48,8 +48,8 @@ func (f *Floor) Index() uint64 {
 type News struct {
 	// Awaited are the nodes that the log must wait for; none without a witness.
 	Awaited []int32
-	// Current is set if Awaited is from the newest catalog. Only then is a node dropped from the floor: a stale catalog may
-	// lack the witness, or still show the node as excused (exempt from the floor).
+	// Current is set if Awaited is from the newest catalog. Only then is a node dropped from the floor: a stale catalog may lack
+	// the witness, or still show the node as excused.
 	Current bool
 	// Checkpoints may be old, and need not have every node.
 	Checkpoints map[int32]uint64

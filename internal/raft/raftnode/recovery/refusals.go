@@ -10,9 +10,8 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// A higher recovery number (the count of lockstep recover runs) is only one node's claim. It may come from a drill, or from an
-// operator who could not see the majority. So such a node is always rejected, and this node stops for it only if all of these
-// hold:
+// A higher recovery number is only one node's claim. It may come from a drill, or from an operator who could not see the
+// majority. So such a node is always rejected, and this node stops for it only if all of these hold:
 //
 //   - It runs at the member's address. A copy elsewhere says nothing about the member.
 //   - This node has had no contact with a majority lately.

@@ -20,8 +20,8 @@ import (
 //	| incarnation length 1 | incarnation
 //	| state length 8 | state | checkpoint length 8 | checkpoint | CRC-32C of all before 4
 //
-// Integers are big-endian. The incarnation (the random id of a data_dir) identifies the node that took the snapshot. The
-// checkpoint is only valid for that node's broker.
+// Integers are big-endian. The incarnation identifies the node that took the snapshot. The checkpoint is only
+// valid for that node's broker.
 const (
 	snapshotMagic    = "LKSN"
 	snapshotVersion  = 1

@@ -1,5 +1,5 @@
-// Package backlog queues committed batches for the local broker, one queue per lane (a partition's sender). It accounts for
-// their memory, and tracks committed and proposed truncations.
+// Package backlog queues committed batches for the local broker, one queue per lane. It accounts for their memory, and tracks
+// committed and proposed truncations.
 package backlog
 
 import (
@@ -30,7 +30,7 @@ type Queue struct {
 	Waiting []Item
 	Load    Load // with the batches in the pipe
 	Group   *GroupLoad
-	Room    chan struct{} // wakes a catch-up (a re-read of the Raft log) when there is room; capacity 1
+	Room    chan struct{} // wakes a catch-up when there is room; capacity 1
 }
 
 func (q *Queue) Push(it Item) {

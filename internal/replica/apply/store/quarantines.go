@@ -18,9 +18,9 @@ type Quarantine struct {
 	From   uint64    `json:"from,omitempty"` // the broker has no batch from Raft entries after it; 0: unknown
 }
 
-// Quarantines persists which partitions are quarantined (not served, because the replica is wrong), and which topics are being
-// rebuilt: from before the old replica is deleted until the new topic's id is stored. After a crash in between, the rebuild must
-// go on, because the old copy may be gone. Any goroutine may call its methods.
+// Quarantines persists which partitions are quarantined, and which topics are being rebuilt: from before the old replica is
+// deleted until the new topic's id is stored. After a crash in between, the rebuild must go on, because the old copy may be
+// gone. Any goroutine may call its methods.
 type Quarantines struct {
 	mu         sync.Mutex // guards what follows, so that both tables change together
 	parts      *Table[fsm.TP, Quarantine]

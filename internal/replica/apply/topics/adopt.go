@@ -14,8 +14,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// An adopted (imported) topic exists on some brokers, its sources, before it is in the catalog. To bind it is to store the
-// broker's topic id for the catalog's topic. When the first partition connects, each broker has one of these:
+// An adopted topic exists on some brokers, its sources, before it is in the catalog. To bind it is to store the broker's topic
+// id for the catalog's topic. When the first partition connects, each broker has one of these:
 //
 //	no such topic, or an empty one         create it and copy it from a source broker
 //	a source's topic with the adopted ends bind it unchanged

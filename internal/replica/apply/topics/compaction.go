@@ -122,7 +122,7 @@ func (k *Keeper) Compacted(topic uint64) bool {
 	return m != nil && m.Load()
 }
 
-// MayHaveFillers reports whether the local replica may have fillers (placeholder batches) above its log start: the topic is
+// MayHaveFillers reports whether the local replica may have fillers above its log start: the topic is
 // compacted, or was adopted with transactions.
 func (k *Keeper) MayHaveFillers(topic uint64) bool {
 	k.mu.Lock()

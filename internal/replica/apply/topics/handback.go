@@ -179,7 +179,7 @@ func (k *Keeper) applyConfigUntilVisible(h *Locked) error {
 // showAttempts polls take about five seconds in all.
 const showAttempts = 8
 
-// WithFillers counts the topics that may have fillers (placeholder batches) above their log start.
+// WithFillers counts the topics that may have fillers above their log start.
 func (k *Keeper) WithFillers() (n int) {
 	k.mu.Lock()
 	ids := slices.Collect(maps.Keys(k.live))

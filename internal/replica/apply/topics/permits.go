@@ -6,9 +6,8 @@ import (
 	"sync"
 )
 
-// topicPermits counts the lanes (per-partition append queues) that may have appends in flight to a topic. Appends name a topic
-// only by its name, so a late one could reach the next topic of that name. Therefore a topic is deleted or created again only
-// when no lane has a permit.
+// topicPermits counts the lanes that may have appends in flight to a topic. Appends name a topic only by its name, so a late
+// one could reach the next topic of that name. Therefore a topic is deleted or created again only when no lane has a permit.
 type topicPermits struct {
 	n        int
 	revoking bool

@@ -1,8 +1,8 @@
 // Package topics keeps the local broker's topics in line with the Raft logs: it creates, extends, configures and
 // deletes them. A log "opens" a partition when it creates it, and "closes" it when it deletes it.
 //
-// One goroutine at a time works on a topic name (hold.go), and lanes (per-partition append queues) append only with a permit
-// (permits.go). So an append for a deleted topic never reaches a new topic of the same name.
+// One goroutine at a time works on a topic name (hold.go), and lanes append only with a permit (permits.go). So an append for a
+// deleted topic never reaches a new topic of the same name.
 package topics
 
 import (
@@ -263,7 +263,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 }
 
 // takeOver handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,
-// unless it is an earlier replica, or an adoption (import) selected or discarded it.
+// unless it is an earlier replica, or an adoption selected or discarded it.
 func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err := k.revoke(ctx, id); err != nil {
 		return err
