@@ -70,7 +70,6 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 	if err != nil {
 		return nil, r.BrokerFailed(err)
 	}
-	addDeadLetterConfig(r.Cluster.View(), &brokerReq, got)
 	resp.Resources = append(resp.Resources, shownConfigs(r, req, got.Resources, brokerID)...)
 	return resp, nil
 }
@@ -159,7 +158,11 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 		_, declared := s.Declared(t, name)
 		listed := slices.ContainsFunc(res.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return c.Name == name })
 		if declared && !listed && (asked == nil || asked[name]) {
-			res.Configs = append(res.Configs, kmsg.DescribeConfigsResponseResourceConfig{Name: name})
+			config := kmsg.DescribeConfigsResponseResourceConfig{Name: name}
+			if name == kafkaconfig.DeadLetterEnable {
+				config.ConfigType = kmsg.ConfigTypeBoolean
+			}
+			res.Configs = append(res.Configs, config)
 		}
 	}
 
