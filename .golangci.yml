@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, helm]
+  build-tags: [e2e, helm, kafka]
   timeout: 10m
 
 issues:
@@ -328,7 +328,7 @@ linters:
         weakbroker:
           list-mode: lax
           files: ["${base-path}/internal/testkit/weakbroker/*.go"]
-          allow: [lockstep/internal/testkit/weakbroker, lockstep/kafkawire]
+          allow: [lockstep/internal/testkit/weakbroker, lockstep/internal/testkit/wiretest, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "weakbroker stands for a foreign process"}
         # groupsides_test.go also asks the coordinator without a node around it, and

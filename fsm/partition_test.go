@@ -18,7 +18,7 @@ func TestAppendAssignsOffsetsSequencesAndTheHash(t *testing.T) {
 	for i, count := range []int32{1, 5, 1, 300} {
 		b := makeBatch(batchSpec{count: count, size: 10 + i, fill: byte(i)})
 		r := m.applyOne(AppendCommand(testTP, b))
-		crc := kafkawire.Batch(kafkawire.AppendWithProducer(nil, b, 1<<61+7, 0, seq)).CRC()
+		crc := kafkawire.CRCWithProducer(b, 1<<61+7, 0, seq)
 		if r.Verdict != Appended || r.TP != testTP || r.BaseOffset != int64(offset) || r.Count != count || m.item(r).Sequence != seq || m.item(r).CRC != crc || m.item(r).HashBefore != hash {
 			t.Fatalf("batch %d: %+v, want offset %d, sequence %d, crc %x", i, r, offset, seq, crc)
 		}

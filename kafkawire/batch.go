@@ -176,14 +176,6 @@ func CRCWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32)
 	return b.CRC() ^ crcShift(bareCRC(id[:]), len(b)-offCount)
 }
 
-// AppendWithProducer appends a copy of b to dst as the given producer would have sent it: with base offset 0, partition leader
-// epoch −1 (as Java's producer), the new producer fields, and the checksum of CRCWithProducer. The checksum of b must be correct.
-// Never use it on a transactional batch, which must keep its producer.
-func AppendWithProducer(dst []byte, b Batch, producerID int64, epoch int16, baseSequence int32) []byte {
-	head := HeaderWithProducer(b, producerID, epoch, baseSequence, CRCWithProducer(b, producerID, epoch, baseSequence))
-	return append(append(dst, head[:]...), b[BatchHeaderLen:]...)
-}
-
 // SetProducer replaces the producer fields of b and corrects the checksum, which must be correct before. The base
 // offset stays. Never use it on a transactional batch, which must keep its producer.
 func SetProducer(b Batch, producerID int64, epoch int16, baseSequence int32) {
@@ -192,8 +184,9 @@ func SetProducer(b Batch, producerID int64, epoch int16, baseSequence int32) {
 	binary.BigEndian.PutUint32(b[offCRC:], crc)
 }
 
-// HeaderWithProducer returns the header that AppendWithProducer writes; crc is the result of CRCWithProducer. b's own bytes from
-// BatchHeaderLen on follow the header, so a caller can write the two to a connection without a copy.
+// HeaderWithProducer returns b's header as the given producer would have sent it, with base offset 0 and partition leader epoch
+// −1. crc is the result of CRCWithProducer. b's own bytes from BatchHeaderLen on follow the header, so a caller can write the two
+// to a connection without a copy.
 func HeaderWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32, crc uint32) (head [BatchHeaderLen]byte) {
 	copy(head[:], b)
 	id := identity(producerID, epoch, baseSequence)

@@ -59,7 +59,7 @@ func TestStamp(t *testing.T) {
 		in := buildBatch(c.id, 100, c.body)
 		put(offBaseOffset, int64(77))(put(offLeaderEpoch, int32(5))(in))
 		before := bytes.Clone(in)
-		out := AppendWithProducer([]byte("head"), in, 1<<40+9, 3, math.MaxInt32)
+		out := appendWithProducer([]byte("head"), in, 1<<40+9, 3, math.MaxInt32)
 		if !bytes.Equal(in, before) || string(out[:4]) != "head" {
 			t.Fatalf("%s: the input was changed", c.name)
 		}
@@ -94,4 +94,10 @@ func TestChecksumOK(t *testing.T) {
 		}
 		b[i] ^= 0x40
 	}
+}
+
+// appendWithProducer joins the two parts of a batch that a node writes to its broker.
+func appendWithProducer(dst []byte, b Batch, producerID int64, epoch int16, baseSequence int32) []byte {
+	head := HeaderWithProducer(b, producerID, epoch, baseSequence, CRCWithProducer(b, producerID, epoch, baseSequence))
+	return append(append(dst, head[:]...), b[BatchHeaderLen:]...)
 }

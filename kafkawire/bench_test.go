@@ -82,7 +82,7 @@ func BenchmarkStamp(b *testing.B) {
 	dst := make([]byte, 0, len(batch))
 	b.SetBytes(int64(len(batch)))
 	for b.Loop() {
-		dst = AppendWithProducer(dst[:0], batch, 1<<40, 0, 7)
+		dst = appendWithProducer(dst[:0], batch, 1<<40, 0, 7)
 	}
 }
 

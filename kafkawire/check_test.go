@@ -144,7 +144,7 @@ func TestCheckProduceRefusesHeader(t *testing.T) {
 }
 
 func TestCheckProduceAcceptsProducer(t *testing.T) {
-	b := AppendWithProducer(nil, plainBatch(3), 1<<40, 0, math.MaxInt32)
+	b := appendWithProducer(nil, plainBatch(3), 1<<40, 0, math.MaxInt32)
 	if _, rejection := CheckProduce(b, Limits{}); rejection != nil {
 		t.Error(rejection)
 	}

@@ -22,7 +22,7 @@ func randomBatch(rng *rand.Rand, n int) Batch {
 
 // fullCRC computes the checksum of a batch with new producer fields from all of its bytes.
 func fullCRC(b Batch, producerID int64, epoch int16, sequence int32) uint32 {
-	return crc32.Checksum(AppendWithProducer(nil, b, producerID, epoch, sequence)[offAttributes:], castagnoli)
+	return crc32.Checksum(appendWithProducer(nil, b, producerID, epoch, sequence)[offAttributes:], castagnoli)
 }
 
 func TestCRCShift(t *testing.T) {
@@ -73,7 +73,7 @@ func TestStampedCRCEqualsTheFullChecksum(t *testing.T) {
 func TestStampKeepsDamageVisible(t *testing.T) {
 	b := randomBatch(rand.New(rand.NewPCG(5, 6)), minSizeToPatchCRC)
 	b[len(b)-1] ^= 1
-	if Batch(AppendWithProducer(nil, b, 1<<40, 0, 7)).ChecksumOK() {
+	if Batch(appendWithProducer(nil, b, 1<<40, 0, 7)).ChecksumOK() {
 		t.Error("the stamped batch's checksum is right, its bytes are not")
 	}
 }

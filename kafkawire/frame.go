@@ -19,55 +19,24 @@ const (
 	minResponseLen = 4
 )
 
-// ReadFrame reads one request frame from r and returns its body without the size field.
-// limit is in bytes, and at most MaxFrameSize counts. It returns io.EOF if r ends before
-// the frame, io.ErrUnexpectedEOF if r ends within it, or ErrFrameSize, ErrFrameTooLarge,
-// ErrTLSOnPlaintext or ErrHTTP.
-func ReadFrame(r io.Reader, limit int32) ([]byte, error) {
-	return readFrame(r, limit, minRequestLen)
-}
-
-// ReadResponseFrame is ReadFrame for responses, which may be as short as their correlation
-// id.
-func ReadResponseFrame(r io.Reader, limit int32) ([]byte, error) {
-	return readFrame(r, limit, minResponseLen)
-}
-
-// readFrame takes memory as bytes arrive, so a frame that only claims a size costs little.
-func readFrame(r io.Reader, limit, least int32) ([]byte, error) {
-	size, err := readSize(r, limit, least)
-	if err != nil {
-		return nil, err
-	}
-	body, err := io.ReadAll(io.LimitReader(r, int64(size)))
-	if err != nil {
-		return nil, err
-	}
-	if len(body) < int(size) {
-		return nil, io.ErrUnexpectedEOF
-	}
-	return body, nil
-}
-
-// ReadFrameSize reads the size field of a request frame and checks it, with the errors of
-// ReadFrame. The caller can then reserve memory for the body.
+// ReadFrameSize reads and checks the size field of a request frame, so that the caller can reserve memory for the body. limit
+// is in bytes, and at most MaxFrameSize counts. It returns io.EOF if r ends before the field, io.ErrUnexpectedEOF if r ends
+// within it, or ErrFrameSize, ErrFrameTooLarge, ErrTLSOnPlaintext or ErrHTTP.
 func ReadFrameSize(r io.Reader, limit int32) (int32, error) {
-	return readSize(r, limit, minRequestLen)
-}
-
-func readSize(r io.Reader, limit, least int32) (int32, error) {
 	var head [frameSizeLen]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return 0, err // io.EOF before the first byte, io.ErrUnexpectedEOF after
+		return 0, err
 	}
+
 	size := int32(binary.BigEndian.Uint32(head[:]))
-	switch limit = min(limit, MaxFrameSize); {
+	limit = min(limit, MaxFrameSize)
+	switch {
 	case size > limit:
 		if err := foreignProtocol(head); err != nil {
 			return 0, err
 		}
 		return 0, fmt.Errorf("%w: %d bytes, limit %d", ErrFrameTooLarge, size, limit)
-	case size < least:
+	case size < minRequestLen:
 		return 0, fmt.Errorf("%w: %d bytes", ErrFrameSize, size)
 	}
 	return size, nil

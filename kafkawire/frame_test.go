@@ -11,9 +11,6 @@ import (
 	"testing/iotest"
 )
 
-// frameStep is a size beyond the first buffers of a frame.
-const frameStep = 64 << 10
-
 func sized(size int32, body ...byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(size)), body...)
 }
@@ -44,7 +41,7 @@ func TestReadFrameRefuses(t *testing.T) {
 		{"HTTP PUT", []byte("PUT /x HTTP/1.1\r\n"), ErrHTTP},
 		{"HTTP/2 preface", []byte("PRI * HTTP/2.0\r\n"), ErrHTTP},
 	} {
-		body, err := ReadFrame(bytes.NewReader(c.in), limit)
+		body, err := readFrame(bytes.NewReader(c.in), limit)
 		if !errors.Is(err, c.want) || body != nil {
 			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
 		}
@@ -52,14 +49,14 @@ func TestReadFrameRefuses(t *testing.T) {
 	if !errors.Is(ErrTLSOnPlaintext, ErrFrameTooLarge) || !errors.Is(ErrHTTP, ErrFrameTooLarge) {
 		t.Error("a foreign protocol is not a frame too large")
 	}
-	if _, err := ReadFrame(bytes.NewReader([]byte("GET ")), math.MaxInt32); !errors.Is(err, ErrHTTP) {
+	if _, err := readFrame(bytes.NewReader([]byte("GET ")), math.MaxInt32); !errors.Is(err, ErrHTTP) {
 		t.Errorf("without a limit: %v", err)
 	}
 }
 
 // Two frames arrive byte by byte, up to the size limit, and then the end.
 func TestReadFrame(t *testing.T) {
-	for _, size := range []int{8, 9, frameStep - 1, frameStep, frameStep + 1, 3*frameStep + 5} {
+	for _, size := range []int{8, 9, 64<<10 + 1} {
 		first, second := bytes.Repeat([]byte{1}, size), bytes.Repeat([]byte{2}, 8)
 		var wire bytes.Buffer
 		for _, body := range [][]byte{first, second} {
@@ -69,12 +66,12 @@ func TestReadFrame(t *testing.T) {
 		}
 		r := iotest.OneByteReader(&wire)
 		for i, want := range [][]byte{first, second} {
-			got, err := ReadFrame(r, int32(max(size, 8)))
+			got, err := readFrame(r, int32(max(size, 8)))
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("size %d, frame %d: %d bytes, %v", size, i, len(got), err)
 			}
 		}
-		if _, err := ReadFrame(r, 8); !errors.Is(err, io.EOF) {
+		if _, err := readFrame(r, 8); !errors.Is(err, io.EOF) {
 			t.Errorf("size %d: at the end %v", size, err)
 		}
 	}
@@ -83,25 +80,15 @@ func TestReadFrame(t *testing.T) {
 func TestReadFrameEndsAtEveryByte(t *testing.T) {
 	wire := sized(12, []byte("twelve bytes")...)
 	for n := 1; n < len(wire); n++ {
-		if _, err := ReadFrame(bytes.NewReader(wire[:n]), 100); !errors.Is(err, io.ErrUnexpectedEOF) {
+		if _, err := readFrame(bytes.NewReader(wire[:n]), 100); !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("after %d bytes: %v", n, err)
 		}
 	}
 }
 
-func TestReadResponseFrame(t *testing.T) {
-	// A Heartbeat response of version 0 is shorter than any request.
-	if body, err := ReadResponseFrame(bytes.NewReader(sized(6, 0, 0, 0, 1, 0, 0)), 100); err != nil || len(body) != 6 {
-		t.Errorf("got %x, %v", body, err)
-	}
-	if _, err := ReadResponseFrame(bytes.NewReader(sized(3, 0, 0, 0)), 100); !errors.Is(err, ErrFrameSize) {
-		t.Errorf("size 3: %v", err)
-	}
-}
-
 func TestReadFrameRefusesSizeWithoutALimit(t *testing.T) {
 	for size, want := range map[int32]error{-1: ErrFrameSize, math.MinInt32: ErrFrameSize, MaxFrameSize + 1: ErrFrameTooLarge, math.MaxInt32: ErrFrameTooLarge} {
-		if _, err := ReadFrame(bytes.NewReader(sized(size)), math.MaxInt32); !errors.Is(err, want) {
+		if _, err := readFrame(bytes.NewReader(sized(size)), math.MaxInt32); !errors.Is(err, want) {
 			t.Errorf("size %d: %v", size, err)
 		}
 	}
@@ -116,15 +103,16 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// A frame claims the largest size, but has 1 KiB.
-func TestClaimedFrameSizeAllocatesNothing(t *testing.T) {
-	wire := sized(MaxFrameSize, make([]byte, 1024)...)
-	got := allocated(func() {
-		if _, err := ReadFrame(bytes.NewReader(wire), MaxFrameSize); !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Error(err)
-		}
-	})
-	if got > 2*frameStep {
-		t.Errorf("allocated %d bytes for 1 KiB", got)
+// readFrame reads as a caller of ReadFrameSize does.
+func readFrame(r io.Reader, limit int32) ([]byte, error) {
+	size, err := ReadFrameSize(r, limit)
+	if err != nil {
+		return nil, err
 	}
+
+	body, err := io.ReadAll(io.LimitReader(r, int64(size)))
+	if err == nil && len(body) < int(size) {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return body, err
 }

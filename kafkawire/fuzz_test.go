@@ -26,7 +26,7 @@ func FuzzReadFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		const limit = 1 << 16
 		r := bytes.NewReader(in)
-		body, err := ReadFrame(r, limit)
+		body, err := readFrame(r, limit)
 		if err != nil {
 			if body != nil {
 				t.Error("a body beside an error")
@@ -132,7 +132,7 @@ func FuzzCheckProduce(f *testing.F) {
 		if b.Codec() == codecNone {
 			checkWithKmsg(t, b)
 		}
-		s, rest, err := ParseBatch(AppendWithProducer(nil, b, 1<<40, 2, 3))
+		s, rest, err := ParseBatch(appendWithProducer(nil, b, 1<<40, 2, 3))
 		if err != nil || len(rest) != 0 || s.ProducerID() != 1<<40 || s.ProducerEpoch() != 2 || s.BaseSequence() != 3 || !s.ChecksumOK() {
 			t.Errorf("stamped: %v", err)
 		}

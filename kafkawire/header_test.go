@@ -113,9 +113,9 @@ func TestResponseRoundTrip(t *testing.T) {
 		for v := api.Min; v <= api.Max; v++ {
 			resp := kmsg.ResponseForKey(api.Key)
 			wire := AppendResponse([]byte("before"), api.Key, v, -5, resp)[len("before"):]
-			frame, err := ReadResponseFrame(bytes.NewReader(wire), 1<<20)
-			if err != nil {
-				t.Fatalf("%s %d: %v", api.Name, v, err)
+			frame := wire[frameSizeLen:]
+			if !bytes.Equal(wire, sized(int32(len(frame)), frame...)) {
+				t.Fatalf("%s %d: wrong size field in %x", api.Name, v, wire)
 			}
 			if err := SetCorrelationID(frame, 77); err != nil {
 				t.Fatal(err)

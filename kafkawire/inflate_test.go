@@ -124,7 +124,7 @@ func TestClaimedRecordCountAllocatesNothing(t *testing.T) {
 
 func TestStampedCRCIsCastagnoli(t *testing.T) {
 	b := plainBatch(1)
-	out := AppendWithProducer(nil, b, 1, 2, 3)
+	out := appendWithProducer(nil, b, 1, 2, 3)
 	if want := crc32.Checksum(out[21:], crc32.MakeTable(crc32.Castagnoli)); CRCWithProducer(b, 1, 2, 3) != want || !bytes.Equal(out[61:], b[61:]) {
 		t.Errorf("got %#x, want %#x", CRCWithProducer(b, 1, 2, 3), want)
 	}

@@ -16,7 +16,7 @@ func TestRequestRoundTrip(t *testing.T) {
 			req := kmsg.RequestForKey(api.Key)
 			req.SetVersion(v)
 			wire := AppendRequest(nil, RequestHeader{CorrelationID: 7, ClientID: &id}, req)
-			frame, err := ReadFrame(bytes.NewReader(wire), 1<<20)
+			frame, err := readFrame(bytes.NewReader(wire), 1<<20)
 			if err != nil {
 				t.Fatalf("%s %d: %v", api.Name, v, err)
 			}

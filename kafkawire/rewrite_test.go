@@ -47,7 +47,7 @@ func TestStoredInTheTopicsCodec(t *testing.T) {
 		src := encodeRecords(testRecords(n))
 		_, want := readBack(t, buildBatch(codecNone, n, src))
 		for _, c := range codecCases(t, src) {
-			sent := AppendWithProducer(nil, buildBatch(c.id, n, c.body), 77, 3, 12)
+			sent := appendWithProducer(nil, buildBatch(c.id, n, c.body), 77, 3, 12)
 			for _, to := range []Compression{
 				{true, codecNone, DefaultLevel}, {true, codecSnappy, DefaultLevel},
 				{true, codecGzip, DefaultLevel}, {true, codecGzip, 1}, {true, codecGzip, 9},

@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/node"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testcert"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -65,7 +66,7 @@ func askOnce(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response,
 	if _, err := nc.Write(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req)); err != nil {
 		return nil, err
 	}
-	frame, err := kafkawire.ReadResponseFrame(nc, 1<<20)
+	frame, err := wiretest.ReadResponseFrame(nc, 1<<20)
 	if err != nil {
 		return nil, err
 	}

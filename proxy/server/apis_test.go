@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/rights"
@@ -64,7 +65,7 @@ func TestAPIVersions(t *testing.T) {
 	}
 	// A version that does not exist yet, with a body that cannot be parsed.
 	c.write([]byte{0, 0, 0, 15, 0, 18, 0, 99, 0, 0, 0, 42, 1, 2, 3, 4, 5, 6, 7})
-	frame, err := kafkawire.ReadResponseFrame(c.nc, 1<<20)
+	frame, err := wiretest.ReadResponseFrame(c.nc, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}

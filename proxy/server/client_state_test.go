@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy/memory"
 )
@@ -54,7 +55,7 @@ func TestIdleConnectionsDoNotShrinkFetches(t *testing.T) {
 		req.MaxBytes = 50 << 20
 		corr := c.send(req)
 		up := b.next()
-		frame, err := kafkawire.ReadResponseFrame(up, 1<<20)
+		frame, err := wiretest.ReadResponseFrame(up, 1<<20)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -335,7 +336,7 @@ func TestUpstreamGarbageIsNotPassedOn(t *testing.T) {
 			return
 		}
 		defer nc.Close()
-		frame, err := kafkawire.ReadFrame(nc, 1<<20)
+		frame, err := wiretest.ReadFrame(nc, 1<<20)
 		if err != nil {
 			return
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -194,7 +195,7 @@ func producersOf(topic string, partitions ...int32) *kmsg.DescribeProducersReque
 func transactionalBatch(producer int64, epoch int16, values ...string) []byte {
 	b := batchOf(values...)
 	binary.BigEndian.PutUint16(b[21:], 0x10)
-	return kafkawire.AppendWithProducer(nil, sealBatch(b), producer, epoch, 0)
+	return wiretest.WithProducer(sealBatch(b), producer, epoch, 0)
 }
 
 func produceIn(id, topic string, partitions ...int32) *kmsg.ProduceRequest {

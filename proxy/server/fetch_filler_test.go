@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -32,7 +33,7 @@ func (f *fixture) withFillers(topic string) {
 	const applier = int64(1)<<61 + 1
 	record := kafkawire.Batch(batchOf("kept"))
 	f.appendBehind(topic, kafkawire.AppendFiller(nil, 300, applier, 0, 0))
-	f.appendBehind(topic, kafkawire.AppendWithProducer(nil, record, applier, 0, 300))
+	f.appendBehind(topic, wiretest.WithProducer(record, applier, 0, 300))
 	f.appendBehind(topic, kafkawire.AppendFiller(nil, 5, applier, 0, 301))
 }
 
@@ -100,7 +101,7 @@ func TestConsumersPassOverFillers(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("kept", 1, map[string]string{"cleanup.policy": "compact"})
 	f.withFillers("kept")
-	f.appendBehind("kept", kafkawire.AppendWithProducer(nil, kafkawire.Batch(batchOf("last")), int64(1)<<61+1, 0, 306))
+	f.appendBehind("kept", wiretest.WithProducer(kafkawire.Batch(batchOf("last")), int64(1)<<61+1, 0, 306))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(f.addr), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"kept": {0: kgo.NewOffset().At(0)}}))
 	if err != nil {
 		t.Fatal(err)

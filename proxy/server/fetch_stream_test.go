@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -47,7 +48,7 @@ func TestPartitionsArePassedOnWhileTheyCome(t *testing.T) {
 	if _, err := up.Write(answer(up)); err != nil {
 		t.Fatal(err)
 	}
-	if question, err := kafkawire.ReadResponseFrame(up, 1<<20); err != nil || binary.BigEndian.Uint16(question) != uint16(kmsg.ListOffsets) {
+	if question, err := wiretest.ReadResponseFrame(up, 1<<20); err != nil || binary.BigEndian.Uint16(question) != uint16(kmsg.ListOffsets) {
 		t.Errorf("the broker is not asked for its log start: %x, %v", question, err)
 	}
 }

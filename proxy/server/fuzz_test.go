@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -71,7 +72,7 @@ func (b *fuzzBroker) serve() {
 		go func() {
 			defer nc.Close()
 			for {
-				frame, err := kafkawire.ReadFrame(nc, kafkawire.MaxFrameSize)
+				frame, err := wiretest.ReadFrame(nc, kafkawire.MaxFrameSize)
 				if err != nil {
 					return
 				}
@@ -148,7 +149,7 @@ func (fx *fuzzFixture) exchange(t *testing.T, data []byte, last uint32) {
 		t.Fatal("the proxy does not read")
 	}
 	for last != 0 {
-		frame, err := kafkawire.ReadResponseFrame(nc, kafkawire.MaxFrameSize)
+		frame, err := wiretest.ReadResponseFrame(nc, kafkawire.MaxFrameSize)
 		if isTimeout(err) {
 			t.Fatal("no answer, and the connection is open")
 		}

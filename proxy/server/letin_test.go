@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -64,7 +65,7 @@ func TestClientsThatTheBrokerRefuses(t *testing.T) {
 			})
 			continue
 		}
-		if _, err := kafkawire.ReadResponseFrame(c.nc, 1<<20); err != nil {
+		if _, err := wiretest.ReadResponseFrame(c.nc, 1<<20); err != nil {
 			t.Errorf("the broker, now down, demanded nothing: %v", err)
 		}
 	}

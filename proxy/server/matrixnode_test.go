@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/security/hostrules"
 	"lockstep/internal/testkit/testcert"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/rights"
@@ -193,7 +194,7 @@ func (n *stubNode) dial() *matrixConn {
 func (c *matrixConn) ask(t testing.TB, req kmsg.Request) kmsg.Response {
 	c.SetDeadline(time.Now().Add(patience))
 	_, _ = c.Write(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req)) // reading fails, too
-	frame, err := kafkawire.ReadResponseFrame(c, 1<<20)
+	frame, err := wiretest.ReadResponseFrame(c, 1<<20)
 	if isTimeout(err) {
 		t.Fatalf("%s: neither an answer nor the end of the connection", kmsg.NameForKey(req.Key()))
 	}

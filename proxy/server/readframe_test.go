@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -221,7 +222,7 @@ func TestLargeAnswerToASlowReader(t *testing.T) {
 	corr := c.send(req)
 	answer := &slowReader{r: c.nc, line: time.NewTicker(timeout / 10)}
 	defer answer.line.Stop()
-	frame, err := kafkawire.ReadResponseFrame(answer, kafkawire.MaxFrameSize)
+	frame, err := wiretest.ReadResponseFrame(answer, kafkawire.MaxFrameSize)
 	if err != nil {
 		t.Fatalf("after %d bytes: %v", answer.bytes, err)
 	}
@@ -250,7 +251,7 @@ func (s *slowReader) Read(b []byte) (int, error) {
 }
 
 // FuzzReadFrame sends any bytes in pieces of any size: what is read is what
-// kafkawire.ReadFrame makes of all at once, and nothing is held after an error.
+// wiretest.ReadFrame makes of all at once, and nothing is held after an error.
 func FuzzReadFrame(f *testing.F) {
 	produce := headerOnly(int16(kmsg.Produce), 9)
 	f.Add(produce, uint32(0), uint32(3))
@@ -274,7 +275,7 @@ func FuzzReadFrame(f *testing.F) {
 		}()
 		c := &conn{srv: s, nc: near, br: bufio.NewReaderSize(near, 16<<10), Conn: client.Conn{Context: t.Context()}, budget: memory.NewBudget(1 << 20),
 			session: session{login: loginOptional}}
-		want, wantErr := kafkawire.ReadFrame(bytes.NewReader(all), 20<<20)
+		want, wantErr := wiretest.ReadFrame(bytes.NewReader(all), 20<<20)
 		got, held, err := c.readFrame()
 		if errors.Is(err, errNotProduce) {
 			return

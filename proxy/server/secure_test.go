@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -265,7 +266,7 @@ func served(c *rawClient, req kmsg.Request) bool {
 	if _, err := c.nc.Write(frameOf(req)); err != nil {
 		return false
 	}
-	_, err := kafkawire.ReadResponseFrame(c.nc, 1<<20)
+	_, err := wiretest.ReadResponseFrame(c.nc, 1<<20)
 	if isTimeout(err) {
 		c.t.Fatal("neither an answer nor the end of the connection")
 	}
@@ -287,7 +288,7 @@ func TestUpstreamTLS(t *testing.T) {
 			return
 		}
 		defer nc.Close()
-		frame, err := kafkawire.ReadResponseFrame(nc, 1<<20)
+		frame, err := wiretest.ReadResponseFrame(nc, 1<<20)
 		if err == nil {
 			asked <- frame
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -75,7 +76,7 @@ func (b *handBroker) next() net.Conn {
 // asked reads a request and returns its correlation id.
 func (b *handBroker) asked(nc net.Conn) uint32 {
 	b.t.Helper()
-	frame, err := kafkawire.ReadResponseFrame(nc, 1<<20) // the same length prefix
+	frame, err := wiretest.ReadResponseFrame(nc, 1<<20) // the same length prefix
 	if err != nil {
 		b.t.Fatalf("read a request: %v", err)
 	}
@@ -366,7 +367,7 @@ func benchFetch(b *testing.B) net.Conn {
 		defer nc.Close()
 		frame, _ := fetchAnswer(12, 0, 1<<20)
 		for {
-			asked, err := kafkawire.ReadResponseFrame(nc, 1<<20)
+			asked, err := wiretest.ReadResponseFrame(nc, 1<<20)
 			if err != nil {
 				return
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -80,7 +81,7 @@ func (b *stubBroker) serve(nc net.Conn) {
 	defer nc.Close()
 	s := &stubSession{loggedIn: !b.sasl}
 	for {
-		frame, err := kafkawire.ReadResponseFrame(nc, 256<<20)
+		frame, err := wiretest.ReadResponseFrame(nc, 256<<20)
 		if err != nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -26,7 +27,7 @@ func roundTrip[T kmsg.Response](broker endpoint, req kmsg.Request) (T, error) {
 	if _, err := nc.Write(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req)); err != nil {
 		return none, err
 	}
-	frame, err := kafkawire.ReadResponseFrame(nc, 64<<20)
+	frame, err := wiretest.ReadResponseFrame(nc, 64<<20)
 	if err != nil {
 		return none, err
 	}
@@ -102,7 +103,7 @@ func (c *rawClient) write(b []byte) {
 // receive reads the next response and decodes it as the response to req.
 func receive[T kmsg.Response](c *rawClient, corr int32, req kmsg.Request) T {
 	c.t.Helper()
-	frame, err := kafkawire.ReadResponseFrame(c.nc, 64<<20)
+	frame, err := wiretest.ReadResponseFrame(c.nc, 64<<20)
 	if err != nil {
 		c.t.Fatalf("read response to %s: %v", kmsg.NameForKey(req.Key()), err)
 	}

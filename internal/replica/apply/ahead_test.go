@@ -7,7 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/stale"
-	"lockstep/kafkawire"
+	"lockstep/internal/testkit/wiretest"
 )
 
 // states returns copies of the groups' state machines.
@@ -58,7 +58,7 @@ func TestBrokerAheadOfTheLog(t *testing.T) {
 		t.Fatal(r)
 	}
 	ask("what somebody else wrote", newest, "")
-	if r := w.local.rawAppend(t, "a", 1, kafkawire.AppendWithProducer(nil, makeBatch(1, 5, 1), partlog.ProducerID(1), 0, 0)); r.Code != 0 {
+	if r := w.local.rawAppend(t, "a", 1, wiretest.WithProducer(makeBatch(1, 5, 1), partlog.ProducerID(1), 0, 0)); r.Code != 0 {
 		t.Fatal(r)
 	}
 	ask("the first record of a partition", newest, "a-1 ends at offset 1")

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -171,7 +172,7 @@ func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
 }
 
 func TestAttachmentComparesTheLastBatch(t *testing.T) {
-	raw := kafkawire.Batch(kafkawire.AppendWithProducer(nil, makeBatch(3, 10, 1), partlog.ProducerID(1), 0, 7))
+	raw := kafkawire.Batch(wiretest.WithProducer(makeBatch(3, 10, 1), partlog.ProducerID(1), 0, 7))
 	want := backlog.Copied(9, partlog.Of(raw))
 	at := &connection{end: 3, last: raw}
 	if err := at.compareLast(1, &want, false); err != nil {

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -123,7 +124,7 @@ func TestLogStartMoved(t *testing.T) {
 
 func TestForeignRecords(t *testing.T) {
 	stamped := func(topic uint64, seq int32) kafkawire.Batch {
-		return kafkawire.AppendWithProducer(nil, makeBatch(1, 9, 200), partlog.ProducerID(topic), 0, seq)
+		return wiretest.WithProducer(makeBatch(1, 9, 200), partlog.ProducerID(topic), 0, seq)
 	}
 	t.Run("while the proxy is down", func(t *testing.T) {
 		w := newWorld(t, 1, nil)
@@ -206,7 +207,7 @@ func TestBrokerLogLongerThanTheCommittedLog(t *testing.T) {
 		w.send(tpA, 3)
 		w.settled()
 		w.stop()
-		w.local.rawAppend(t, "a", 0, kafkawire.AppendWithProducer(nil, extra, partlog.ProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
+		w.local.rawAppend(t, "a", 0, wiretest.WithProducer(extra, partlog.ProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
 		w.start()
 		w.applier.after.excess = patience
 		w.dealt(1)

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -258,7 +259,7 @@ func (s *playedSession) execute(a broker.Append, done func(broker.Result)) {
 
 // inTransaction returns the command for a batch of a transaction whose client has sent so many records.
 func inTransaction(tp fsm.TP, t partlog.Transaction, before int32, b kafkawire.Batch) fsm.Command {
-	b = kafkawire.AppendWithProducer(nil, b, fsm.ClientProducerBase+int64(t.Number), 0, before)
+	b = wiretest.WithProducer(b, fsm.ClientProducerBase+int64(t.Number), 0, before)
 	kafkawire.MarkTransactional(b)
 	return fsm.AppendInTransactionCommand(tp, t, b)
 }

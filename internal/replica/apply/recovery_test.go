@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
-	"lockstep/kafkawire"
+	"lockstep/internal/testkit/wiretest"
 )
 
 // trusting makes the checkpoint follow the broker at once.
@@ -197,7 +197,7 @@ func TestOtherBatchAtTheCheckpoint(t *testing.T) {
 			w.broker.stop()
 			restore()
 			w.broker.start()
-			w.local.rawAppend(t, "a", 0, kafkawire.AppendWithProducer(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 1))
+			w.local.rawAppend(t, "a", 0, wiretest.WithProducer(makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 1))
 			w.start()
 			w.wantQuarantine(tpA, "has another CRC")
 			w.paths(map[Path]uint64{PathQuarantine: 1})

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -89,7 +90,7 @@ func TestScrubFinds(t *testing.T) {
 		"a foreign write": {func(w *world, _ *weakBroker) { w.local.rawAppend(w.t, "a", 0, makeBatch(2, 5, 1)) },
 			"foreign-write: offset 15: the batch there was written by producer -1"},
 		"more than was committed": {func(w *world, _ *weakBroker) {
-			w.local.rawAppend(w.t, "a", 0, kafkawire.AppendWithProducer(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 15))
+			w.local.rawAppend(w.t, "a", 0, wiretest.WithProducer(makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 15))
 		}, "too-long: offset 15: the broker's log ends at offset 16, but only 15 offsets were ever committed"},
 		"offsets that hold nothing": {func(w *world, weak *weakBroker) {
 			weak.set(func() { weak.ends = func(start, end int64) (int64, int64) { return start, end + 2 } })

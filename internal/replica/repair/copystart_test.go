@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -72,7 +73,7 @@ func TestLogStartIsFoundAfterManyFillers(t *testing.T) {
 			next.Sequence += 100
 		}
 		for i := range 7 {
-			b := slices.Clone([]byte(kafkawire.AppendWithProducer(nil, w.full.batches[0], pid, 0, next.Sequence)))
+			b := slices.Clone([]byte(wiretest.WithProducer(w.full.batches[0], pid, 0, next.Sequence)))
 			if err := w.local.append(b); err != nil {
 				t.Fatalf("%d fillers, batch %d: %v", n, i, err)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -47,7 +48,7 @@ func (f *Front) serve(conn net.Conn) {
 	})
 	in := bufio.NewReader(conn)
 	for {
-		frame, err := kafkawire.ReadFrame(in, maxFrame)
+		frame, err := wiretest.ReadFrame(in, maxFrame)
 		if err != nil {
 			break
 		}
@@ -118,7 +119,7 @@ func (c *client) pass(frame []byte) []byte {
 	if _, err := broker.Write(out); err != nil {
 		return nil
 	}
-	answer, err := kafkawire.ReadResponseFrame(broker, maxFrame)
+	answer, err := wiretest.ReadResponseFrame(broker, maxFrame)
 	if err != nil {
 		return nil
 	}
