@@ -3,6 +3,8 @@ package treetest
 import (
 	"cmp"
 	"go/ast"
+	"go/scanner"
+	"go/token"
 	"maps"
 	"path"
 	"slices"
@@ -10,7 +12,7 @@ import (
 	"testing"
 )
 
-// Lines count with comments and empty lines. Test files count for maxFile and maxFields only.
+// Neither blank lines nor comments count. Test files count for maxFile and maxFields only.
 const (
 	maxPackage  = 7000
 	maxFile     = 400
@@ -25,9 +27,9 @@ func TestSizes(t *testing.T) {
 	all := sources(t)
 	structs := structsOf(all)
 	for _, s := range all {
-		lines := s.fset.File(s.file.Pos()).LineCount()
+		lines := linesOfCode(s.text)
 		if lines > maxFile {
-			t.Errorf("%s has %d lines, above %d: split it", s.path, lines, maxFile)
+			t.Errorf("%s has %d lines of code, above %d: split it", s.path, lines, maxFile)
 		}
 		if !s.isTest() {
 			packages[path.Dir(s.path)] += lines
@@ -43,25 +45,70 @@ func TestSizes(t *testing.T) {
 		total += lines
 		switch {
 		case lines > maxPackage:
-			t.Errorf("package %s has %d lines, above %d: split it", name, lines, maxPackage)
+			t.Errorf("package %s has %d lines of code, above %d: split it", name, lines, maxPackage)
 		case lines > maxPackage*4/5:
-			t.Logf("package %s has %d lines, within a fifth of its limit of %d", name, lines, maxPackage)
+			t.Logf("package %s has %d lines of code, within a fifth of its limit of %d", name, lines, maxPackage)
 		case i < 5:
-			t.Logf("package %s has %d lines", name, lines)
+			t.Logf("package %s has %d lines of code", name, lines)
 		}
 	}
-	t.Logf("%d lines outside test files", total)
+	t.Logf("%d lines of code outside test files", total)
 }
 
 func (s source) checkSize(t *testing.T, n ast.Node, structs map[string]*ast.StructType) {
 	switch n := n.(type) {
 	case *ast.FuncDecl:
-		if lines := s.line(n.End()) - s.line(n.Pos()) + 1; lines > maxFunction && !s.isTest() {
-			t.Errorf("%s: %s has %d lines, above %d: split it", s.path, n.Name, lines, maxFunction)
+		if s.isTest() {
+			return
+		}
+
+		file := s.fset.File(n.Pos())
+		lines := linesOfCode(s.text[file.Offset(n.Pos()):file.Offset(n.End())])
+		if lines > maxFunction {
+			t.Errorf("%s: %s has %d lines of code, above %d: split it", s.path, n.Name, lines, maxFunction)
 		}
 	case *ast.StructType:
 		if fields := countFields(n, structs); fields > maxFields && !isMessage(n) {
 			t.Errorf("%s:%d: the struct has %d fields, above %d: split it", s.path, s.line(n.Pos()), fields, maxFields)
+		}
+	}
+}
+
+// linesOfCode counts the lines that have more than white space and comments.
+func linesOfCode(text []byte) int {
+	file := token.NewFileSet().AddFile("", -1, len(text))
+	var s scanner.Scanner
+	s.Init(file, text, nil, 0)
+
+	lines := make(map[int]bool)
+	for {
+		pos, tok, literal := s.Scan()
+		if tok == token.EOF {
+			return len(lines)
+		}
+
+		first := file.Line(pos)
+		for i, line := range strings.Split(literal, "\n") { // a raw string may have several
+			if i == 0 || strings.TrimSpace(line) != "" {
+				lines[first+i] = true
+			}
+		}
+	}
+}
+
+func TestBlankLinesAndCommentsDoNotCount(t *testing.T) {
+	for text, want := range map[string]int{
+		"":                              0,
+		"a()\n\n\t\nb()\n":              2,
+		"// why\na() // why\n// why":    1,
+		"/* why\nand how */\na()":       1,
+		"a() /* why\nand\nhow */\n":     1,
+		"a() /* why\nand\nhow */ b()":   2,
+		"if a {\n\tb()\n}\n":            3,
+		"a := `one\n// two\n\nthree`\n": 3,
+	} {
+		if got := linesOfCode([]byte(text)); got != want {
+			t.Errorf("%q has %d lines of code, want %d", text, got, want)
 		}
 	}
 }

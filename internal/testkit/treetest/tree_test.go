@@ -20,6 +20,7 @@ var root = os.DirFS("../../..")
 // source is a parsed Go file.
 type source struct {
 	path string // from the root
+	text []byte
 	fset *token.FileSet
 	file *ast.File
 }
@@ -55,7 +56,7 @@ var parsed = sync.OnceValues(func() ([]source, error) {
 				return err
 			}
 			file, err := parser.ParseFile(fset, p, text, parser.SkipObjectResolution)
-			all = append(all, source{p, fset, file})
+			all = append(all, source{p, text, fset, file})
 			return err
 		}
 		return nil
