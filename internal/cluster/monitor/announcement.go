@@ -128,7 +128,7 @@ func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
 	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateConnecting && waited > maxConnecting)
 }
 
-// Announcement is the report of its state that a node sends to all others, four times a second.
+// Announcement is what a node tells all others about its state, four times a second.
 type Announcement struct {
 	Node int32 `json:"node"`
 	// Process is random for each process; Number counts its announcements. Of two announcements

@@ -7,7 +7,7 @@ import (
 )
 
 // A node trims its log when Raft asks after a snapshot, but no further than trimRules and the floor allow. The floor exists
-// only in a cluster with a witness, and retains what those brokers may lack.
+// only in a cluster with a witness, and retains what any broker may lack.
 
 // trimRules limit how much of a log may be deleted.
 type trimRules struct {

@@ -15,7 +15,7 @@ import (
 )
 
 // copyRun copies one partition from peers, and verifies it against hash points. It belongs to the goroutine of
-// Fill, except what c.mu guards.
+// Fill, except what fetcher.mu guards.
 type copyRun struct {
 	fetcher *Fetcher
 	p       CopyTarget
@@ -33,7 +33,7 @@ type copyRun struct {
 	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it
 	proved    bool              // everything between hashPoint and at.Offset is verified
 
-	// c.mu guards what follows.
+	// fetcher.mu guards what follows.
 	shown           PartitionCopy
 	logStart        int64 // the committed log start offset
 	size            int64 // of a compacted log on a peer's broker; 0: unknown
