@@ -17,7 +17,7 @@ import (
 )
 
 // These tests need a real Apache Kafka broker of one node, named by LOCKSTEP_TEST_KAFKA
-// (host:port). They create and delete topics named lockstep-*, and "life".
+// (host:port). They create and delete topics named lockstep-*, and "life". TestBrokerClient in e2e runs them.
 func kafkaAddr(t *testing.T) string {
 	t.Helper()
 	addr := os.Getenv("LOCKSTEP_TEST_KAFKA")
