@@ -57,7 +57,7 @@ RECORD   ?= .cache/nightly
 override STEPS := $(value STEPS)
 export STEPS
 
-.PHONY: build help demo test test-full nightly release-check lint vuln rules helm-check image man dist dist-check clone-check docs cli-docs fmt clean
+.PHONY: build help demo test test-full nightly release-check lint vuln rules helm-check image man dist dist-check clone-check macos-check docs cli-docs fmt clean
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(TOOLS_GC) $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -127,6 +127,9 @@ dist-check: dist ## installs, runs, upgrades and removes the packages on a bare 
 
 clone-check: dist ## in a fresh clone: make demo, go install, and the same packages again; needs root
 	deploy/package/clone-check '$(DIST)'
+
+macos-check: ## the program compiles and links for macOS on arm64
+	GOOS=darwin GOARCH=arm64 $(AS_BUILT) $(TOOLS_GC) $(GO) build -o bin/lockstep-darwin-arm64 ./cmd/lockstep
 
 $(NFPM):
 	@mkdir -p .cache/bin/build

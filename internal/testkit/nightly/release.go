@@ -23,6 +23,7 @@ var releaseSteps = []releaseStep{
 	{"test", nil},
 	{"test-full", []string{"With `reads: linearizable`", "A client may do what", "Committed offsets never"}},
 	{"rules-and-chart", nil},
+	{"macos", nil},
 	{"dist-check", []string{"package", "archive"}},
 	{"clone-check", []string{"source"}},
 	{"compose/three", []string{"Compose"}},

@@ -97,6 +97,7 @@ func (t *tree) shippedSteps() []step {
 	return append([]step{
 		{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
+		{"macos", 4 * minute, "", "make macos-check"},
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
 		{"segmentfiles/releases", 6 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestReleases")},
 		{"segmentfiles/zookeeper", 2 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestZooKeeperGetsNoFiles")},
