@@ -27,6 +27,7 @@ func (in *Installed) Rewrite(ctx context.Context, m Move) (file, starter []byte,
 			return nil, nil, err
 		}
 		in.noteStorage(m)
+		in.noteOwnMounts()
 	}
 	fresh, err := documentOf(p)
 	if err != nil {
@@ -172,6 +173,25 @@ func (in *Installed) noteStorage(m Move) {
 		if on := b.mountOf(b.absolute(dir)); on == nil || on.Source == "" {
 			in.Notes = append(in.Notes, fmt.Sprintf("The broker's log directory is now %s, which is on no named volume. A new container starts empty, and only other nodes can fill it. Mount its records there.", Command(dir)))
 		}
+	}
+}
+
+// noteOwnMounts asks for the records' mounts in the user's own files. Compose deletes a container before it starts anything of
+// the override, so only such a mount protects what clients write while the override is forgotten.
+func (in *Installed) noteOwnMounts() {
+	if len(in.Broker.Files) == 0 {
+		return
+	}
+
+	for _, kept := range in.recordMounts() {
+		own := in.Broker.mountOf(kept.Target)
+		if own != nil && own.Source == kept.Source {
+			continue
+		}
+
+		in.Notes = append(in.Notes, fmt.Sprintf("Only the override mounts %s at %s. Mount it in your own file too. "+
+			"Otherwise a broker without the override starts empty, and the next docker compose up deletes its new records.",
+			Command(kept.Source), Command(kept.Target)))
 	}
 }
 

@@ -69,6 +69,9 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 		case !slices.ContainsFunc(r.copied, func(above string) bool { return below(dir, above) }):
 			r.copied = append(slices.DeleteFunc(r.copied, func(other string) bool { return below(other, dir) }), dir)
 			notes = append(notes, fmt.Sprintf("The broker's %s is on no named volume, so the move copies it out of the container. Clients wait for that too, and the machine needs room for it.", dir))
+			if len(b.Files) > 0 {
+				notes = append(notes, fmt.Sprintf("After the move, lockstep init update names a mount for %s. Add it to your own file, or a forgotten override can cost records.", dir))
+			}
 		}
 	}
 	return r, notes, nil

@@ -281,6 +281,21 @@ func TestUpdateLosesNothingThatWasWrittenPastTheNode(t *testing.T) {
 	s.refuses("other storage")
 }
 
+func TestUpdateAsksForTheMountOfTheRecords(t *testing.T) {
+	const asks = "Only the override mounts"
+
+	s := newMovedSite(t, securedBitnami, container.OverrideFile)
+	copies := s.onMachine(1, "var/lib/lockstep-records/bitnami/kafka/data")
+	if said := s.update(); !strings.Contains(said, asks) || !strings.Contains(said, copies) {
+		t.Errorf("without the mount it says:\n%s", said)
+	}
+
+	s.edit(s.Source.File, "    image:", "    volumes: ['"+copies+":/bitnami/kafka/data']\n    image:")
+	if said := s.update(); strings.Contains(said, asks) {
+		t.Errorf("with the mount it says:\n%s", said)
+	}
+}
+
 func TestUpdateWritesNothingThatWouldNotStart(t *testing.T) {
 	s := newMovedSite(t, shopCompose, container.OverrideFile)
 	s.edit(s.Source.File, "9092:9092", "9092:19092")
