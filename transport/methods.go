@@ -32,6 +32,7 @@ const (
 	MethodSharePositions uint8 = 82 // a share group's offsets in a Raft group's partitions, from its leader
 	MethodLogStart       uint8 = 83 // the first index of a node's Raft log
 	MethodLostBatches    uint8 = 84 // the batches of losses that a node's Raft log still has
+	MethodInventory      uint8 = 85 // partition sizes, rates and the states of groups, for operators
 	MethodVerify         uint8 = 88 // verify replicas for a moment, and report the progress
 
 	// From feature level 7 on.

@@ -40,7 +40,7 @@ var flagCompletions = map[string]cobra.CompletionFunc{
 }
 
 // argCompletions are the completions by the name of the first argument in Use.
-var argCompletions = map[string]cobra.CompletionFunc{"TOPIC": topics, "NODE": nodeIDs, "ID": nodeIDs, "NODE_ID": nodeIDs, "FOLDER": directories}
+var argCompletions = map[string]cobra.CompletionFunc{"TOPIC": topics, "GROUP": groupNames, "NODE": nodeIDs, "ID": nodeIDs, "NODE_ID": nodeIDs, "FOLDER": directories}
 
 // completeAll registers completions for cmd and every command below it.
 func completeAll(cmd *cobra.Command) {

@@ -55,7 +55,7 @@ type Node struct {
 	topics  *topicdefaults.Defaults
 	proxy   *server.Server
 	allowed *allowlist.List
-	admin   *admin.Server
+	admin   *adminPort
 	certs   certificates
 	parts   *parts.Parts
 
@@ -194,7 +194,7 @@ func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
 	return s, nil
 }
 
-func (n *Node) newAdmin(network transport.Network, output LogOutput) (*admin.Server, error) {
+func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort, error) {
 	cfg, err := adminConfig(n.cfg, n.version, n.certs, n.raft, n.log, output)
 	if err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*admin.Ser
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
 	}
-	return admin.New(cfg, adminCluster(n.parts), n.raft, n.broker), nil
+	return newAdminPort(cfg, n.inventoryConfig(), n.broker), nil
 }
 
 // adminConfig returns the settings of the admin port that need no broker.

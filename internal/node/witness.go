@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/node/parts"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/inventory"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/transactions"
@@ -60,7 +60,7 @@ type witness struct {
 	version string
 	log     hclog.Logger
 	raft    *raftnode.Node
-	admin   *admin.Server
+	admin   *adminPort
 	certs   certificates
 	parts   *parts.Parts
 	topics  *topicdefaults.Defaults // of the others' brokers
@@ -85,7 +85,7 @@ func newWitness(network transport.Network, cfg configs.Config, version string, l
 		return nil, err
 	}
 	adminCfg.Network = network
-	w.admin = admin.New(adminCfg, adminCluster(w.parts), w.raft, nil)
+	w.admin = newAdminPort(adminCfg, inventory.Config{Self: cfg.Node.ID, Node: w.raft, Parts: w.parts}, nil)
 	return w, nil
 }
 

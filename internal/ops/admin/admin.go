@@ -37,8 +37,8 @@ type Config struct {
 	// Network is nil for TCP. Tests in simulated time have one in memory.
 	Network Network
 
-	// Token, if not empty, is required for requests that change something
-	// (Authorization: Bearer). It is never logged.
+	// Token, if not empty, is required for requests that change something, or that read what ACLs may hide.
+	// It is sent as Authorization: Bearer, and is never logged.
 	Token string
 
 	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
@@ -96,6 +96,8 @@ type Cluster struct {
 	*controller.Controller
 	*adopt.Adopter
 	*status.Reporter
+
+	Inventory Inventory
 }
 
 // Server is the admin port of one node.
@@ -119,6 +121,8 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /status", serveJSON(func() status.Cluster { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
+	mux.HandleFunc("GET /topics", s.serveInventory(selectTopics))
+	mux.HandleFunc("GET /groups", s.serveInventory(selectGroups))
 	mux.HandleFunc("GET /digest", s.needsBroker(s.digest))
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))

@@ -37,6 +37,9 @@ const (
 // ErrStalled is returned when a node stops sending in the middle of a digest.
 var ErrStalled = errors.New("the node sends nothing more")
 
+// errNoRoute is returned when a node does not know a path, as an older release may not.
+var errNoRoute = errors.New("HTTP 404 Not Found")
+
 // ResponseError is a node's own error response to a request that it did not execute.
 type ResponseError struct {
 	Status int // of HTTP
@@ -47,7 +50,7 @@ func (e *ResponseError) Error() string { return e.Text }
 
 // Client sends requests to nodes' admin ports. Safe for use by many goroutines.
 type Client struct {
-	// Token is sent with every request that changes something. Set it before the first one.
+	// Token is sent with every request that may need it. Set it before the first one.
 	Token string
 
 	http *http.Client
@@ -188,7 +191,7 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 	if err != nil {
 		return nil, err
 	}
-	if c.Token != "" && method != http.MethodGet {
+	if c.Token != "" && needsToken(method, path) {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	}
 	resp, err := c.http.Do(req)
@@ -214,6 +217,9 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 	}
 	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // net/http's text
 		return nil, ErrWantsTLS
+	}
+	if resp.StatusCode == http.StatusNotFound {
+		return nil, fmt.Errorf("%w: %s", errNoRoute, strings.TrimSpace(string(text)))
 	}
 	return nil, fmt.Errorf("HTTP %s: %s", resp.Status, strings.TrimSpace(string(text)))
 }

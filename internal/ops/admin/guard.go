@@ -59,14 +59,18 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		if code, err := s.authorizeChange(r, local); err != nil {
-			if s.cfg.Token != "" {
-				w.Header().Set("WWW-Authenticate", "Bearer")
-			}
-			writeError(w, code, err)
+			s.writeRefusal(w, code, err)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+func (s *Server) writeRefusal(w http.ResponseWriter, code int, err error) {
+	if s.cfg.Token != "" {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	writeError(w, code, err)
 }
 
 // authorizeChange authorizes a mutating request. Either the token or a client certificate is enough.

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/inventory"
+	"lockstep/internal/sys/progress"
+)
+
+func topicsCommand() *cobra.Command {
+	var f adminFlags
+	cmd := &cobra.Command{
+		Use:     "topics [TOPIC]",
+		Aliases: []string{"topic"},
+		Short:   "List topics, or the partitions of one",
+		Long: `List the topics with their size, rate, leaders and complete replicas. With TOPIC, also list
+its partitions.
+
+A size is that of one replica. A rate is the mean of the last 15 seconds. "?" means unknown,
+and "-" means none. If the cluster has ACLs or logins, the command needs the admin token.`,
+		Example: `  lockstep topics
+  lockstep topics orders -o json`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return showInventory(cmd, &f, (*admin.Client).Topics, printTopicList)
+			}
+			return showInventory(cmd, &f, named((*admin.Client).Topic, args[0]), printTopicDetail)
+		},
+	}
+
+	f.add(cmd)
+	needsToken(cmd)
+	return cmd
+}
+
+func printTopicList(w io.Writer, list inventory.TopicList) error {
+	table := newTable(w, "TOPIC\tPARTITIONS\tSIZE\tRECORDS/S\tRAFT-GROUPS\tLEADERS\tCOMPLETE\tPROBLEM")
+	for _, t := range list.Topics {
+		leaders := cmp.Or(idList(t.Leaders), leaderCell(nil, list.Origin))
+		complete := fmt.Sprint(t.CompleteCount)
+		problem := topicProblem(t)
+		if list.Stale { // the nodes that it cannot reach may be fine
+			complete = unknownCell
+			problem = unknownCell
+		}
+
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s/%d\t%s\n", asText(t.Name), t.PartitionCount, sizeCell(t.SizeBytes),
+			rateCell(t.RecordsPerSecond), idList(t.RaftGroups), leaders, complete, t.ReplicaCount, problem)
+	}
+	return table.Flush()
+}
+
+func topicProblem(t inventory.Topic) string {
+	switch {
+	case t.Leaderless > 0:
+		return fmt.Sprintf("%d without a leader", t.Leaderless)
+	case t.UnderReplicated > 0:
+		return fmt.Sprintf("%d under-replicated", t.UnderReplicated)
+	}
+	return "-"
+}
+
+func printTopicDetail(w io.Writer, t inventory.TopicDetail) error {
+	if err := printTopicList(w, inventory.TopicList{Origin: t.Origin, Topics: []inventory.Topic{t.Topic}}); err != nil {
+		return err
+	}
+
+	table := newTable(w, "\nPARTITION\tRAFT-GROUP\tLEADER\tREPLICAS\tCOMPLETE\tLOG-START\tLOG-END\tSIZE\tRECORDS/S")
+	for _, p := range t.Partitions {
+		complete := dash(idList(p.Complete))
+		if t.Stale {
+			complete = unknownCell
+		}
+
+		fmt.Fprintf(table, "%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Partition, p.RaftGroup, leaderCell(p.Leader, t.Origin),
+			dash(idList(p.Replicas)), complete, orUnknown(p.StartOffset), orUnknown(p.EndOffset),
+			sizeCell(p.SizeBytes), rateCell(p.RecordsPerSecond))
+	}
+	return table.Flush()
+}
+
+func sizeCell(bytes *int64) string {
+	if bytes == nil {
+		return unknownCell
+	}
+	return progress.Bytes(*bytes)
+}
+
+func rateCell(rate *float64) string {
+	switch {
+	case rate == nil:
+		return unknownCell
+	case *rate > 0 && *rate < 10:
+		return fmt.Sprintf("%.1f", *rate)
+	}
+	return fmt.Sprintf("%.0f", *rate)
+}

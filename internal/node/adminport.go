@@ -1,0 +1,36 @@
+package node
+
+import (
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/inventory"
+)
+
+// adminPort is the admin server with the inventory of topics and groups that it shows.
+type adminPort struct {
+	server    *admin.Server
+	inventory *inventory.Inventory
+}
+
+// newAdminPort takes a nil broker on a witness.
+func newAdminPort(cfg admin.Config, of inventory.Config, broker admin.Broker) *adminPort {
+	inv := inventory.New(of)
+	cluster := adminCluster(of.Parts)
+	cluster.Inventory = inv
+
+	return &adminPort{admin.New(cfg, cluster, of.Node, broker), inv}
+}
+
+func (p *adminPort) Open() error {
+	p.inventory.Open()
+	return p.server.Open()
+}
+
+func (p *adminPort) Close() error {
+	defer p.inventory.Close()
+	return p.server.Close()
+}
+
+func (n *Node) inventoryConfig() inventory.Config {
+	return inventory.Config{Self: n.cfg.Node.ID, Node: n.raft, Parts: n.parts, Sizes: n.broker.space.PartitionSizes,
+		AnonymousClients: n.cfg.ServesAnyone()}
+}

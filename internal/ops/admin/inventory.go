@@ -1,0 +1,171 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"lockstep/internal/ops/inventory"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	topicsPath = "/topics"
+	groupsPath = "/groups"
+
+	// inventoryWriters bounds the responses that are in memory at once. One can have megabytes.
+	inventoryWriters = 4
+)
+
+var errNoCredentials = errors.New("this needs an admin token, and the node has none: set admin.token_file, or admin.tls with ca_file")
+
+// Inventory lists the cluster's topics and groups. inventory.Inventory documents the methods.
+type Inventory interface {
+	Snapshot(ctx context.Context) (*inventory.Snapshot, error)
+	Readers() inventory.Readers
+}
+
+// authorizeInventory returns an error, with its HTTP status, unless the request may read topics and groups.
+func (s *Server) authorizeInventory(r *http.Request) (code int, err error) {
+	readers := s.cluster.Inventory.Readers()
+	if readers == inventory.Anyone {
+		return 0, nil
+	}
+
+	why := "ACLs may hide topics and groups"
+	if readers == inventory.Operators {
+		why = "the cluster may not be open to every client"
+	}
+
+	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
+	code, err = s.authorizeChange(r, isLocal(host))
+
+	// Loopback and admin.insecure allow changes without credentials. They do not override ACLs.
+	if s.cfg.Token == "" && !s.cfg.Certificates && (err != nil || readers != inventory.Operators) {
+		return http.StatusForbidden, fmt.Errorf("%s, so %w", why, errNoCredentials)
+	}
+	if err != nil {
+		return code, fmt.Errorf("%s, so %w", why, err)
+	}
+	return 0, nil
+}
+
+// selection picks a response from a snapshot.
+type selection func(*inventory.Snapshot, url.Values) (any, error)
+
+func selectTopics(snapshot *inventory.Snapshot, q url.Values) (any, error) {
+	if q.Has("topic") {
+		return snapshot.Topic(q.Get("topic"))
+	}
+	return snapshot.Topics(), nil
+}
+
+func selectGroups(snapshot *inventory.Snapshot, q url.Values) (any, error) {
+	if q.Has("group") { // a group's name can be empty
+		return snapshot.Group(q.Get("group"))
+	}
+	return snapshot.Groups(), nil
+}
+
+func (s *Server) serveInventory(pick selection) http.HandlerFunc {
+	writers := make(chan struct{}, inventoryWriters)
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		if s.refusesInventory(w, r) {
+			return
+		}
+
+		q, err := url.ParseQuery(r.URL.RawQuery)
+		if err != nil {
+			writeError(w, http.StatusBadRequest, fmt.Errorf("the name must be URL-encoded: %w", err))
+			return
+		}
+
+		select {
+		case writers <- struct{}{}:
+			defer func() { <-writers }()
+		case <-r.Context().Done():
+			return
+		}
+
+		result, err := s.readInventory(r.Context(), pick, q)
+		if s.refusesInventory(w, r) { // the catalog may have caught up with an authorizer meanwhile
+			return
+		}
+
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(askTimeout)) // fails only in tests
+		switch {
+		case errors.Is(err, inventory.ErrNotFound):
+			writeError(w, http.StatusNotFound, err)
+		case err != nil:
+			writeError(w, http.StatusServiceUnavailable, err)
+		default:
+			writeJSON(w, http.StatusOK, result)
+		}
+	}
+}
+
+func (s *Server) refusesInventory(w http.ResponseWriter, r *http.Request) bool {
+	code, err := s.authorizeInventory(r)
+	if err != nil {
+		s.writeRefusal(w, code, err)
+	}
+	return err != nil
+}
+
+// readInventory says that a name does not exist only by a snapshot that is younger than the request.
+func (s *Server) readInventory(ctx context.Context, pick selection, q url.Values) (any, error) {
+	asked := time.Now()
+	for {
+		snapshot, err := s.cluster.Inventory.Snapshot(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		result, err := pick(snapshot, q)
+		if !errors.Is(err, inventory.ErrNotFound) || !snapshot.TakenBefore(asked) {
+			return result, err
+		}
+		if !watch.Pause(ctx, inventory.MaxAge) {
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// Topics lists the cluster's topics.
+func (c *Client) Topics(ctx context.Context, addr string) (inventory.TopicList, error) {
+	return askInventory[inventory.TopicList](ctx, c, addr, topicsPath, nil)
+}
+
+// Topic describes one topic.
+func (c *Client) Topic(ctx context.Context, addr, name string) (inventory.TopicDetail, error) {
+	return askInventory[inventory.TopicDetail](ctx, c, addr, topicsPath, url.Values{"topic": {name}})
+}
+
+// Groups lists the cluster's consumer, share and streams groups.
+func (c *Client) Groups(ctx context.Context, addr string) (inventory.GroupList, error) {
+	return askInventory[inventory.GroupList](ctx, c, addr, groupsPath, nil)
+}
+
+// Group describes one group.
+func (c *Client) Group(ctx context.Context, addr, name string) (inventory.GroupDetail, error) {
+	return askInventory[inventory.GroupDetail](ctx, c, addr, groupsPath, url.Values{"group": {name}})
+}
+
+func askInventory[T any](ctx context.Context, c *Client, addr, path string, q url.Values) (result T, err error) {
+	_, err = c.askFor(ctx, &result, addr, "for "+path, path, q)
+	if errors.Is(err, errNoRoute) {
+		return result, fmt.Errorf("%s cannot list topics and groups: name a node of release 1.1.0 or later with --admin", addr)
+	}
+	return result, err
+}
+
+// needsToken reports whether a node may ask for the token. Other requests do not carry it.
+func needsToken(method, path string) bool {
+	return method != http.MethodGet || path == topicsPath || path == groupsPath
+}

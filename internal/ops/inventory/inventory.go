@@ -1,0 +1,77 @@
+// Package inventory lists topics and groups for operators: lockstep topics, lockstep groups and the status page.
+//
+// Names, members and committed offsets come from the local catalog. Log ends and rates come from the leaders, sizes from the
+// brokers, and the groups' states from the coordinator. If one of them does not respond, its part is unknown.
+package inventory
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lockstep/internal/node/parts"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+const (
+	// MaxAge is how long all readers share one Snapshot.
+	MaxAge = 2 * time.Second
+	// sizesMaxAge is the shortest pause between two requests to the broker, however many nodes ask.
+	sizesMaxAge = 5 * time.Second
+)
+
+// Sizes are bytes on a broker's disks, by topic and partition.
+type Sizes = map[string]map[int32]int64
+
+// Config of an Inventory.
+type Config struct {
+	Self  int32
+	Node  *raftnode.Node
+	Parts *parts.Parts
+	// Sizes asks the local broker. It is nil on a witness.
+	Sizes func(context.Context) (Sizes, error)
+	// AnonymousClients is set if the node is known to serve any client that reaches its admin port.
+	AnonymousClients bool
+}
+
+// Inventory takes snapshots on demand. Any goroutine may call Snapshot and Readers.
+type Inventory struct {
+	cfg       Config
+	snapshots *cache[Snapshot]
+	sizes     *cache[brokerSizes]
+	meter     meter
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// New returns the Inventory of a node that is not open yet.
+func New(cfg Config) *Inventory {
+	inv := &Inventory{cfg: cfg, stop: func() {}}
+	inv.snapshots = newCache(MaxAge, func(ctx context.Context) *Snapshot { return newSnapshot(inv.gather(ctx)) })
+	inv.sizes = newCache(sizesMaxAge, inv.askBroker)
+
+	cfg.Node.Handle(transport.MethodInventory, peercall.Handler("a request for the inventory", inv.ownReport))
+	return inv
+}
+
+// Open starts the goroutines.
+func (inv *Inventory) Open() {
+	ctx, cancel := context.WithCancel(context.Background())
+	inv.stop = cancel
+
+	inv.running.Go(func() { inv.snapshots.run(ctx) })
+	inv.running.Go(func() { inv.sizes.run(ctx) })
+	inv.running.Go(func() { inv.meter.run(ctx, inv.cfg.Node) })
+}
+
+// Close returns when the goroutines have ended.
+func (inv *Inventory) Close() {
+	inv.stop()
+	inv.running.Wait()
+}
+
+// Snapshot returns a recent snapshot. If ctx ends first, it returns the error together with the previous snapshot, or with nil.
+func (inv *Inventory) Snapshot(ctx context.Context) (*Snapshot, error) { return inv.snapshots.get(ctx) }
