@@ -54,11 +54,13 @@ func TestMetrics(t *testing.T) {
 	s.take(600)                                 // at 50 a second
 	s.prom.quiet(time.Since(begin) - 6*scraped) // what it has seen of the topic's creation is older
 
+	s.buildInfo()
 	s.certificateNearItsEnd(ca, certs[c.Node(1)])
 	s.aboveQuota()
 	s.outdatedClient()
 	s.fetchSessions()
 	s.droppedRecords()
+	s.stuckDeadLetters()
 	s.repeatedInAMerge()
 	s.transactions()
 	s.wrongClock()
@@ -79,7 +81,7 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, constantMetrics), name) {
 			t.Error(err)
 		}
 	}
@@ -106,6 +108,9 @@ var (
 	scrubMetrics = []string{"lockstep_scrub_overdue"}
 	scrubAlerts  = []string{"LockstepScrubOverdue"}
 )
+
+// These never change. buildInfo reads them.
+var constantMetrics = []string{"lockstep_build_info"}
 
 // logDirs is where a node finds its broker's log directory: by a link that can
 // be taken away.
@@ -135,6 +140,17 @@ func (s *situations) take(n int) {
 	if err := s.w.H.WaitAcks(ctx, watchedPartitions, time.Now(), n); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// buildInfo wants the versions of every node.
+func (s *situations) buildInfo() {
+	harness.WaitFor(s.t, "the nodes' versions", 30*time.Second, func(ctx context.Context) error {
+		builds, err := s.prom.query(ctx, `lockstep_build_info{version!="", goversion=~"go.+"} == 1`)
+		if err == nil && len(builds) != len(s.c.Nodes) {
+			err = fmt.Errorf("they are %v", builds)
+		}
+		return err
+	})
 }
 
 // certificateNearItsEnd gives node 1 a certificate for ten days, and then one for a year.

@@ -131,3 +131,27 @@ func TestAlertsAndDashboard(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacementsOfJMXAlertsExist(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/reference/jmx.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules, err := os.ReadFile("../../deploy/prometheus/lockstep.rules.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	named := regexp.MustCompile(`lockstep_\w+|Lockstep[A-Z]\w+`).FindAllString(string(page), -1)
+	if len(named) < 20 {
+		t.Errorf("the page names only %v", named)
+	}
+
+	metrics := registered(t)
+	for _, name := range named {
+		if !metrics[name] && !strings.Contains(string(rules), "alert: "+name+"\n") {
+			t.Errorf("docs/reference/jmx.md has %s, which does not exist", name)
+		}
+	}
+}

@@ -147,6 +147,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} dropped records that no share consumer had accepted or rejected ({{ $labels.reason }})"
           description: "The node's log names the share group. At the delivery limit, find out why consumers fail. If the records were deleted, add consumers or raise the retention."
+      - alert: LockstepDeadLettersStuck
+        expr: sum by (share_group) (lockstep_share_dead_letters_stuck) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} dead letters of share group {{ $labels.share_group }} cannot be written"
+          description: "At share.partition.max.record.locks a partition delivers no new records to the group. lockstep status names the cause and the next step."
       - alert: LockstepDiskFillsSoon
         expr: lockstep_disk_seconds_left > 0 < 86400
         for: 10m

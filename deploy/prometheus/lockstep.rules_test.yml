@@ -136,3 +136,16 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 4m, exp_samples: [{labels: '{}', value: 0}]}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{alertname="LockstepStateMemoryHigh"}', value: 1}]}
+  - interval: 15s
+    name: the dead letters of one share group are stuck on two nodes, and those of another only briefly
+    input_series:
+      - {series: 'lockstep_share_dead_letters_stuck{instance="a",share_group="workers"}', values: '0x8 2x20 0x12'}
+      - {series: 'lockstep_share_dead_letters_stuck{instance="b",share_group="workers"}', values: '0x8 5x20 0x12'}
+      - {series: 'lockstep_share_dead_letters_stuck{instance="a",share_group="others"}', values: '0x18 1x2 0x20'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 1m, exp_samples: [{labels: '{}', value: 0}]}
+      - expr: 'count by (alertname, share_group) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LockstepDeadLettersStuck",share_group="workers"}', value: 1}
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 10m, exp_samples: [{labels: '{}', value: 0}]}

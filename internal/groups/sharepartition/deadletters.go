@@ -241,10 +241,10 @@ func (w *letterWriter) warn(from deadletter.Source, event string, letters []dead
 	}
 }
 
-// stuckDeadLetters returns a problem for each share group whose letters do not advance, and logs new ones.
-// The Manager's lock is held.
-func (m *Manager) stuckDeadLetters() (problems []string) {
-	waiting := make(map[string]int64)
+// stuckDeadLetters counts the letters that do not advance by the share group's shown name, and returns a problem for each group.
+// It logs new ones. The Manager's lock is held.
+func (m *Manager) stuckDeadLetters() (waiting map[string]int64, problems []string) {
+	waiting = make(map[string]int64)
 	causes := make(map[string]error)
 	for _, k := range slices.SortedFunc(maps.Keys(m.writers), sharestate.Key.Compare) {
 		w := m.writers[k]
@@ -252,24 +252,25 @@ func (m *Manager) stuckDeadLetters() (problems []string) {
 			continue
 		}
 
-		if !w.logged && causes[k.Group] == nil {
-			m.log.Warn("dead letters are stuck", "share-group", hclog.Quote(monitor.ShownGroup(k.Group)), "error", w.err)
+		group := monitor.ShownGroup(k.Group)
+		if !w.logged && causes[group] == nil {
+			m.log.Warn("dead letters are stuck", "share-group", hclog.Quote(group), "error", w.err)
 		}
 		w.logged = true
 
-		causes[k.Group] = w.err
+		causes[group] = w.err
 		w.read(func(_ *fsm.Partition, q *sharestate.SharePartition) {
 			_, n := q.DeadLettersFrom(0)
-			waiting[k.Group] += n
+			waiting[group] += n
 		})
 	}
 
 	for i, group := range slices.Sorted(maps.Keys(waiting)) {
 		if i == maxStuckGroups {
-			return append(problems, fmt.Sprintf("the dead letters of %d more share groups are stuck", len(waiting)-i))
+			return waiting, append(problems, fmt.Sprintf("the dead letters of %d more share groups are stuck", len(waiting)-i))
 		}
 		problems = append(problems, fmt.Sprintf("%d dead letters of share group %q are stuck, and its deliveries stop at %s: %v",
-			waiting[group], monitor.ShownGroup(group), groupconfig.MaxLocks, causes[group]))
+			waiting[group], group, groupconfig.MaxLocks, causes[group]))
 	}
-	return problems
+	return waiting, problems
 }

@@ -67,6 +67,7 @@ func TestDeadLettersThatAreStuckStopDeliveries(t *testing.T) {
 			return strings.Contains(said, `2 dead letters of share group "g" are stuck`) && strings.Contains(said, "no room")
 		}
 		w.Reports(w.Members[1], "the stuck letters", stuck)
+		w.counted("lockstep_share_dead_letters_stuck", 2)
 		if r := w.Members[1].Cluster.Adopter.Leave(w.Ctx(), adopt.LeaveRequest{}); !strings.Contains(r[2].Error, "unwritten dead letters") {
 			t.Errorf("leave reports %+v", r)
 		}
@@ -75,6 +76,7 @@ func TestDeadLettersThatAreStuckStopDeliveries(t *testing.T) {
 		w.hasLetters("")
 		m.gets(1, "4-4#1")
 		w.Reports(w.Members[1], "no stuck letters", func(s status.Cluster) bool { return !stuck(s) })
+		w.counted("lockstep_share_dead_letters_stuck", 0)
 	})
 }
 

@@ -10,6 +10,7 @@ var (
 	descSessions = prometheus.NewDesc("lockstep_share_sessions", "Share sessions on this node.", nil, nil)
 	descLag      = prometheus.NewDesc("lockstep_share_lag", "Offsets that a share group is not done with, in the partitions that this node leads.", []string{"share_group"}, nil)
 	descLocks    = prometheus.NewDesc("lockstep_share_locks", "Records that members of a share group hold on this node.", []string{"share_group"}, nil)
+	descStuck    = prometheus.NewDesc("lockstep_share_dead_letters_stuck", "Dead letters that cannot be written, in the partitions that this node leads.", []string{"share_group"}, nil)
 )
 
 type metrics struct {
@@ -48,7 +49,7 @@ func (m *metrics) noteAcknowledged(acks []proxy.Acknowledgement) {
 
 // Describe implements prometheus.Collector.
 func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descSessions, descLag, descLocks} {
+	for _, d := range []*prometheus.Desc{descSessions, descLag, descLocks, descStuck} {
 		ch <- d
 	}
 	for _, c := range m.metrics.all {
@@ -65,6 +66,9 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	for _, g := range m.report.Get().groups {
 		ch <- prometheus.MustNewConstMetric(descLag, prometheus.GaugeValue, float64(g.Lag), g.Name)
 		ch <- prometheus.MustNewConstMetric(descLocks, prometheus.GaugeValue, float64(g.Locks), g.Name)
+	}
+	for group, letters := range m.report.Get().stuckLetters {
+		ch <- prometheus.MustNewConstMetric(descStuck, prometheus.GaugeValue, float64(letters), group)
 	}
 	for _, c := range m.metrics.all {
 		c.Collect(ch)

@@ -25,6 +25,9 @@ const (
 type report struct {
 	groups   []monitor.ShareGroupReport // sorted
 	problems []string
+
+	// stuckLetters has all of groups, and the deleted share groups whose dead letters are stuck.
+	stuckLetters map[string]int64
 }
 
 // losses are a share-partition's records that no member has acknowledged, and that are never delivered again.
@@ -140,7 +143,15 @@ func (m *Manager) newReport(lag map[string]int64) (r report) {
 			break
 		}
 	}
-	r.problems = append(r.problems, m.stuckDeadLetters()...)
+
+	stuck, problems := m.stuckDeadLetters()
+	r.problems = append(r.problems, problems...)
+
+	r.stuckLetters = make(map[string]int64, len(lag))
+	for name := range lag {
+		r.stuckLetters[name] = 0
+	}
+	maps.Copy(r.stuckLetters, stuck)
 	return r
 }
 

@@ -143,7 +143,7 @@ func (w *world) stands(start, lag int64) {
 
 func (w *world) pass(d time.Duration) { <-time.After(d) }
 
-// counted compares a counter's sum over all nodes and labels.
+// counted compares a metric's sum over all nodes and labels.
 func (w *world) counted(name string, want float64) {
 	w.T.Helper()
 	sum := 0.0
@@ -157,7 +157,7 @@ func (w *world) counted(name string, want float64) {
 		for _, f := range families {
 			for _, one := range f.Metric {
 				if f.GetName() == name {
-					sum += one.GetCounter().GetValue()
+					sum += one.GetCounter().GetValue() + one.GetGauge().GetValue()
 				}
 			}
 		}

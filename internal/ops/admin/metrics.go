@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ var metrics = []struct {
 	name, help string
 	labels     []string
 }{
+	{"build_info", "Always 1. The labels name the release of this node, and the Go that built it.", []string{"version", "goversion"}},
 	{"group_leader", "Node that leads the Raft group, 0 if none.", []string{"group"}},
 	{"raft_term", "Raft term of this node in the Raft group.", []string{"group"}},
 	{"raft_commit_index", "Commit index of this node in the Raft group.", []string{"group"}},
@@ -80,6 +82,7 @@ func newRegistry(c *Cluster, cfg Config) *prometheus.Registry {
 type collector struct {
 	cluster *Cluster
 	self    int32
+	version string
 	descs   map[string]*prometheus.Desc // by name in metrics
 }
 
@@ -90,7 +93,7 @@ func NewCollector(c *Cluster, cfg Config) prometheus.Collector {
 	for _, m := range metrics {
 		descs[m.name] = prometheus.NewDesc("lockstep_"+m.name, m.help, m.labels, nil)
 	}
-	return &collector{cluster: c, self: cfg.Self, descs: descs}
+	return &collector{cluster: c, self: cfg.Self, version: cfg.Version, descs: descs}
 }
 
 // Describe implements prometheus.Collector.
@@ -116,6 +119,8 @@ func (c *collector) emitTo(ch chan<- prometheus.Metric) emit {
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	emit := c.emitTo(ch)
+	emit("build_info", 1, c.version, runtime.Version())
+
 	st := c.cluster.Status()
 	emit("partitions_not_ready", float64(st.NotReady))
 	emit("partitions_under_replicated", float64(st.Safety.UnderReplicated))
@@ -181,7 +186,7 @@ func (c *collector) collectFollowers(emit emit, g *status.Group, id string) {
 	}
 }
 
-// collectRecovery reports on this node's Raft logs, replica copies and scrub (the background verification of broker logs).
+// collectRecovery reports on this node's Raft logs, replica copies and scrub.
 func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	if r == nil {
 		return
