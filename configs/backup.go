@@ -73,7 +73,7 @@ func (c Config) ValidateBackup() error {
 		p.missing("backup.to", "set it to the backup's directory, or to s3://BUCKET/PREFIX")
 	}
 	c.validateBackup(p)
-	return errors.Join(p.errs...)
+	return c.Redact(errors.Join(p.errs...))
 }
 
 func (c Config) validateBackup(p *problems) {

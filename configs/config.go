@@ -117,7 +117,7 @@ type Replication struct {
 	Factor int `yaml:"factor"`
 }
 
-// Recovery configures how a broker's replicas are copied, verified (scrubbed) and rebuilt.
+// Recovery configures how a broker's replicas are copied, scrubbed and rebuilt.
 type Recovery struct {
 	CopyBytesPerSecond  Size          `yaml:"copy_bytes_per_second"`
 	SpoolBytes          Size          `yaml:"spool_bytes"`

@@ -73,6 +73,14 @@ func envName(path string) string {
 // write it. Lists are separated by commas. An empty text sets the default.
 func (l leaf) setText(c *Config, text string) error {
 	text = trimQuotes(text)
+	err := l.parseInto(c, text)
+	if err != nil && maybeSecret(l.path, text) {
+		return errMaybeSecret
+	}
+	return err
+}
+
+func (l leaf) parseInto(c *Config, text string) error {
 	if text == "" {
 		defaults := Default()
 		l.in(c).Set(l.in(&defaults))

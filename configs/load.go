@@ -36,46 +36,67 @@ const maxFileBytes = 1 << 20
 // An error names all mistakes of the first stage that has any. It wraps ErrUnknownKey or
 // ErrInvalid unless the file could not be read.
 func Load(path string, sets []string, environ []string) (Config, error) {
-	c, err := Read(path, sets, environ)
+	e, err := LoadEffective(path, sets, environ)
 	if err != nil {
 		return Config{}, err
 	}
-	if err := errors.Join(c.Validate(), checkTilde(c.DataDir)); err != nil {
-		if path == "" {
-			err = fmt.Errorf("no file is given: name it with --config (configs/ has samples)\n%w", err)
-		}
-		return Config{}, err
+	return e.Config, nil
+}
+
+// LoadEffective is Load with the origin of each value. If only the validation fails, it returns the values too.
+func LoadEffective(path string, sets []string, environ []string) (Effective, error) {
+	c, from, err := readSources(path, sets, environ)
+	e := Effective{Config: c, File: path, origins: from}
+	if err != nil {
+		return e, err
 	}
-	return c, nil
+
+	err = errors.Join(c.Validate(), checkTilde(c.DataDir))
+	if err != nil && path == "" {
+		err = fmt.Errorf("no file is given: name it with --config (configs/ has samples)\n%w", err)
+	}
+	return e, err
 }
 
 // Read is Load without the validation, for commands that need only a few settings.
 func Read(path string, sets []string, environ []string) (Config, error) {
+	c, _, err := readSources(path, sets, environ)
+	return c, err
+}
+
+func readSources(path string, sets []string, environ []string) (Config, origins, error) {
 	var text []byte
 	if path != "" {
 		var err error
 		if text, err = readFile(path); err != nil {
-			return Config{}, err
+			return Config{}, nil, err
 		}
 	}
+
 	// A later source may set the id that an earlier one uses as {id}. So the first pass only
 	// finds the id, and the second reports the mistakes.
 	first := Default()
-	_, _, _ = first.applyYAML(text), first.applyEnviron(environ), first.applySets(sets)
+	_ = first.applyYAML(text, origins{})
+	_ = first.applyEnviron(environ, origins{})
+	_ = first.applySets(sets, origins{})
+
 	c := Default()
 	c.Node.finalID = first.Node.ID
-	if err := c.applyYAML(text); err != nil {
-		return Config{}, fmt.Errorf("read %s: %w", path, err)
+	from := origins{}
+	if err := c.applyYAML(text, from); err != nil {
+		return Config{}, nil, fmt.Errorf("read %s: %w", path, err)
 	}
+
 	inFile := c.DataDir
-	if err := errors.Join(c.applyEnviron(environ), c.applySets(sets)); err != nil {
-		return Config{}, err
+	if err := errors.Join(c.applyEnviron(environ, from), c.applySets(sets, from)); err != nil {
+		return Config{}, nil, err
 	}
+
 	c.Node.finalID = 0
 	if path != "" && c.DataDir == inFile {
 		c.anchorDataDir(path)
 	}
-	return c.Resolve(), nil
+	return from.resolve(c), from, nil
 }
 
 func readFile(path string) ([]byte, error) {
@@ -97,12 +118,12 @@ func readFile(path string) ([]byte, error) {
 // applyYAML sets the settings in text. It does not decode into the struct, so that the same
 // code parses values from the file, the environment and --set, and errors can name the key
 // and the line.
-func (c *Config) applyYAML(text []byte) error {
+func (c *Config) applyYAML(text []byte, from origins) error {
 	doc, err := onlyDocument(decodeText(text))
 	if doc == nil || err != nil {
 		return err
 	}
-	w := fileWalk{config: c, keys: knownKeys(), seen: map[string]int{}}
+	w := fileWalk{config: c, keys: knownKeys(), seen: map[string]int{}, from: from}
 	w.mapping(doc, "")
 	return errors.Join(w.errs...)
 }
@@ -121,7 +142,8 @@ func onlyDocument(text string) (*yaml.Node, error) {
 		case err != nil && syntaxHint(text) != "":
 			return nil, fmt.Errorf("%w: this is not YAML: %s", ErrInvalid, syntaxHint(text))
 		case err != nil:
-			return nil, fmt.Errorf("%w: this is not YAML: %w; fix the line, configs/reference.yaml shows how each key is written", ErrInvalid, err)
+			cause := namedAnchor.ReplaceAllString(err.Error(), "anchor")
+			return nil, fmt.Errorf("%w: this is not YAML: %s; fix the line, configs/reference.yaml shows how each key is written", ErrInvalid, cause)
 		case isNull(doc.Content[0]):
 		case only != nil:
 			return nil, fmt.Errorf("%w: the file continues after its first YAML document: remove one of the two, this one begins on line %d", ErrInvalid, doc.Content[0].Line)
@@ -136,6 +158,7 @@ type fileWalk struct {
 	config *Config
 	keys   *keyTable
 	seen   map[string]int // the line of each path read so far
+	from   origins
 	errs   []error
 }
 
@@ -160,14 +183,19 @@ func (w *fileWalk) pair(key, value *yaml.Node, prefix string) {
 	path := joinPath(prefix, key.Value)
 	l, isLeaf := w.keys.byPath[path]
 	if !isLeaf && !w.keys.sections[path] {
-		w.errs = append(w.errs, fmt.Errorf("%w %s (line %d): did you mean %s?", ErrUnknownKey, path, key.Line, w.keys.nearestPath(path)))
+		w.errs = append(w.errs, fmt.Errorf("%w %s (line %d): did you mean %s?", ErrUnknownKey, shownKey(path), key.Line, w.keys.nearestPath(path)))
 		return
 	}
 	if first, twice := w.seen[path]; twice {
 		w.failf(key, path, "already set on line %d: keep one of the two", first)
 		return
 	}
+
 	w.seen[path] = key.Line
+	if isLeaf && !isNull(value) {
+		w.from[path] = Origin{Source: FromFile, Line: key.Line}
+	}
+
 	switch {
 	case !isLeaf:
 		w.mapping(value, path)
@@ -217,7 +245,7 @@ func (w *fileWalk) peer(n *yaml.Node, path string) (string, bool) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		if key.Value != "id" && key.Value != "address" {
-			w.errs = append(w.errs, fmt.Errorf("%w %s.%s (line %d): did you mean %s?", ErrUnknownKey, path, key.Value, key.Line,
+			w.errs = append(w.errs, fmt.Errorf("%w %s.%s (line %d): did you mean %s?", ErrUnknownKey, path, shownKey(key.Value), key.Line,
 				nearest(key.Value, []string{"id", "address"})))
 			return "", false
 		}
@@ -256,7 +284,7 @@ func (t *keyTable) nearestPath(path string) string {
 // lockstep.
 var notSettings = regexp.MustCompile(`^LOCKSTEP_(CONFIG$|BIN$|IGNORE_LIMITS$|ADMIN_(TOKEN|CA|CERT|KEY)$|TEST_|E2E_|([A-Z0-9_]+_)?(SERVICE_HOST$|SERVICE_PORT(_|$)|PORT$|PORT_[0-9]))`)
 
-func (c *Config) applyEnviron(environ []string) error {
+func (c *Config) applyEnviron(environ []string, from origins) error {
 	keys := knownKeys()
 	var errs []error
 	for _, entry := range environ {
@@ -268,27 +296,29 @@ func (c *Config) applyEnviron(environ []string) error {
 		if err := l.setText(c, value); err != nil {
 			errs = append(errs, fmt.Errorf("%w: %s (environment %s): %w", ErrInvalid, l.path, name, err))
 		}
+		from[l.path] = Origin{Source: FromEnvironment, Variable: name}
 	}
 	return errors.Join(errs...)
 }
 
-func (c *Config) applySets(sets []string) error {
+func (c *Config) applySets(sets []string, from origins) error {
 	keys := knownKeys()
 	var errs []error
 	for _, entry := range sets {
 		path, value, ok := strings.Cut(entry, "=")
 		if !ok {
-			errs = append(errs, fmt.Errorf("%w: --set %q: write key=value, such as --set log.level=debug", ErrInvalid, entry))
+			errs = append(errs, fmt.Errorf("%w: --set %q: write key=value, such as --set log.level=debug", ErrInvalid, shownKey(entry)))
 			continue
 		}
 		l, ok := keys.byPath[path]
 		if !ok {
-			errs = append(errs, fmt.Errorf("%w %s (--set): did you mean %s?", ErrUnknownKey, path, nearest(path, keys.paths)))
+			errs = append(errs, fmt.Errorf("%w %s (--set): did you mean %s?", ErrUnknownKey, shownKey(path), nearest(path, keys.paths)))
 			continue
 		}
 		if err := l.setText(c, value); err != nil {
 			errs = append(errs, fmt.Errorf("%w: %s (--set): %w", ErrInvalid, path, err))
 		}
+		from[path] = Origin{Source: FromFlag}
 	}
 	return errors.Join(errs...)
 }

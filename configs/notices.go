@@ -18,7 +18,7 @@ type Notice struct {
 // Notices returns the settings that are probably mistakes. environ is the same as for Load.
 func (c Config) Notices(environ []string) []Notice {
 	var all []Notice
-	if path, err := filepath.Abs(c.DataDir); err == nil && !filepath.IsAbs(c.DataDir) {
+	if path, err := filepath.Abs(c.DataDir); err == nil && c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
 		all = append(all, Notice{
 			Key: "data_dir", What: fmt.Sprintf("%s is relative, and here it means %s", c.DataDir, path),
 			Why:  "started in another directory, the node finds none of its state and is rejected by its cluster",

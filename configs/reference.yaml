@@ -1,5 +1,6 @@
 # Every setting of a Lockstep node, each with its default, or with an example if
-# it has none. `lockstep serve --config FILE` reads such a file.
+# it has none. `lockstep serve --config FILE` reads such a file, and `lockstep config`
+# prints and checks the result: see docs/operating/configuration.md.
 #
 # A setting's name is its dotted path: raft.heartbeat_timeout. The configuration file
 # sets it. The environment overrides the file (LOCKSTEP_RAFT_HEARTBEAT_TIMEOUT), and
@@ -356,7 +357,7 @@ recovery:
   # too low for that. 0s turns the scrub off.
   scrub_interval: 1h
 
-  # How many bytes a second the scrub (see scrub_interval) may read. Rebuilds
+  # How many bytes a second the scrub may read. Rebuilds
   # and exchanges verify at the rate of copies instead.
   scrub_bytes_per_second: 8MiB
 

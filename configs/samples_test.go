@@ -85,6 +85,9 @@ func TestComposeMatchesNodeFiles(t *testing.T) {
 	}
 }
 
+// examples are the keys without a fixed default. reference.yaml has an example of each, so that it is valid.
+var examples = []string{"node.id", "cluster.id", "data_dir", "listeners", "advertised_listeners", "broker.bootstrap_server", "raft.listen", "raft.advertise", "raft.peers"}
+
 // reference.yaml explains every key and shows its default.
 func TestReferenceIsComplete(t *testing.T) {
 	c, err := Load("reference.yaml", nil, nil)
@@ -93,8 +96,6 @@ func TestReferenceIsComplete(t *testing.T) {
 	}
 	shown := map[string]string{}
 	collectValues(readReference(t).Content[0], "", shown)
-	// Keys without a default have an example, and the whole file is valid.
-	examples := []string{"node.id", "cluster.id", "data_dir", "listeners", "advertised_listeners", "broker.bootstrap_server", "raft.listen", "raft.advertise", "raft.peers"}
 	defaults := Default()
 	for _, l := range knownKeys().byPath {
 		value, ok := shown[l.path]

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,7 +47,12 @@ func describeSetting(t *testing.T, path string, key, value *yaml.Node) (text str
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprintf("- **`%s`** `%s`: %s\n", path, strings.TrimSpace(string(shown)), prose(key.HeadComment))
+
+		label := ""
+		if slices.Contains(examples, path) {
+			label = ", for example"
+		}
+		return fmt.Sprintf("- **`%s`**%s `%s`: %s\n", path, label, strings.TrimSpace(string(shown)), prose(key.HeadComment))
 	}
 	if key.HeadComment != "" {
 		text = fmt.Sprintf("- **`%s`**: %s\n", path, prose(key.HeadComment))

@@ -56,7 +56,7 @@ func (c Config) Validate() error {
 	if sizesOK {
 		c.validateMemory(p)
 	}
-	return errors.Join(p.errs...)
+	return c.Redact(errors.Join(p.errs...))
 }
 
 // problems collects the errors of Validate.

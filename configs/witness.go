@@ -1,6 +1,6 @@
 package configs
 
-// validateRole checks what depends on node.witness. A witness (a voter without a broker) ignores the settings for clients and for
+// validateRole checks what depends on node.witness. A witness ignores the settings for clients and for
 // the broker, so that one file may serve all nodes.
 func (c Config) validateRole(p *problems) {
 	if !c.Node.Witness {

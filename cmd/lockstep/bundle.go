@@ -27,7 +27,10 @@ var bundled = []string{"livez", "readyz", "status", "members", "partitions", "me
 
 // secretLine matches a line of a configuration that may hold a secret. Lockstep's own keys
 // only name files, but the file may contain other keys.
-var secretLine = regexp.MustCompile(`(?i)(password|secret|token|jaas)[^:=]*[:=]`)
+var secretLine = regexp.MustCompile(`(?i)(password|secret|token|jaas|key|credentials)[^:=]*[:=]`)
+
+// secretURL matches a URL with a login or a query.
+var secretURL = regexp.MustCompile(`://.*[@?].*`)
 
 func bundleCommand() *cobra.Command {
 	var f adminFlags
@@ -167,7 +170,7 @@ func (b *bundle) add(name string, raw []byte) error {
 
 // redact removes values that may be secrets.
 func redact(raw []byte) []byte {
-	lines := strings.SplitAfter(string(raw), "\n")
+	lines := strings.SplitAfter(secretURL.ReplaceAllString(string(raw), "://(left out)"), "\n")
 	for i, l := range lines {
 		if at := secretLine.FindStringIndex(l); at != nil {
 			lines[i] = l[:at[1]] + " (left out)\n"

@@ -27,7 +27,8 @@ func TestBundle(t *testing.T) {
 	c.produce(cl, "orders", "planted-payload", 3, 5)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "lockstep.yaml")
-	if err := os.WriteFile(config, []byte("node: {id: 1}\nsasl_password: planted-secret\nadmin:\n  token: planted-secret\n"), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte("node: {id: 1}\nsasl_password: planted-secret\nadmin:\n  token: planted-secret\n"+
+		"backup:\n  to: s3://me:planted@acme\n  key_file: planted\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out := filepath.Join(dir, "bundle.tar.gz")

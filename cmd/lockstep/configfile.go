@@ -41,19 +41,30 @@ func configFile(cmd *cobra.Command) (file string, asked bool) {
 	return installedConfig, false
 }
 
-// loadConfig returns a node's validated configuration. It falls back to this machine's file only if --config, --set and the
-// environment give no valid one, because that file may be for another node.
+// loadConfig returns a node's validated configuration.
 func loadConfig(cmd *cobra.Command, sets []string) (configs.Config, error) {
-	cfg, err := configs.Load(textFlag(cmd, "config"), sets, os.Environ())
-	if file, _ := configFile(cmd); err != nil && file != textFlag(cmd, "config") {
-		if cfg, err = configs.Load(file, sets, os.Environ()); err != nil {
+	effective, err := loadEffective(cmd, sets)
+	if err != nil {
+		return configs.Config{}, err
+	}
+	return effective.Config, nil
+}
+
+// loadEffective falls back to this machine's file only if --config, --set and the environment give no valid configuration,
+// because that file may be for another node.
+func loadEffective(cmd *cobra.Command, sets []string) (configs.Effective, error) {
+	effective, err := configs.LoadEffective(textFlag(cmd, "config"), sets, os.Environ())
+	if file, _ := configFile(cmd); err != nil && file != effective.File {
+		effective, err = configs.LoadEffective(file, sets, os.Environ())
+		if err != nil {
 			err = fmt.Errorf("%s, as --config names no other file: %w", file, err)
 		}
 	}
+
 	if err != nil {
-		return cfg, fmt.Errorf("configuration: %w", err)
+		return effective, fmt.Errorf("configuration: %w", err)
 	}
-	return cfg, nil
+	return effective, nil
 }
 
 // ownConfig returns the settings of this machine's node, unchecked. node.id is 0 if there is none.

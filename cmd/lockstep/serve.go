@@ -29,7 +29,7 @@ func serveCommand() *cobra.Command {
 leaderships and stops. The package's systemd unit runs this command.
 
 A key of the configuration comes from --set, from the environment or from the file, in this
-order. lockstep init writes the file, and lockstep doctor checks it.`,
+order. lockstep init writes the file, and lockstep config prints and checks the result.`,
 		Example: `  lockstep serve --config /etc/lockstep/lockstep.yaml --set log.level=debug`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -39,7 +39,7 @@ order. lockstep init writes the file, and lockstep doctor checks it.`,
 			}
 			queue := queueFor(cfg.Log, cmd.ErrOrStderr())
 			cmd.SetErr(queue) // main writes the last error there, and closes it
-			return failed(serve(cfg, queue))
+			return failed(cfg.Redact(serve(cfg, queue)))
 		},
 	}
 	configFlag(cmd, ownFileUsage)

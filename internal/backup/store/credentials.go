@@ -72,6 +72,16 @@ func credentialsOf(get func(string) string) aws.Credentials {
 		CanExpire: true, Expires: time.Now().Add(credentialsTTL)}
 }
 
+// CheckCredentialsFile reads backup.s3.credentials_file, if the store uses it. It contacts nothing.
+func CheckCredentialsFile(cfg configs.Backup) error {
+	if !strings.HasPrefix(cfg.To, configs.S3Scheme) || cfg.S3.CredentialsFile == "" {
+		return nil
+	}
+
+	_, err := readCredentials(cfg.S3.CredentialsFile)
+	return err
+}
+
 // readCredentials parses an AWS credentials file or an env file. Of several profiles it takes the default.
 func readCredentials(file string) (aws.Credentials, error) {
 	text, err := os.ReadFile(file)

@@ -127,16 +127,44 @@ const adviceIdentity = "restore the file. Otherwise " + advice.Replace
 
 // identityFor reads the identity, or makes a new one for an empty data_dir.
 func identityFor(cfg Config) (*identity, error) {
+	id, err := existingIdentity(cfg)
+	switch {
+	case err != nil:
+		return nil, err
+	case id == nil:
+		return newIdentity(cfg)
+	case id.unchecked:
+		return id, id.save(cfg.DataDir)
+	}
+	return id, nil
+}
+
+// existingIdentity returns nil for an empty data_dir, and an error for one that is not this node's.
+func existingIdentity(cfg Config) (*identity, error) {
 	id, err := loadIdentity(cfg.DataDir, cfg.ClusterID, cfg.NodeID, cfg.Groups)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return newIdentity(cfg)
+		if _, err := os.Stat(filepath.Join(cfg.DataDir, raftDir)); err == nil {
+			return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; %s", cfg.DataDir, identityFile, adviceIdentity)
+		}
+		return nil, nil
 	case err == nil && id.Witness != cfg.Self.Witness:
 		return nil, fmt.Errorf("data_dir %s belongs to a node with node.witness: %t, and the role is fixed: correct node.witness. To change the role, run `lockstep members replace %d` if this node is a member, and then move data_dir aside", cfg.DataDir, id.Witness, id.NodeID)
-	case err == nil && id.unchecked:
-		return id, id.save(cfg.DataDir)
 	}
 	return id, err
+}
+
+// CheckDataDir compares data_dir with the settings that cannot change. It writes nothing, and opens no store.
+func CheckDataDir(cfg Config) error {
+	id, err := existingIdentity(cfg)
+	if err != nil || id == nil || !id.Member {
+		return err
+	}
+
+	if _, err := os.Stat(logStorePath(groupDir(cfg.DataDir, 0), cfg.LogStore)); err != nil {
+		return fmt.Errorf("data_dir has no Raft log for raft.log_store %s, which cannot change once the node has data: %w", cfg.LogStore, err)
+	}
+	return nil
 }
 
 func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {
@@ -172,15 +200,11 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 }
 
 func newIdentity(cfg Config) (*identity, error) {
-	dir := cfg.DataDir
-	if _, err := os.Stat(filepath.Join(dir, raftDir)); err == nil {
-		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; %s", dir, identityFile, adviceIdentity)
-	}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	id := &identity{ClusterID: cfg.ClusterID, NodeID: cfg.NodeID, Groups: cfg.Groups, Witness: cfg.Self.Witness,
 		Incarnation: hex.EncodeToString(b[:]), Known: make(map[int32]string), Outdated: make(map[int32]string)}
-	return id, id.save(dir)
+	return id, id.save(cfg.DataDir)
 }
 
 // save writes the identity. After a crash the file has either the old or the new one.

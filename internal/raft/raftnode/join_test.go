@@ -297,7 +297,14 @@ func TestChangedLogStoreRefusesToStart(t *testing.T) {
 		c.waitReady()
 		c.stop(1)
 		cfg := c.config(1)
+		if err := CheckDataDir(cfg); err != nil {
+			t.Fatal(err)
+		}
+
 		cfg.LogStore = StoreBoltDB
+		if err := CheckDataDir(cfg); err == nil || !strings.Contains(err.Error(), "raft.log_store") {
+			t.Fatalf("the check of another log store: %v", err)
+		}
 		if _, err := c.openAs(1, cfg); err == nil || !strings.Contains(err.Error(), "raft.log_store") {
 			t.Fatalf("another log store: %v", err)
 		}

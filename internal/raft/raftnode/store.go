@@ -166,9 +166,16 @@ func (s *stores) openLog(c storeConfig, migrated bool) error {
 	return nil
 }
 
+func logStorePath(dir, kind string) string {
+	if kind == StoreBoltDB {
+		return filepath.Join(dir, "log.db")
+	}
+	return filepath.Join(dir, "wal")
+}
+
 func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
+	path := logStorePath(c.dir, c.kind)
 	if c.kind == StoreBoltDB {
-		path := filepath.Join(c.dir, "log.db")
 		b, err := boltlog.Open(path)
 		if err != nil {
 			return nil, err
@@ -177,7 +184,7 @@ func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 		s.erase, s.parts = b.Erase, b
 		return b, nil
 	}
-	w, err := walstore.Open(walstore.Config{Dir: filepath.Join(c.dir, "wal"), SegmentBytes: c.segmentBytes, SegmentAge: c.segmentAge,
+	w, err := walstore.Open(walstore.Config{Dir: path, SegmentBytes: c.segmentBytes, SegmentAge: c.segmentAge,
 		Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
 	if err != nil {
 		return nil, err
