@@ -3,6 +3,7 @@ package configs
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,13 +13,17 @@ import (
 // No setting holds a secret: passwords, tokens and keys are in files. But operators write a secret in place of its file's
 // name, or into an address. Such values appear neither in Settings nor in an error.
 
-const hidden = "(hidden)"
+const (
+	hidden = "(hidden)"
+	// A value of this length is not in a message by chance.
+	distinctLength = 12
+)
 
 var errMaybeSecret = errors.New("the value cannot be read, and is not shown because it may hold a secret; docs/reference/settings.md shows how to write it")
 
 var (
 	// usualPath leaves out a key in Base64, which may begin with a slash too.
-	usualPath = regexp.MustCompile(`^(\.\.?|~|/[A-Z]?[a-z]+)/|\.(pem|crt|key)$`)
+	usualPath = regexp.MustCompile(`^(\.\.?|~|/[A-Z]?[a-z][a-z0-9_-]*)/|\.(pem|crt|key|token|password)$`)
 	// addressLabel is a peer's id, a listener's name or a URL's scheme.
 	addressLabel = regexp.MustCompile(`^(\d+=|\w+://)`)
 	// The YAML decoder takes a password that begins with * for an alias, and quotes it.
@@ -43,6 +48,11 @@ func isPath(value string) bool {
 		return true
 	}
 
+	// A misspelt name in a directory that exists is a path too.
+	if dir := filepath.Dir(value); dir != "." && dir != "/" {
+		value = dir
+	}
+
 	_, err := os.Lstat(value)
 	return err == nil
 }
@@ -60,7 +70,11 @@ func (c Config) Redact(err error) error {
 	if err == nil {
 		return nil
 	}
+	return &redactedError{cause: err, message: c.Redactor().Replace(err.Error())}
+}
 
+// Redactor removes them from any message.
+func (c Config) Redactor() *strings.Replacer {
 	var pairs [][]string
 	for path, l := range knownKeys().byPath {
 		for _, value := range l.items(&c) {
@@ -74,13 +88,16 @@ func (c Config) Redact(err error) error {
 
 	// One secret may begin with another.
 	slices.SortFunc(pairs, func(a, b []string) int { return len(b[0]) - len(a[0]) })
-	return &redactedError{cause: err, message: strings.NewReplacer(slices.Concat(pairs...)...).Replace(err.Error())}
+	return strings.NewReplacer(slices.Concat(pairs...)...)
 }
 
 // replacements returns each form that a value has in messages, with the text that takes its place.
 func replacements(path, value string) (pairs [][]string) {
-	if !namesFile(path) {
+	switch {
+	case !namesFile(path):
 		return [][]string{{addressLabel.ReplaceAllString(value, ""), hidden}}
+	case len(value) >= distinctLength:
+		return [][]string{{value, hidden}}
 	}
 
 	// A short password may also be a part of an ordinary word.

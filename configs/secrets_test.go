@@ -74,7 +74,7 @@ func TestMistypedSecretsAreHidden(t *testing.T) {
 
 func TestOrdinaryValuesAreShown(t *testing.T) {
 	for path, value := range map[string]string{
-		"admin.token_file":     "/etc/lockstep/misspelt",
+		"admin.token_file":     "/k8s-secrets/misspelt",
 		"scram.key_file":       "reference.yaml",
 		"ssl.cert_file":        "tls/node.pem",
 		"backup.key_file":      NoKey,

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/url"
 	"os"
 	"path"
@@ -169,12 +170,24 @@ func (b *bundle) add(name string, raw []byte) error {
 }
 
 // redact removes values that may be secrets.
-func redact(raw []byte) []byte {
-	lines := strings.SplitAfter(secretURL.ReplaceAllString(string(raw), "://(left out)"), "\n")
-	for i, l := range lines {
-		if at := secretLine.FindStringIndex(l); at != nil {
-			lines[i] = l[:at[1]] + " (left out)\n"
+func redact(raw []byte) (out []byte) {
+	// A value continues on the lines that are indented deeper than its key.
+	keyIndent := math.MaxInt
+	for line := range strings.Lines(secretURL.ReplaceAllString(string(raw), "://(left out)")) {
+		indent := len(line) - len(strings.TrimLeft(line, " \t"))
+		if indent > keyIndent || strings.TrimSpace(line) == "" {
+			out = append(out, '\n')
+			continue
 		}
+
+		keyIndent = math.MaxInt
+		if at := secretLine.FindStringIndex(line); at != nil {
+			line = line[:at[1]] + " (left out)\n"
+			if line[indent] != '#' {
+				keyIndent = indent
+			}
+		}
+		out = append(out, line...)
 	}
-	return []byte(strings.Join(lines, ""))
+	return out
 }

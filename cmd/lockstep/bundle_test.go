@@ -28,7 +28,7 @@ func TestBundle(t *testing.T) {
 	dir := t.TempDir()
 	config := filepath.Join(dir, "lockstep.yaml")
 	if err := os.WriteFile(config, []byte("node: {id: 1}\nsasl_password: planted-secret\nadmin:\n  token: planted-secret\n"+
-		"backup:\n  to: s3://me:planted@acme\n  key_file: planted\n"), 0o600); err != nil {
+		"backup:\n  to: s3://me:planted@acme\n  key_file: |\n    planted\n\n    planted\n  keep: 1h\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out := filepath.Join(dir, "bundle.tar.gz")
@@ -42,7 +42,7 @@ func TestBundle(t *testing.T) {
 		{"node-1/status.txt", `"healthy"`}, {"node-2/members.txt", `"votes"`}, {"node-3/partitions.txt", "orders"},
 		{"node-2/metrics.txt", "lockstep_raft_term"}, {"node-3/goroutines.txt", "goroutine profile"}, {"node-1/livez.txt", "[+]process ok"},
 		{"node-1/log.txt", "leader changed"}, {"node-2/log.txt", "serving"}, {"node-1/log.txt", "why="},
-		{"config.yaml", "sasl_password: (left out)"}, {"config.yaml", "node: {id: 1}"}, {"lockstep.txt", version},
+		{"config.yaml", "sasl_password: (left out)"}, {"config.yaml", "node: {id: 1}"}, {"config.yaml", "keep: 1h"}, {"lockstep.txt", version},
 	} {
 		if !strings.Contains(files["lockstep-bundle/"+want.file], want.part) {
 			t.Errorf("%s does not have %q: %.200s", want.file, want.part, files["lockstep-bundle/"+want.file])

@@ -85,3 +85,18 @@ func ownConfig(cmd *cobra.Command) (configs.Config, error) {
 	}
 	return configs.Default(), nil
 }
+
+// redactError hides misplaced secrets in any command's error. Most commands open files that the configuration names.
+func redactError(cmd *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+
+	file, _ := configFile(cmd)
+	sets, _ := cmd.Flags().GetStringArray("set") // not every command has it
+	cfg, unread := configs.Read(file, sets, os.Environ())
+	if unread != nil {
+		cfg, _ = configs.Read("", sets, os.Environ())
+	}
+	return cfg.Redact(err)
+}

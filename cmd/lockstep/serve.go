@@ -39,7 +39,7 @@ order. lockstep init writes the file, and lockstep config prints and checks the 
 			}
 			queue := queueFor(cfg.Log, cmd.ErrOrStderr())
 			cmd.SetErr(queue) // main writes the last error there, and closes it
-			return failed(cfg.Redact(serve(cfg, queue)))
+			return failed(serve(cfg, queue))
 		},
 	}
 	configFlag(cmd, ownFileUsage)
