@@ -46,7 +46,7 @@ machine they are seldom needed: the defaults come from its configuration.`,
 	}
 	connectToAny(root, new([]string)) // for its help, and so that it knows which flags take a value
 	addGroup(root, "Set up and run", initCommand(), serveCommand(), authorizerCommand(), demoCommand())
-	addGroup(root, "Inspect", statusCommand(), topicsCommand(), groupsCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
+	addGroup(root, "Inspect", statusCommand(), topicsCommand(), groupsCommand(), configCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
 	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
 	addGroup(root, "Bring data in and out", adoptCommand(), backupCommand(), restoreCommand(), leaveCommand())
 	addGroup(root, "Repair (these can lose records)", rebuildCommand(), savedCommand(), acceptLossCommand(), recoverCommand())
@@ -81,7 +81,7 @@ func execute(root *cobra.Command) (*cobra.Command, error) {
 
 func main() {
 	cmd, err := execute(rootCommand())
-	code := reportEnd(cmd, err)
+	code := reportEnd(cmd, redactError(cmd, err))
 	if queue, ok := cmd.ErrOrStderr().(*logqueue.Queue); ok {
 		queue.Close()
 	}
