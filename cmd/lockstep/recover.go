@@ -29,16 +29,17 @@ Use it only if the disks of most nodes are lost. If a majority can still be star
 it instead. The command first asks the other nodes, and refuses while a majority responds.
 
 Risk: acknowledged records that had not reached this node are lost. So choose the node with
-the longest log. This command and each node's log at its start print the last index and
-term. Entries of this node that were never acknowledged become part of the log.
+the longest logs: its metric lockstep_raft_last_index has the end of each.
+Entries of this node that were never acknowledged become part of the log.
 
 Effect: in every Raft group this node becomes the only member, and the cluster gets a new
 recovery number. Everything that is written later carries this number and cannot be confused
-with the old cluster. If other nodes come back, they are refused and stop. Empty their
-data_dir and their brokers, and add them with lockstep members add. A majority that is still
+with the old cluster. If other nodes come back, they are refused and stop. Keep their
+data, which may have the lost records, and add them again with new disks. A majority that is still
 running does not stop: it refuses this node, and there are two clusters.
 
-The node must be stopped. Start it afterwards with the same configuration.`,
+The node must be stopped. Start it afterwards with the same configuration.
+docs/operating/lost-majority.md has all steps.`,
 		Example: `  lockstep recover --accept-data-loss`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,6 +65,13 @@ The node must be stopped. Start it afterwards with the same configuration.`,
 
 func recoverNode(cfg configs.Config, output string, w io.Writer) error {
 	r, err := node.Recover(cfg, version, newLogger(cfg.Log, os.Stderr))
+
+	// Also after a refusal, because opening the logs may have made files.
+	if os.Geteuid() == 0 {
+		if ownerErr := returnToOwner(cfg.DataDir); ownerErr != nil && err == nil {
+			err = fmt.Errorf("the node is recovered; give all files in %s to its user before you start it: %w", cfg.DataDir, ownerErr)
+		}
+	}
 	if err != nil {
 		return err
 	}
