@@ -26,6 +26,9 @@ first step of lockstep exchange. The node may create files in the new broker's l
 With --broker-config it adds the broker's lines to that file instead, and keeps a copy whose name
 ends with .before-lockstep. If that broker's storage is empty, it is formatted.
 
+With --join the node never starts a cluster (raft.join). Pass it when a machine or a data_dir is
+replaced: docs/operating/lost-machine.md has the steps.
+
 It replaces the package's empty configuration. If any other file exists and differs, it changes
 nothing.
 
@@ -78,10 +81,12 @@ func initInstallCommand() *cobra.Command {
 	newBrokerFlags(cmd, &o.NewBroker)
 	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
+	cmd.Flags().BoolVar(&o.Join, "join", false, "the node takes the place of a lost one, and never starts a cluster")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
 	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
 	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "install although the node's name does not lead to an address of this machine, as behind NAT")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "force")
+	cmd.MarkFlagsMutuallyExclusive("certificates", "join")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "kafka")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
 	return cmd
@@ -89,7 +94,7 @@ func initInstallCommand() *cobra.Command {
 
 func installProgram(cmd *cobra.Command, o setup.InstallOptions) error {
 	config, _ := configFile(cmd)
-	if config == "" || slices.ContainsFunc([]string{"kafka", "broker-config", "certificates", "force", "group", "unit", "log-dir", "user"}, cmd.Flags().Changed) {
+	if config == "" || slices.ContainsFunc([]string{"kafka", "broker-config", "certificates", "force", "join", "group", "unit", "log-dir", "user"}, cmd.Flags().Changed) {
 		return errors.New("name the node's folder, such as lockstep-cluster/node-1")
 	}
 	if os.Geteuid() != 0 {

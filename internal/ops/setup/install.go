@@ -31,6 +31,8 @@ type InstallOptions struct {
 	Group int
 	// Force replaces files that differ. Certificates installs only the files that Renew writes.
 	Force, Certificates bool
+	// Join sets raft.join, for a node that takes the place of a lost one.
+	Join bool
 	// Machine is used to verify that the folder is meant for this machine. Nil skips the check.
 	Machine *whereis.Machine
 	// Program is the path of the lockstep binary for containers. If it is empty, Docker is not used.
@@ -50,6 +52,7 @@ type installer struct {
 	brokerFile string   // of a new broker
 	storage    []string // directories to chown to owner
 	owner      account
+	newDisk    bool // the broker was installed earlier, and its storage is formatted again
 }
 
 // Install copies a node's folder into place, all or nothing, and returns what it did and the next steps. It starts nothing, and
@@ -74,10 +77,17 @@ func Install(o InstallOptions) (string, error) {
 	if err := in.keepSegments(files); err != nil {
 		return "", err
 	}
+	if err := in.keepJoin(files); err != nil {
+		return "", err
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := in.place(name, files[name]); err != nil {
 			return "", err
 		}
+	}
+	if err := in.planJoin(); err != nil {
+		return "", err
 	}
 	if err := in.planBroker(); err != nil {
 		return "", err
@@ -114,7 +124,7 @@ func (in *installer) planBroker() error {
 
 // inService reports whether the node takes over a broker that clients use.
 func (in *installer) inService() bool {
-	return slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) && in.cfg.Topics.Adopt == configs.AdoptAll
+	return !in.cfg.Raft.Join && slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) && in.cfg.Topics.Adopt == configs.AdoptAll
 }
 
 // hasRun reports whether the node has been started here, so that it has a broker already.

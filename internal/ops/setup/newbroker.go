@@ -120,6 +120,8 @@ func (in *installer) planNewBroker() error {
 	}
 	switch used := s.used(); {
 	case used == "":
+		in.newDisk = slices.Equal(own, s.dirs) && exists(in.unitFile())
+
 		// Before the storage, so that a rerun after a crash comes here again.
 		if err := in.allowSegments(); err != nil {
 			return err
@@ -151,13 +153,17 @@ func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker beside that one; --force replaces it, and keeps a copy", file)
 }
 
+func (in *installer) unitFile() string {
+	return filepath.Join(in.root(), "etc/systemd/system", in.NewBroker.Unit+".service")
+}
+
 // placeUnit plans the broker's systemd unit, unless it exists.
 func (in *installer) placeUnit(file string) error {
 	b, name := in.NewBroker, in.NewBroker.User
 	if name == "" {
 		name = strconv.Itoa(os.Geteuid())
 	}
-	path := filepath.Join(in.root(), "etc/systemd/system", b.Unit+".service")
+	path := in.unitFile()
 	text := fmt.Appendf(nil, unitText, b.Unit, name, b.Kafka, file, b.LogDir)
 	for _, dir := range []string{"etc", "usr/lib", "lib"} {
 		at := filepath.Join(in.root(), dir, "systemd/system", b.Unit+".service")

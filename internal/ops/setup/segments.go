@@ -53,23 +53,8 @@ func withSegments(config []byte) (edited []byte, on bool, err error) {
 		return edited, true, nil
 	}
 
-	var file yaml.Node
-	if err := yaml.Unmarshal(config, &file); err != nil {
-		return nil, false, err
-	}
-	if len(file.Content) == 0 {
-		return nil, false, errors.New("it has no settings")
-	}
-
-	d := document{root: *file.Content[0]}
-	d.set(segmentsKey, true).HeadComment = segmentsComment
-	file.Content[0] = &d.root
-
-	var out bytes.Buffer
-	encoder := yaml.NewEncoder(&out)
-	encoder.SetIndent(2)
-	err = errors.Join(encoder.Encode(&file), encoder.Close())
-	return out.Bytes(), true, err
+	edited, err = turnedOn(config, segmentsKey, segmentsComment)
+	return edited, true, err
 }
 
 // keepSegments adds segmentsKey to the folder's configuration if the installed one has it turned on. A folder cannot know whose
@@ -85,7 +70,11 @@ func (in *installer) keepSegments(files tree) error {
 
 // allowSegments plans that the node may write segment files into the log directory of its new broker.
 func (in *installer) allowSegments() error {
-	on, err := in.turnSegmentsOn()
+	var on bool
+	err := in.editConfig(func(config []byte) (edited []byte, err error) {
+		edited, on, err = withSegments(config)
+		return edited, err
+	})
 	if err != nil {
 		return fmt.Errorf("nothing is changed: set %s in %s: %w", segmentsKey, filepath.Join(in.dir, configFile), err)
 	}
@@ -98,32 +87,6 @@ func (in *installer) allowSegments() error {
 	}
 	in.notes = append(in.notes, fmt.Sprintf("The node will create files in %s, to fill new replicas faster. %s: false turns that off.", in.NewBroker.LogDir, segmentsKey))
 	return nil
-}
-
-// turnSegmentsOn edits the configuration that is planned, or else the installed one.
-func (in *installer) turnSegmentsOn() (on bool, err error) {
-	path := filepath.Join(in.dir, configFile)
-	if target, err := filepath.EvalSymlinks(path); err == nil { // else it is still to be made
-		path = target
-	}
-
-	if i := slices.IndexFunc(in.changes, func(c change) bool { return c.path == path }); i >= 0 {
-		in.changes[i].data, on, err = withSegments(in.changes[i].data)
-		return on, err
-	}
-
-	old, err := os.ReadFile(path)
-	if err != nil {
-		return false, err
-	}
-	edited, on, err := withSegments(old)
-	if err != nil {
-		return false, err
-	}
-
-	replace, err := replacing(path, edited)
-	in.changes = append(in.changes, replace...)
-	return on, err
 }
 
 // dropIn is the addition to the node's unit, under which all else but data_dir is read-only.

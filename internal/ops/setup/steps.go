@@ -210,6 +210,8 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.start(p, n)
 	w.head("Then, on a machine of the cluster:")
 	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
+	w.command("%s status --wait 24h", p.sudo()+p.program(p.Nodes[0]))
+
 	if len(p.Nodes) == 2 {
 		notes = append(notes, fmt.Sprintf("Add this node to raft.peers of node %d. If that one loses its data_dir, it finds the cluster only there.", p.Nodes[0].ID))
 	}
@@ -250,7 +252,7 @@ func (in *installer) steps() string {
 		w.line("The node uses the certificates for new connections.")
 	case in.Folder == "" || IsForCompose(in.Folder):
 		w.line("Nothing is started or restarted yet.")
-	case in.brokerFile != "" && (in.inService() || in.hasRun()):
+	case in.brokerFile != "" && !in.newDisk && (in.inService() || in.hasRun()):
 		w.head("Nothing is stopped or started yet. Next, with the name of the old broker's unit:")
 		w.swapBroker(program, "kafka", in.NewBroker.Unit)
 	case in.brokerFile != "":

@@ -7,7 +7,7 @@ import "fmt"
 
 // Replace is for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all its
 // records.
-const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node. " +
+const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node, as in docs/operating/lost-machine.md. " +
 	"If there is none, or it refuses, see docs/operating/broker-backup.md#if-no-other-broker-has-everything"
 
 // ReplaceWitness is for a witness whose data_dir is unusable. Its Raft log may have entries that a broker lacks.
