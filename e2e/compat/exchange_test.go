@@ -77,7 +77,7 @@ func newExchangeRun(t *testing.T, version, settings string) *exchangeRun {
 		return nil
 	}
 	r := &exchangeRun{moveRun: &moveRun{t: t, dir: harness.RunDir(t), seeds: []string{firstBroker}}, guide: guide, forward: page[:len(page)-1], back: page[len(page)-1:]}
-	r.hosts = newHosts(t, r.dir)
+	r.hosts = newHosts(t, r.dir, 3)
 	r.first = r.hosts[hostName(1)]
 	r.first.installWithZooKeeper(dist, zooKeeperSettings+settings)
 	r.await("the first broker", func(ctx context.Context) error { // it has started before its controller tells it of itself

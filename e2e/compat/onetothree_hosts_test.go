@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -51,6 +52,7 @@ func hostName(id int) string { return "kafka-" + strconv.Itoa(id) }
 type host struct {
 	t         *testing.T
 	name, dir string
+	machine   *harness.Machine
 	addr      string
 	pid       int                         // of the process that keeps the namespaces
 	units     map[string]*harness.Process // what systemctl has started
@@ -58,12 +60,12 @@ type host struct {
 	stopped   []time.Time                 // when the broker was told to stop
 }
 
-// newHosts makes three machines, and lets the test resolve their names. It needs inOwnNetwork.
-func newHosts(t *testing.T, dir string) map[string]*host {
-	machines := newMachines(t, 3)
+// newHosts makes n machines, and lets the test resolve their names. It needs inOwnNetwork.
+func newHosts(t *testing.T, dir string, n int) map[string]*host {
+	machines := newMachines(t, n)
 	own, _ := os.Hostname() // Java looks it up
 	names := "127.0.0.1 localhost " + own + "\n"
-	for id := 1; id <= 3; id++ {
+	for id := 1; id <= n; id++ {
 		names += fmt.Sprintf("%s %s.example %[2]s\n", machines[id].Host, hostName(id))
 	}
 	check(t, os.WriteFile(filepath.Join(dir, "hosts"), []byte(names), 0o644))
@@ -73,9 +75,10 @@ func newHosts(t *testing.T, dir string) map[string]*host {
 	check(t, os.CopyFS(filepath.Join(dir, "standins"), os.DirFS("compat/standins")))
 	packKafka(t, dir)
 	hosts := map[string]*host{}
-	for id := 1; id <= 3; id++ {
+	for id := 1; id <= n; id++ {
 		h := &host{t: t, name: hostName(id), dir: filepath.Join(dir, hostName(id)), addr: machines[id].Host, units: map[string]*harness.Process{}}
-		h.boot(machines[id])
+		h.machine = machines[id]
+		h.boot()
 		hosts[h.name] = h
 	}
 	return hosts
@@ -88,10 +91,10 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func (h *host) boot(m *harness.Machine) {
+func (h *host) boot() {
 	check(h.t, os.MkdirAll(filepath.Join(h.dir, "home"), 0o755))
 	said := harness.NewLines()
-	cmd := m.Command("unshare", "--mount", "--propagation", "private", "--uts", "sh", "-ec", ownFiles, "sh", h.dir, h.name, filepath.Dir(harness.Kafka(h.t).Libs))
+	cmd := h.machine.Command("unshare", "--mount", "--propagation", "private", "--uts", "sh", "-ec", ownFiles, "sh", h.dir, h.name, filepath.Dir(harness.Kafka(h.t).Libs))
 	cmd.Stdout, cmd.Stderr = said, said
 	p, err := harness.StartProcess(h.name, cmd)
 	check(h.t, err)
@@ -135,37 +138,71 @@ func (h *host) installKafka() {
 	}
 }
 
-// run gives a line to a shell on the machine, and plays systemd for it.
+// run is shell for a line that must succeed.
 func (h *host) run(line string) {
 	h.t.Helper()
-	orders, ordered, err := os.Pipe()
-	check(h.t, err)
-	defer orders.Close()
-	answers, answer, err := os.Pipe()
-	check(h.t, err)
-	defer answer.Close()
-	said, began := harness.NewLines(), time.Now()
-	cmd := h.command("bash", "-ec", line)
-	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = said, said, []*os.File{ordered, answers}
-	p, err := harness.StartProcess("shell of "+h.name, cmd)
-	check(h.t, errors.Join(err, ordered.Close(), answers.Close()))
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Duration(harness.EnvInt(h.t, "MOVE_MINUTES", 10))*time.Minute)
 	defer cancel()
-	ended := make(chan error, 1)
-	go func() { ended <- p.Wait(ctx) }()
-	for lines := bufio.NewScanner(orders); lines.Scan(); {
-		result := "ok"
-		if err := h.systemctl(ctx, lines.Text()); err != nil {
-			result = strings.ReplaceAll(err.Error(), "\n", " | ")
-		}
-		_, _ = fmt.Fprintln(answer, result) // a shell that is gone has failed
-	}
-	err = <-ended
+
+	said := harness.NewLines()
+	began := time.Now()
+	err := h.shell(ctx, line, said)
 	h.t.Logf("%s %s$ %s    (%s)\n%s", began.Format(time.TimeOnly), h.name, line, time.Since(began).Round(100*time.Millisecond), said.Text())
 	if err != nil {
 		h.t.Fatalf("on %s: %s: %v", h.name, line, err)
 	}
 }
+
+// shell gives a line to a shell on the machine, and plays systemd for it.
+func (h *host) shell(ctx context.Context, line string, out io.Writer) error {
+	orders, ordered, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer orders.Close()
+
+	answers, answer, err := os.Pipe()
+	if err != nil {
+		return errors.Join(err, ordered.Close())
+	}
+	defer answer.Close()
+
+	cmd := h.command("bash", "-ec", line)
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.ExtraFiles = []*os.File{ordered, answers}
+	p, err := harness.StartProcess("shell of "+h.name, cmd)
+	if err := errors.Join(err, ordered.Close(), answers.Close()); err != nil {
+		return err
+	}
+
+	ended := make(chan error, 1)
+	go func() {
+		ended <- p.Wait(ctx)
+		orders.Close() // a job in the background may still have the other end
+	}()
+	for lines := bufio.NewScanner(orders); lines.Scan(); {
+		fmt.Fprintln(answer, h.answer(ctx, lines.Text()))
+	}
+	return <-ended
+}
+
+// answer is the line that the stand-in for systemctl reads.
+func (h *host) answer(ctx context.Context, order string) string {
+	if unit, asked := strings.CutPrefix(order, "is-active "); asked {
+		if h.runs(unit) {
+			return "active"
+		}
+		return "inactive"
+	}
+
+	if err := h.systemctl(ctx, order); err != nil {
+		return strings.ReplaceAll(err.Error(), "\n", " | ")
+	}
+	return "ok"
+}
+
+func (h *host) runs(unit string) bool { return h.units[unit] != nil && !h.units[unit].Exited() }
 
 var unitOrder = regexp.MustCompile(`^(start|enable --now|restart|stop|disable --now)((?: zookeeper| kafka| lockstep-kafka| lockstep)+)$`)
 
@@ -188,7 +225,7 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 		}
 	}
 	for _, unit := range all {
-		if h.units[unit] == nil && slices.Contains(named, unit) && !stops {
+		if !h.runs(unit) && slices.Contains(named, unit) && !stops {
 			if err := h.start(ctx, unit); err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ func TestFromOneToThree(t *testing.T) {
 		return
 	}
 	m := &moveRun{t: t, dir: harness.RunDir(t), seeds: []string{firstBroker}}
-	hosts := newHosts(t, m.dir)
+	hosts := newHosts(t, m.dir, 3)
 	first := hosts[hostName(1)]
 	first.installKafka()
 	first.run("systemctl start kafka")

@@ -14,6 +14,13 @@ import (
 	"lockstep/e2e/harness"
 )
 
+var kafkaScripts = map[string]string{
+	"kafka-server-start.sh": "kafka.Kafka",
+	"kafka-storage.sh":      "kafka.tools.StorageTool",
+	"kafka-topics.sh":       "org.apache.kafka.tools.TopicCommand",
+	"kafka-configs.sh":      "kafka.admin.ConfigCommand",
+}
+
 // packKafka prepares what the stand-in for curl packs. The machines have the jars in /opt/jars, where
 // the broker's user can read them.
 func packKafka(t *testing.T, dir string) {
@@ -24,11 +31,11 @@ func packKafka(t *testing.T, dir string) {
 	logging, err := os.ReadFile(dist.Conf)
 	check(t, err)
 	flags := strings.NewReplacer(filepath.Dir(dist.Libs), "/opt/jars", dist.Conf, "$home/log4j2.properties").
-		Replace(`"` + strings.Join(dist.JVMFlags(512, "$LOG_DIR/server.log"), `" "`) + `"`)
+		Replace(`"` + strings.Join(dist.JVMFlags(512, "${LOG_DIR:-/var/log}/server.log"), `" "`) + `"`)
 	check(t, os.MkdirAll(filepath.Join(home, "bin"), 0o755))
 	check(t, os.WriteFile(filepath.Join(home, "log4j2.properties"), logging, 0o644))
 	check(t, os.Symlink("/opt/jars/"+filepath.Base(dist.Libs), filepath.Join(home, "libs")))
-	for name, class := range map[string]string{"kafka-server-start.sh": "kafka.Kafka", "kafka-storage.sh": "kafka.tools.StorageTool"} {
+	for name, class := range kafkaScripts {
 		script := fmt.Sprintf("#!/bin/sh\nhome=$(dirname \"$0\")/..\nexec %s %s %s \"$@\"\n", java, flags, class)
 		check(t, os.WriteFile(filepath.Join(home, "bin", name), []byte(script), 0o755))
 	}

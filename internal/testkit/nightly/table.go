@@ -99,6 +99,7 @@ func (t *tree) shippedSteps() []step {
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 		{"macos", 4 * minute, "", "make macos-check"},
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+		{"runbooks", 3 * minute, "root " + kafka, "make runbooks"},
 		{"segmentfiles/releases", 6 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestReleases")},
 		{"segmentfiles/zookeeper", 2 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestZooKeeperGetsNoFiles")},
 		{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
@@ -169,7 +170,7 @@ var both = []string{"embedded", "kafka"}
 var ownSteps = []string{
 	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
-	"TestAnsibleComesToRest",
+	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 

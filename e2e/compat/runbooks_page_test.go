@@ -1,0 +1,79 @@
+//go:build e2e
+
+package compat
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node"}
+
+// shownCommand is a command of a runbook on one machine, with the lines that the page shows below it.
+type shownCommand struct {
+	heading, machine, line string
+	prints                 []string
+	ran                    bool
+}
+
+var (
+	consoleBlock = regexp.MustCompile("(?ms)^```console\n(.*?)\n```$")
+	// varying finds times, durations and sizes, which differ from run to run.
+	varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|\b\d+(\.\d+)? (s|min|h|B|[KMGT]iB)\b`)
+)
+
+// readRunbook returns the commands of a page's console blocks. Only the sections on containers may have other commands.
+func readRunbook(t *testing.T, page string) (commands []*shownCommand) {
+	text, err := os.ReadFile("../docs/operating/" + page + ".md")
+	check(t, err)
+
+	for section := range strings.SplitSeq(string(text), "\n## ") {
+		heading, _, _ := strings.Cut(section, "\n")
+		if shellBlock.MatchString(section) && heading != "With Compose" && heading != "In Kubernetes" {
+			t.Fatalf("%s, %q: nothing would run its sh block: write a console block", page, heading)
+		}
+
+		for _, block := range consoleBlock.FindAllStringSubmatch(section, -1) {
+			first, rest, _ := strings.Cut(block[1], "\n$ ")
+			on := onMachines.FindStringSubmatch(first)
+			if on == nil {
+				t.Fatalf(`%s, %q: a block does not begin with "# on kafka-N" and a command`, page, heading)
+			}
+
+			for machine := range strings.SplitSeq(on[1], " and ") {
+				for command := range strings.SplitSeq(rest, "\n$ ") {
+					lines := strings.Split(command, "\n")
+					commands = append(commands, &shownCommand{heading: heading, machine: machine, line: lines[0], prints: lines[1:]})
+				}
+			}
+		}
+	}
+	return commands
+}
+
+func steadyText(line string) string {
+	return varying.ReplaceAllString(strings.Join(strings.Fields(line), " "), "#")
+}
+
+// foundIn wants each of the page's lines in the output, whole and in order. "…" stands for any text.
+func (c *shownCommand) foundIn(output string) error {
+	rest := strings.Split(output, "\n")
+	for _, shown := range c.prints {
+		want := steadyText(shown)
+		if want == "" || want == "…" {
+			continue
+		}
+
+		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$")
+		i := slices.IndexFunc(rest, func(line string) bool { return pattern.MatchString(steadyText(line)) })
+		if i < 0 {
+			return fmt.Errorf("the page shows a line that is not printed there: %s", shown)
+		}
+		rest = rest[i+1:]
+	}
+	return nil
+}

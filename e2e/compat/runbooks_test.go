@@ -1,0 +1,128 @@
+//go:build e2e
+
+package compat
+
+import (
+	"context"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/e2e/harness"
+)
+
+// runbookCases share one cluster. Each can also run alone.
+var runbookCases = []struct {
+	name     string
+	fault    func(*site)
+	page     string
+	sections []string // the beginnings of their headings, in the order that the page gives
+}{
+	{"deleted-topic", (*site).deleteOrders, "deleted-topic", []string{"2.", "3.", "4."}},
+	{"full-disk", (*site).fillDisks, "full-disk", []string{"1.", "3.", "4."}},
+	{"lost-machine", (*site).loseMachine, "lost-machine", []string{"1.", "2.", "3.", "4.", "5."}},
+	{"lost-data-dir", (*site).loseDataDir, "lost-machine", []string{"If only `data_dir`", "4.", "5."}},
+	{"lost-broker-disk", (*site).loseBrokersDisk, "lost-machine", []string{"If only the broker's", "5."}},
+	{"lost-majority", (*site).loseMajority, "lost-majority", []string{"1.", "3.", "4.", "5."}},
+	{"add-node", func(*site) {}, "add-node", []string{"1.", "2.", "3.", "4."}},
+	{"another-name", (*site).loseMachine, "lost-machine", []string{"If the new machine has another name"}},
+}
+
+// TestRunbooks is make runbooks: it breaks a cluster of Kafka brokers, and heals it with the commands of a runbook as they
+// stand. They must print what the page shows, and no acknowledged record may be lost.
+//
+// Environment: RUNBOOKS_ONLY, a regular expression on the cases' names.
+func TestRunbooks(t *testing.T) {
+	only := regexp.MustCompile(os.Getenv("RUNBOOKS_ONLY"))
+	pages := map[string][]*shownCommand{}
+	for _, page := range runbookPages {
+		pages[page] = readRunbook(t, page)
+	}
+
+	s := newSite(t)
+	if s == nil {
+		return
+	}
+
+	ran := 0
+	for _, c := range runbookCases {
+		if !only.MatchString(c.name) {
+			continue
+		}
+
+		healed := false
+		t.Run(c.name, func(t *testing.T) {
+			s.t = t
+			c.fault(s)
+			s.follow(pages[c.page], c.sections...)
+
+			// The page goes on with a new node, which an earlier case may have added.
+			if c.name == "another-name" && !s.host(4).runs("lockstep") {
+				s.follow(pages["add-node"], "1.", "2.", "3.")
+			}
+			check(t, s.healed())
+			s.resizeDisks("8g")
+			healed = true
+		})
+		if !healed {
+			t.Fatal("the cluster is not healed, so no further case can run")
+		}
+		ran++
+	}
+
+	if ran == 0 {
+		t.Fatalf("no case matches %q", only)
+	}
+	for page, commands := range pages {
+		for _, c := range commands {
+			if ran == len(runbookCases) && !c.ran {
+				t.Errorf("no case runs %q of %s, %q", c.line, page, c.heading)
+			}
+		}
+	}
+}
+
+// follow runs the commands of some sections of a page.
+func (s *site) follow(page []*shownCommand, sections ...string) {
+	for _, section := range sections {
+		found := false
+		for _, c := range page {
+			if strings.HasPrefix(c.heading, section) {
+				found = true
+				s.enter(c)
+			}
+		}
+		if !found {
+			s.t.Fatalf("the page has no commands under %q", section)
+		}
+	}
+}
+
+// enter runs a command once. Only the first look at a fault is repeated, because the nodes notice it one by one.
+func (s *site) enter(c *shownCommand) {
+	began := time.Now()
+	c.ran = true
+
+	out, err := s.output(s.hosts[c.machine], c.line)
+	if c.line == "sudo lockstep status" {
+		ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
+		defer cancel()
+
+		// It fails on a broken cluster. What it prints is judged below.
+		err = nil
+		_ = harness.WaitUntil(ctx, 500*time.Millisecond, func(context.Context) error {
+			out, _ = s.output(s.hosts[c.machine], c.line)
+			return c.foundIn(out)
+		})
+	}
+
+	s.t.Logf("%s$ %s    (%s)\n%s", c.machine, c.line, time.Since(began).Round(100*time.Millisecond), out)
+	if err != nil {
+		s.t.Fatalf("%q: %v", c.heading, err)
+	}
+	if err := c.foundIn(out); err != nil {
+		s.t.Errorf("%q: %v", c.heading, err)
+	}
+}
