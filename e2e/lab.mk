@@ -119,7 +119,7 @@ runbooks: ## break a cluster, and heal it by the commands of each runbook; needs
 	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^TestRunbooks$$' ./e2e/compat
 
 drill: ## five broken clusters for a person to heal through e2e/compat/drill; needs root: make drill FAULT=3
-	DRILL_FAULT='$(FAULT)' $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestDrill$$' ./e2e/compat
+	DRILL_FAULT='$(FAULT)' DRILL_RUN="$$RUN" $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestDrill$$' ./e2e/compat
 
 exactly-once: ## delayed commits of every client, changes of the coordinator, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestLibrdkafkaWithoutItsCoordinator|TestKafkaJSAfterAHandOver|TestStreams(Group)?ThroughKills)$$)' ./e2e/compat

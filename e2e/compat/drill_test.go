@@ -31,7 +31,8 @@ type drillRequest struct {
 // TestDrill is make drill: it breaks the cluster of TestRunbooks in one way after the other, and a person heals it through
 // the script drill. It prints nothing of the causes.
 //
-// Environment: DRILL_FAULT (1), the fault to begin with, and DRILL_DIR (data/drill) for the socket.
+// Environment: DRILL_FAULT (1), the fault to begin with, and DRILL_DIR (data/drill) for the socket. DRILL_RUN is a shell
+// command that takes the person's place, and decides the result.
 func TestDrill(t *testing.T) {
 	first := harness.EnvInt(t, "DRILL_FAULT", 1)
 	if first > len(drillFaults) {
@@ -49,6 +50,11 @@ func TestDrill(t *testing.T) {
 	requests := listenForDrill(t)
 	d := &drill{site: s, fault: first}
 	d.begin(os.Stdout)
+
+	if command := strings.TrimSpace(os.Getenv("DRILL_RUN")); command != "" {
+		d.serveScript(command, requests)
+		return
+	}
 	for !d.over {
 		select {
 		case r := <-requests:
@@ -110,6 +116,23 @@ type drill struct {
 func (d *drill) begin(out io.Writer) {
 	drillFaults[d.fault-1](d.site)
 	fmt.Fprintf(out, "fault %d of %d has happened. Heal the cluster, and then run: drill check\n", d.fault, len(drillFaults))
+}
+
+func (d *drill) serveScript(command string, requests <-chan drillRequest) {
+	cmd := harness.CommandTo(os.Stdout, "bash", "-ec", command)
+	cmd.Dir = ".."
+	p, err := harness.StartProcess("DRILL_RUN", cmd)
+	check(d.t, err)
+
+	for {
+		select {
+		case r := <-requests:
+			d.serve(r)
+		case <-p.Done:
+			check(d.t, p.Err)
+			return
+		}
+	}
 }
 
 func (d *drill) serve(r drillRequest) {
