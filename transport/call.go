@@ -87,6 +87,7 @@ func (t *Transport) linkTo(node int32) (*link, error) {
 // context, because other calls wait for the same dial.
 func (t *Transport) runLink(node int32, l *link) {
 	c, peer, err := t.dial(t.ctx, node, kindCalls, 0)
+	t.noteDial(node, err)
 	if err != nil {
 		l.err = err
 		close(l.dialled)

@@ -107,6 +107,7 @@ type Transport struct {
 	closed   bool
 	peers    map[int32]string
 	links    map[int32]*link
+	failures map[int32]DialFailure
 	groups   map[uint32]*GroupTransport
 	handlers map[uint8]Handler
 }
@@ -134,6 +135,7 @@ func New(cfg Config, gate Gate) *Transport {
 		cancel:   cancel,
 		peers:    peers,
 		links:    make(map[int32]*link),
+		failures: make(map[int32]DialFailure),
 		groups:   make(map[uint32]*GroupTransport),
 		handlers: make(map[uint8]Handler),
 	}

@@ -20,6 +20,11 @@ type Report struct {
 	// that can serve all of its partitions. It is negative if a group has already lost its majority.
 	Tolerates   int  `json:"tolerates"`
 	AnyMajority bool `json:"any_majority"` // at least one group has its majority
+	// Total counts all partitions. Current says that the node's catalog is up to date; otherwise there may be more.
+	Total   int  `json:"total_partitions"`
+	Current bool `json:"current"`
+	// Fewest is the number of complete replicas of the partition that has the fewest, 0 without partitions.
+	Fewest int `json:"fewest_complete_replicas"`
 	// UnderReplicated counts the partitions that are not complete on the broker of every voter of their group.
 	UnderReplicated int `json:"under_replicated_partitions"`
 	// Partitions lists at most maxListed of them, those with the fewest complete replicas first.
@@ -40,7 +45,7 @@ type UnderReplicated struct {
 
 // Count judges a cluster. It is pure.
 func Count(c Cluster) *Report {
-	r := &Report{Needed: make(map[int32]string)}
+	r := &Report{Current: c.Current, Needed: make(map[int32]string)}
 	for i := range c.Groups {
 		g := countGroup(&c, uint32(i))
 		r.groups = append(r.groups, g)
@@ -49,6 +54,7 @@ func Count(c Cluster) *Report {
 			r.Tolerates = tolerates
 		}
 		r.AnyMajority = r.AnyMajority || g.spareVotes() >= 0
+		r.Total += len(g.Partitions)
 		r.Partitions = append(r.Partitions, g.underReplicated()...)
 
 		for _, v := range g.voters {
@@ -61,7 +67,26 @@ func Count(c Cluster) *Report {
 	r.UnderReplicated = len(r.Partitions)
 	slices.SortFunc(r.Partitions, worstFirst)
 	r.Partitions = r.Partitions[:min(len(r.Partitions), maxListed)]
+	r.Fewest = r.fewestComplete()
 	return r
+}
+
+// fewestComplete also looks at the partitions that lack nothing: their group may be on fewer brokers.
+func (r *Report) fewestComplete() int {
+	var counts []int
+	for _, g := range r.groups {
+		if len(g.Partitions) > 0 {
+			counts = append(counts, g.count(func(v *replica) bool { return !v.Witness }))
+		}
+	}
+	if len(r.Partitions) > 0 {
+		counts = append(counts, len(r.Partitions[0].Complete))
+	}
+
+	if len(counts) == 0 {
+		return 0
+	}
+	return slices.Min(counts)
 }
 
 // Lacks says what keeps a running node's broker from being complete, such as "has no complete replica of 3 partitions". It is

@@ -15,7 +15,7 @@ import (
 // OfBackup is the prefix of all backup warnings.
 const OfBackup = "the backup "
 
-// lateAfter is how much older than backup.interval the last complete point (a restore point) may be.
+// lateAfter is how much older than backup.interval the last complete point may be.
 const lateAfter = 5 * time.Minute
 
 // unverifiedAfter allows a day between two verifications, and a day for the verification itself.
@@ -91,7 +91,9 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		if r == nil {
 			continue
 		}
-		if reports[id] = *r; s.Backup == nil || id == uploader || newest.IntervalMs == 0 {
+
+		reports[id] = *r
+		if s.Backup == nil || id == uploader || newest.IntervalMs == 0 {
 			s.Backup, newest = &Backup{Uploader: uploader}, *r
 		}
 	}
@@ -110,7 +112,8 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 	if verified := age(newest.VerifiedMs); verified >= 0 {
 		b.Verified = &verified
 	}
-	if b.Age = age(newest.CompleteMs); newest.OldestMs != 0 {
+	b.Age = age(newest.CompleteMs)
+	if newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}
 	for _, warning := range slices.Concat(b.warnings(newest), nodeBackupWarnings(reports, b.Problem == "")) {
@@ -147,7 +150,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	return slices.Concat(all, r.OfStore, r.OfSize)
 }
 
-// nodeBackupWarnings returns per-node warnings. A node that cannot reach the store is named only if the uploader can (reached).
+// nodeBackupWarnings returns per-node warnings. A node that cannot reach the store is named only if the uploader can.
 func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
 	var keys []string
 	distinct := make(map[string]bool)

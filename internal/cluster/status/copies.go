@@ -46,7 +46,7 @@ func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor
 			s.Problems = append(s.Problems, fmt.Sprintf("node %d cannot write its spool, so the log of Raft group %d grows until its copies end (%s): %s; check the disk of data_dir",
 				a.Node, rep.Group, copyTimeLeft(a), spool.Error))
 		case held > 0:
-			s.Problems = append(s.Problems, fmt.Sprintf("producers of %d partitions of Raft group %d wait until node %d has copied them (%s): their new records have filled its spool of %s; %s",
+			s.Problems = append(s.Problems, fmt.Sprintf("producers of %d partitions of Raft group %d wait until node %d has copied them (%s): their new records "+filledSpool+" of %s; %s",
 				held, rep.Group, a.Node, copyTimeLeft(a), progress.Bytes(spool.Limit), next))
 		case spool.Limit > 0 && spool.Bytes > spool.Limit/2 && rep.Copies():
 			s.Warnings = append(s.Warnings, fmt.Sprintf("node %d copies partitions of Raft group %d (%s), whose new records take %s of its spool of %s: at recovery.spool_bytes their producers may have to wait",

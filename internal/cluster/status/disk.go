@@ -13,7 +13,7 @@ import (
 
 const freeSpace = "; delete a topic, lower a retention or add space"
 
-// addDisks reports the disks that have reached disk.reserve (the space to keep free), or will within a day.
+// addDisks reports the disks that have reached disk.reserve, or will within a day.
 func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	var low []string
 	var first *diskspace.Report // the disk that is low, or will be first
@@ -31,7 +31,9 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 		case d.Soon():
 			soon++
 		}
-		if disks++; (d.Low || d.Soon()) && (first == nil || d.FullIn < first.FullIn) {
+
+		disks++
+		if (d.Low || d.Soon()) && (first == nil || d.FullIn < first.FullIn) {
 			first = d
 		}
 	}
@@ -43,7 +45,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	switch {
 	case first == nil:
 	case monitor.DisksFull(announced):
-		s.addLimit("producers are refused: " + lowText + largest(first) + next)
+		s.addLimit(producersRefused + ": " + lowText + largest(first) + next)
 	case len(low) > 0:
 		s.Warnings = append(s.Warnings, lowText+largest(first)+next)
 	default:

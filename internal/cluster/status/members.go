@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// Member is a node's report on one member (lockstep members list).
+// Member is a node's report on one member, for lockstep members list.
 type Member struct {
 	ID          int32  `json:"id"`
 	State       string `json:"state"` // member, awaited, joining, leaving or gone
@@ -27,6 +27,14 @@ type Member struct {
 	Lag        uint64 `json:"lag"`
 	Incomplete int    `json:"unsound"`
 	Problem    string `json:"problem,omitempty"`
+	// Absence is nil for a node that is alive, awaited or gone.
+	Absence    *Absence `json:"absence,omitempty"`
+	BrokerDown bool     `json:"broker_down,omitempty"`
+}
+
+// ShouldRun reports whether the node has joined, and has not been removed.
+func (m *Member) ShouldRun() bool {
+	return m.State != string(fsm.NodeGone) && m.State != string(fsm.NodeAwaited)
 }
 
 // Members reports on every node in the catalog or the configuration. Any goroutine.
@@ -50,10 +58,14 @@ func (c *Reporter) Members() []Member {
 		}
 		if a := announced[id]; a != nil {
 			m.Alive = true
+			m.BrokerDown = !a.Broker.Up && !a.IsWitness()
 			m.Problem = cmp.Or(m.Problem, a.Problem)
 		}
 		if m.State == string(fsm.NodeGone) {
 			m.Problem = ""
+		}
+		if m.ShouldRun() {
+			m.Absence = c.absence(id, announced)
 		}
 		out = append(out, m)
 	}

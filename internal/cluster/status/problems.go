@@ -30,7 +30,7 @@ func (s *Cluster) addProblems(n *Node) {
 	}
 }
 
-// addFindings adds the problems and warnings in a node's announcement (heartbeat). a is nil if the node is unreachable.
+// addFindings adds the problems and warnings in a node's announcement. a is nil if the node is unreachable.
 func (s *Cluster) addFindings(a *monitor.Announcement) {
 	if a == nil {
 		return
@@ -52,7 +52,7 @@ func (s *Cluster) addFindings(a *monitor.Announcement) {
 // formerTopicsProblem describes the topics of a node's broker that an earlier cluster wrote.
 // A node with a lost or wrong data_dir begins a new cluster beside them.
 func formerTopicsProblem(node int32, names []string) string {
-	return fmt.Sprintf("the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and correct data_dir; otherwise adopt the topics with lockstep adopt",
+	return fmt.Sprintf("the broker of node %d holds %d topics "+earlierCluster+" and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and correct data_dir; otherwise adopt the topics with lockstep adopt",
 		node, len(names), names[0])
 }
 
@@ -65,7 +65,7 @@ func (s *Cluster) addGroupProblems(g *Group) {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
 		}
 		if m.stuck != "" {
-			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" cannot open or connect "+m.stuck)
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" "+cannotOpen+" "+m.stuck)
 		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow Raft group "+itoa(int32(g.Group))+": its role is "+m.Role)
@@ -112,11 +112,11 @@ func fullLogProblem(a *monitor.Announcement, announced map[int32]*monitor.Announ
 	const cause = "its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker"
 	switch {
 	case copying != "" && (needed || leads):
-		return fmt.Sprintf("node %d slows producers: %s; %s", a.Node, cause, copying)
+		return fmt.Sprintf("node %d "+slowsProducers+": %s; %s", a.Node, cause, copying)
 	case needed:
-		return fmt.Sprintf("node %d slows producers: %s; there is no majority without it: bring back its broker, or the nodes that are away", a.Node, cause)
+		return fmt.Sprintf("node %d "+slowsProducers+": %s; there is no majority without it: bring back its broker, or the nodes that are away", a.Node, cause)
 	case leads:
-		return fmt.Sprintf("node %d slows producers: %s", a.Node, cause)
+		return fmt.Sprintf("node %d "+slowsProducers+": %s", a.Node, cause)
 	case full:
 		return fmt.Sprintf("node %d: %s; producers are not slowed, so the log grows until a majority of the other brokers has the data: check its broker and theirs", a.Node, cause)
 	}
@@ -145,7 +145,7 @@ func (s *Cluster) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.Catalog
 	s.Problems = append(s.Problems, problem)
 }
 
-// brokenLinks describes pairs of running nodes in which one gets no heartbeats from the other.
+// brokenLinks describes pairs of running nodes in which one gets no announcements from the other.
 func brokenLinks(announced map[int32]*monitor.Announcement, self int32) (problems []string) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for _, id := range ids {
@@ -165,7 +165,7 @@ func sharedBrokers(announced map[int32]*monitor.Announcement) (problems []string
 	for i, a := range ids {
 		for _, b := range ids[i+1:] {
 			if t := commonTopic(announced[a].Broker.Topics, announced[b].Broker.Topics); t != "" {
-				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one replica fewer than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
+				problems = append(problems, fmt.Sprintf("nodes %d and %d "+sameBroker+" (topic %s has one id in both), so there is one replica fewer than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
 			}
 		}
 	}

@@ -75,7 +75,7 @@ func (c *Reporter) membershipReason(own *monitor.Announcement) error {
 	return nil
 }
 
-// peersReason names a node whose heartbeats reach the others but not this node. After a restart at a new address, a peer may
+// peersReason names a node whose announcements reach the others but not this node. After a restart at a new address, a peer may
 // dial the old one until its DNS cache expires.
 func (c *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {

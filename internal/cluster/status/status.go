@@ -1,5 +1,5 @@
 // Package status reports the cluster's health to operators: lockstep status, members list and the strict readiness check. It
-// reads the nodes' announcements (heartbeats) and the catalog (cluster metadata), and changes nothing.
+// reads the nodes' announcements and the catalog, and changes nothing.
 package status
 
 import (
@@ -28,14 +28,17 @@ type Reporter struct {
 	node      *raftnode.Node
 	monitor   *monitor.Monitor
 	rebuilds  func() []monitor.RebuildStatus
+
+	topicDefaults func() map[string]string // nil on a node without a broker
 }
 
 // NewReporter returns a Reporter. rebuilds lists all local rebuilds, since the list in an announcement is capped.
-func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Monitor, rebuilds func() []monitor.RebuildStatus) *Reporter {
-	return &Reporter{self, clusterID, n, m, rebuilds}
+func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Monitor, rebuilds func() []monitor.RebuildStatus,
+	topicDefaults func() map[string]string) *Reporter {
+	return &Reporter{self, clusterID, n, m, rebuilds, topicDefaults}
 }
 
-// Cluster is a node's report on the whole cluster (lockstep status).
+// Cluster is a node's report on the whole cluster, for lockstep status.
 type Cluster struct {
 	ClusterID string   `json:"cluster_id"`
 	NodeID    int32    `json:"node_id"` // the node that was asked
@@ -63,6 +66,10 @@ type Cluster struct {
 	Backup *Backup `json:"backup,omitempty"`
 	// NotReady counts the partitions that no client can use now.
 	NotReady int `json:"partitions_not_ready"`
+	// Unadopted counts the topics that wait for adoption on a broker.
+	Unadopted int `json:"unadopted_topics,omitempty"`
+	// UnderMinInSync counts the partitions that have fewer in-sync replicas than their min.insync.replicas.
+	UnderMinInSync int `json:"partitions_under_min_isr,omitempty"`
 	// Rebuilds are the topics that the asked node rebuilds, or has to.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
 	// LeaderChanges are the latest changes that this node has seen since it started, newest first.
@@ -94,6 +101,8 @@ type Node struct {
 	State       NodeState               `json:"state"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
+	// Absence is nil for a node that is alive, and in the status of an older node.
+	Absence *Absence `json:"absence,omitempty"`
 	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not report it.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
@@ -162,6 +171,7 @@ func (c *Reporter) Status() Cluster {
 		n.Problem = cmp.Or(n.Problem, rejectedPeers[id])
 		c.addRole(&n, registered[id])
 		c.addState(&n, announced[id], s.View.Coordinator)
+		n.Absence = c.absence(id, announced)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
@@ -192,10 +202,7 @@ func (c *Reporter) Status() Cluster {
 		out.Groups = append(out.Groups, gs)
 	}
 	out.addSafety(safety.Observe(c.node, announced, s.View.CatalogReady), c.monitor.LastAnnouncements())
-	out.NotReady = s.Unserved()
-	if out.NotReady > s.BeingCreated() {
-		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
-	}
+	c.addUnserved(&out, s)
 	out.ShareGroups = c.shareGroups()
 	c.addTransactions(&out)
 	out.addDisks(announced)
@@ -235,10 +242,10 @@ func (c *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}
 	if reg == nil && n.Problem == "" {
-		n.Problem = "not in the catalog yet: clients are not told of it"
+		n.Problem = notInCatalog
 	}
 	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
-		n.Problem = "joining: not a voter in every Raft group yet"
+		n.Problem = stillJoining
 	}
 	n.Broker = Broker{State: "down", Kind: a.Broker.Kind, Error: a.Broker.Error, Profile: a.Broker.Profile}
 	if a.Broker.Up {

@@ -24,11 +24,12 @@ type LogWait struct {
 	Seconds float64 `json:"seconds_left"`
 }
 
-// addRole marks a node as the witness, or as excused (the Raft logs do not wait for its broker). This works for a node that is
+// addRole marks a node as the witness, or as excused. This works for a node that is
 // down or has not joined yet. reg may be nil.
 func (c *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
 	n.Excused = reg != nil && reg.Excused
-	if n.Witness = c.node.IsWitness(n.ID) || reg != nil && reg.Witness; n.Witness {
+	n.Witness = c.node.IsWitness(n.ID) || reg != nil && reg.Witness
+	if n.Witness {
 		n.Broker = Broker{State: BrokerWitness}
 	}
 }
@@ -56,7 +57,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 		next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", w.Node)
 	}
 	if w.Seconds == 0 {
-		s.Problems = append(s.Problems, fmt.Sprintf("node %d slows producers: the log of Raft group %d has reached raft.log_limit_bytes, and keeps what is not yet durable on that node's broker; %s",
+		s.Problems = append(s.Problems, fmt.Sprintf("node %d "+slowsProducers+": the log of Raft group %d has reached raft.log_limit_bytes, and keeps what is not yet durable on that node's broker; %s",
 			w.Node, w.Group, next))
 		return
 	}
@@ -109,7 +110,7 @@ func spools(rep *monitor.GroupReport) bool {
 	return rep.Copies() && rep.Log.Spool != nil && rep.Log.Spool.Error == ""
 }
 
-// keepsUp compares lag in time, not in entries: the two heartbeats were sent at different times. The commit index counts too,
+// keepsUp compares lag in time, not in entries: the two announcements were sent at different times. The commit index counts too,
 // because the other node may have started from a snapshot at a barrier, which moves no applied index.
 func keepsUp(rep, other *monitor.GroupReport) bool {
 	return rep.LagSeconds < monitor.SlowAfter.Seconds() && max(rep.AppliedIndex, rep.CommitIndex) >= other.Pace.AppliedBefore

@@ -92,7 +92,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	cfg.Adopter.SharePositions = p.SharePartitions.SharePositions
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
-	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds)
+	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
 	return p
 }
 

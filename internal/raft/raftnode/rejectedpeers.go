@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/raft/raftnode/recovery"
+	"lockstep/transport"
 )
 
 // rejectionTimeout is how long a peer stays listed after its last rejection. A running peer renews it several times a second.
@@ -98,3 +99,6 @@ func (p *rejectedPeers) message(id int32) error {
 	}
 	return nil
 }
+
+// DialFailure says why this node cannot connect to a peer. Any goroutine.
+func (n *Node) DialFailure(peer int32) transport.DialFailure { return n.transport.DialFailure(peer) }

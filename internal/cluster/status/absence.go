@@ -1,0 +1,88 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/transport"
+)
+
+// hearsayAfter is how long a node must be silent before another node's word counts that it is up. Nodes notice a death at
+// slightly different times.
+const hearsayAfter = 4 * time.Second
+
+// Absence is what the asked node knows of a node that it does not hear.
+type Absence struct {
+	Seconds float64 `json:"seconds"`
+	// AtLeast is set if the asked node has not heard it since its own start.
+	AtLeast bool `json:"at_least,omitempty"`
+	// Fault and Reason are those of the last attempt to connect. They are absent while a connection is open.
+	Fault  transport.DialFault `json:"fault,omitempty"`
+	Reason string              `json:"reason,omitempty"`
+	// HeardBy is another node that still hears it.
+	HeardBy int32 `json:"heard_by,omitempty"`
+	// DiskWasLow is set if its last announcement reported a disk at its reserve.
+	DiskWasLow bool `json:"disk_was_low,omitempty"`
+	// StrayRecords counts the records that only this node had then, saved or on its broker.
+	StrayRecords int64 `json:"stray_records,omitempty"`
+}
+
+// absence returns nil for a node that is heard.
+func (c *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) *Absence {
+	if announced[id] != nil {
+		return nil
+	}
+
+	failure := c.node.DialFailure(id)
+	a := &Absence{Fault: failure.Fault, Reason: failure.Reason}
+
+	since := c.monitor.Heard(id)
+	if since.IsZero() {
+		since = failure.Since
+		a.AtLeast = true
+	}
+	if !since.IsZero() {
+		a.Seconds = time.Since(since).Round(time.Millisecond).Seconds()
+	}
+
+	last := c.monitor.LastAnnouncements()[id]
+	if last != nil && last.Disk != nil {
+		a.DiskWasLow = last.Disk.Low
+	}
+	if last != nil && last.Recovery != nil {
+		a.StrayRecords = last.Recovery.Saved + last.Recovery.Unsaved
+	}
+
+	for other, report := range announced {
+		if other != c.self && a.Seconds > hearsayAfter.Seconds() && slices.Contains(report.Hears, id) {
+			a.HeardBy = max(a.HeardBy, other)
+		}
+	}
+	return a
+}
+
+// rejected reports whether the node runs, and the handshake with it fails.
+func (a *Absence) rejected() bool {
+	return a.Fault == transport.FaultCertificate || a.Fault == transport.FaultRefused
+}
+
+// String returns words such as "down for 58 s". a may be nil, as in the response of an older node.
+func (a *Absence) String() string {
+	if a == nil {
+		return "down"
+	}
+
+	state := "down"
+	if a.rejected() || a.HeardBy != 0 {
+		state = "cut off"
+	}
+
+	switch {
+	case a.Seconds <= 0:
+		return state
+	case a.AtLeast:
+		return state + " for at least " + about(a.Seconds)
+	}
+	return state + " for " + about(a.Seconds)
+}

@@ -1,0 +1,123 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/progress"
+)
+
+// StateText returns a node's state in words, such as "up, drained" or "down for 58 s".
+func (n *Node) StateText() string {
+	text := "up"
+	switch {
+	case n.Membership == string(fsm.NodeAwaited):
+		return n.Membership
+	case n.isOutside():
+		text = "not voting"
+	case !n.Alive:
+		text = n.absence().String()
+	case n.State == NodeStopping:
+		text = "stopping"
+	}
+
+	if n.Membership != "" {
+		text += ", " + n.Membership
+	}
+	if n.Excused {
+		text += ", excused"
+	}
+	if n.Drained {
+		text += ", drained"
+	}
+	return text
+}
+
+// isOutside reports whether a node runs, and takes no part in the cluster. The catalog is no evidence: a node that restarts
+// without a majority may have read none of it.
+func (n *Node) isOutside() bool {
+	return n.Problem != "" && n.Problem != stillJoining && n.Problem != notInCatalog
+}
+
+// absence also works for the status of an older node.
+func (n *Node) absence() *Absence {
+	if n.Absence != nil {
+		return n.Absence
+	}
+	return &Absence{Seconds: n.Silent.Seconds()}
+}
+
+// DiskFree returns the free space of a node's fullest disk, "" if it is not known.
+func (n *Node) DiskFree() string {
+	if n.Disk == nil {
+		return ""
+	}
+	return progress.Bytes(max(n.Disk.Room, 0))
+}
+
+// Refills counts how often since its start the node has found a replica empty, or shorter than it was.
+func (n *Node) Refills() uint64 {
+	if n.Recovery == nil {
+		return 0
+	}
+	return n.Recovery.Paths[apply.PathWiped] + n.Recovery.Paths[apply.PathShorter]
+}
+
+// Behind says how far a node's broker is behind, "" if by less than a second.
+func (s *Cluster) Behind(n *Node) string {
+	if r := n.Recovery; r != nil && r.Copy != nil {
+		return fmt.Sprintf("copying, %.0f%%, %s", r.Copy.Percent, r.Copy.TimeLeft())
+	}
+
+	worst := new(Replica)
+	for _, m := range s.replicasOf(n) {
+		if m.LagSeconds > worst.LagSeconds {
+			worst = m
+		}
+	}
+
+	if worst.LagSeconds < 1 {
+		return ""
+	}
+	return about(worst.LagSeconds) + " behind" + worst.TimeLeft()
+}
+
+func (s *Cluster) replicasOf(n *Node) (all []*Replica) {
+	for _, g := range s.Groups {
+		for i := range g.Members {
+			if g.Members[i].Node == n.ID {
+				all = append(all, &g.Members[i])
+			}
+		}
+	}
+	return all
+}
+
+// nodesWhere returns the ids of the nodes that match.
+func (s *Cluster) nodesWhere(match func(*Node) bool) (ids []int32) {
+	for i := range s.Nodes {
+		if match(&s.Nodes[i]) {
+			ids = append(ids, s.Nodes[i].ID)
+		}
+	}
+	return ids
+}
+
+// NodeList returns words such as "node 2" or "nodes 1, 2 and 3".
+func NodeList(ids []int32) string {
+	var words []string
+	for _, id := range ids {
+		words = append(words, itoa(id))
+	}
+
+	last := len(words) - 1
+	switch last {
+	case -1:
+		return "no node"
+	case 0:
+		return "node " + words[0]
+	}
+	return "nodes " + strings.Join(words[:last], ", ") + " and " + words[last]
+}

@@ -1,0 +1,227 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/transport"
+)
+
+// Level says how urgent an answer or a cause is.
+type Level string
+
+const (
+	LevelGood Level = "good"
+	LevelWarn Level = "warn"
+	LevelBad  Level = "bad"
+)
+
+const (
+	unknown   = "unknown"
+	atRisk    = "AT RISK"
+	notServed = "NOT SERVED"
+)
+
+// Answer is a verdict of a word or two, and what it rests on.
+type Answer struct {
+	Level   Level
+	Verdict string
+	Detail  string
+}
+
+func (a Answer) String() string { return a.Verdict + ": " + a.Detail }
+
+// Summary answers an operator's first questions: are the records safe, are clients served, what is wrong, and what to do next.
+//
+// Scripts search the output of lockstep status for the words of its headline and tables, such as healthy, alive, unreachable and
+// leader. So the summary's own texts do without them.
+type Summary struct {
+	Records Answer
+	Clients Answer
+	Causes  []Cause // the worst first
+}
+
+// Summary reads only what the JSON has, so the command line and the page agree. It also reads the status of an older node.
+func (s *Cluster) Summary() Summary {
+	return Summary{Records: s.records(), Clients: s.clients(), Causes: s.causes()}
+}
+
+// Partitions counts the partitions of all topics. An older node reports only those that are not ready.
+func (s *Cluster) Partitions() int { return max(s.Counted().Total, s.NotReady) }
+
+func (s *Cluster) records() Answer {
+	answer := s.replicatedRecords()
+	if answer.Verdict == unknown {
+		return answer
+	}
+
+	var outside []string
+	if s.hidesTopics() {
+		outside = append(outside, "topics that are not adopted are not replicated")
+	}
+	if ids := s.nodesWhere((*Node).hasStrayRecords); ids != nil {
+		outside = append(outside, "records outside the cluster are only on "+NodeList(ids))
+	}
+	if outside == nil {
+		return answer
+	}
+
+	if answer.Verdict != atRisk {
+		answer.Level = LevelWarn
+		answer.Verdict = "not all safe"
+	}
+	answer.Detail = strings.Join(append(outside, answer.Detail), "; ")
+	return answer
+}
+
+// replicatedRecords judges the partitions that the cluster knows.
+func (s *Cluster) replicatedRecords() Answer {
+	if why := s.whyUncounted(); why != "" {
+		return Answer{LevelWarn, unknown, why}
+	}
+
+	r := s.Safety
+	count := fmt.Sprintf("%d of %d partitions are under-replicated", r.UnderReplicated, r.Total)
+	switch {
+	case r.Total == 0:
+		return Answer{LevelGood, "none", "the cluster has no partitions"}
+	case r.Fewest == 0:
+		return Answer{LevelBad, atRisk, count + "; some have no complete replica on a running broker"}
+	case s.hasProblem(sameBroker):
+		return Answer{LevelBad, atRisk, "nodes share a broker, so there are fewer replicas than it seems"}
+	case r.Fewest == 1:
+		return Answer{LevelWarn, atRisk, count + "; the worst has only 1 complete replica"}
+	case len(s.OneCopy) > 0:
+		return Answer{LevelWarn, atRisk, count + "; some records may be on one disk only"}
+	}
+
+	safe := Answer{LevelGood, "safe", fmt.Sprintf("%s; each has %d or more complete replicas", count, r.Fewest)}
+	if r.UnderReplicated > 0 {
+		safe.Level = LevelWarn
+	}
+	return safe
+}
+
+// whyUncounted says why the count of replicas cannot be trusted, "" if it can.
+func (s *Cluster) whyUncounted() string {
+	asked := "node " + itoa(s.NodeID)
+	switch {
+	case s.askedIsOutside():
+		return asked + " takes no part in the cluster; ask another node"
+	case s.Counted().Tolerates < 0:
+		return "the newest may be only on the nodes that are missing, so keep their disks"
+	case s.Safety == nil:
+		return asked + " runs an older release, which does not count replicas"
+	case s.catalogIsStale() && (s.Safety.Total == 0 || s.Safety.Fewest > 0): // a newer catalog would bring no replica back
+		return asked + " may not know all topics yet"
+	}
+	return ""
+}
+
+func (s *Cluster) clients() Answer {
+	if s.askedIsOutside() {
+		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves none; ask another node"}
+	}
+	if !s.Counted().AnyMajority {
+		return s.clientsWithoutMajority()
+	}
+	if s.nodesWhere(func(n *Node) bool { return n.Broker.State == "up" }) == nil {
+		return Answer{LevelBad, notServed, "no broker is up"}
+	}
+
+	if s.catalogIsStale() && s.hasCoordinator() {
+		return Answer{LevelWarn, unknown, "node " + itoa(s.NodeID) + " may not know all topics yet"}
+	}
+
+	total := s.Partitions()
+	online := fmt.Sprintf("%d of %d partitions are online", total-s.NotReady, total)
+	if s.Safety == nil {
+		online = fmt.Sprintf("%d partitions are offline", s.NotReady)
+	}
+
+	offline := s.hasProblem(unserved)
+	obstacles := s.obstacles()
+	switch {
+	case offline && s.NotReady == total && s.Safety != nil:
+		return Answer{LevelBad, notServed, online}
+	case total == 0 && s.Safety != nil && s.hidesTopics():
+		return Answer{LevelBad, notServed, strings.Join(obstacles, "; ")}
+	case offline || obstacles != nil:
+		return Answer{LevelBad, "partly served", strings.Join(append(obstacles, online), "; ")}
+	case s.NotReady > 0:
+		return Answer{LevelGood, "served", online + "; the others are being created"}
+	case s.otherProblems() != nil:
+		return Answer{LevelWarn, "served", online + ", but the problems below may affect clients"}
+	}
+	return Answer{LevelGood, "served", online}
+}
+
+func (s *Cluster) clientsWithoutMajority() Answer {
+	detail := "node " + itoa(s.NodeID) + " reaches no majority"
+	mayRun := s.nodesWhere(func(n *Node) bool { return !n.Alive && n.absence().Fault != transport.FaultNoListener })
+	if 2*len(mayRun) > len(s.Nodes) {
+		detail += "; if only this node is cut off, the others serve them"
+	}
+	return Answer{LevelBad, notServed, detail}
+}
+
+// obstacles lists what stops clients of partitions that are online.
+func (s *Cluster) obstacles() (all []string) {
+	if s.hasProblem(producersRefused) {
+		all = append(all, producersRefused)
+	} else if len(s.Limits) > 0 {
+		all = append(all, "a limit refuses some")
+	}
+
+	if s.hasProblem(slowsProducers) || s.hasProblem(filledSpool) {
+		all = append(all, "producers have to wait")
+	}
+	if s.UnderMinInSync > 0 {
+		all = append(all, fmt.Sprintf("%d partitions are below min.insync.replicas, and refuse acks=all", s.UnderMinInSync))
+	}
+	if s.hidesTopics() {
+		all = append(all, "topics that are not adopted cannot be used")
+	}
+	if !s.hasCoordinator() {
+		all = append(all, "consumer groups and transactions have no coordinator")
+	}
+	return all
+}
+
+// hidesTopics reports whether a broker has topics that wait for adoption.
+func (s *Cluster) hidesTopics() bool {
+	return s.Unadopted > 0 || s.hasProblem(earlierCluster) || s.hasProblem(takesOver)
+}
+
+// catalogIsStale is false in a healthy cluster, where the asked node is at most a moment behind.
+func (s *Cluster) catalogIsStale() bool { return !s.Healthy && s.Safety != nil && !s.Safety.Current }
+
+func (s *Cluster) hasCoordinator() bool { return len(s.Groups) > 0 && s.Groups[0].Leader > 0 }
+
+func (s *Cluster) askedIsOutside() bool {
+	return slices.Contains(s.nodesWhere((*Node).isOutside), s.NodeID)
+}
+
+// hasStrayRecords reports whether a node has records that the cluster does not.
+func (n *Node) hasStrayRecords() bool {
+	return n.absence().StrayRecords > 0 || n.Recovery != nil && n.Recovery.Saved+n.Recovery.Unsaved > 0
+}
+
+// The summary knows these problems by a part of their text, because that is all that an older node sends.
+const (
+	sameBroker       = "have the same broker"
+	unserved         = "partitions have no leader that can serve them"
+	producersRefused = "producers are refused"
+	slowsProducers   = "slows producers"
+	filledSpool      = "have filled its spool"
+	cannotOpen       = "cannot open or connect"
+	notInCatalog     = "not in the catalog yet: clients are not told of it"
+	earlierCluster   = "that an earlier lockstep cluster wrote"
+	takesOver        = "clients wait until it has taken over"
+	stillJoining     = "joining: not a voter in every Raft group yet"
+)
+
+func (s *Cluster) hasProblem(part string) bool {
+	return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, part) })
+}
