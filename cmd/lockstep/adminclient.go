@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lockstep/internal/ops/admin"
 )
@@ -29,6 +30,10 @@ const (
 // adminClient returns a client for nodes, configured by the flags and the environment. What they leave unset
 // comes from this machine's node, which also replaces the default of --admin.
 func adminClient(cmd *cobra.Command) (*admin.Client, error) {
+	if err := trimAdminFlag(cmd); err != nil {
+		return nil, err
+	}
+
 	secure, err := adminClientTLS(cmd)
 	if err != nil {
 		return nil, err
@@ -79,13 +84,44 @@ func textFlag(cmd *cobra.Command, name string) string {
 	return ""
 }
 
+// trimAddress drops the spaces of a list, and what a browser adds to the address of the status page.
+func trimAddress(addr string) string {
+	addr, _, _ = strings.Cut(strings.TrimSpace(addr), "#")
+	addr, _, _ = strings.Cut(addr, "?")
+	return strings.TrimSuffix(addr, "/")
+}
+
+// trimAdminFlag applies trimAddress to --admin, which takes one address or several.
+func trimAdminFlag(cmd *cobra.Command) error {
+	flag := cmd.Flags().Lookup("admin")
+	if flag == nil || !flag.Changed {
+		return nil
+	}
+
+	list, several := flag.Value.(pflag.SliceValue)
+	if !several {
+		return flag.Value.Set(trimAddress(flag.Value.String()))
+	}
+
+	var addrs []string
+	for _, addr := range list.GetSlice() {
+		addrs = append(addrs, trimAddress(addr))
+	}
+	return list.Replace(addrs)
+}
+
 // checkAdminAddress accepts host:port, with or without https:// or http://.
 func checkAdminAddress(addr string) error {
+	addr = trimAddress(addr)
 	if scheme, rest, ok := strings.Cut(addr, "://"); ok {
 		if scheme != "https" && scheme != "http" {
 			return fmt.Errorf("%s:// is neither https:// nor http://", scheme)
 		}
 		addr = rest
+	}
+
+	if _, path, found := strings.Cut(addr, "/"); found {
+		return fmt.Errorf("must be host:port, without the path %q", "/"+path)
 	}
 	return checkHostPort(addr)
 }

@@ -129,7 +129,7 @@ func TestCommandsAskByTLS(t *testing.T) {
 func TestAdminAddresses(t *testing.T) {
 	for addr, good := range map[string]bool{
 		"127.0.0.1:7501": true, "https://node-1:7501": true, "http://node-1:7501": true, "https://node-1": false, "ftp://node-1:7501": false,
-		"https://": false, "://node-1:7501": false, "https://node-1:7501/": false, "https://https://node-1:7501": false,
+		"https://": false, "://node-1:7501": false, "https://node-1:7501/": true, "https://https://node-1:7501": false,
 	} {
 		if err := checkAdminAddress(addr); (err == nil) != good {
 			t.Errorf("%q: %v", addr, err)

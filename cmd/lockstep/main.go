@@ -32,7 +32,7 @@ func failed(err error) error {
 }
 
 // rootCommand returns the root of all commands. docs/cli and the manual pages are
-// generated from it (make docs).
+// generated from it by make docs.
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockstep",
@@ -54,6 +54,8 @@ machine they are seldom needed: the defaults come from its configuration.`,
 	root.SetHelpCommandGroupID(otherCommands)
 	root.SetCompletionCommandGroupID(otherCommands)
 	root.AddCommand(testCommands()...)
+	addVersionFlag(root)
+	unifyUsage(root)
 	completeAll(root)
 	return root
 }
@@ -73,8 +75,8 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 // help and succeeds without checking the arguments, so they are checked here.
 func execute(root *cobra.Command) (*cobra.Command, error) {
 	cmd, err := root.ExecuteC()
-	if err == nil && !cmd.Runnable() && !cmd.Flags().Changed("help") {
-		err = cobra.NoArgs(cmd, cmd.Flags().Args())
+	if err == nil && !cmd.Runnable() && !cmd.Flags().Changed("help") && cmd.Flags().NArg() > 0 {
+		err = unknownCommand(cmd, cmd.Flags().Arg(0))
 	}
 	return cmd, err
 }
