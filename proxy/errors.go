@@ -16,8 +16,13 @@ type KafkaError struct {
 	Message string
 }
 
-// Error implements error.
-func (e *KafkaError) Error() string { return fmt.Sprintf("kafka error %d: %s", e.Code, e.Message) }
+// Error leaves out the code, which means nothing to an operator whose command is refused.
+func (e *KafkaError) Error() string {
+	if e.Message == "" {
+		return fmt.Sprintf("kafka error %d", e.Code)
+	}
+	return e.Message
+}
 
 // Errorf returns an error with the code of one of Kafka's.
 func Errorf(err *kerr.Error, format string, args ...any) *KafkaError {

@@ -46,8 +46,9 @@ the last point, that one is named. lockstep backup verify also reads the objects
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withNode(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				bar := progress.Start(cmd.ErrOrStderr(), "backup")
-				bar.Set(0, 0, "waiting for a complete point")
+				stop := explainWait(ctx, client, addr, "waiting for a complete point", bar.Set)
 				taken, err := client.BackupNow(ctx, addr, full)
+				stop()
 				bar.Done()
 				if err != nil {
 					return err

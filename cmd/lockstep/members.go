@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 )
 
@@ -51,65 +49,18 @@ that the cluster knows of. So move the broker's data aside, and do not delete it
 raft.join: true and a broker without data: the other nodes refill it. Without the old data_dir nobody
 can tell whether the broker's records are the cluster's, so such topics would be quarantined.`,
 			Example: `  lockstep members replace 2`,
-		}, admin.MemberReplace, "accepted: the old node %[1]d is leaving the Raft groups; "+
-			"move its data_dir and its broker's data aside, and start the new node %[1]d with raft.join: true\n"))
+		}, admin.MemberReplace, "accepted: the old node %d is leaving the Raft groups; "+
+			"keep its data, and start the new one as in docs/operating/lost-machine.md\n"))
 	return cmd
-}
-
-func membersListCommand() *cobra.Command {
-	var f adminFlags
-	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "Show every node's state and progress in the cluster",
-		Example: `  lockstep members list -o json`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				ms, raw, err := client.Members(ctx, addr)
-				if err != nil {
-					return err
-				}
-				if f.output == outputJSON {
-					_, err = cmd.OutOrStdout().Write(raw)
-					return err
-				}
-				return printMembers(cmd.OutOrStdout(), ms)
-			})
-		},
-	}
-	f.add(cmd)
-	return cmd
-}
-
-func printMembers(w io.Writer, ms []status.Member) error {
-	t := newTable(w, "NODE\tSTATE\tALIVE\tRAFT\tINCARNATION\tLEADS\tVOTES\tLEARNS\tLAG\tUNSOUND\tPROBLEM")
-	for _, m := range ms {
-		alive := "no"
-		if m.Alive {
-			alive = "yes"
-		}
-		state := m.State
-		if m.Witness {
-			state += ",witness"
-		}
-		if m.Excused {
-			state += ",excused"
-		}
-		if m.Drained {
-			state += ",drained"
-		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, state, alive, dash(m.Raft), dash(shortID(m.Incarnation)),
-			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Incomplete, dash(m.Problem))
-	}
-	return t.Flush()
 }
 
 func membersAddCommand() *cobra.Command {
 	cmd := memberRequest(&cobra.Command{
 		Use:   "add NODE [--address HOST:PORT]",
 		Short: "Add a new or removed node, or cancel a removal",
-		Long: `Add a new node, or one that was removed. Then start it with an empty data_dir, its own
-broker, raft.join: true, and raft.peers with itself and at least one running node.
+		Long: `Add a new node, or one that was removed. The node may run already. It needs an empty
+data_dir and an empty broker. lockstep init add writes its files; a file of your own needs
+raft.join: true, and raft.peers with itself and at least one running node.
 
 With --witness the node has no broker: start it with node.witness: true. It votes and keeps the
 Raft logs, so that two nodes with a broker survive the loss of one. A cluster has one at most.
@@ -154,13 +105,14 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 			if err := checkHostPort(address); err != nil {
 				return fmt.Errorf("--address %q: %w", address, err)
 			}
-			done = "accepted: node %d may join; start it with an empty data_dir and raft.join: true\n"
+			done = "accepted: node %d may join; start it if it does not run yet: see docs/operating/add-node.md\n"
 		}
 		if witness, _ := cmd.Flags().GetBool("witness"); witness { // it fails for a command without the flag
 			if address == "" {
 				return errors.New("--witness needs --address HOST:PORT")
 			}
-			action, done = admin.MemberAddWitness, "accepted: node %d may join; start it with an empty data_dir, node.witness: true and raft.join: true\n"
+			action = admin.MemberAddWitness
+			done = "accepted: node %d may join; start it with node.witness: true if it does not run yet: see docs/operating/add-node.md\n"
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 			warnings, err := client.ChangeMember(ctx, addr, action, id, address)

@@ -54,7 +54,7 @@ is whole, the small ones first.
 
 The command prints its plan and asks. A plan that does not fit on every broker is refused. The
 node that it asks does the work, and goes on after a restart, also if the command has ended.`,
-		Example: `  lockstep restore --topic orders
+		Example: `  lockstep restore orders
   lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
   lockstep restore --all`,
 		Args: cobra.NoArgs,
@@ -84,7 +84,6 @@ node that it asks does the work, and goes on after a restart, also if the comman
 	set.BoolVar(&o.Incomplete, "incomplete", false, "with --all: take a point that is not complete, without the topics that it lacks")
 	set.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
 	set.BoolVar(&f.dryRun, "dry-run", false, "only print the plan")
-	cmd.MarkFlagsOneRequired("topic", "all", "cancel")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all", "cancel")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel")
 	needsToken(cmd)
@@ -92,7 +91,7 @@ node that it asks does the work, and goes on after a restart, also if the comman
 }
 
 func (f *restoreFlags) read(now time.Time) (err error) {
-	if f.request.Topic == "" && !f.all && !f.cancel { // such as --topic with an unset shell variable
+	if f.request.Topic == "" && !f.all && !f.cancel {
 		return errors.New("name a topic with --topic, or pass --all")
 	}
 	if f.request.At, err = parseMoment(f.at, now); err != nil {
@@ -135,8 +134,9 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 		return err
 	}
 	bar := progress.Start(stderr, "restore")
-	bar.Set(0, 0, "reading the store")
+	stop := explainWait(ctx, client, addr, "reading the store", bar.Set)
 	plan, err := client.PlanRestore(ctx, addr, f.request)
+	stop()
 	bar.Done()
 	if err != nil {
 		return err

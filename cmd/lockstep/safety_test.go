@@ -18,7 +18,8 @@ func TestStatusOfRunningNodesCountsReplicasAndLimits(t *testing.T) {
 	// All three nodes still vote.
 	c.nodes[2].stopBroker()
 	c.nodes[3].stopBroker()
-	c.awaitOutput(1, statusCommand, nil, exitFailed, "3/3 nodes, tolerates 0 failures", "orders/0  complete on: 1  not on: 2,3")
+	c.awaitOutput(1, statusCommand, nil, exitFailed, "3/3 nodes, tolerates 0 failures", "orders/0  complete on: 1  not on: 2,3",
+		"records: AT RISK: 3 of 3 partitions", "cause: +node 2 runs, but its broker does not")
 
 	c.startBroker(2, t.TempDir())
 	c.startBroker(3, t.TempDir())

@@ -39,7 +39,7 @@ func writePastNode(t *testing.T, saveBytes configs.Size) (c *inCluster, written 
 
 func (c *inCluster) wantProduced(want []string) {
 	c.t.Helper()
-	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records that no broker has are saved`)
+	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records that no broker has are saved`, `cause: +node 1 has saved 6 records`)
 	c.prints(1, savedCommand, nil, 0, `orders/2 +2 +0 `)
 	c.prints(1, savedCommand, []string{"produce", "orders", "--to", "typo"}, 1, `no topic "typo"`)
 	c.prints(1, savedCommand, []string{"produce", "orders"}, 0, `produced 6 records`)

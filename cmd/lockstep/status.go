@@ -77,10 +77,12 @@ func statusCommand() *cobra.Command {
 	var ready, strict bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show nodes, Raft groups, leaders and lag, as one node sees them",
-		Long: `Show nodes, Raft groups, leaders and lag, as one node sees them. The exit code is 1 if the
-cluster is not healthy, or if --wait runs out. A cluster is not healthy while a replica is
-incomplete, or while a limit refuses clients.
+		Short: "Show whether records are safe and clients are served, what is wrong, and what to do",
+		Long: `Show whether records are safe and clients are served, what is wrong, and what to do next, as
+one node sees it. docs/operating/status.md explains each line and column.
+
+The exit code is 1 if the cluster is not healthy, or if --wait runs out. A cluster is not
+healthy while a replica is incomplete, or while a limit refuses clients.
 
 With --ready it asks one node whether clients can use that node: it is a member, its
 broker is up, and every Raft group has a leader. A witness must vote in every Raft group
@@ -187,6 +189,10 @@ func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (statu
 // printStatus writes the tables for people.
 func printStatus(w io.Writer, st *status.Cluster) error {
 	fmt.Fprintln(w, headline(st))
+	if err := printSummary(w, st); err != nil {
+		return err
+	}
+
 	for _, p := range st.Problems {
 		fmt.Fprintf(w, "  ! %s\n", p)
 	}

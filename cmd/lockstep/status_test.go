@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
@@ -20,9 +21,9 @@ import (
 )
 
 func sampleStatus() status.Cluster {
-	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, Safety: &safety.Report{Tolerates: 1, AnyMajority: true},
+	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, Safety: &safety.Report{Tolerates: 1, AnyMajority: true, Total: 9, Fewest: 3},
 		Nodes: []status.Node{
-			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
+			{ID: 1, Alive: true, Version: "1.1.0", Disk: &diskspace.Report{Room: 72 << 30}, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
 			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},
 			{ID: 3, Alive: true, Raft: "c:7400", Broker: status.Broker{State: "up"}, Recovery: &monitor.RecoveryReport{
 				Log:   monitor.LogReport{Bytes: 700 << 20, Retained: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
@@ -75,6 +76,13 @@ func TestStatusTable(t *testing.T) {
 		t.Fatalf("exit %d: %v", code, err)
 	}
 	want := `cluster demo  healthy  catalog led by node 1  3/3 nodes, tolerates 1 failure  topics 4  (asked node 2)
+  records: safe: 0 of 9 partitions are under-replicated; each has 3 or more complete replicas
+  clients: served: 9 of 9 partitions are online
+  cause:   the broker of node 3 is being refilled: it lacks records, as after a lost disk, a long stop, an adoption or a restore
+  next:    stop no other node, and wait with lockstep status --wait 24h
+  node 1:  up  version 1.1.0  broker up  disk free 72.0 GiB
+  node 2:  up  version -      broker up  disk free -  12 s behind
+  node 3:  up  version -      broker up  disk free -  copying, 42%, 1m15s left
   backup: none, no node that is up has backup.to
 
 NODE  KAFKA              RAFT    BROKER      STATE  INCARNATION  PROBLEM
@@ -98,12 +106,13 @@ NODE  RAFT LOG  UNFLUSHED/LIMIT  DISK    COPYING                                
 }
 
 func TestStatusOfAnUnhealthyCluster(t *testing.T) {
+	closed := loopback(testPorts(t, 1)[0])
 	st := sampleStatus()
 	st.Healthy, st.Problems = false, []string{"node 3 is unreachable"}
 	st.Nodes[2].Alive, st.Groups[0].Leader = false, 0
 	st.Safety = nil
 	addr := serveStatus(t, &st)
-	out, code, err := runCommand(statusCommand(), "--admin", "127.0.0.1:1", "--admin", addr)
+	out, code, err := runCommand(statusCommand(), "--admin", closed, "--admin", addr)
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
 		t.Errorf("exit %d: %v", code, err)
 	}
@@ -112,7 +121,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 			t.Errorf("no %q in\n%s", s, out)
 		}
 	}
-	out, code, _ = runCommand(statusCommand(), "--admin", "127.0.0.1:1,"+addr, "-o", "json")
+	out, code, _ = runCommand(statusCommand(), "--admin", closed+","+addr, "-o", "json")
 	var back status.Cluster
 	if err := json.Unmarshal([]byte(out), &back); err != nil || code != exitFailed || back.Problems[0] != st.Problems[0] {
 		t.Errorf("-o json: exit %d, %v\n%s", code, err, out)
@@ -124,17 +133,18 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 }
 
 func TestExitCodesOfAdminCommands(t *testing.T) {
+	closed := loopback(testPorts(t, 1)[0])
 	for _, tt := range []struct {
 		args []string
 		code int
 		says string
 	}{
-		{[]string{"--admin", "127.0.0.1:1"}, exitFailed, "no node "},
+		{[]string{"--admin", closed}, exitFailed, "no node "},
 		{[]string{"--admin", "127.0.0.1"}, exitUsage, "must be host:port"},
 		{[]string{"--admin", ":7501"}, exitUsage, "must be host:port"},
 		{[]string{"--admin", "a:70000"}, exitUsage, "not between 1 and 65535"},
 		{[]string{"-o", "xml"}, exitUsage, "must be table or json"},
-		{[]string{"extra"}, exitUsage, "unknown command"},
+		{[]string{"two", "extras"}, exitUsage, "unknown command"},
 		{[]string{"--nope"}, exitUsage, "unknown flag"},
 	} {
 		for _, cmd := range []*cobra.Command{statusCommand(), verifyCommand()} {
@@ -196,6 +206,7 @@ func nodeFile(t *testing.T, more string) (file string) {
 // With the node's own configuration its port is found, and with TLS its certificate is
 // trusted, whatever name that has.
 func TestStatusByConfiguration(t *testing.T) {
+	closed := loopback(testPorts(t, 1)[0])
 	file := nodeFile(t, "admin: {listen: "+readyNode(t, http.StatusOK, "[+]member ok\n")+"}\n")
 	if out, code, err := runCommand(statusCommand(), "--ready", "--config", file); code != 0 || out != "[+]member ok\n" {
 		t.Errorf("exit %d, %v\n%s", code, err, out)
@@ -205,8 +216,8 @@ func TestStatusByConfiguration(t *testing.T) {
 	if out, code, err := runCommand(statusCommand(), "--config", file); code != 0 || !strings.Contains(out, "cluster demo  healthy") {
 		t.Errorf("TLS: exit %d, %v\n%s", code, err, out)
 	}
-	t.Setenv("LOCKSTEP_ADMIN_LISTEN", "127.0.0.1:1") // as the node takes it
-	if _, code, err := runCommand(statusCommand(), "--config", file); code != exitFailed || !strings.Contains(err.Error(), "127.0.0.1:1") {
+	t.Setenv("LOCKSTEP_ADMIN_LISTEN", closed) // as the node takes it
+	if _, code, err := runCommand(statusCommand(), "--config", file); code != exitFailed || !strings.Contains(err.Error(), closed) {
 		t.Errorf("by the environment: exit %d, %v", code, err)
 	}
 	if _, code, err := runCommand(statusCommand(), "--config", nodeFile(t, "admin: {lisen: x}\n")); code != exitUsage || !strings.Contains(err.Error(), "did you mean admin.listen") {

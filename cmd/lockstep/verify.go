@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
 	"lockstep/internal/sys/progress"
@@ -70,12 +72,34 @@ func printReport(w io.Writer, r *verify.Report) error {
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "! %s\n", p)
 	}
-	verdict := "NOT identical"
-	if r.Identical {
-		verdict = "identical"
-	} else if r.Passed {
-		verdict = "some records are not on every broker, which earlier compaction may explain: see above"
-	}
-	_, err := fmt.Fprintln(w, verdict)
+	_, err := fmt.Fprintln(w, verifyVerdict(r))
 	return err
+}
+
+// verifyVerdict is the last line. Scripts compare it with "identical".
+func verifyVerdict(r *verify.Report) string {
+	faulty := slices.ContainsFunc(r.Partitions, func(p *verify.Partition) bool {
+		return p.Result != verify.Identical && p.Result != verify.OnceCompacted
+	})
+	uneven := slices.ContainsFunc(r.Partitions, func(p *verify.Partition) bool { return p.Result == verify.OnceCompacted })
+	const compacted = "some records are not on every broker, which earlier compaction may explain: see above"
+
+	unchecked := status.NodeList(r.Unchecked) + " was not checked"
+	if len(r.Unchecked) > 1 {
+		unchecked = status.NodeList(r.Unchecked) + " were not checked"
+	}
+
+	switch {
+	case r.Identical:
+		return "identical"
+	case r.Passed:
+		return compacted
+	case faulty || len(r.Unchecked) == 0:
+		return "NOT identical"
+	case len(r.Nodes) < 2:
+		return "no two brokers were compared; " + unchecked
+	case uneven:
+		return compacted + "; " + unchecked
+	}
+	return status.NodeList(r.Nodes) + " are identical; " + unchecked
 }

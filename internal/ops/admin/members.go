@@ -137,6 +137,9 @@ func (c *Client) postWithWarnings(ctx context.Context, addr, path string, q url.
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+askTimeout/2)
 	defer cancel()
 	resp, err := c.do(ctx, http.MethodPost, addr, path, q)
+	if refusal, ok := errors.AsType[*ResponseError](err); ok && refusal.Status == http.StatusConflict {
+		return nil, err // the command did arrive
+	}
 	if err != nil {
 		return nil, fmt.Errorf("send the command to %s: %w", addr, err)
 	}

@@ -63,11 +63,13 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 		t, ok := found[n.ID]
 		if !ok {
 			if t, err = r.reach(ctx, known.ClusterID, n); err != nil {
+				r.report.Unchecked = append(r.report.Unchecked, n.ID)
 				missing = append(missing, fmt.Sprintf("node %d cannot be queried: %v", n.ID, err))
 				continue
 			}
 		}
 		if b := t.broker; b.State != "up" {
+			r.report.Unchecked = append(r.report.Unchecked, n.ID)
 			missing = append(missing, fmt.Sprintf("the broker of node %d is %s: %s", n.ID, b.State, b.Error))
 			continue
 		}

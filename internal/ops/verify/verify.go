@@ -64,6 +64,8 @@ type Report struct {
 	Nodes      []int32      `json:"nodes"`  // whose brokers were compared
 	Partitions []*Partition `json:"partitions"`
 	Problems   []string     `json:"problems"`
+	// Unchecked are the nodes that could not be asked, or whose broker is down.
+	Unchecked []int32 `json:"unchecked,omitempty"`
 }
 
 // Partition is the result for one partition. [Start, End) is the offset range that all replicas have, and Digest its hash. If

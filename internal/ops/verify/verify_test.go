@@ -329,6 +329,9 @@ func TestMissingNodes(t *testing.T) {
 	if r = check(t, nodes, func(c *Config) { c.AllowMissing = true }); r.Identical || !strings.Contains(strings.Join(r.Problems, "\n"), "the broker of node 2 is down") {
 		t.Errorf("one node left counts as identical: %+v", r)
 	}
+	if !slices.Equal(r.Unchecked, []int32{2, 3}) {
+		t.Errorf("unchecked: %v", r.Unchecked)
+	}
 }
 
 // An address that leads to another node is never taken for that node.

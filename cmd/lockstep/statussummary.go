@@ -1,0 +1,76 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+
+	"lockstep/internal/cluster/status"
+)
+
+// printSummary writes the lines below the headline.
+//
+// Scripts find the tables by their headers, by the empty lines between them, or by a node's id in the first field. So these
+// lines have none of the three: each is indented, and begins with a word.
+func printSummary(w io.Writer, st *status.Cluster) error {
+	line := func(label, text string) { fmt.Fprintf(w, "  %-8s %s\n", label+":", withoutControls(text)) }
+
+	summary := st.Summary()
+	line("records", summary.Records.String())
+	line("clients", summary.Clients.String())
+
+	for _, c := range summary.Causes {
+		line("cause", c.What)
+		line("next", c.Next)
+	}
+	switch {
+	case len(summary.Causes) > 0:
+	case len(st.Warnings) > 0:
+		line("next", "read the warnings below")
+	default:
+		line("next", "nothing to do")
+	}
+
+	return printNodeLines(w, st)
+}
+
+func printNodeLines(w io.Writer, st *status.Cluster) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for i := range st.Nodes {
+		n := &st.Nodes[i]
+		cells := []string{n.StateText()}
+		if n.Alive {
+			cells = append(cells, nodeFacts(st, n)...)
+		}
+		fmt.Fprintf(t, "  node %d:\t%s\n", n.ID, strings.Join(cells, "\t"))
+	}
+	return t.Flush()
+}
+
+func nodeFacts(st *status.Cluster, n *status.Node) []string {
+	broker := "broker " + n.Broker.State
+	if n.Witness {
+		broker = "no broker"
+	}
+
+	disk := "disk free " + dash(n.DiskFree())
+	if n.Disk != nil && n.Disk.BrokerUnknown {
+		disk += " in data_dir"
+	}
+
+	facts := []string{"version " + dash(withoutControls(n.Version)), broker, disk}
+	if behind := st.Behind(n); behind != "" {
+		facts = append(facts, behind)
+	}
+	if refills := n.Refills(); refills > 0 {
+		facts = append(facts, fmt.Sprintf("replicas found empty or short since its start: %d", refills))
+	}
+	return facts
+}
+
+// withoutControls keeps a peer's or a broker's words on their line, and from steering the terminal.
+func withoutControls(text string) string {
+	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+}

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"sync"
+
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/watch"
+)
+
+// explainWait shows what a long request does, and adds what the node's status says against it, until stop is called.
+func explainWait(ctx context.Context, client *admin.Client, addr, what string, show func(done, total int64, what string)) (stop func()) {
+	show(0, 0, what)
+
+	ctx, cancel := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		for watch.Pause(ctx, statusAskEvery) {
+			st, _, err := client.Status(ctx, addr)
+			if err == nil { // the request itself reports a node that is gone
+				show(0, 0, withReason(what, &st))
+			}
+		}
+	})
+
+	return func() {
+		cancel()
+		asking.Wait()
+	}
+}
+
+func withReason(what string, st *status.Cluster) string {
+	summary := st.Summary()
+	unavailable := st.NotReady > 0 || st.Counted().Tolerates < 0
+
+	switch {
+	case unavailable && !st.Healthy:
+		return what + ": " + summary.Causes[0].What
+	case st.Backup != nil && st.Backup.Problem != "":
+		return what + ": " + st.Backup.Problem
+	}
+	return what
+}
