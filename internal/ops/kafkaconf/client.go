@@ -28,7 +28,7 @@ func (p Properties) ClientProtocol() string {
 func ClientSecurity(p Properties, host string) (secure *tls.Config, login sasl.Mechanism, err error) {
 	protocol := p.ClientProtocol()
 	if !slices.Contains(protocols, protocol) {
-		return nil, nil, fmt.Errorf("security.protocol %q: write one of %s", protocol, strings.Join(protocols, ", "))
+		return nil, nil, fmt.Errorf("security.protocol %q: write one of %s", firstWord(protocol), strings.Join(protocols, ", "))
 	}
 	if configs.Encrypted(protocol) {
 		if secure, err = p.clientTLS(host); err != nil {
@@ -78,21 +78,31 @@ func (p Properties) login() (sasl.Mechanism, error) {
 	options := jaasOptions(p["sasl.jaas.config"])
 	// sasl.username and sasl.password are librdkafka's names.
 	user, password := cmp.Or(options["username"], p["sasl.username"]), cmp.Or(options["password"], p["sasl.password"])
+	isToken := strings.EqualFold(options["tokenauth"], "true")
+
 	var login sasl.Mechanism
 	switch mechanism := strings.ToUpper(cmp.Or(p["sasl.mechanism"], p["sasl.mechanisms"], "GSSAPI")); mechanism {
 	case configs.MechanismPlain:
 		login = plain.Auth{User: user, Pass: password}.AsMechanism()
 	case configs.MechanismScramSHA256:
-		login = scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
+		login = scram.Auth{User: user, Pass: password, IsToken: isToken}.AsSha256Mechanism()
 	case configs.MechanismScramSHA512:
-		login = scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+		login = scram.Auth{User: user, Pass: password, IsToken: isToken}.AsSha512Mechanism()
 	default:
-		return nil, fmt.Errorf("sasl.mechanism %q: Lockstep logs in with PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", mechanism)
+		return nil, fmt.Errorf("sasl.mechanism %q: Lockstep logs in with PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", firstWord(mechanism))
 	}
 	if user == "" || password == "" {
 		return nil, errors.New("sasl.jaas.config lacks username or password")
 	}
 	return login, nil
+}
+
+// firstWord shortens a value for an error. If a line break was lost, the next settings are part of it, with their passwords.
+func firstWord(value string) string {
+	if end := strings.IndexAny(value, " \t\r\n=:,;"); end >= 0 {
+		return value[:end] + "..."
+	}
+	return value
 }
 
 var (

@@ -63,12 +63,17 @@ func (p Properties) Trusted() ([]*x509.Certificate, error) {
 	return s.certs, nil
 }
 
+var passwordSetting = regexp.MustCompile(`password\s*[=:]`)
+
 // openStore detects the format from the content, not from the type setting: Java also reads PKCS12 when JKS is configured.
 func (p Properties) openStore(prefix, inline string, withKey bool) (s *store, name string, err error) {
 	raw, name := []byte(inline), prefix
 	if location := p[prefix+".location"]; inline == "" {
 		if location == "" {
 			return nil, "", nil
+		}
+		if passwordSetting.MatchString(location) { // an error with the path would show it
+			return nil, "", fmt.Errorf("%s.location has a password in its line: write one setting a line", prefix)
 		}
 		if raw, err = ReadFile(location); err != nil {
 			return nil, "", fmt.Errorf("%s.location: %w", prefix, err)
