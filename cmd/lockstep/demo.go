@@ -56,7 +56,7 @@ func killLeaderCommand(of *demo.Config) *cobra.Command {
 The command writes numbered records through the proxies without interruption. It kills the
 node that leads partition 0, and its broker, with kill -9, and starts them again some seconds
 later. Then it reads every broker from the start, without the proxies, and looks for each
-acknowledged record.
+acknowledged record. It writes with the client franz-go, and reads with sarama.
 
 It uses the demo that runs in --data-dir. If none runs, it starts one. Exit code 1: records
 are lost, duplicated or out of order, or the command could not finish.`,

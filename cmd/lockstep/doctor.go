@@ -29,11 +29,16 @@ deletes them.
 Each finding says what is wrong, why it matters and what to do. The exit code is 1 if there is
 an error, and 0 if there are only warnings.
 
+While the node runs, the doctor connects to every address that the cluster advertises, as an
+application would, and asks for Metadata. For a listener with TLS or SASL it needs the
+application's properties as --command-config. What it cannot try, it reports as not checked.
+
 Before the first start the doctor only sees the topics of the node's own broker. With --brokers
 it also checks the other nodes' brokers, and reports conflicting topics.
 
 On a witness it checks the disk, fsync, raft.log_limit_bytes and the round trip to the other
-nodes, and warns if one of them is on the same machine or in the same rack.
+nodes, and warns if one of them is on the same machine or in the same rack. It does not connect
+as an application there.
 
 With topics.adopt: all, the broker may still run at the port that the node is to take. The doctor
 finds it there, reads every topic, and names what stands in the way of the move and how long
@@ -48,7 +53,7 @@ func doctorCommand() *cobra.Command {
 		Use:     "doctor",
 		Short:   "Check a node's environment, before it starts and while it runs",
 		Long:    doctorHelp,
-		Example: `  sudo lockstep doctor`,
+		Example: "  sudo lockstep doctor\n  sudo lockstep doctor --command-config client.properties",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
@@ -76,7 +81,7 @@ func doctorCommand() *cobra.Command {
 				return err
 			}
 			if bc == nil {
-				found, err := doctor.Examine(ctx, cfg, others)
+				found, err := doctor.Examine(ctx, cfg, others, running.CommandConfig)
 				if err != nil {
 					return failed(err)
 				}
@@ -90,7 +95,7 @@ func doctorCommand() *cobra.Command {
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
 	cmd.Flags().StringSliceVar(&others, "brokers", nil, "brokers of other nodes, for example 2=HOST:PORT,3=HOST:PORT, with the same credentials")
 	cmd.Flags().StringVar(&running.Addr, "broker", "", "HOST:PORT at which the broker still serves its clients, before the move")
-	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "TLS and login for that port, as for Kafka's tools")
+	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "a client's TLS and login, as for Kafka's tools; before the move, those of a super user")
 	outputFlag(cmd, &output)
 	return cmd
 }

@@ -11,7 +11,7 @@ import (
 // printDoctor writes what lockstep doctor prints for a node with a broker.
 func printDoctor(t *testing.T, cfg configs.Config, w io.Writer) {
 	t.Helper()
-	found, err := doctor.Examine(t.Context(), cfg, nil)
+	found, err := doctor.Examine(t.Context(), cfg, nil, "")
 	if err == nil {
 		err = printFindings(w, found)
 	}

@@ -101,13 +101,14 @@ func (m *securedMove) tool(name string, args ...string) string {
 }
 
 // doctor requires that the doctor finds no error. The move goes on if it does.
-func (m *securedMove) doctor(args ...string) {
+func (m *securedMove) doctor(args ...string) string {
 	m.t.Helper()
 	out, err := harness.RunTool(m.ctx, harness.LockstepBinary(m.t), append([]string{"doctor"}, args...)...)
 	m.t.Log(out)
 	if err != nil {
 		m.t.Error("the doctor finds errors")
 	}
+	return out
 }
 
 // stores has Java's keytool write a keystore and a truststore, and returns their settings.
@@ -162,7 +163,7 @@ func (m *securedMove) move(settings, client string) {
 	m.check(harness.SendAs(m.ctx, alice, "orders", "after"))
 	m.tool(lockstep, "status", "--wait", "1m")
 	m.tool(lockstep, "verify")
-	m.doctor("--config", config("node-2"))
+	m.doctorAsApplication(config("node-2"), clientFile)
 
 	reader := m.client("127.0.0.2", m.port, append(m.as("alice"), kgo.ConsumeTopics("orders"))...)
 	for read := 0; read < 2; {

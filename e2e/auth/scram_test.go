@@ -73,6 +73,7 @@ func TestSCRAMOverTLS(t *testing.T) {
 	}
 	s.stubborn(ctx)
 	s.headless(ctx)
+	s.doctor(ctx)
 
 	s.killLeader(ctx, javaTopic, func(killed time.Time) {
 		if err := w.H.WaitAcks(ctx, partitions, killed, 20); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/kafkaclient"
 )
 
 const (
@@ -82,27 +83,31 @@ func showMistake(ctx context.Context, m demoMember, restore RestoreFunc, out io.
 	return readBack(ctx, m.Kafka, written, out)
 }
 
+// readBack requires each record at its old offset. It uses another client than the one that wrote them.
 func readBack(ctx context.Context, seed string, written []*kgo.Record, out io.Writer) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(seed), kgo.ConsumeTopics(written[0].Topic), kgo.MetadataMinAge(100*time.Millisecond))
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	missing := make(map[string]*kgo.Record)
+	ends := make(map[int32]int64)
 	for _, r := range written {
 		missing[string(r.Value)] = r
+		ends[r.Partition] = max(ends[r.Partition], r.Offset+1)
 	}
-	for len(missing) > 0 && ctx.Err() == nil {
-		for r := range cl.PollFetches(ctx).RecordsAll() {
-			if was := missing[string(r.Value)]; was == nil || was.Partition != r.Partition || was.Offset != r.Offset {
-				return ErrRecordsAtFault
-			}
-			delete(missing, string(r.Value))
+
+	cl := kafkaclient.Client{ID: "lockstep-demo-restore", Addr: seed}
+	err := cl.Read(ctx, written[0].Topic, ends, func(r kafkaclient.Record) error {
+		was := missing[string(r.Value)]
+		if was == nil || was.Partition != r.Partition || was.Offset != r.Offset {
+			return ErrRecordsAtFault
 		}
+		delete(missing, string(r.Value))
+		return nil
+	})
+	if err == nil && len(missing) > 0 {
+		err = ErrRecordsAtFault
 	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%d records were not read: %w", len(missing), context.Cause(ctx))
+	if err != nil {
+		return fmt.Errorf("%d records were not read: %w", len(missing), err)
 	}
+
 	_, err = fmt.Fprintf(out, "\na consumer reads all %d records again, each at its old offset\n", len(written))
 	return err
 }

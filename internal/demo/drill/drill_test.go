@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"lockstep/internal/testkit/testaddr"
 )
 
 const ms = time.Millisecond
@@ -141,7 +143,7 @@ func TestDrillNotFinished(t *testing.T) {
 	if r, err := testDrill(t, nodes, fakeBroker(t)); !errors.Is(err, broken) || r != nil {
 		t.Errorf("%+v, %v", r, err)
 	}
-	if r, err := testDrill(t, &fakeNodes{}, "127.0.0.1:1"); !errors.Is(err, syscall.ECONNREFUSED) || r != nil {
+	if r, err := testDrill(t, &fakeNodes{}, testaddr.New().Free(t)); !errors.Is(err, syscall.ECONNREFUSED) || r != nil {
 		t.Errorf("without a broker: %+v, %v", r, err)
 	}
 }

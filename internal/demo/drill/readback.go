@@ -7,15 +7,13 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"lockstep/internal/ops/kafkaclient"
 )
 
 // askEndsEvery is how often a broker that lacks records is asked.
 const askEndsEvery = 100 * time.Millisecond
 
-// readBack reads the topic directly from each broker and counts the records.
+// readBack reads the topic directly from each broker and counts the records. It uses another client than the writer.
 func (d *drill) readBack(ctx context.Context) error {
 	for _, n := range d.cfg.Nodes {
 		c, err := d.countBroker(ctx, n)
@@ -31,16 +29,12 @@ func (d *drill) readBack(ctx context.Context) error {
 }
 
 func (d *drill) countBroker(ctx context.Context, n Node) (BrokerCount, error) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(n.Broker), kgo.ClientID("lockstep-kill-leader"),
-		kgo.DialTimeout(dialTimeout), kgo.FetchMaxWait(100*time.Millisecond))
-	if err != nil {
-		return BrokerCount{}, fmt.Errorf("make a Kafka client: %w", err)
-	}
-	defer cl.Close()
+	cl := kafkaclient.Client{ID: clientID, Addr: n.Broker}
 	ends, err := d.awaitEnds(ctx, n, cl)
 	if err != nil {
 		return BrokerCount{}, err
 	}
+
 	var seen tally
 	err = d.within(ctx, "the log is read to its end", func(ctx context.Context) error {
 		seen, err = d.readBroker(ctx, cl, ends)
@@ -52,58 +46,45 @@ func (d *drill) countBroker(ctx context.Context, n Node) (BrokerCount, error) {
 }
 
 // readBroker reads one broker's copy of the topic from its start to ends.
-func (d *drill) readBroker(ctx context.Context, cl *kgo.Client, ends []int64) (tally, error) {
-	from := make(map[int32]kgo.Offset)
-	for p, end := range ends {
-		if end > 0 {
-			from[int32(p)] = kgo.NewOffset().AtStart()
-		}
-	}
-	cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{d.cfg.Topic: from})
+func (d *drill) readBroker(ctx context.Context, cl kafkaclient.Client, ends map[int32]int64) (tally, error) {
 	seen := tally{copies: make([]uint8, len(d.w.records))}
-	for len(from) > 0 {
-		fetches := cl.PollFetches(ctx)
-		if err := fetches.Err0(); err != nil {
-			return tally{}, err
+	err := cl.Read(ctx, d.cfg.Topic, ends, func(r kafkaclient.Record) error {
+		if !bytes.Equal(r.Key, d.w.key) {
+			return nil // the record of an earlier run
 		}
-		for _, e := range fetches.Errors() {
-			return tally{}, fmt.Errorf("partition %d: %w", e.Partition, e.Err)
+
+		number, err := strconv.Atoi(string(r.Value))
+		if err != nil || number < 0 || number >= len(seen.copies) || r.Partition >= partitions {
+			return fmt.Errorf("partition %d holds a record at offset %d that was never written: %q", r.Partition, r.Offset, r.Value)
 		}
-		for r := range fetches.RecordsAll() {
-			if r.Offset >= ends[r.Partition]-1 {
-				delete(from, r.Partition)
-			}
-			if !bytes.Equal(r.Key, d.w.key) {
-				continue // the record of an earlier run
-			}
-			number, err := strconv.Atoi(string(r.Value))
-			if err != nil || number < 0 || number >= len(seen.copies) {
-				return tally{}, fmt.Errorf("partition %d holds a record at offset %d that was never written: %q", r.Partition, r.Offset, r.Value)
-			}
-			seen.add(r.Partition, number)
-		}
-	}
-	return seen, nil
+
+		seen.add(r.Partition, number)
+		return nil
+	})
+	return seen, err
 }
 
 // awaitEnds returns the ends of the broker's logs once they include the last acknowledged
 // record. After the drill's timeout it returns the ends as they are: then the missing
 // records count as lost on that broker.
-func (d *drill) awaitEnds(ctx context.Context, n Node, cl *kgo.Client) ([]int64, error) {
+func (d *drill) awaitEnds(ctx context.Context, n Node, cl kafkaclient.Client) (map[int32]int64, error) {
 	var want [partitions]int64
 	for _, r := range d.w.records {
 		if r.acked {
 			want[r.partition] = max(want[r.partition], r.offset+1)
 		}
 	}
-	tick, timeout := time.Tick(askEndsEvery), time.After(d.cfg.Timeout)
+
+	tick := time.Tick(askEndsEvery)
+	timeout := time.After(d.cfg.Timeout)
 	for {
 		ends, err := d.ends(ctx, cl)
 		if err != nil {
 			return nil, err
 		}
-		short := -1
-		for p := range ends {
+
+		short := int32(-1)
+		for p := range int32(partitions) {
 			if ends[p] < want[p] {
 				short = p
 			}
@@ -111,6 +92,7 @@ func (d *drill) awaitEnds(ctx context.Context, n Node, cl *kgo.Client) ([]int64,
 		if short < 0 {
 			return ends, nil
 		}
+
 		select {
 		case <-tick:
 		case <-timeout:
@@ -124,31 +106,12 @@ func (d *drill) awaitEnds(ctx context.Context, n Node, cl *kgo.Client) ([]int64,
 }
 
 // ends returns the ends of the broker's logs.
-func (d *drill) ends(ctx context.Context, cl *kgo.Client) ([]int64, error) {
-	ask := kmsg.NewPtrListOffsetsRequest()
-	ask.ReplicaID = -1
-	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic = d.cfg.Topic
-	for p := range int32(partitions) {
-		part := kmsg.NewListOffsetsRequestTopicPartition()
-		part.Partition, part.Timestamp = p, -1
-		topic.Partitions = append(topic.Partitions, part)
-	}
-	ask.Topics = append(ask.Topics, topic)
-	resp, err := ask.RequestWith(ctx, cl)
-	if err != nil {
-		return nil, fmt.Errorf("ask for the ends of its logs: %w", err)
-	}
-	ends := make([]int64, partitions)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, fmt.Errorf("ask for the end of partition %d: %w", p.Partition, err)
-			}
-			ends[p.Partition] = p.Offset
-		}
-	}
-	return ends, nil
+func (d *drill) ends(ctx context.Context, cl kafkaclient.Client) (ends map[int32]int64, err error) {
+	err = d.within(ctx, "the broker tells the ends of its logs", func(ctx context.Context) error {
+		ends, err = cl.Ends(ctx, d.cfg.Topic)
+		return err
+	})
+	return ends, err
 }
 
 // tally counts the records that were read from one broker.

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+const clientID = "lockstep-kill-leader"
+
 // Ordinary client settings, tuned so that the writer notices a new leader quickly.
 const (
 	askLeadersEvery = 50 * time.Millisecond
@@ -54,7 +56,7 @@ type writer struct {
 }
 
 func newWriter(addrs []string, topic string, rate int) (*writer, error) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addrs...), kgo.ClientID("lockstep-kill-leader"),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addrs...), kgo.ClientID(clientID),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(askLeadersEvery), kgo.DialTimeout(dialTimeout),
 		kgo.RetryBackoffFn(func(int) time.Duration { return retryAfter }))

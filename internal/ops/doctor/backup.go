@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// backupCheck reads the backup store and its newest point (a restore point). Write access is reported by lockstep status.
+// backupCheck reads the backup store and its newest point. Write access is reported by lockstep status.
 func backupCheck(cfg configs.Config) Check {
 	return Check{"backup", func(ctx context.Context) []Finding {
 		b := cfg.Backup

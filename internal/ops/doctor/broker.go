@@ -150,7 +150,7 @@ func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 }
 
 // bypass reports whether clients on other machines can write to the broker directly. Such records are not replicated, and the
-// node then quarantines its replica (takes it out of service).
+// node then quarantines its replica.
 func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/container"
@@ -26,8 +27,9 @@ import (
 // requestTimeout bounds each request to the broker.
 const requestTimeout = 5 * time.Second
 
-// Examine checks a node that has a broker. others are the brokers of other nodes, each as 2=HOST:PORT.
-func Examine(ctx context.Context, cfg configs.Config, others []string) ([]Finding, error) {
+// Examine checks a node that has a broker. others are the brokers of other nodes, each as 2=HOST:PORT. commandConfig is a
+// file with an application's properties, or empty.
+func Examine(ctx context.Context, cfg configs.Config, others []string, commandConfig string) ([]Finding, error) {
 	secure, user, err := node.BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
@@ -44,6 +46,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string) ([]Findin
 	for _, id := range slices.Sorted(maps.Keys(l.others)) {
 		checks = append(checks, ignoredCheck(ignoredCheckName+" at "+nodeName(id), l.others[id].Admin))
 	}
+	checks = append(checks, applicationCheck(cfg, commandConfig, func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }))
 
 	found := runChecks(ctx, checks)
 	err = l.own.close()
@@ -114,6 +117,18 @@ func otherPeers(cfg configs.Config) (peers []Peer) {
 func ownFlushCheck(cfg configs.Broker, own *broker.Admin) Check {
 	after := cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || brokerdisk.HasLogDirs(ctx, own) }, after, brokerdisk.KernelWriteBack())
+}
+
+// askStatus does not wait, as askRunning does, while the other nodes dial this one.
+func askStatus(ctx context.Context, cfg configs.Admin) (status.Cluster, error) {
+	client, err := admin.OwnClient(cfg)
+	if err != nil {
+		return status.Cluster{}, err
+	}
+	defer client.Close()
+
+	st, _, err := client.Status(ctx, cfg.Listen)
+	return st, err
 }
 
 // askRunning returns what the node reports, if it runs.

@@ -33,7 +33,7 @@ func TestDoctorAuthenticates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		found, err := Examine(t.Context(), cfg, nil)
+		found, err := Examine(t.Context(), cfg, nil, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,7 +15,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Move describes a broker that still serves clients directly, and is about to be put behind a node (the "move").
+// Move describes a broker that still serves clients directly, and is about to be put behind a node.
 type Move struct {
 	Broker    MovedBroker
 	ClusterID string // cluster.id

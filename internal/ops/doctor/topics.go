@@ -54,7 +54,7 @@ func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 	}}}
 }
 
-// holdings returns one finding for each broker with topics that wait to be adopted (replicated).
+// holdings returns one finding for each broker with topics that wait to be adopted.
 func (t *Topics) holdings() (out []Finding) {
 	names, records := make(map[string][]string), make(map[string]int64)
 	for _, h := range t.Foreign {

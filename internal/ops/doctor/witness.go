@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// slowRoundTrip is the RTT above which a witness (a voter without a broker) slows producers while a broker is down.
+	// slowRoundTrip is the RTT above which a witness slows producers while a broker is down.
 	slowRoundTrip = 20 * time.Millisecond
 	// roundTrips is the number of samples. The shortest is used.
 	roundTrips = 3
 )
 
-// witnessChecks check a witness's raft.log_limit_bytes (logLimit), and its network distance from its peers.
+// witnessChecks check a witness's raft.log_limit_bytes, and its network distance from its peers.
 func witnessChecks(peers []Peer, logLimit int64, groups int) []Check {
 	checks := []Check{{"log limit", func(context.Context) []Finding {
 		part := logLimit / int64(groups)

@@ -1,0 +1,210 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+
+	"lockstep/configs"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/kafkaclient"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+const applicationCheckName = "as an application"
+
+// applicationCheck connects to every address that the cluster advertises. commandConfig is the client's file, or empty.
+func applicationCheck(cfg configs.Config, commandConfig string, ask func(context.Context) (status.Cluster, error)) Check {
+	return Check{applicationCheckName, func(ctx context.Context) []Finding {
+		cluster, err := ask(ctx)
+		switch {
+		case errors.Is(err, syscall.ECONNREFUSED):
+			return unknown("run doctor again when it runs", "not checked: the node does not run")
+		case err != nil:
+			return unknown("check the node's log", "not checked: the node does not tell the cluster's addresses")
+		}
+
+		a := application{cfg: cfg, cluster: cluster}
+		found := a.readProperties(commandConfig)
+		return append(found, a.tryAll(ctx)...)
+	}}
+}
+
+// application is a client on this machine.
+type application struct {
+	cfg     configs.Config
+	cluster status.Cluster
+	given   kafkaconf.Properties // of --command-config; nil without a usable file
+}
+
+// readProperties sets a.given, or says why the file is of no use.
+func (a *application) readProperties(file string) []Finding {
+	if file == "" {
+		return nil
+	}
+
+	given, err := kafkaconf.ReadClient(file)
+	if err == nil {
+		_, _, err = kafkaconf.ClientSecurity(given, "")
+	}
+	if err != nil {
+		return unknown("correct the file, or try it with kafka-broker-api-versions.sh", "not checked with --command-config: %v", err)
+	}
+
+	fits := func(l configs.Listener) bool { return a.protocolOf(l) == given.ClientProtocol() }
+	if !slices.ContainsFunc(a.cfg.Listeners, fits) {
+		return []Finding{{Severity: Warning, What: "no listener has the protocol of --command-config, " + given.ClientProtocol(),
+			Why: "an application with this file is probably not served", Next: "correct security.protocol in the file, or listeners"}}
+	}
+
+	a.given = given
+	return nil
+}
+
+// protocolOf returns the security.protocol that a listener's clients need. The broker may want a login where the node does not.
+func (a *application) protocolOf(l configs.Listener) string {
+	b := a.cfg.Broker
+	ownServer := b.ServerFor(l.Name) != "" || l.Encrypted() && b.ClientCertificates.Enabled()
+	if !l.Authenticated() && !ownServer && configs.Authenticated(b.ClientProtocol()) {
+		return "SASL_" + l.SecurityProtocol()
+	}
+	return l.SecurityProtocol()
+}
+
+// tryAll tries all addresses at once, so that a silent one does not use up the time of the others.
+func (a *application) tryAll(ctx context.Context) []Finding {
+	advertised := make(map[string]map[int32]string)
+	for _, n := range a.cluster.Nodes {
+		for name, addr := range n.Kafka {
+			if advertised[name] == nil {
+				advertised[name] = make(map[int32]string)
+			}
+			advertised[name][n.ID] = addr
+		}
+	}
+	if len(advertised) == 0 {
+		return unknown("run doctor again when the cluster has formed", "not checked: no node advertises an address yet")
+	}
+
+	found := make([][]Finding, len(advertised))
+	var wg sync.WaitGroup
+	for i, name := range slices.Sorted(maps.Keys(advertised)) {
+		wg.Go(func() { found[i] = a.tryListener(ctx, name, advertised[name]) })
+	}
+	wg.Wait()
+	return slices.Concat(found...)
+}
+
+// tryListener uses the file only where its protocol is the listener's, so a password for TLS never travels in cleartext.
+func (a *application) tryListener(ctx context.Context, name string, addrs map[int32]string) []Finding {
+	own := slices.IndexFunc(a.cfg.Listeners, func(l configs.Listener) bool { return l.Name == name })
+	if own < 0 {
+		return unknown("run doctor on a node that has it", "not checked: this node's configuration has no listener %s", name)
+	}
+
+	l := clusterListener{name: name, clusterID: a.cluster.ClusterID, addrs: addrs}
+	switch protocol := a.protocolOf(a.cfg.Listeners[own]); protocol {
+	case configs.ProtocolPlaintext:
+	case a.given.ClientProtocol():
+		l.client = a.given
+	default:
+		return unknown("pass an application's properties as --command-config", "not checked: the listener %s needs security.protocol=%s", name, protocol)
+	}
+
+	found := make([][]Finding, len(a.cluster.Nodes))
+	var wg sync.WaitGroup
+	for i, n := range a.cluster.Nodes {
+		if addrs[n.ID] != "" {
+			wg.Go(func() { found[i] = l.try(ctx, n) })
+		}
+	}
+	wg.Wait()
+	return slices.Concat(found...)
+}
+
+// clusterListener is one listener on all nodes.
+type clusterListener struct {
+	name      string
+	clusterID string
+	addrs     map[int32]string // by node
+	client    kafkaconf.Properties
+}
+
+func (l clusterListener) try(ctx context.Context, n status.Node) []Finding {
+	addr := l.addrs[n.ID]
+	where := fmt.Sprintf("node %d at %s://%s", n.ID, l.name, addr)
+	if !n.Alive {
+		return unknown("run doctor again when it is up", "not checked: %s is down", where)
+	}
+
+	// Metadata does not say which node has responded.
+	for _, other := range slices.Sorted(maps.Keys(l.addrs)) {
+		if other != n.ID && l.addrs[other] == addr {
+			return misdirected("%s: node %d advertises the same address", where, other)
+		}
+	}
+
+	m, err := l.metadata(ctx, addr)
+	if err != nil {
+		return []Finding{clientFailure(where, err)}
+	}
+
+	if m.ClusterID != l.clusterID {
+		return misdirected("%s: the cluster %q responds there, and this one is %q", where, m.ClusterID, l.clusterID)
+	}
+	for _, id := range slices.Sorted(maps.Keys(m.Brokers)) {
+		if m.Brokers[id] != l.addrs[id] {
+			return misdirected("%s: a broker or another listener responds there, and sends clients to %q", where, m.Brokers[id])
+		}
+	}
+
+	if configs.Authenticated(l.client.ClientProtocol()) {
+		return ok("%s accepts the login, and returns Metadata", where)
+	}
+	return ok("%s returns Metadata", where)
+}
+
+func (l clusterListener) metadata(ctx context.Context, addr string) (kafkaclient.Metadata, error) {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return kafkaclient.Metadata{}, err
+	}
+
+	secure, login, err := kafkaconf.ClientSecurity(l.client, host)
+	if err != nil {
+		return kafkaclient.Metadata{}, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return kafkaclient.Client{ID: "lockstep-doctor", Addr: addr, TLS: secure, Login: login}.Metadata(ctx)
+}
+
+func misdirected(format string, args ...any) []Finding {
+	return []Finding{{Severity: Warning, What: fmt.Sprintf(format, args...), Why: "clients that are sent there may not reach that node",
+		Next: "correct that node's advertised_listeners, DNS, or what forwards the port"}}
+}
+
+// clientFailure is an error only if it would be the same from anywhere. This machine or container may lack the applications' routes.
+func clientFailure(where string, err error) Finding {
+	const everywhere = "an application with this file fails when that node leads one of its partitions"
+	const here = "clients on this machine cannot use that node; those elsewhere were not checked"
+	what := fmt.Sprintf("%s: %v", where, err)
+
+	switch {
+	case errors.Is(err, kafkaclient.ErrLogin):
+		return Finding{Severity: Error, What: what, Why: everywhere,
+			Next: "correct sasl.mechanism and sasl.jaas.config in the file, or give that node's broker the user and the mechanism"}
+	case errors.Is(err, kafkaclient.ErrTLS):
+		return Finding{Severity: Error, What: what, Why: everywhere,
+			Next: "compare the file's truststore and keystore with that node's ssl settings; its certificate must name the advertised host"}
+	case errors.Is(err, kafkaclient.ErrUnreachable), errors.Is(err, kafkaclient.ErrNotKafka):
+		return Finding{Severity: Warning, What: what, Why: here, Next: "check that node's advertised_listeners, DNS and the firewall"}
+	}
+	return Finding{Severity: Warning, What: what, Why: here, Next: "check that node's log, its broker, and its allowed_clients"}
+}
