@@ -112,6 +112,7 @@ func TestApplicationWithAFile(t *testing.T) {
 		"from Notepad":     {"\ufeff" + strings.ReplaceAll(good, "\n", "\r\n"), OK, "accepts the login"},
 		"another CA":       {good + "ssl.truststore.location=" + testcert.NewCA(t, "other").CertFile, Error, "unknown authority"},
 		"Kerberos":         {good + "sasl.mechanism=GSSAPI", Unknown, `not checked with --command-config: sasl.mechanism "GSSAPI"`},
+		"no mechanism":     {good + "sasl.mechanism=", Unknown, "sasl.mechanism is not set"},
 		"another protocol": {good + "security.protocol=SSL", Warning, "no listener has the protocol"},
 		"in one line":      {strings.ReplaceAll(good, "\n", `\n`), Unknown, `"SASL_SSL..."`},
 		"after a path":     {good + "ssl.keystore.location=keys ssl.keystore.password=hunter2", Unknown, "one setting a line"},

@@ -81,13 +81,15 @@ func (p Properties) login() (sasl.Mechanism, error) {
 	isToken := strings.EqualFold(options["tokenauth"], "true")
 
 	var login sasl.Mechanism
-	switch mechanism := strings.ToUpper(cmp.Or(p["sasl.mechanism"], p["sasl.mechanisms"], "GSSAPI")); mechanism {
+	switch mechanism := strings.ToUpper(cmp.Or(p["sasl.mechanism"], p["sasl.mechanisms"])); mechanism {
 	case configs.MechanismPlain:
 		login = plain.Auth{User: user, Pass: password}.AsMechanism()
 	case configs.MechanismScramSHA256:
 		login = scram.Auth{User: user, Pass: password, IsToken: isToken}.AsSha256Mechanism()
 	case configs.MechanismScramSHA512:
 		login = scram.Auth{User: user, Pass: password, IsToken: isToken}.AsSha512Mechanism()
+	case "":
+		return nil, errors.New("sasl.mechanism is not set, which means GSSAPI: Lockstep logs in with PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
 	default:
 		return nil, fmt.Errorf("sasl.mechanism %q: Lockstep logs in with PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", firstWord(mechanism))
 	}
