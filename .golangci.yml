@@ -35,7 +35,6 @@ linters:
           deny:
             - {pkg: lockstep/, desc: "kafkawire is a leaf: it knows bytes, not the packages that use them"}
             - {pkg: github.com/hashicorp/raft, desc: "kafkawire knows no replication"}
-            - {pkg: github.com/IBM/sarama, desc: "kafkawire decodes by itself and with kmsg"}
             - {pkg: net, desc: "kafkawire works on readers and byte slices, not on connections"}
         proxy:
           list-mode: lax
@@ -45,12 +44,6 @@ linters:
             - {pkg: go.etcd.io/bbolt, desc: "proxy stores nothing"}
             - {pkg: lockstep/transport, desc: "proxy speaks to clients and its broker, never to peers"}
             - {pkg: lockstep/configs, desc: "proxy is handed its settings by internal/node"}
-        # Its tests may speak to it with sarama, as one more real client.
-        proxy-code:
-          list-mode: lax
-          files: ["${base-path}/proxy/**", "!$test"]
-          deny:
-            - {pkg: github.com/IBM/sarama, desc: "proxy passes bytes on; admin calls belong to internal/broker"}
         # Of internal they may import leaves only.
         below-the-core:
           list-mode: lax
@@ -119,7 +112,6 @@ linters:
             - {pkg: net, desc: "fsm is pure: the same entries give the same state on every node"}
             - {pkg: lockstep/proxy, desc: "fsm does not know who proposes"}
             - {pkg: lockstep/transport, desc: "fsm does not know how entries travel"}
-            - {pkg: github.com/IBM/sarama, desc: "fsm does not know the broker"}
         # Tests may draw random commands and read their seeds from files.
         fsm-code:
           list-mode: lax
@@ -140,14 +132,12 @@ linters:
           files: ["${base-path}/internal/raft/raftnode/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "raftnode runs Raft groups and knows no clients"}
-            - {pkg: github.com/IBM/sarama, desc: "raftnode runs Raft groups and knows no broker"}
         proposer:
           list-mode: lax
           files: ["${base-path}/internal/raft/proposer/**"]
           deny:
             - {pkg: lockstep/internal/raft/raftnode, desc: "proposer reaches its Raft group through its Config"}
             - {pkg: lockstep/proxy, desc: "proposer answers through a Sink and knows no clients"}
-            - {pkg: github.com/IBM/sarama, desc: "proposer is told what the broker has"}
         broker:
           list-mode: lax
           files: ["${base-path}/internal/broker/**"]
@@ -172,7 +162,6 @@ linters:
           files: ["${base-path}/internal/replica/repair/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "repair compares logs with the state machine's hashes and reads no Raft log"}
-            - {pkg: github.com/IBM/sarama, desc: "repair reads the broker through interfaces of its own"}
             - {pkg: lockstep/proxy, desc: "repair serves the applier, not clients"}
             - {pkg: lockstep/internal/replica/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
         foreigntopics:
@@ -192,7 +181,6 @@ linters:
           files: ["${base-path}/internal/security/aclsync/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "aclsync reads the catalog through an interface of its own"}
-            - {pkg: github.com/IBM/sarama, desc: "aclsync reaches the broker through an interface of its own"}
             - {pkg: lockstep/proxy, desc: "aclsync follows the catalog and knows no clients"}
         fitness:
           list-mode: lax
@@ -208,21 +196,18 @@ linters:
             - {pkg: lockstep/internal/cluster/controller, desc: "monitor reports changes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "monitor knows the other nodes, and none of its users"}
             - {pkg: lockstep/internal/cluster/status, desc: "monitor knows the other nodes, and none of its users"}
-            - {pkg: github.com/IBM/sarama, desc: "monitor is handed reports on the broker"}
         controller:
           list-mode: lax
           files: ["${base-path}/internal/cluster/controller/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "controller proposes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "adopted topics are topics like any other"}
-            - {pkg: github.com/IBM/sarama, desc: "controller reaches the broker through the applier"}
         adopt:
           list-mode: lax
           files: ["${base-path}/internal/adopt/*.go", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "adopt proposes through an interface of its own"}
             - {pkg: lockstep/internal/cluster/controller, desc: "the controller opens adopted topics by itself"}
-            - {pkg: github.com/IBM/sarama, desc: "adopt reaches the broker through interfaces of its own"}
         requests:
           list-mode: lax
           files: ["${base-path}/internal/requests/**", "!$test"]
@@ -230,7 +215,6 @@ linters:
           deny:
             - {pkg: lockstep/internal/cluster/controller, desc: "the controller follows the catalog, not the requests of clients"}
             - {pkg: lockstep/internal/adopt, desc: "requests asks about topics through an interface of its own"}
-            - {pkg: github.com/IBM/sarama, desc: "requests reaches the broker through internal/broker"}
         transactions:
           list-mode: lax
           files: ["${base-path}/internal/transactions/**", "!$test"]
@@ -271,7 +255,6 @@ linters:
             - {pkg: lockstep/proxy, desc: "verify asks the nodes' admin ports"}
             - {pkg: lockstep/internal/raft/raftnode, desc: "verify asks the nodes' admin ports"}
             - {pkg: github.com/hashicorp/raft, desc: "verify asks the nodes' admin ports"}
-            - {pkg: github.com/IBM/sarama, desc: "verify asks the nodes' admin ports"}
         doctor:
           list-mode: lax
           files: ["${base-path}/internal/ops/doctor/**"]
@@ -308,7 +291,7 @@ linters:
         drill:
           list-mode: lax
           files: ["${base-path}/internal/demo/drill/**"]
-          allow: [lockstep/internal/demo/drill]
+          allow: [lockstep/internal/demo/drill, lockstep/internal/ops/kafkaclient, lockstep/internal/testkit/testaddr]
           deny:
             - {pkg: lockstep/, desc: "drill is a client like any other: it takes no package's word"}
         admin:
@@ -316,7 +299,6 @@ linters:
           files: ["${base-path}/internal/ops/admin/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "admin reports on the node through interfaces of its own"}
-            - {pkg: github.com/IBM/sarama, desc: "admin reports on the node through interfaces of its own"}
         # Its tests may speak to it with the package that will.
         embedded:
           list-mode: lax
@@ -351,6 +333,19 @@ linters:
           files: ["!${base-path}/internal/demo/embedded/**", "!${base-path}/internal/testkit/brokertest/**", "!$test"]
           deny:
             - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: "only internal/demo/embedded and tests run the fake broker"}
+        # Tests may use it as one more real client.
+        sarama:
+          list-mode: lax
+          files: ["!${base-path}/internal/ops/kafkaclient/**", "!${base-path}/e2e/**", "!$test"]
+          deny:
+            - {pkg: github.com/IBM/sarama, desc: "commands use it through internal/ops/kafkaclient, and a node has internal/broker"}
+        kafkaclient:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/kafkaclient/**", "!$test"]
+          allow: [github.com/twmb/franz-go/pkg/sasl]
+          deny:
+            - {pkg: lockstep/, desc: "kafkaclient is a second opinion: it shares no codec with the node"}
+            - {pkg: github.com/twmb/franz-go, desc: "kafkaclient is a second opinion: it shares no codec with the node"}
         testkit:
           list-mode: lax
           files: ["!${base-path}/internal/testkit/**", "!${base-path}/e2e/**", "!$test"]

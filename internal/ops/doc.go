@@ -2,6 +2,7 @@
 // init, with kafkaconf, brokersettings, container, relay, kubemove and whereis. doctor and verify implement the commands of the
 // same name, roster implements members set, and fillers leave --log-dir. ignored finds the configs that a cluster will not obey.
 // inventory lists topics and groups.
+// kafkaclient is the ordinary Kafka client of doctor and the demo.
 //
 // This folder may import adopt, backup, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
 // security, segment, sys, transport.
