@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -94,7 +95,10 @@ func (rq *Requests) followCatalog(ctx context.Context) error {
 		case <-leadershipChanged:
 		case <-time.After(retryEvery):
 		case <-ctx.Done():
-			return errors.Join(errNoReadIndex, err)
+			if errors.Is(err, errNoReadIndex) {
+				return err
+			}
+			return fmt.Errorf("%w: %w", errNoReadIndex, err)
 		}
 	}
 }

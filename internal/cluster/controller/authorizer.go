@@ -71,7 +71,7 @@ func (c *Controller) ChangeAuthorizer(ctx context.Context, to fsm.Authorizer) (w
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if err := c.checkLevel(fsm.AuthorizerLevel, "a required authorizer"); err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warning
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if err := c.checkLevel(fsm.MajorityLevel, "a drained node"); err != nil {
 		return nil, err

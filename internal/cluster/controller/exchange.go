@@ -51,7 +51,7 @@ func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return s, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return s, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	_, nodes := c.node.CatalogNodes()
 	for _, id := range c.node.WithBroker(slices.Sorted(maps.Keys(nodes))) {

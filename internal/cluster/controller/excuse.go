@@ -38,7 +38,7 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if err := c.checkLevel(fsm.WitnessLevel, "a witness"); err != nil {
 		return nil, err

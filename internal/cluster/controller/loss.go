@@ -50,7 +50,7 @@ func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planne
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
 		return nil, fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.MajorityLevel, level)

@@ -30,7 +30,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	_, nodes := c.node.CatalogNodes()
 	n := nodes[id]
@@ -87,7 +87,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if err := c.checkLeave(id); err != nil {
 		return nil, err

@@ -179,7 +179,7 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
-		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+		return fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if err := RefusePlacement(c.node.Witness()); err != nil {
 		return err
