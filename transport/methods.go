@@ -39,4 +39,8 @@ const (
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
 	MethodEndTransactionsBelow uint8 = 91 // it aborts the transactions that lockstep recover left open
 	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to
+
+	// For the status page. A node of 1.0.0 has neither.
+	MethodRequestCounters uint8 = 100 // the totals of a node's client requests
+	MethodLastHour        uint8 = 101 // the samples that a node has of the last hour
 )

@@ -153,6 +153,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	if n.proxy, err = n.newProxy(network); err != nil {
 		return err
 	}
+	n.parts.LastHour.Measure(n.proxy)
 	if n.admin, err = n.newAdmin(network, output); err != nil {
 		return err
 	}
@@ -241,7 +242,7 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 }
 
 func adminCluster(p *parts.Parts) *admin.Cluster {
-	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter}
+	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour}
 }
 
 // brokerCheck implements raftnode.LocalBroker.

@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/cluster/status"
@@ -28,6 +29,7 @@ type Parts struct {
 	Transactions    *transactions.Transactions
 	SharePartitions *sharepartition.Manager
 	StateSize       *statesize.Meter
+	LastHour        *lasthour.Recorder
 
 	evictor *statesize.Evictor
 }
@@ -93,7 +95,18 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
+	p.LastHour = p.newLastHour(cfg.Monitor.Self, n)
 	return p
+}
+
+func (p *Parts) newLastHour(self int32, n *raftnode.Node) *lasthour.Recorder {
+	serving := func() []int32 {
+		_, registered := n.CatalogNodes()
+		return slices.DeleteFunc(n.ListedNodes(registered), func(id int32) bool { return id == n.Witness() })
+	}
+	alive := func(id int32) bool { return p.Monitor.Announcements()[id] != nil }
+
+	return lasthour.New(lasthour.Config{Self: self, Serving: serving, Alive: alive}, n)
 }
 
 // limitState connects what keeps the replicated state within its memory.
@@ -123,10 +136,12 @@ func (p *Parts) Open() {
 	p.Controller.Open()
 	p.Adopter.Open()
 	p.StateSize.Open(p.evictor.Run)
+	p.LastHour.Open()
 }
 
 // Close stops all parts.
 func (p *Parts) Close() {
+	p.LastHour.Close()
 	p.StateSize.Close()
 	p.Adopter.Close()
 	p.Controller.Close()

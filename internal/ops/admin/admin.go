@@ -24,6 +24,7 @@ import (
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
@@ -98,6 +99,7 @@ type Cluster struct {
 	*status.Reporter
 
 	Inventory Inventory
+	LastHour  *lasthour.Recorder
 }
 
 // Server is the admin port of one node.

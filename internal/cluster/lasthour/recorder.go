@@ -1,0 +1,184 @@
+// Package lasthour keeps the last hour of the cluster's throughput, latency and leader changes in memory, for the status page.
+//
+// Every node polls the request metrics of all nodes, and keeps the sums. So requests cost nothing more, a node's share outlives
+// its process, and no two clocks are compared. A node that has started gets the time before that from the others.
+package lasthour
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+const (
+	// Interval is the time between two samples.
+	Interval = 5 * time.Second
+
+	callTimeout = Interval / 2
+)
+
+// Node is the local node's connection to the others.
+type Node interface {
+	peercall.Caller
+	Handle(method uint8, h transport.Handler)
+	LeaderChanges() []raftnode.LeaderChange
+}
+
+// Config says which nodes a Recorder polls.
+type Config struct {
+	Self int32
+	// Serving returns the members that have a broker, ascending.
+	Serving func() []int32
+	// Alive reports whether a peer is worth a call.
+	Alive func(id int32) bool
+}
+
+// Recorder takes the samples of one node.
+type Recorder struct {
+	cfg     Config
+	node    Node
+	metrics *prometheus.Registry
+	started time.Time
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	// Owned by run.
+	last      map[int32]*counters
+	lastAt    time.Duration
+	inherited map[int32]bool // the peers whose hour has been read
+
+	mu   sync.Mutex
+	hour Hour
+}
+
+// New returns a Recorder for a node that is not open yet.
+func New(cfg Config, n Node) *Recorder {
+	r := &Recorder{cfg: cfg, node: n, metrics: prometheus.NewRegistry(), started: time.Now(), stop: func() {}, inherited: make(map[int32]bool)}
+
+	n.Handle(transport.MethodRequestCounters, peercall.Handler("a request for counters",
+		func(context.Context, peercall.None) (*counters, error) { return r.ownCounters() }))
+	n.Handle(transport.MethodLastHour, peercall.Handler("a request for the last hour",
+		func(context.Context, peercall.None) (Hour, error) { return r.Hour(), nil }))
+	return r
+}
+
+// Measure names the collector that has the metrics of this node's requests.
+func (r *Recorder) Measure(requests prometheus.Collector) { r.metrics.MustRegister(requests) }
+
+// Open starts to take samples.
+func (r *Recorder) Open() {
+	ctx, cancel := context.WithCancel(context.Background())
+	r.stop = cancel
+	r.running.Go(func() { r.run(ctx) })
+}
+
+// Close returns when the goroutine has ended.
+func (r *Recorder) Close() {
+	r.stop()
+	r.running.Wait()
+}
+
+// Hour returns what has been recorded. Any goroutine.
+func (r *Recorder) Hour() Hour {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	return Hour{Now: time.Since(r.started), Samples: slices.Clone(r.hour.Samples), Changes: slices.Clone(r.hour.Changes)}
+}
+
+func (r *Recorder) run(ctx context.Context) {
+	tick := time.NewTicker(Interval)
+	defer tick.Stop()
+
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+
+		if r.poll(ctx) {
+			r.inherit(ctx)
+		}
+	}
+}
+
+// poll reads all nodes' counters, and reports whether they gave a sample.
+func (r *Recorder) poll(ctx context.Context) bool {
+	now := time.Since(r.started)
+	nodes := r.cfg.Serving()
+	read := watch.Gather(nodes, func(id int32) *counters { return r.countersOf(ctx, id) })
+
+	sample := between(nodes, r.last, read)
+	sample.From = r.lastAt
+	sample.To = now
+	r.last = read
+	r.lastAt = now
+
+	// An average over a pause of this process would hide what happened in it.
+	known := len(sample.Missing) < len(nodes) && sample.To-sample.From <= 2*Interval
+	changes := r.node.LeaderChanges()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if known {
+		r.hour.Samples = append(r.hour.Samples, sample)
+	}
+	for _, c := range changes {
+		if c.From != 0 { // else this node has only learned who leads
+			r.hour.addChange(Change{At: c.At.Sub(r.started), Group: c.Group, Term: c.Term, From: c.From, To: c.To, Why: c.Why})
+		}
+	}
+	r.hour.trim(now)
+	return known
+}
+
+// countersOf returns nil for a node that is down, slow or too old to know the call. The sample then names it as missing.
+func (r *Recorder) countersOf(ctx context.Context, id int32) *counters {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	var c *counters
+	var err error
+	switch {
+	case id == r.cfg.Self:
+		c, err = r.ownCounters()
+	case r.cfg.Alive(id):
+		c, err = peercall.Ask[*counters](ctx, r.node, id, transport.MethodRequestCounters, peercall.None{})
+	}
+	if err != nil {
+		return nil
+	}
+	return c
+}
+
+// inherit reads each peer's hour once, so that a rolling restart loses nothing.
+func (r *Recorder) inherit(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	for _, id := range r.cfg.Serving() {
+		if id == r.cfg.Self || r.last[id] == nil || r.inherited[id] {
+			continue
+		}
+
+		theirs, err := peercall.Ask[Hour](ctx, r.node, id, transport.MethodLastHour, peercall.None{})
+		if err != nil {
+			continue // asked again after the next sample
+		}
+		r.inherited[id] = true
+
+		r.mu.Lock()
+		r.hour.prepend(theirs, time.Since(r.started))
+		r.mu.Unlock()
+	}
+}
