@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,23 +16,13 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestStatusPage looks at node 1's status page in a real browser, which loads
-// it once: all that follows must come by itself. The cluster is well; a leader
-// is killed with -9; it comes back in front of an emptied broker and copies what
-// that lacks; all is well again; a node with a hostile name of a rack comes; at
-// last the node that the page is from goes. The broker is the embedded one: the
-// page shows what the proxies know. STATUS_PAGE_SHOTS names a directory for
-// screenshots.
+// TestStatusPage looks at node 1's page in a real browser while clients run. The page must follow each failure without a
+// reload. The brokers are embedded ones: the page shows what the nodes know.
 func TestStatusPage(t *testing.T) {
-	dir := filepath.Join(harness.RunDir(t), "orders-prod")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Dir: dir, Embedded: true, Groups: 3, Settings: func(n *harness.Node) []string {
+	c, w := pageCluster(t, harness.ClusterOpts{Settings: func(n *harness.Node) []string {
 		return []string{"broker.log_dirs=" + n.Broker.DataDir(), "raft.snapshot_bytes=1MiB", "raft.log_retain_bytes=1MiB",
-			"recovery.copy_bytes_per_second=4MiB"}
+			"recovery.copy_bytes_per_second=2MiB"}
 	}})
-	const topic, partitions, home = "orders", 6, 2
 	harness.WaitFor(t, "each group's leader at home", time.Minute, func(ctx context.Context) error {
 		groups, err := c.Leaders(ctx)
 		if err == nil && !maps.Equal(groups, map[int]int{0: 1, 1: 2, 2: 3}) {
@@ -41,62 +30,184 @@ func TestStatusPage(t *testing.T) {
 		}
 		return err
 	})
-	c.CreateTopic(c.Node(1), topic, partitions)
-	ends := fillTopic(t, c.Bootstrap(), topic, partitions, 32<<20)
-	c.WaitBrokersHold(c.Nodes, topic, ends)
+
+	c.CreateTopic(c.Node(1), "orders", 6)
+	c.CreateTopic(c.Node(1), "payments", 3)
+	ends := fillTopic(t, c.Bootstrap(), "orders", 6, 24<<20)
+	c.WaitBrokersHold(c.Nodes, "orders", ends)
+	leaveLag(t, c, "shipping", "orders", ends[0]-100)
+	runPageClients(t, c, "payments", "billing")
 	c.WaitHealthy()
-	w := &statusPage{browser: startBrowser(t, dir), from: c.Node(1)}
-	w.open("http://" + w.from.AdminAddr() + "/")
-	w.screen(1200, false)
 
+	w.lists(c)
+	w.healthy(c)
+	w.nodeDown(c)
+	w.copying(c)
+	w.noMajority(c)
+	w.markupAsNames(c)
+	w.stale(t)
+
+	// Every node has been restarted since.
+	w.waitText("#elections", "Why leaders changed")
+	w.click("#elections summary")
+	w.waitMatch("#elections", lossOfNode2)
+}
+
+const lossOfNode2 = `node 2 → node [13]:? (the process of node 2 is gone|no heartbeat from node 2)`
+
+// pageCluster starts a cluster, and a browser for its node 1.
+func pageCluster(t *testing.T, o harness.ClusterOpts) (*harness.Cluster, *statusPage) {
+	t.Helper()
+	o.Embedded = true
+	o.Groups = 3
+	o.Dir = filepath.Join(harness.RunDir(t), "orders-prod")
+	if err := os.Mkdir(o.Dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	b := startBrowser(t, o.Dir)
+	b.screen(1200, false)
+	c := harness.NewClusterWith(t, o)
+	return c, &statusPage{browser: b, from: c.Node(1)}
+}
+
+func (w *statusPage) healthy(c *harness.Cluster) {
+	w.click("#tab-overview")
+	harness.WaitFor(w.t, "six points in the chart", time.Minute, func(context.Context) error {
+		var path string
+		w.run(`return document.querySelector("#throughput path")?.getAttribute("d") ?? ""`, &path)
+		if strings.Count(path, "L") < 6 {
+			return fmt.Errorf("its line is %q", path)
+		}
+		return nil
+	})
+
+	w.waitMatch("#throughput", `in [\d.]+ [KM]iB/s ?out [\d.]+ [KM]iB/s`)
+	w.waitMatch("#latency", `p99 [\d.]+ m?s ?median [\d.]+ m?s`)
+	w.waitMatch("#requests", `all [1-9][\d.]*/s ?failed 0/s`)
+	w.waitMatch("#nodes", `node 2 rack b ● up ● up `+c.Node(2).KafkaAddr()+` \S+ [\d.]+ [MGT]iB`)
+	w.waitText("#tiles", "Under-replicated 0 of 9 partitions", "Not ready 0 of 9 partitions", "Last backup none")
 	w.waitText("#verdict", "Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more")
-	w.waitText("#copies", "Nothing is being copied")
-	w.waitText("#nodes", "node 1 rack a", "node 2 rack b", "node 3 rack c", "raft "+c.Node(3).RaftAddr(), "kafka "+c.Node(2).KafkaAddr())
-	w.waitText("#groups", "group 0", "group 1 ★ node 2", "group 2")
-	w.waitMatch("#changes", `group 1 (node \d → )?node 2 `, "first leader seen since this node started")
-	w.unnoticed()
-	w.checkSemantics()
-	w.shot("status-healthy")
-	w.narrow()
+	w.agreesWithStatus()
+	w.look("status-healthy")
+}
 
-	if err := c.Node(home).Proc.Kill9(); err != nil {
-		t.Fatal(err)
-	}
-	w.waitText("#nodes", "node 2 rack b ✕ down silent for")
-	w.waitMatch("#changes", `group 1 node 2 → node [13] (the process of node 2 is gone|no heartbeat from node 2)`)
+func (w *statusPage) nodeDown(c *harness.Cluster) {
+	w.kill(c.Node(2))
+
+	w.waitMatch("#nodes", `node 2 rack b ✕ down for \d+ s`)
+	w.waitText("#hour", "no figures from node 2")
+	w.waitText("#verdict", "Needs attention 2 of 3 nodes are up", "Cause node 2 is down")
+	w.waitText("#tiles", "Under-replicated 9 of 9 partitions", "Not ready 0 of 9 partitions")
+	w.agreesWithStatus()
+	w.look("status-failover")
+
+	w.click("#tab-raft")
+	w.waitMatch("#changes", "group 1 "+lossOfNode2)
 	w.waitMatch("#groups", `group 1 ★ node [13] `)
-	w.waitText("#verdict", "Needs attention 2 of 3 nodes are up", "node 2 is unreachable")
-	w.shot("status-failover")
+	w.click("#tab-overview")
+}
 
-	c.Node(home).Broker.Stop(t)
-	if err := os.RemoveAll(c.Node(home).Broker.DataDir()); err != nil {
-		t.Fatal(err)
+func (w *statusPage) copying(c *harness.Cluster) {
+	n := c.Node(2)
+	n.Broker.Stop(w.t)
+	if err := os.RemoveAll(n.Broker.DataDir()); err != nil {
+		w.t.Fatal(err)
 	}
-	c.Node(home).Broker.Restart(t)
-	c.Node(home).StartProxy(t)
-	w.waitMatch("#copies", `node 2 .*\d % · .*/s · .*left all: \d partitions? to go .*orders/\d node [13]`)
-	w.waitMatch("#verdict", `(Catching up|Needs attention) 3 of 3 nodes are up`)
-	w.shot("status-catchup")
-	w.screen(1200, true)
-	w.shot("status-catchup-dark")
-	w.screen(1200, false)
+	n.Broker.Restart(w.t)
+	n.StartProxy(w.t)
+
+	w.waitMatch("#copies", `node 2 .*\d\d\.\d % · .*/s · .*left.* all: \d partitions? to go .*orders/\d node [13]`)
+	w.look("status-catchup")
 
 	w.waitText("#verdict", "Healthy 3 of 3 nodes are up")
-	w.waitText("#copies", "Nothing is being copied")
+	w.waitMatch("#copies", "^$")
 	w.waitText("#nodes", "node 2 rack b ● up")
-	w.unnoticed()
+}
 
-	const evil = `<img src=x onerror=alert(1)><script>document.title="taken"</script>`
-	c.Node(3).StopProxy(t)
-	c.Node(3).Settings = append(c.Node(3).Settings, "node.rack="+evil)
-	c.Node(3).StartProxy(t)
-	w.waitText("#nodes", "rack "+evil)
-	w.waitText("#changes", "node 3 handed over: node 3 stops")
+func (w *statusPage) noMajority(c *harness.Cluster) {
+	w.kill(c.Node(2))
+	w.kill(c.Node(3))
+
+	w.waitText("#verdict", "No majority 1 of 3 nodes are up", "lost-majority.md")
+	w.waitText("#tiles", "Under-replicated 9 of 9 partitions", "Not ready 9 of 9 partitions")
+	w.waitText("#hour", "no figures from nodes 2, 3")
+	w.waitText("#latency", "p99 –")
+	w.waitText("#consumers", "shipping ○ Unknown")
+	w.agreesWithStatus()
+	w.look("status-no-majority")
+
+	w.screen(1200, true)
+	w.shot("status-no-majority-dark")
+	w.screen(1200, false)
+}
+
+// markupAsNames starts nodes 2 and 3 again.
+func (w *statusPage) markupAsNames(c *harness.Cluster) {
+	const markup = `<img src=x onerror=alert(1)><script>document.title=1</script>&a=#`
+	c.Node(3).Settings = append(c.Node(3).Settings, "node.rack="+markup)
+	c.Node(2).StartProxy(w.t)
+	c.Node(3).StartProxy(w.t)
+	c.WaitHealthy()
+	leaveLag(w.t, c, markup, "orders", 0)
+
+	w.waitText("#nodes", "rack "+markup)
+	w.waitText("#consumers", markup)
+	w.visit("?view=groups")
+	w.click("#consumers tbody a")
+	w.waitText("#subject", markup)
 	if title := w.title(); !strings.HasSuffix(title, " · orders-prod · Lockstep") {
-		t.Errorf("the title is %q", title)
+		w.t.Errorf("the title is %q", title)
 	}
 	w.unnoticed()
-	w.stale(t)
+
+	// Node 2 must have got the hour before node 1 is killed.
+	w.open(c.Node(2).AdminURL())
+	w.waitText("#hour", "no figures from nodes")
+	w.visit("")
+}
+
+// agreesWithStatus compares the page's answers with those of the command.
+func (w *statusPage) agreesWithStatus() {
+	w.t.Helper()
+	answer := regexp.MustCompile(`(?m)^  (?:records|clients|next): +(.*)$`)
+
+	harness.WaitFor(w.t, "the answers of status on the page", time.Minute, func(ctx context.Context) error {
+		out, _ := w.from.CLI(ctx, "status") // exits with 1 unless the cluster is healthy
+		lines := answer.FindAllStringSubmatch(out, -1)
+		if len(lines) < 3 {
+			return fmt.Errorf("status says %s", out)
+		}
+
+		shown := strings.ReplaceAll(w.text("#verdict"), ":", "")
+		for _, line := range lines {
+			if !strings.Contains(shown, strings.ReplaceAll(line[1], ":", "")) {
+				return fmt.Errorf("%q is not in %q", line[1], shown)
+			}
+		}
+		return nil
+	})
+}
+
+func (w *statusPage) kill(n *harness.Node) {
+	w.t.Helper()
+	if err := n.Proc.Kill9(); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *statusPage) visit(query string) {
+	w.t.Helper()
+	w.open("http://" + w.from.AdminAddr() + "/" + query)
+}
+
+// look checks what holds for every view, and takes its pictures.
+func (w *statusPage) look(name string) {
+	w.t.Helper()
+	w.shot(name)
+	w.checkSemantics()
+	w.narrow(name + "-phone")
+	w.unnoticed()
 }
 
 // statusPage is the status page of one node in a browser.
@@ -142,13 +253,16 @@ func (w *statusPage) unnoticed() {
 	}
 	requests := w.requests()
 	own := "http://" + w.from.AdminAddr() + "/"
-	if !slices.Contains(requests, own) {
-		w.t.Errorf("the page did not ask %s again: %v", own, requests)
+	if len(requests) == 0 {
+		w.t.Error("the browser has logged no request")
 	}
 	for _, url := range requests {
 		// The browser's own first page is of chrome://; data: is in the page.
-		if url != own && !strings.HasPrefix(url, "data:") && !strings.HasPrefix(url, "chrome://") {
+		if !strings.HasPrefix(url, own) && !strings.HasPrefix(url, "data:") && !strings.HasPrefix(url, "chrome://") {
 			w.t.Errorf("the page asked for %s", url)
+		}
+		if strings.Contains(url, pageToken) {
+			w.t.Errorf("the token is in %s", url)
 		}
 	}
 }
@@ -167,7 +281,7 @@ func (w *statusPage) checkSemantics() {
 		const ids = [...document.querySelectorAll("[id]")].map((e) => e.id);
 		for (const id of ids) if (ids.indexOf(id) !== ids.lastIndexOf(id)) wrong.push("two of " + id);
 		if (document.documentElement.lang !== "en") wrong.push("no language");
-		if (document.querySelectorAll("table").length < 3) wrong.push("tables are missing");
+		if (document.querySelectorAll("table").length < 1) wrong.push("tables are missing");
 		return wrong`, &wrong)
 	for _, line := range wrong {
 		w.t.Error(line)
@@ -175,15 +289,15 @@ func (w *statusPage) checkSemantics() {
 }
 
 // narrow looks at the page as on a telephone: nothing is wider than it.
-func (w *statusPage) narrow() {
+func (w *statusPage) narrow(name string) {
 	w.t.Helper()
-	w.screen(390, false)
+	w.screen(390, true)
 	var wide []string
-	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption, thead")).map((e) => e.tagName + " " + e.className)`, &wide)
+	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption")).map((e) => e.tagName + " " + e.className)`, &wide)
 	if len(wide) > 0 {
 		w.t.Errorf("wider than the screen: %v", wide)
 	}
-	w.shot("status-narrow")
+	w.shot(name)
 	w.screen(1200, false)
 }
 
@@ -194,9 +308,7 @@ func (w *statusPage) stale(t *testing.T) {
 	if banner := w.text("#stale"); banner != "" {
 		t.Errorf("the banner says %q while the node answers", banner)
 	}
-	if err := w.from.Proc.Kill9(); err != nil {
-		t.Fatal(err)
-	}
+	w.kill(w.from)
 	w.waitMatch("#stale", `node 1 does not respond.* What you see is ([4-9]|\d\d+) s old\.`)
 	if title := w.title(); !strings.HasPrefix(title, "No response · ") {
 		t.Errorf("the title is %q while the node does not answer", title)

@@ -130,6 +130,27 @@ func (b *browser) open(url string) {
 	b.must(http.MethodPost, "/url", map[string]string{"url": url}, nil)
 }
 
+// element returns the WebDriver path of the first match.
+func (b *browser) element(selector string) string {
+	b.t.Helper()
+	var found map[string]string
+	b.must(http.MethodPost, "/element", map[string]string{"using": "css selector", "value": selector}, &found)
+	return "/element/" + found["element-6066-11e4-a52e-4f735466cecf"] // the key is fixed by the standard
+}
+
+func (b *browser) click(selector string) {
+	b.t.Helper()
+	b.must(http.MethodPost, b.element(selector)+"/click", struct{}{}, nil)
+}
+
+// enterKey is WebDriver's code of that key.
+const enterKey = "\ue007"
+
+func (b *browser) typeInto(selector, text string) {
+	b.t.Helper()
+	b.must(http.MethodPost, b.element(selector)+"/value", map[string]string{"text": text}, nil)
+}
+
 // run evaluates JavaScript in the page, from outside its policy.
 func (b *browser) run(script string, out any) {
 	b.t.Helper()

@@ -9,40 +9,8 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-func (p *page) nodesCard() g.Node {
-	c := card{id: "nodes", title: "Nodes", caption: "Nodes, their brokers and their Raft logs", empty: "None is known yet."}
-	return table(c, p.Nodes, []column[pageNode]{
-		{"Node", "", func(n pageNode) g.Node {
-			return g.Group{g.Text(nodeLabel(n.ID)), g.If(n.Rack != "", g.Group{g.Text(" "), span("sub", "rack "+n.Rack)})}
-		}},
-		{"State", "", func(n pageNode) g.Node {
-			return g.Group{n.State.html(), span("sub nowrap", n.LastSeen), span("sub wide", n.Problem)}
-		}},
-		{"Broker", "broker", func(n pageNode) g.Node { return g.Group{n.Broker.html(), span("sub", n.BrokerNote)} }},
-		{"Addresses", "addresses", pageNode.addresses},
-		{"Version", "", func(n pageNode) g.Node {
-			return g.Group{g.Text(n.Version), h.Span(h.Class("sub"), g.Text("incarnation "), span("mono", n.Incarnation))}
-		}},
-		{"Leads", "num", func(n pageNode) g.Node { return g.Textf("%d", n.Leads) }},
-		{"Raft log on disk", "num", func(n pageNode) g.Node { return g.Group{g.Text(n.Disk), span("sub", n.Retained)} }},
-	})
-}
-
-func (n pageNode) addresses() g.Node {
-	admin := g.Text(n.Admin)
-	if n.Linked {
-		// RegisteredURL only yields http(s) URLs, so an address cannot inject a javascript: link.
-		admin = h.A(h.ID(fmt.Sprint("admin-", n.ID)), h.Href(RegisteredURL(n.Admin)+"/"), admin)
-	}
-	return g.Group{h.Class("mono"),
-		g.Map(n.Kafka, func(addr string) g.Node { return g.Group{g.Text("kafka " + addr), h.Br()} }),
-		g.Text("raft " + n.Raft),
-		g.If(n.Admin != "", g.Group{h.Br(), g.Text("admin "), admin})}
-}
-
 func (p *page) copiesCard() g.Node {
-	c := card{id: "copies", title: "Catch-up", caption: "Copies from other nodes' brokers to a broker that lacks records",
-		empty: "Nothing is being copied from one broker to another."}
+	c := card{id: "copies", title: "Catch-up", caption: "Copies from other nodes' brokers to a broker that lacks records"}
 	return table(c, p.Copies, []column[pageCopy]{
 		{"To", "", func(c pageCopy) g.Node { return g.Text(nodeLabel(c.Node)) }},
 		{"Progress", "wide", pageCopy.bar},
@@ -70,8 +38,8 @@ func (p *page) groupsCard() g.Node {
 		{"Leader", "", func(r pageGroup) g.Node { return r.Leader.html() }},
 		{"Term", "num", func(r pageGroup) g.Node { return g.Textf("%d", r.Term) }},
 	}
-	for i, n := range p.Nodes {
-		columns = append(columns, column[pageGroup]{nodeLabel(n.ID), "", func(r pageGroup) g.Node { return r.Members[i].html() }})
+	for i, n := range p.Status.Nodes {
+		columns = append(columns, column[pageGroup]{nodeLabel(n.ID), "wide", func(r pageGroup) g.Node { return r.Members[i].html() }})
 	}
 	return table(c, p.Groups, columns, leftOut(p.MoreGroups, "more groups"))
 }
@@ -85,10 +53,11 @@ func (m pageMember) html() g.Node {
 }
 
 func (p *page) sharesCard() g.Node {
-	c := card{id: "shares", title: "Share groups", caption: "Share groups: members, lag and locked records", empty: "There are none.",
-		about: fmt.Sprintf("%d of %d, by name. Lag counts the offsets that are not acknowledged yet.", len(p.Shares.Groups), p.Shares.Total)}
-	return table(c, p.Shares.Groups, []column[status.ShareGroup]{
-		{"Share group", "", func(s status.ShareGroup) g.Node { return g.Text(s.Name) }},
+	shares := p.Status.ShareGroups
+	c := card{id: "shares", title: "Share groups", caption: "Share groups: members, lag and locked records",
+		about: fmt.Sprintf("%d of %d, by name. Lag counts the offsets that are not acknowledged yet.", len(shares.Groups), shares.Total)}
+	return table(c, shares.Groups, []column[status.ShareGroup]{
+		{"Share group", "", func(s status.ShareGroup) g.Node { return g.Text(shownName(s.Name)) }},
 		{"Members", "num", func(s status.ShareGroup) g.Node { return g.Textf("%d", s.Members) }},
 		{"Lag", "num", func(s status.ShareGroup) g.Node { return g.Textf("%d", s.Lag) }},
 		{"Locked", "num", func(s status.ShareGroup) g.Node { return g.Textf("%d", s.Locks) }},
@@ -97,7 +66,7 @@ func (p *page) sharesCard() g.Node {
 
 func (p *page) changesCard() g.Node {
 	c := card{id: "changes", title: "Last leader changes", caption: "Last leader changes and their causes", empty: "None yet.",
-		about: fmt.Sprintf("As seen by node %d since it started, newest first. Each node's log has its own.", p.NodeID)}
+		about: fmt.Sprintf("As seen by node %d since it started, newest first. Each node's log has its own.", p.Status.NodeID)}
 	return table(c, p.Changes, []column[pageChange]{
 		{"When", "", func(c pageChange) g.Node {
 			return g.Group{h.Class("when"), h.Time(h.DateTime(c.At), g.Text(c.Clock)), g.Text(" "), span("soft small", c.Ago)}
@@ -111,7 +80,7 @@ func (p *page) changesCard() g.Node {
 }
 
 func (p *page) offlineCard() g.Node {
-	c := card{id: "offline", title: "Offline replicas", empty: "None is quarantined, frozen, being rebuilt, or refused by a broker.",
+	c := card{id: "offline", title: "Replicas in need of repair",
 		caption: "Partitions that a node's broker cannot serve now, except copies in progress, and topics that are being rebuilt"}
 	return table(c, p.Offline, []column[pageOffline]{
 		{"Partition", "", func(t pageOffline) g.Node { return g.Text(t.Name) }},

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -14,54 +16,64 @@ func (p *page) document() g.Node {
 		h.Head(
 			h.Meta(h.Charset("utf-8")),
 			h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
-			h.TitleEl(g.Textf("%s · %s · Lockstep", p.Verdict.Text, p.ClusterID)),
+			h.TitleEl(g.Textf("%s · %s · Lockstep", p.Verdict.Text, p.Status.ClusterID)),
 			h.Link(h.Rel("icon"), h.Href("data:,")),
 			h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5"))),
 			h.StyleEl(g.Raw(pageCSS))),
 		// data-build lets the script detect an upgraded node, and reload the whole page.
-		h.Body(h.Data("node", nodeLabel(p.NodeID)), h.Data("build", cspHash(p.Version+pagePolicy)),
+		h.Body(h.Data("node", nodeLabel(p.Status.NodeID)), h.Data("build", cspHash(p.Version+pagePolicy)),
 			h.Div(h.ID("stale"), h.Class("stale"), h.Role("alert"), g.Attr("hidden")),
-			h.Div(h.Class("wrap"),
-				p.top(),
-				h.Main(p.verdictBox(), p.summary(),
-					p.nodesCard(), p.copiesCard(), p.groupsCard(), p.sharesCard(), p.changesCard(), p.offlineCard()),
-				h.Footer(h.Span(g.Text("Updates itself every 2 s; without JavaScript every 5 s.")),
-					link("status", "status (JSON)"), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics"))),
+			h.Div(h.ID("live"), p.top(), h.Main(h.Class("wrap"), p.content())),
+			h.Footer(h.Class("wrap"),
+				h.Span(g.Text("Read-only. Times are in UTC.")),
+				link("status", "status (JSON)"), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
 			h.Script(g.Raw(pageJS)))))
 }
 
 func (p *page) top() g.Node {
-	return h.Div(h.Class("top"), part("top"),
-		h.H1(h.Small(g.Text("Lockstep cluster")), g.Text(p.ClusterID)),
-		h.P(h.Class("seen soft small"), g.Textf("as node %d sees it", p.NodeID), h.Br(), span("num", p.Now),
-			g.If(p.Version != "", g.Text(" · version "+p.Version))))
-}
-
-func (p *page) verdictBox() g.Node {
-	class := "verdict " + p.Verdict.Tone
-	var problems g.Node
-	if len(p.Problems) > 0 {
-		class += " many"
-		problems = h.Ul(g.Map(p.Problems, func(s string) g.Node { return h.Li(g.Text(s)) }),
-			g.If(p.MoreProblems > 0, h.Li(g.Textf("and %d more: see ", p.MoreProblems), link("status", "/status"))))
+	tab := func(view, text string) g.Node {
+		return h.A(h.ID("tab-"+view), h.Href(pageURL("view", view)), g.If(view == p.Query.view(), h.Aria("current", "page")), g.Text(text))
 	}
-	return h.Div(part("verdict"), h.Role("status"), h.Aria("live", "polite"),
-		h.Div(h.Class(class),
-			h.Span(h.Class("sign"), h.Aria("hidden", "true"), g.Text(p.Verdict.Sign)),
-			h.Div(h.Strong(g.Text(p.Verdict.Text)), g.Text(" "), span("soft", p.Tolerance), problems)))
+
+	return h.Header(h.Class("top"), h.Div(h.Class("wrap"),
+		h.H1(h.Small(g.Text("Lockstep")), g.Text(p.Status.ClusterID)),
+		p.Verdict.html(),
+		h.P(h.Class("seen soft small"), g.Textf("as node %d sees it · %s", p.Status.NodeID, p.Now.UTC().Format("2006-01-02 15:04:05 UTC"))),
+		h.Button(h.ID("forget"), h.Type("button"), g.Text("Forget the token")),
+		h.Nav(h.Aria("label", "Views"),
+			tab(viewOverview, "Overview"), tab(viewTopics, "Topics"), tab(viewGroups, "Consumer groups"), tab(viewRaft, "Raft"))))
 }
 
-func (p *page) summary() g.Node {
-	return h.Dl(h.Class("tiles"), part("tiles"), h.Aria("label", "Summary"), g.Map(p.Tiles, func(t tile) g.Node {
-		return h.Div(h.Class("tile "+t.Tone), h.Dt(g.Text(t.Name)), h.Dd(span("big", t.Value), g.Text(" "), span("small", t.Note)))
-	}))
+func (p *page) content() g.Node {
+	switch p.Query.view() {
+	case viewTopics:
+		return p.Lists.show(p.topicsView)
+	case viewGroups:
+		return p.Lists.show(p.consumersView)
+	case viewRaft:
+		return g.Group{p.groupsCard(), p.peersCard(), p.changesCard()}
+	}
+
+	return g.Group{p.verdictBox(), p.clusterTiles(), p.nodesCard(), p.copiesCard(), p.offlineCard(), p.hourCard(),
+		p.Lists.show(p.highlights), p.sharesCard()}
 }
 
-// card is a section of the page with one table.
+// card is a section of the page.
 type card struct {
 	id, title, about string
-	caption          string
-	empty            string // stands in place of a table without rows
+	tools            g.Node // stands beside the title
+
+	caption string
+	empty   string                   // stands in place of a table without rows; without it, the card is left out
+	heading func(name string) g.Node // draws the head of a column; nil for its name
+}
+
+func (c card) html(content ...g.Node) g.Node {
+	return h.Section(h.Class("card"), h.ID(c.id), h.Aria("labelledby", "h-"+c.id),
+		h.Header(
+			h.Div(h.H2(h.ID("h-"+c.id), g.Text(c.title)), g.If(c.about != "", h.P(h.Class("soft small"), g.Text(c.about)))),
+			c.tools),
+		g.Group(content))
 }
 
 type column[R any] struct {
@@ -71,13 +83,15 @@ type column[R any] struct {
 
 // table fills a card. The first column names the rows.
 func table[R any](c card, rows []R, columns []column[R], below ...g.Node) g.Node {
-	labelled, title := h.Aria("labelledby", "h-"+c.id), h.H2(h.ID("h-"+c.id), g.Text(c.title))
-	frame := g.Group{h.Class("card"), part(c.id), labelled}
 	if len(rows) == 0 {
-		return h.Section(frame, h.Div(h.Class("quiet"), title, h.P(h.Class("soft"), g.Text(c.empty))))
+		return g.If(c.empty != "", c.html(h.P(h.Class("soft"), g.Text(c.empty))))
 	}
+	if c.heading == nil {
+		c.heading = g.Text
+	}
+
 	head := h.Tr(g.Map(columns, func(col column[R]) g.Node {
-		return h.Th(h.Scope("col"), g.If(col.class == "num", h.Class("num")), g.Text(col.name))
+		return h.Th(h.Scope("col"), g.If(strings.HasPrefix(col.class, "num"), h.Class("num")), c.heading(col.name))
 	}))
 	body := g.Map(rows, func(r R) g.Node {
 		// On narrow screens the header row is hidden, and each cell shows its data-label instead.
@@ -85,11 +99,31 @@ func table[R any](c card, rows []R, columns []column[R], below ...g.Node) g.Node
 			return h.Td(h.Data("label", col.name), g.If(col.class != "", h.Class(col.class)), h.Span(col.cell(r)))
 		}))
 	})
-	return h.Section(frame,
-		h.Header(title, g.If(c.about != "", h.P(h.Class("soft small"), g.Text(c.about)))),
-		h.Div(h.Class("scroll"), h.ID("s-"+c.id), h.TabIndex("0"), h.Role("region"), labelled,
-			h.Table(h.Class("cards"), h.Caption(g.Text(c.caption)), h.THead(head), h.TBody(body))),
+
+	return c.html(
+		h.Div(h.Class("scroll"), h.TabIndex("0"), h.Role("region"), h.Aria("labelledby", "h-"+c.id),
+			h.Table(h.Caption(g.Text(cmp.Or(c.caption, c.title))), h.THead(head), h.TBody(body))),
 		g.Group(below))
+}
+
+// tile is one figure in large type.
+type tile struct {
+	name       string
+	value      g.Node
+	note, tone string
+}
+
+func tiles(all ...tile) g.Node {
+	return h.Dl(h.Class("tiles"), h.ID("tiles"), g.Map(all, func(t tile) g.Node {
+		return h.Div(h.Class("tile "+t.tone), h.Dt(g.Text(t.name)), h.Dd(h.Span(h.Class("big"), t.value), g.Text(" "), span("soft small", t.note)))
+	}))
+}
+
+func toneIf(trouble bool, tone string) string {
+	if trouble {
+		return tone
+	}
+	return ""
 }
 
 // leftOut says how many rows a table does not show.
@@ -100,9 +134,6 @@ func leftOut(n int, what string) g.Node {
 func (c chip) html() g.Node {
 	return h.Span(h.Class("chip "+c.Tone), h.Span(h.Aria("hidden", "true"), g.Text(c.Sign)), g.Text(c.Text))
 }
-
-// part marks an element whose content the script replaces.
-func part(id string) g.Node { return g.Group{h.ID(id), g.Attr("data-part")} }
 
 // span is left out if it has no text.
 func span(class, text string) g.Node { return g.If(text != "", h.Span(h.Class(class), g.Text(text))) }

@@ -1,10 +1,15 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	g "maragu.dev/gomponents"
 
 	"lockstep/internal/cluster/status"
 )
@@ -19,6 +24,53 @@ func plural(n int, word string) string {
 		return "1 " + word
 	}
 	return count(n) + " " + word + "s"
+}
+
+// unknown stands for a value that no node could tell.
+const unknown = "–"
+
+// known formats a value that may be unknown.
+func known[V any](value *V, format func(V) string) g.Node {
+	if value == nil {
+		return span("soft", unknown)
+	}
+	return g.Text(format(*value))
+}
+
+func rate(perSecond float64) string {
+	if perSecond > 0 && perSecond < 10 {
+		return fmt.Sprintf("%.1f", perSecond)
+	}
+	return count(int64(math.Round(perSecond)))
+}
+
+// idList lists the first ids of nodes or Raft groups.
+func idList[N int32 | uint32](ids []N) string {
+	shown, more := atMost(ids, 7)
+
+	var words []string
+	for _, id := range shown {
+		words = append(words, fmt.Sprint(id))
+	}
+
+	text := cmp.Or(strings.Join(words, ", "), "none")
+	if more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// shownName makes a name that a client chose readable. It is quoted if it has what a browser would hide or reorder.
+func shownName(name string) string {
+	if short := fmt.Sprintf("%.255s", name); short != name {
+		name = short + "…"
+	}
+
+	quoted := strconv.Quote(name)
+	if name == "" || quoted != `"`+name+`"` || strings.TrimSpace(name) != name {
+		return quoted
+	}
+	return name
 }
 
 // count formats a number with narrow spaces between groups of three digits.

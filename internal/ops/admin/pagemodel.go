@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"lockstep/internal/broker"
 	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
@@ -18,6 +17,7 @@ import (
 
 // Limits of the page. /status has everything.
 const (
+	maxPageCauses   = 4
 	maxPageProblems = 12
 	maxPageGroups   = 64
 	maxPageOffline  = 50
@@ -25,25 +25,23 @@ const (
 
 // page is the content of the status page, formatted for display.
 type page struct {
-	ClusterID string
-	NodeID    int32
-	Version   string
-	Now       string
+	Status  status.Cluster
+	Summary status.Summary
+	Hour    lasthour.Hour
+	Lists   pageLists
+	Query   pageQuery
+	Version string
+	Now     time.Time
 
-	Verdict      chip
-	Tolerance    string
-	Problems     []string
-	MoreProblems int
-	Tiles        []tile
+	Verdict   chip
+	Tolerance string
 
-	Nodes       []pageNode
 	Groups      []pageGroup
 	MoreGroups  int
 	Copies      []pageCopy
 	Offline     []pageOffline
 	MoreOffline int
 	Changes     []pageChange
-	Shares      status.ShareGroups
 }
 
 // chip is a state shown as a colour, a sign and a word.
@@ -54,21 +52,6 @@ func warn(text string) chip  { return chip{"warn", "▲", text} }
 func bad(text string) chip   { return chip{"bad", "✕", text} }
 func calm(text string) chip  { return chip{"calm", "★", text} }
 func plain(text string) chip { return chip{"plain", "○", text} }
-
-type tile struct{ Tone, Name, Value, Note string }
-
-type pageNode struct {
-	ID                      int32
-	Rack, LastSeen, Problem string
-	State, Broker           chip
-	BrokerNote              string
-	Kafka                   []string
-	Raft, Admin             string
-	Linked                  bool // no other node has the same address
-	Version, Incarnation    string
-	Leads                   int
-	Disk, Retained          string
-}
 
 type pageGroup struct {
 	ID      uint32
@@ -108,37 +91,23 @@ type pageChange struct {
 }
 
 func newPage(st status.Cluster, now time.Time) *page {
-	p := &page{ClusterID: st.ClusterID, NodeID: st.NodeID, Shares: st.ShareGroups, Now: now.UTC().Format("2006-01-02 15:04:05 UTC")}
-	lines := slices.Clone(st.Problems)
-	for _, w := range st.Warnings {
-		lines = append(lines, "warning: "+w)
-	}
-	p.Problems, p.MoreProblems = atMost(lines, maxPageProblems)
-	leads := make(map[int32]int)
-	for _, g := range st.Groups {
-		leads[g.Leader]++
-	}
-	// An address that several nodes share (loopback) identifies none of them, so it is not linked.
-	at := make(map[string]int)
-	for i := range st.Nodes {
-		at[st.Nodes[i].Admin]++
-	}
+	p := &page{Status: st, Summary: st.Summary(), Now: now}
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		if n.ID == st.NodeID {
 			p.Version = n.Version
 		}
-		shown := newPageNode(n, leads[n.ID], n.ID == st.NodeID)
-		shown.Linked = at[n.Admin] == 1
-		p.Nodes = append(p.Nodes, shown)
 		p.addCopies(n)
 	}
+
 	groups, more := atMost(st.Groups, maxPageGroups)
 	p.MoreGroups = more
 	for i := range groups {
 		p.Groups = append(p.Groups, newPageGroup(&groups[i], st.Nodes))
 	}
+
 	p.addOffline(&st, now)
+
 	for _, l := range st.LeaderChanges {
 		move := fmt.Sprintf("node %d → node %d", l.From, l.To)
 		switch l.From {
@@ -150,84 +119,14 @@ func newPage(st status.Cluster, now time.Time) *page {
 		p.Changes = append(p.Changes, pageChange{At: l.At.UTC().Format(time.RFC3339Nano), Clock: l.At.UTC().Format("15:04:05"),
 			Ago: ago(now.Sub(l.At)), Group: l.Group, Move: move, Why: l.Why, Term: l.Term, Gap: shortSpan(l.Gap)})
 	}
-	p.judge(&st)
+
+	p.judge()
 	return p
 }
 
 func atMost[T any](all []T, limit int) (shown []T, more int) {
 	n := min(len(all), limit)
 	return all[:n], len(all) - n
-}
-
-func backupTile(b *status.Backup) tile {
-	if b == nil {
-		return tile{Name: "Backup", Value: "none", Note: "no node that is up has backup.to"}
-	}
-	t := tile{Name: "Last complete point", Value: "none", Note: "of the backup"}
-	if b.Age >= 0 {
-		t.Value, t.Note = shortSpan(time.Duration(b.Age*float64(time.Second))), "ago"
-	}
-	switch {
-	case b.ReadOnly:
-		t.Value, t.Note = "–", "the backup is only read"
-	case b.Damaged:
-		t.Value, t.Note, t.Tone = "damaged", "the store has lost some of it", "warn"
-	case b.Age < 0 || b.Problem != "":
-		t.Tone = "warn"
-	}
-	return t
-}
-
-func newPageNode(n *status.Node, leads int, asked bool) pageNode {
-	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, Leads: leads,
-		Version: cmp.Or(n.Version, "unknown"), Incarnation: cmp.Or(n.Incarnation[:min(8, len(n.Incarnation))], "unknown"), Disk: "unknown"}
-	switch n.State {
-	case status.NodeUp:
-		out.State = good("up")
-	case status.NodeStopping:
-		out.State = warn("stopping")
-	case status.NodeSuspect:
-		out.State = warn("suspect")
-	case status.NodeDown:
-		out.State = bad("down")
-	default:
-		out.State = plain(cmp.Or(string(n.State), "unknown"))
-	}
-	switch {
-	case asked:
-		out.LastSeen = "this node"
-	case n.Silent < 0:
-		out.LastSeen = "never seen"
-	case !n.Alive:
-		out.LastSeen = "silent for " + shortSpan(n.Silent)
-	}
-	switch n.Broker.State {
-	case "up":
-		out.Broker = good("up")
-	case "down":
-		out.Broker = bad("down")
-	default:
-		out.Broker = plain(cmp.Or(n.Broker.State, "unknown"))
-	}
-	out.BrokerNote = strings.TrimSpace(n.Broker.Kind + " " + n.Broker.Error)
-	if p := n.Broker.Profile; p != nil && p.AppendMode != broker.Pipelined {
-		out.BrokerNote += ", append mode " + string(p.AppendMode)
-	}
-	if p := n.Broker.Profile; p != nil && p.Transactions.Reason != "" {
-		out.BrokerNote += ", no transactions, because " + p.Transactions.Reason
-	}
-	if n.Excused {
-		out.BrokerNote = strings.TrimSpace("excused " + out.BrokerNote)
-	}
-	if n.Drained {
-		out.BrokerNote = strings.TrimSpace("drained " + out.BrokerNote)
-	}
-	out.Kafka = KafkaAddresses(n)
-	if r := n.Recovery; r != nil {
-		out.Disk = progress.Bytes(r.Log.Disk)
-		out.Retained = progress.Bytes(r.Log.Retained) + " of " + progress.Bytes(r.Log.Limit) + " retained"
-	}
-	return out
 }
 
 func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
@@ -280,7 +179,8 @@ func (p *page) addCopies(n *status.Node) {
 	var offsets, bytes int64
 	for i := range c.UnderWay {
 		w := &c.UnderWay[i]
-		offsets, bytes = offsets+max(0, w.To-w.At), bytes+w.Bytes
+		offsets += max(0, w.To-w.At)
+		bytes += w.Bytes
 	}
 	whole := pageCopy{Node: n.ID, Whole: true, Percent: fmt.Sprintf("%.1f", c.Percent), Partition: "all: " + plural(c.Partitions, "partition") + " to go",
 		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, progress.Bytes(int64(c.BytesPerSecond)), left), Left: count(offsets), Bytes: progress.Bytes(bytes)}

@@ -11,7 +11,7 @@ import (
 func TestPageNamesABrokerWithoutTransactions(t *testing.T) {
 	for _, s := range []broker.TransactionSupport{{}, {Examined: true, Able: true}, {Examined: true, Reason: "a right is missing"}} {
 		n := &status.Node{Broker: status.Broker{Profile: &broker.Profile{AppendMode: broker.Pipelined, Transactions: s}}}
-		if note := newPageNode(n, 0, false).BrokerNote; !strings.HasSuffix(note, s.Reason) || (note == "") != (s.Reason == "") {
+		if note := brokerNote(n.Broker); !strings.HasSuffix(note, s.Reason) || (note == "") != (s.Reason == "") {
 			t.Errorf("%+v: %q", s, note)
 		}
 	}

@@ -2,67 +2,134 @@ package admin
 
 import (
 	"fmt"
+	"slices"
+	"time"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
 
 	"lockstep/internal/cluster/status"
 )
 
-// judge sets the overall state and the tiles.
-func (p *page) judge(st *status.Cluster) {
+// judge sets the headline.
+func (p *page) judge() {
+	st := &p.Status
 	t := st.Tolerance()
-	up, led := t.Up, 0
-	var lag uint64
-	for _, g := range st.Groups {
-		if g.Leader > 0 {
-			led++
-		}
-		for _, m := range g.Members {
-			lag = max(lag, m.Lag)
-		}
-	}
-	p.Tolerance = fmt.Sprintf("%d of %d nodes are up; the cluster survives the loss of %d more", up, len(st.Nodes), t.Spare)
+	up := fmt.Sprintf("%d of %d nodes are up", t.Up, len(st.Nodes))
+	leaderless := slices.ContainsFunc(st.Groups, func(group status.Group) bool { return group.Leader == 0 })
+
+	p.Tolerance = fmt.Sprintf("%s; the cluster survives the loss of %d more", up, t.Spare)
 	if t.Spare <= 0 {
-		p.Tolerance = fmt.Sprintf("%d of %d nodes are up; one more failure can stop writes", up, len(st.Nodes))
+		p.Tolerance = up + "; one more failure can stop writes"
 	}
+
 	switch {
 	case st.Healthy && len(p.Copies) == 0:
 		p.Verdict = good("Healthy")
 	case t.Spare < 0 && t.AnyMajority:
 		p.Verdict = bad("Not everything can be used")
-		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: no majority in some Raft groups", up, len(st.Nodes), st.NodeID)
+		p.Tolerance = fmt.Sprintf("%s as node %d sees it: no majority in some Raft groups", up, st.NodeID)
 	case t.Spare < 0:
 		p.Verdict = bad("No majority")
-		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: nothing can be written", up, len(st.Nodes), st.NodeID)
-	case led < len(st.Groups) || st.NotReady > 0:
+		p.Tolerance = fmt.Sprintf("%s as node %d sees it: nothing can be written here", up, st.NodeID)
+	case leaderless || p.Summary.Clients.Level == status.LevelBad:
 		p.Verdict = bad("Not everything can be used")
+	case p.Summary.Records.Level == status.LevelBad:
+		p.Verdict = bad("Records at risk")
 	case len(st.OneCopy) > 0:
 		p.Verdict = warn("One copy")
 	case len(p.Copies) > 0 && st.OnlyIncomplete():
 		p.Verdict = warn("Catching up")
-		p.Tolerance += "; clients are served, and not every broker has everything yet"
 	default:
 		p.Verdict = warn("Needs attention")
 	}
-	tone := func(ok bool, tone string) string {
-		if ok {
-			return ""
+}
+
+// verdictBox has the answers of lockstep status.
+func (p *page) verdictBox() g.Node {
+	causes, more := atMost(p.Summary.Causes, maxPageCauses)
+	otherwise := "nothing to do"
+	if len(p.Status.Warnings) > 0 {
+		otherwise = "read the warnings below"
+	}
+
+	return h.Section(h.Class("card"), h.ID("verdict"),
+		h.Div(h.Class("headline "+p.Verdict.Tone), h.Role("status"), h.H2(g.Text(p.Verdict.Text)), h.P(g.Text(p.Tolerance))),
+		h.Dl(h.Class("answers"),
+			answerRow("Records", p.Summary.Records),
+			answerRow("Clients", p.Summary.Clients),
+			g.Map(causes, causeRows),
+			g.If(len(causes) == 0, nextRow(otherwise))),
+		g.If(more > 0, h.P(h.Class("soft"), h.Code(g.Text("lockstep status")), g.Textf(" has %d more.", more))),
+		p.findings())
+}
+
+func answerRow(name string, a status.Answer) g.Node {
+	verdict := warn(a.Verdict)
+	switch a.Level {
+	case status.LevelGood:
+		verdict = good(a.Verdict)
+	case status.LevelBad:
+		verdict = bad(a.Verdict)
+	}
+	return g.Group{h.Dt(g.Text(name)), h.Dd(verdict.html(), g.Text(" "+a.Detail))}
+}
+
+func causeRows(c status.Cause) g.Node {
+	return g.Group{h.Dt(g.Text("Cause")), h.Dd(h.B(g.Text(c.What))), nextRow(c.Next)}
+}
+
+func nextRow(step string) g.Node { return g.Group{h.Dt(g.Text("Next")), h.Dd(g.Text(step))} }
+
+// findings lists the problems, which are folded because the causes sum them up, and the warnings.
+func (p *page) findings() g.Node {
+	list := func(word string, all []string, open bool) g.Node {
+		shown, more := atMost(all, maxPageProblems)
+		return g.If(len(all) > 0, h.Details(h.ID(word+"s"), g.If(open, g.Attr("open")),
+			h.Summary(g.Text(plural(len(all), word)+" in detail")),
+			h.Ul(
+				g.Map(shown, func(s string) g.Node { return h.Li(g.Text(s)) }),
+				g.If(more > 0, h.Li(g.Textf("and %d more: see ", more), link("status", "/status"))))))
+	}
+	return g.Group{list("problem", p.Status.Problems, false), list("warning", p.Status.Warnings, true)}
+}
+
+func (p *page) clusterTiles() g.Node {
+	st := &p.Status
+	up := st.Tolerance().Up
+	nodes := tile{"Nodes up", g.Text(count(up)), "of " + count(len(st.Nodes)), toneIf(up < len(st.Nodes), "warn")}
+
+	counted := st.Counted()
+	figure := func(name string, n int, relation, tone string) tile {
+		if st.Partitions() == 0 && !counted.Current {
+			return tile{name, g.Text(unknown), "not known here", ""}
 		}
-		return tone
+		return tile{name, g.Text(count(n)), relation + " " + plural(st.Partitions(), "partition"), toneIf(n > 0, tone)}
 	}
-	underReplicated := st.Counted().UnderReplicated
-	copying := 0
-	for i := range st.Nodes {
-		if r := st.Nodes[i].Recovery; r != nil && r.Copy != nil {
-			copying += r.Copy.Partitions
-		}
+
+	return tiles(nodes,
+		figure("Topics", st.Topics, "with", ""),
+		figure("Under-replicated", counted.UnderReplicated, "of", "warn"),
+		figure("Not ready", st.NotReady, "of", toneIf(!st.Healthy, "bad")),
+		backupTile(st.Backup, up == len(st.Nodes)))
+}
+
+func backupTile(b *status.Backup, allUp bool) tile {
+	const name = "Last backup"
+
+	switch {
+	case b == nil && allUp:
+		return tile{name, g.Text("none"), "is set up", ""}
+	case b == nil:
+		return tile{name, g.Text(unknown), "none known", ""}
+	case b.ReadOnly:
+		return tile{name, g.Text(unknown), "the backup is only read", ""}
+	case b.Damaged:
+		return tile{name, g.Text("damaged"), "the store has lost some of it", "warn"}
+	case b.Age < 0:
+		return tile{name, g.Text("none"), "yet", "warn"}
 	}
-	p.Tiles = []tile{
-		{tone(up == len(st.Nodes), "warn"), "Nodes up", fmt.Sprintf("%d/%d", up, len(st.Nodes)), ""},
-		{tone(led == len(st.Groups), "bad"), "Raft groups with a leader", fmt.Sprintf("%d/%d", led, len(st.Groups)), ""},
-		{tone(st.NotReady == 0, "bad"), "Partitions not ready", count(st.NotReady), "of " + plural(st.Topics, "topic")},
-		{tone(underReplicated == 0, "warn"), "Under-replicated", count(underReplicated), "partitions"},
-		{tone(len(p.Offline) == 0, "warn"), "Offline replicas", count(len(p.Offline) + p.MoreOffline), "replicas"},
-		{tone(copying == 0, "warn"), "Still to be copied", count(copying), "copies"},
-		{"", "Largest lag", count(lag), "entries"},
-		backupTile(st.Backup),
-	}
+
+	age := time.Duration(b.Age * float64(time.Second))
+	return tile{name, g.Text(shortSpan(age)), "ago", toneIf(b.Problem != "", "warn")}
 }

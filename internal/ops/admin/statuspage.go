@@ -21,19 +21,25 @@ var pageCSS string
 //go:embed statuspage.js
 var pageJS string
 
-// pagePolicy allows the page's own script and style, which it names by their
-// hashes (CSP level 2), and requests to this node. The page loads nothing else
+// pagePolicy allows the page's own script and style, by their hashes, and requests to this node. The page loads nothing else
 // and cannot be framed.
 var pagePolicy = "default-src 'none'; script-src '" + cspHash(pageJS) + "'; style-src '" + cspHash(pageCSS) +
-	"'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	"'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
 func cspHash(s string) string {
 	sum := sha256.Sum256([]byte(s))
 	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-func (s *Server) page(w http.ResponseWriter, _ *http.Request) {
-	s.writePage(w, newPage(s.cluster.Status(), time.Now()))
+func (s *Server) page(w http.ResponseWriter, r *http.Request) {
+	query := pageQuery{r.URL.Query()}
+	lists := s.listsFor(r, query.view()) // first, because it may wait
+
+	p := newPage(s.cluster.Status(), time.Now())
+	p.Query = query
+	p.Lists = lists
+	p.Hour = s.cluster.LastHour.Hour()
+	s.writePage(w, p)
 }
 
 func (s *Server) writePage(w http.ResponseWriter, p *page) {

@@ -22,22 +22,54 @@
     if (document.title !== shown) document.title = shown;
   };
 
-  // Keep the keyboard focus and the scroll position of tables.
-  const put = (fresh) => {
-    for (const part of fresh.querySelectorAll("[data-part]")) {
-      const old = document.getElementById(part.id);
-      if (!old || old.innerHTML === part.innerHTML) continue;
-      const focused = old.contains(document.activeElement) ? document.activeElement.id : "";
-      const scrolled = [...old.querySelectorAll(".scroll")].map((e) => [e.id, e.scrollLeft]);
-      old.replaceChildren(...[...part.childNodes].map((n) => document.importNode(n, true)));
-      for (const [id, left] of scrolled) {
-        const e = document.getElementById(id);
-        if (e) e.scrollLeft = left;
-      }
-      if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+  // Changes only what differs, so that focus, selection, scrolling and typed text stay.
+  const update = (old, fresh) => {
+    if (old.isEqualNode(fresh)) return;
+    if (old.nodeType !== Node.ELEMENT_NODE) {
+      old.nodeValue = fresh.nodeValue;
+      return;
     }
-    title = fresh.title;
+
+    for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
+      const value = fresh.getAttribute(name);
+      if (name === "open" || value === old.getAttribute(name)) continue;
+      if (value === null) old.removeAttribute(name);
+      else old.setAttribute(name, value);
+    }
+
+    const left = [...old.childNodes];
+    for (const child of fresh.childNodes) {
+      const at = left.findIndex((n) => n.nodeName === child.nodeName && n.id === child.id);
+      if (at < 0) {
+        old.insertBefore(document.importNode(child, true), left[0] ?? null);
+        continue;
+      }
+      for (const gone of left.splice(0, at)) gone.remove();
+      update(left.shift(), child);
+    }
+    for (const gone of left) gone.remove();
   };
+
+  // The admin token stays in this tab, and is only ever sent as a header.
+  const tokenKey = "lockstep-admin-token";
+  const storage = (use) => {
+    try {
+      return use(sessionStorage);
+    } catch {
+      return null; // storage is forbidden, so the token lasts for this view only
+    }
+  };
+  let token = "";
+
+  const useToken = (value) => {
+    token = value;
+    storage((s) => (token ? s.setItem(tokenKey, token) : s.removeItem(tokenKey)));
+    document.body.classList.toggle("has-token", token !== "");
+    document.body.classList.toggle("is-unlocking", token !== "");
+  };
+
+  // A header takes bytes, not characters.
+  const headers = () => (token ? { Authorization: "Bearer " + String.fromCharCode(...new TextEncoder().encode(token)) } : {});
 
   const ask = async () => {
     if (busy) return;
@@ -46,14 +78,16 @@
     const stop = new AbortController();
     const limit = setTimeout(() => stop.abort(), patience);
     const name = document.body.dataset.node;
+    const sent = token;
     try {
-      const resp = await fetch(location.pathname, { cache: "no-store", signal: stop.signal });
+      const resp = await fetch(location.href, { cache: "no-store", headers: headers(), signal: stop.signal });
       const text = await resp.text();
       if (!resp.ok) throw new Error("HTTP " + resp.status);
       const fresh = new DOMParser().parseFromString(text, "text/html");
       // After an upgrade of the node, its page needs its own style and script.
       if (fresh.body.dataset.build !== document.body.dataset.build) return location.reload();
-      put(fresh);
+      update(document.getElementById("live"), fresh.getElementById("live"));
+      title = fresh.title;
       responded = Date.now();
       why = "";
     } catch (err) {
@@ -65,10 +99,33 @@
       busy = false;
     }
     tell();
-    timer = setTimeout(ask, every);
+    if (sent !== token) return ask();
+
+    document.body.classList.remove("is-unlocking");
+    timer = setTimeout(ask, document.hidden ? 5 * every : every);
   };
+
+  document.addEventListener("submit", (event) => {
+    if (event.target.id !== "unlock") return;
+    event.preventDefault();
+    useToken(document.getElementById("token").value.trim());
+    event.target.reset();
+    ask();
+  });
+
+  document.getElementById("forget").addEventListener("click", () => {
+    useToken("");
+    location.reload();
+  });
+
+  // The Back button may bring back a view from before the token was forgotten.
+  addEventListener("pageshow", (event) => { if (event.persisted) location.reload(); });
 
   setInterval(() => { if (why) tell(); }, 1000);
   document.addEventListener("visibilitychange", () => { if (!document.hidden) ask(); });
-  timer = setTimeout(ask, every);
+
+  document.body.classList.add("has-script");
+  document.body.classList.toggle("is-cleartext", !isSecureContext);
+  useToken(storage((s) => s.getItem(tokenKey)) ?? "");
+  timer = setTimeout(ask, token ? 0 : every);
 })();

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
@@ -24,10 +25,12 @@ func offlineStatus() status.Cluster {
 	return status.Cluster{
 		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
 		Backup: &status.Backup{Uploader: 1, Age: 90},
+		Safety: &safety.Report{Tolerates: -1, Total: 12, UnderReplicated: 11},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, State: status.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
 				Broker:   status.Broker{State: "up"},
+				Disk:     &diskspace.Report{Room: 2 << 30, Low: true},
 				Rebuilds: []monitor.RebuildStatus{{Topic: "old", Stage: monitor.StageFrozen, Reason: "no majority of copies is complete"}},
 				Recovery: &monitor.RecoveryReport{Log: monitor.LogReport{Disk: 3 << 30, Retained: 5 << 20, Limit: 4 << 30}}},
 			{ID: 2, Alive: true, State: status.NodeStopping, Version: "v1", Raft: "node-2:7400", Silent: time.Second,
@@ -35,8 +38,8 @@ func offlineStatus() status.Cluster {
 				Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 9, Percent: 42.5, BytesPerSecond: 3 << 20, Seconds: 75,
 					UnderWay: []repair.PartitionCopy{{Topic: "orders", Partition: 4, Peer: 1, From: 100, At: 300, To: 12500, Bytes: 2 << 20},
 						{Topic: "orders", Partition: 5, Peer: -1, To: 10, Reason: "no peer has it"}}}}},
-			{ID: 3, State: status.NodeDown, Raft: "node-3:7400", Silent: 90 * time.Second, Broker: status.Broker{State: "unknown"}},
-			{ID: 4, State: status.NodeSuspect, Raft: "node-4:7400", Silent: 2 * time.Second, Broker: status.Broker{State: "unknown"}},
+			{ID: 3, State: status.NodeDown, Raft: "node-3:7400", Absence: &status.Absence{Seconds: 58}, Broker: status.Broker{State: "unknown"}},
+			{ID: 4, State: status.NodeSuspect, Raft: "node-4:7400", Absence: &status.Absence{Seconds: 2}, Broker: status.Broker{State: "unknown"}},
 		},
 		Groups: []status.Group{
 			{Group: 0, Leader: 2, Term: 8, Members: []status.Replica{
@@ -51,9 +54,18 @@ func offlineStatus() status.Cluster {
 	}
 }
 
+// rendered returns the two views that show a status.
 func rendered(t *testing.T, st status.Cluster) string {
 	t.Helper()
-	body, err := newPage(st, pageNow).render()
+	p := newPage(st, pageNow)
+	return renderedView(t, p, "") + renderedView(t, p, "view=raft")
+}
+
+func renderedView(t *testing.T, p *page, query string) string {
+	t.Helper()
+	p.Query = pageQuery{mustRequest(t, http.MethodGet, "/?"+query).URL.Query()}
+
+	body, err := p.render()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,15 +86,15 @@ func TestStatusPageShowsEachState(t *testing.T) {
 	text := visible(rendered(t, offlineStatus()))
 	for _, want := range []string{
 		"prod", "as node 1 sees it", "No majority", "node 3 is unreachable", // the verdict
-		"● up this node", "▲ stopping", "✕ down silent for 1 min", "▲ suspect silent for 2.0 s", // nodes
-		"rack east", "kafka kafka-1:9092", "incarnation 01234567", "✕ down connection refused", // addresses, brokers
+		"● up ● up", "▲ stopping", "✕ down for 58 s", "▲ down for 2 s", // nodes
+		"rack east", "kafka-1:9092 v1 ✕ 2.0 GiB", " 01234567 ", "✕ down connection refused", // addresses, brokers
 		"3.0 GiB 5.0 MiB of 4.0 GiB retained",                                                                                               // disk
 		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
 		"42.5 % · 3.0 MiB/s · about 1 min left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
 		"pay/2 node 1 ✕ quarantined 1 h ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
 		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
 		"1 h ago group 0 node 3 first leader seen",
-		"Partitions not ready 3 of 7 topics", "Last complete point 1 min ago",
+		"Not ready 3 of 12 partitions", "Under-replicated 11 of 12 partitions", "Last backup 1 min ago",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not show %q:\n%s", want, text)
@@ -92,10 +104,25 @@ func TestStatusPageShowsEachState(t *testing.T) {
 
 func TestStatusPageSaysThatThereIsNoBackup(t *testing.T) {
 	st := offlineStatus()
-	with := visible(rendered(t, st))
 	st.Backup = nil
-	if without := visible(rendered(t, st)); !strings.Contains(without, "Backup none") || strings.Contains(with, "Backup none") {
-		t.Errorf("without a backup:\n%s\nwith one:\n%s", without, with)
+	wantText(t, rendered(t, st), "Last backup –") // a node that is down may make one
+
+	st.Nodes = st.Nodes[:1]
+	wantText(t, rendered(t, st), "Last backup none")
+}
+
+func TestStatusPageCountsNothingWithoutTheCatalog(t *testing.T) {
+	st := status.Cluster{Safety: &safety.Report{Tolerates: -1}}
+	wantText(t, rendered(t, st), "Topics – not known", "Under-replicated –", "Not ready –")
+}
+
+func wantText(t *testing.T, body string, wants ...string) {
+	t.Helper()
+	text := visible(body)
+	for _, want := range wants {
+		if !strings.Contains(text, want) {
+			t.Errorf("the page does not show %q:\n%s", want, text)
+		}
 	}
 }
 
@@ -112,23 +139,30 @@ func TestStatusPageVerdicts(t *testing.T) {
 		turn func(*status.Cluster)
 		want string
 	}{
-		{"well", func(*status.Cluster) {}, "● Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
+		{"well", func(*status.Cluster) {}, "Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
 		{"copying", func(s *status.Cluster) {
 			s.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
 			s.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
-		}, "▲ Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more; clients are served, and not every broker has everything yet"},
-		{"one complete replica", func(s *status.Cluster) { s.Safety, s.Healthy = &safety.Report{UnderReplicated: 7}, false }, "Under-replicated 7 partitions"},
-		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; one more failure can stop writes"},
-		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
-		{"no leader", func(s *status.Cluster) { s.Groups[0].Leader, s.Healthy = 0, false }, "✕ Not everything can be used"},
-		{"partitions", func(s *status.Cluster) { s.NotReady, s.Healthy = 1, false }, "✕ Not everything can be used"},
+		}, "Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
+		{"no complete replica", func(s *status.Cluster) {
+			s.Safety = &safety.Report{AnyMajority: true, Current: true, Total: 9, UnderReplicated: 7}
+			s.Healthy = false
+		}, "✕ Records at risk"},
+		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "Needs attention 2 of 3 nodes are up; one more failure can stop writes"},
+		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "Needs attention 2 of 3"},
+		{"no leader", func(s *status.Cluster) { s.Groups[0].Leader, s.Healthy = 0, false }, "Not everything can be used"},
+		{"partitions", func(s *status.Cluster) {
+			s.NotReady = 2
+			s.Problems = []string{"2 partitions have no leader that can serve them"}
+			s.Healthy = false
+		}, "Not everything can be used"},
 		{"placed on two", func(s *status.Cluster) { s.Groups[0].Placed = []int32{1, 2} }, "one more failure can stop writes"},
 		{"one group lost", func(s *status.Cluster) {
 			s.Groups = append(s.Groups, status.Group{Group: 1, Placed: []int32{3}})
 			s.Nodes[2].Alive, s.Healthy = false, false
-		}, "✕ Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some Raft groups"},
+		}, "Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some Raft groups"},
 		{"two down", func(s *status.Cluster) { s.Nodes[1].Alive, s.Nodes[2].Alive, s.Healthy = false, false, false },
-			"✕ No majority 1 of 3 nodes are up as node 1 sees it: nothing can be written"},
+			"No majority 1 of 3 nodes are up as node 1 sees it: nothing can be written"},
 	} {
 		st := well()
 		tt.turn(&st)
@@ -136,7 +170,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 		if !strings.Contains(text, tt.want) {
 			t.Errorf("%s: the page does not say %q:\n%s", tt.name, tt.want, text)
 		}
-		if strings.Contains(text, "Offline replicas 1") {
+		if strings.Contains(text, "in need of repair") {
 			t.Errorf("%s: a copy under way is told of twice:\n%s", tt.name, text)
 		}
 	}
@@ -145,12 +179,12 @@ func TestStatusPageVerdicts(t *testing.T) {
 // An address that several nodes have is no link: it leads to one of them only.
 func TestStatusPageLinks(t *testing.T) {
 	st := offlineStatus()
-	const link = `<a id="admin-1" href="http://node-1:7501/">node-1:7501</a>`
+	const link = `<a id="admin-1" href="http://node-1:7501/">node 1</a>`
 	if body := rendered(t, st); !strings.Contains(body, link) {
 		t.Error("the only node at an address is not linked")
 	}
 	st.Nodes[0].Admin = "https://node-1:7501"
-	if body := rendered(t, st); !strings.Contains(body, `<a id="admin-1" href="https://node-1:7501/">https://node-1:7501</a>`) {
+	if body := rendered(t, st); !strings.Contains(body, `<a id="admin-1" href="https://node-1:7501/">node 1</a>`) {
 		t.Error("the link to a node with TLS does not begin with https")
 	}
 	st.Nodes[0].Admin = "javascript://alert(1)"
@@ -159,7 +193,7 @@ func TestStatusPageLinks(t *testing.T) {
 	}
 	st.Nodes[0].Admin = "node-1:7501"
 	st.Nodes[1].Admin = st.Nodes[0].Admin
-	if body := rendered(t, st); strings.Contains(body, "<a id") || !strings.Contains(body, "admin node-1:7501") {
+	if body := rendered(t, st); strings.Contains(body, `<a id="admin`) || !strings.Contains(body, "admin node-1:7501") {
 		t.Error("an address of two nodes is a link, or is not shown")
 	}
 }
@@ -186,8 +220,8 @@ func TestStatusPageEscapes(t *testing.T) {
 	st.LeaderChanges[0].Why = evil
 	st.ShareGroups = status.ShareGroups{Total: 1, Groups: []status.ShareGroup{{ShareGroupReport: monitor.ShareGroupReport{Name: evil}}}}
 	body := rendered(t, st)
-	if n := strings.Count(body, "<script"); n != 1 || strings.Contains(body, "<img") {
-		t.Errorf("%d scripts in the page, or an image", n)
+	if n := strings.Count(body, "<script"); n != 2 || strings.Contains(body, "<img") {
+		t.Errorf("%d scripts in two views, or an image", n)
 	}
 	if !strings.Contains(body, "&lt;script&gt;alert(1)") {
 		t.Error("the text is not shown at all")
@@ -198,7 +232,7 @@ func TestStatusPageEscapes(t *testing.T) {
 			t.Errorf("a link to %q", link)
 		}
 	}
-	if strings.Contains(strings.SplitN(body, "<script>", 2)[0], `"'>`) {
+	if strings.Contains(body, `"'>`) {
 		t.Error("a quote ends an attribute")
 	}
 }

@@ -72,7 +72,7 @@ func table(root fs.FS) ([]step, error) {
 			{"cutoff/lockstep", 12 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, "python3 " + kafka, "make cutoff ONLY='native/(peers|power)'"},
 			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
-			{"core-race/L-Z", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
+			{"core-race/L-Z", 14 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
 			// These measure, or are for trying things. One short run shows that they still work.
 			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 			{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill' ROUNDS=1 WARM=5"},
@@ -179,7 +179,7 @@ var ownSteps = []string{
 var longer = map[string]time.Duration{
 	"TestFailover": 5, "TestKillAnything": 4, "TestRollingUpgrade": 4, "TestRollingUpgradeUnderFlood": 4, "TestCoordinatorKills": 5,
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestStreamsGroupThroughKills": 8, "TestBenchBacklog": 4, "TestScale": 8,
-	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestBenchVerify": 5,
+	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestStatusPage": 4, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,

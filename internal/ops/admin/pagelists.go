@@ -1,0 +1,131 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"lockstep/internal/ops/inventory"
+)
+
+const (
+	// listsWait is short, because the page is needed most while a peer hangs. A later refresh gets the result.
+	listsWait = 500 * time.Millisecond
+	// listsOld is the age from which the page says how old its lists are.
+	listsOld = 10 * time.Second
+
+	highlightRows = 5
+)
+
+// topicsAndGroups is an inventory.Snapshot.
+type topicsAndGroups interface {
+	Topics() inventory.TopicList
+	Groups() inventory.GroupList
+	Topic(name string) (inventory.TopicDetail, error)
+	Group(name string) (inventory.GroupDetail, error)
+}
+
+// pageLists has the topics and groups, or the reason why the reader does not get them.
+type pageLists struct {
+	topicsAndGroups // nil if refused, or not there yet
+
+	refusal    error
+	takesToken bool
+	triedToken bool
+}
+
+func (s *Server) listsFor(r *http.Request, view string) pageLists {
+	if view == viewRaft {
+		return pageLists{}
+	}
+
+	var snapshot *inventory.Snapshot
+	_, refusal := s.authorizeInventory(r)
+	if refusal == nil {
+		ctx, cancel := context.WithTimeout(r.Context(), listsWait)
+		defer cancel()
+
+		snapshot, _ = s.cluster.Inventory.Snapshot(ctx) // after the wait, the one before will do
+		_, refusal = s.authorizeInventory(r)            // the catalog may have caught up with an authorizer meanwhile
+	}
+
+	switch {
+	case refusal != nil:
+		return pageLists{refusal: refusal, takesToken: s.cfg.Token != "", triedToken: r.Header.Get("Authorization") != ""}
+	case snapshot == nil:
+		return pageLists{}
+	}
+	return pageLists{topicsAndGroups: snapshot}
+}
+
+// show draws a view that needs the lists.
+func (l pageLists) show(view func() g.Node) g.Node {
+	const title = "Topics and consumer groups"
+
+	switch {
+	case l.refusal != nil:
+		return card{id: "locked", title: title}.html(l.unlockForm())
+	case l.topicsAndGroups == nil:
+		return card{id: "waiting", title: title}.html(h.P(h.Class("soft"), g.Text("Waiting for the other nodes and the brokers.")))
+	}
+	return g.Group{l.notice(), view()}
+}
+
+func (l pageLists) unlockForm() g.Node {
+	if !l.takesToken {
+		return h.P(h.Class("soft"), g.Text(l.refusal.Error()))
+	}
+
+	return g.Group{
+		h.P(h.Class("soft"), g.Text("They need the admin token, which is in this node's admin.token_file. Only this tab keeps it.")),
+		// The field has no name, so that no browser can put it into a URL.
+		h.Form(h.ID("unlock"),
+			h.Input(h.ID("token"), h.Type("password"), h.AutoComplete("off"), h.Required(), h.MaxLength("4096"),
+				h.Placeholder("Admin token"), h.Aria("label", "Admin token")),
+			h.Button(g.Text("Show"))),
+		h.P(h.Class("cleartext"), warn("No TLS").html(), g.Text(" Anyone on the network can read the token, and change the cluster with it.")),
+		g.If(l.triedToken, h.P(h.Role("alert"), bad("Refused").html(), g.Text(" That is not this node's token."))),
+		h.P(h.Class("scriptless"), g.Text("This form needs JavaScript.")),
+	}
+}
+
+// notice says what the lists lack.
+func (l pageLists) notice() g.Node {
+	origin := l.Topics().Origin
+	warnings, _ := atMost(origin.Warnings, maxPageProblems)
+
+	lines := g.Map(warnings, func(s string) g.Node { return h.P(g.Text(s)) })
+	if age := time.Since(origin.Taken); age > listsOld {
+		lines = append(lines, h.P(g.Text("topics and groups were read "+ago(age))))
+	}
+	return g.If(len(lines) > 0, h.Div(h.ID("notice"), h.Class("notice"), lines))
+}
+
+// highlights has the first columns of the busiest topics, and of the groups that lag most.
+func (p *page) highlights() g.Node {
+	topics := p.Lists.Topics().Topics
+	busiest, _ := atMost(heaviestFirst(topics, topicListing.weights["Records/s"]), highlightRows)
+	left := card{id: "topics", title: "Busiest topics", empty: topicListing.empty}
+	left.tools = link(pageURL("view", viewTopics), plural(len(topics), "topic")+" →")
+
+	groups := p.Lists.Groups().Groups
+	slowest, _ := atMost(heaviestFirst(groups, consumerListing.weights["Lag"]), highlightRows)
+	right := card{id: "consumers", title: "Consumer groups by lag", empty: consumerListing.empty}
+	right.tools = link(pageURL("view", viewGroups), plural(len(groups), "group")+" →")
+
+	return h.Div(h.ID("highlights"), h.Class("pair"),
+		table(left, busiest, topicListing.columns[:4]),
+		table(right, slowest, consumerListing.columns[:4]))
+}
+
+// subject is the heading of one topic or group.
+func subject(kind, name string) g.Node {
+	return h.H2(h.ID("subject"), h.Class("subject"), span("sub", kind), g.Text(shownName(name)))
+}
+
+func notListed(name string, err error) g.Node {
+	return card{id: "absent", title: shownName(name)}.html(h.P(h.Class("soft"), g.Text(err.Error())))
+}

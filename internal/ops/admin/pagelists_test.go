@@ -1,0 +1,144 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/ops/inventory"
+)
+
+// fixedLists has the details of one topic and one group.
+type fixedLists struct {
+	topics inventory.TopicList
+	topic  inventory.TopicDetail
+	group  inventory.GroupDetail
+}
+
+func (l *fixedLists) Topics() inventory.TopicList { return l.topics }
+
+func (l *fixedLists) Groups() inventory.GroupList {
+	return inventory.GroupList{Groups: []inventory.Group{l.group.Group}}
+}
+
+func (l *fixedLists) Topic(string) (inventory.TopicDetail, error) { return l.topic, nil }
+func (l *fixedLists) Group(string) (inventory.GroupDetail, error) { return l.group, nil }
+
+func pageOfLists(l *fixedLists) *page {
+	p := newPage(offlineStatus(), pageNow)
+	p.Lists.topicsAndGroups = l
+	return p
+}
+
+func TestPageListsAreCutIntoPages(t *testing.T) {
+	l := new(fixedLists)
+	for i := range int32(990) {
+		l.topics.Topics = append(l.topics.Topics, inventory.Topic{Name: fmt.Sprintf("t%03d", i), SizeBytes: new(int64(i))})
+		l.topic.Partitions = append(l.topic.Partitions, inventory.Partition{Partition: i})
+		l.group.Partitions = append(l.group.Partitions, inventory.GroupPartition{Topic: "t", Partition: i})
+		l.group.Members = append(l.group.Members, inventory.Member{})
+	}
+
+	for query, want := range map[string][]string{
+		"":                          {"990 topics"},
+		"view=topics":               {"Complete t000 0 0 B –", "1 to 25 of 990 Next"},
+		"view=topics&topics-page=2": {"Complete t025", "26 to 50 of 990 Previous Next"},
+		"view=topics&topics-page=99999999999999999999": {"976 to 990 of 990 Previous Read-only"},
+		"view=topics&topics-page=-1&sort=x":            {"Complete t000"},
+		"view=topics&sort=Size":                        {"Complete t989"},
+		"view=topics&sort=Size&q=+T1":                  {"Complete t199", "1 to 25 of 100"},
+		"view=topics&q=x":                              {"No name has this text"},
+		"topic=t":                                      {"Complete 0 – – – – 0 ✕ none", "1 to 25 of 990"},
+		"group=&members-page=2":                        {"1 to 25 of 990", "26 to 50 of 990"},
+	} {
+		body := renderedView(t, pageOfLists(l), query)
+		wantText(t, body, want...)
+
+		if len(body) > 64<<10 {
+			t.Errorf("?%s has %d bytes", query, len(body))
+		}
+		if l.topics.Topics[0].Name != "t000" {
+			t.Fatalf("?%s has changed the shared list", query)
+		}
+	}
+}
+
+func TestPageListsGuessNothingWithoutAMajority(t *testing.T) {
+	l := new(fixedLists)
+	l.topics.Origin = inventory.Origin{Stale: true, Warnings: []string{"may be outdated"}}
+	l.topics.Topics = []inventory.Topic{{Name: "t", PartitionCount: 1, RaftGroups: []uint32{2}, ReplicaCount: 3}}
+	l.topic.Stale = true
+	l.topic.Partitions = []inventory.Partition{{RaftGroup: 2}}
+
+	wantText(t, renderedView(t, pageOfLists(l), "view=topics"), "may be outdated", "t 1 – – 2 – –")
+	wantText(t, renderedView(t, pageOfLists(l), "topic=t"), "Under-replicated – Without a leader –", "– 2 – –")
+}
+
+func TestPageListsKeepNamesAsText(t *testing.T) {
+	const name = "\"><img src=x>\u202e\xff"
+	l := new(fixedLists)
+	l.topics.Topics = []inventory.Topic{{Name: name}}
+	l.group.Name = name
+	l.group.Members = []inventory.Member{{ID: name, InstanceID: name, ClientID: name, Host: name}}
+	l.group.Partitions = []inventory.GroupPartition{{Topic: name, Members: []int{0}}}
+
+	for _, query := range []string{"?", "?view=topics", "?view=groups&q=%22><img&sort=%22><img", pageURL("topic", name), pageURL("group", name)} {
+		body := renderedView(t, pageOfLists(l), query[1:])
+		wantText(t, body, `&lt;img src=x&gt;\u202e\xff`)
+
+		for _, raw := range []string{"<img", "\u202e", "\xff"} {
+			if strings.Contains(body, raw) {
+				t.Errorf("%s has %q", query, raw)
+			}
+		}
+	}
+}
+
+// hangingInventory has only an earlier snapshot. While it hangs, its readers change.
+type hangingInventory struct{ readers, later inventory.Readers }
+
+func (i *hangingInventory) Readers() inventory.Readers { return i.readers }
+
+func (i *hangingInventory) Snapshot(ctx context.Context) (*inventory.Snapshot, error) {
+	<-ctx.Done()
+	i.readers = i.later
+	return new(inventory.Snapshot), ctx.Err()
+}
+
+func TestPageListsNeedTheToken(t *testing.T) {
+	const anyone, hidden = inventory.Anyone, inventory.Authenticated
+
+	for _, tt := range []struct {
+		inventory     hangingInventory
+		token, header string
+		refusal       string
+	}{
+		{hangingInventory{anyone, anyone}, "secret", "", ""},
+		{hangingInventory{hidden, hidden}, "secret", "Bearer secret", ""},
+		{hangingInventory{hidden, hidden}, "secret", "", "They need the admin token"},
+		{hangingInventory{anyone, hidden}, "secret", "", "They need the admin token"},
+		{hangingInventory{hidden, hidden}, "secret", "Bearer other", "Refused"},
+		{hangingInventory{hidden, hidden}, "", "", "set admin.token_file"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &Server{cfg: Config{Listen: "127.0.0.1:1", Token: tt.token}, cluster: &Cluster{Inventory: &tt.inventory}}
+			r := mustRequest(t, http.MethodGet, "/?token=secret")
+			r.Header.Set("Authorization", tt.header)
+
+			begin := time.Now()
+			p := newPage(offlineStatus(), pageNow)
+			p.Lists = s.listsFor(r, viewOverview)
+
+			if shown := p.Lists.topicsAndGroups != nil; shown != (tt.refusal == "") || time.Since(begin) > time.Second {
+				t.Fatalf("%+v: shown is %t after %v", tt, shown, time.Since(begin))
+			}
+			if tt.refusal != "" {
+				wantText(t, renderedView(t, p, ""), tt.refusal, "No majority")
+			}
+		})
+	}
+}

@@ -1,0 +1,139 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/progress"
+)
+
+func (p *page) nodesCard() g.Node {
+	c := card{id: "nodes", title: "Nodes", caption: "Nodes and their brokers", empty: "None is known yet."}
+
+	return table(c, p.Status.Nodes, []column[status.Node]{
+		{"Node", "", p.nodeCell},
+		{"State", "", stateCell},
+		{"Broker", "", brokerCell},
+		{"Kafka address", "", func(n status.Node) g.Node {
+			return g.Map(KafkaAddresses(&n), func(addr string) g.Node { return g.Group{span("mono", addr), h.Br()} })
+		}},
+		{"Version", "", func(n status.Node) g.Node { return g.Text(cmp.Or(n.Version, unknown)) }},
+		{"Disk free", "num", diskCell},
+		{"Behind", "", p.behindCell},
+	})
+}
+
+// peersCard has what concerns only the nodes among themselves.
+func (p *page) peersCard() g.Node {
+	c := card{id: "peers", title: "Nodes", caption: "Nodes, their addresses and their Raft logs"}
+
+	return table(c, p.Status.Nodes, []column[status.Node]{
+		{"Node", "", p.nodeCell},
+		{"Addresses", "wide", addressCell},
+		{"Broker", "wide", func(n status.Node) g.Node { return span("sub", cmp.Or(n.Broker.Kind, n.Broker.State)) }},
+		{"Incarnation", "", func(n status.Node) g.Node { return span("mono", fmt.Sprintf("%.8s", cmp.Or(n.Incarnation, unknown))) }},
+		{"Leads", "", p.leadsCell},
+		{"Raft log on disk", "num double", logCell},
+	})
+}
+
+// nodeCell links to a node's own page, which the reader needs when this node stops.
+func (p *page) nodeCell(n status.Node) g.Node {
+	name := g.Text(nodeLabel(n.ID))
+
+	// An address that several nodes have, as on loopback, leads to one of them only.
+	shared := slices.ContainsFunc(p.Status.Nodes, func(other status.Node) bool { return other.ID != n.ID && other.Admin == n.Admin })
+	if n.Admin != "" && !shared {
+		// RegisteredURL only yields HTTP and HTTPS, so an address cannot inject a javascript: link.
+		name = h.A(h.ID(fmt.Sprint("admin-", n.ID)), h.Href(RegisteredURL(n.Admin)+"/"), name)
+	}
+	return g.Group{name, g.If(n.Rack != "", span("soft small", " rack "+n.Rack))}
+}
+
+func stateCell(n status.Node) g.Node {
+	state := warn(n.StateText())
+	switch {
+	case n.State == status.NodeDown:
+		state = bad(state.Text)
+	case state.Text == string(status.NodeUp) && n.Problem == "":
+		state = good(state.Text)
+	}
+	return g.Group{state.html(), span("sub", n.Problem)}
+}
+
+func brokerCell(n status.Node) g.Node {
+	state := plain(cmp.Or(n.Broker.State, "unknown"))
+	switch n.Broker.State {
+	case "up":
+		state = good("up")
+	case "down":
+		state = bad("down")
+	}
+	return g.Group{state.html(), span("sub", brokerNote(n.Broker))}
+}
+
+// brokerNote says what is unusual about a broker.
+func brokerNote(b status.Broker) string {
+	var notes []string
+	if b.Error != "" {
+		notes = append(notes, b.Error)
+	}
+	if b.Profile != nil && b.Profile.AppendMode != broker.Pipelined {
+		notes = append(notes, "append mode "+string(b.Profile.AppendMode))
+	}
+	if b.Profile != nil && b.Profile.Transactions.Reason != "" {
+		notes = append(notes, "no transactions, because "+b.Profile.Transactions.Reason)
+	}
+	return strings.Join(notes, ", ")
+}
+
+func diskCell(n status.Node) g.Node {
+	free := g.Text(n.DiskFree())
+	switch {
+	case n.Disk == nil:
+		return g.Text(unknown)
+	case n.Disk.Low:
+		free = bad(n.DiskFree()).html()
+	case n.Disk.Soon():
+		free = warn(n.DiskFree()).html()
+	}
+	return g.Group{free, g.If(n.Disk.BrokerUnknown, span("sub", "in data_dir"))}
+}
+
+func (p *page) behindCell(n status.Node) g.Node {
+	otherwise := unknown
+	if counted := p.Status.Counted(); n.Broker.State == "up" && n.Problem == "" && counted.Tolerates >= 0 && counted.Lacks(n.ID) == "" {
+		otherwise = "no"
+	}
+	return g.Text(cmp.Or(p.Status.Behind(&n), otherwise))
+}
+
+func addressCell(n status.Node) g.Node {
+	return g.Group{h.Class("mono"), g.Text("raft " + n.Raft), g.If(n.Admin != "", g.Group{h.Br(), g.Text("admin " + n.Admin)})}
+}
+
+func (p *page) leadsCell(n status.Node) g.Node {
+	var led []uint32
+	for _, group := range p.Status.Groups {
+		if group.Leader == n.ID {
+			led = append(led, group.Group)
+		}
+	}
+	return g.Group{g.If(len(led) == 1, g.Text("group ")), g.If(len(led) > 1, g.Text("groups ")), g.Text(idList(led))}
+}
+
+func logCell(n status.Node) g.Node {
+	if n.Recovery == nil {
+		return g.Text(unknown)
+	}
+
+	log := n.Recovery.Log
+	return g.Group{g.Text(progress.Bytes(log.Disk)), span("sub", progress.Bytes(log.Retained)+" of "+progress.Bytes(log.Limit)+" retained")}
+}
