@@ -50,13 +50,14 @@ func start(r *clustertest.Rig, older ...int32) *cluster {
 
 	c.pass(3 * time.Second)
 	c.orders = r.Create(r.Members[1], "orders", 3)
+	c.pass(time.Second / 2) // until the other leaders know the topic too
 	for _, p := range []int32{0, 1, 1, 2, 2, 2} {
 		c.produce(p)
 	}
 
 	r.Commit("billing", consumers.OffsetToCommit{TP: fsm.TP{Topic: 1, Partition: 1}, Offset: 1},
 		consumers.OffsetToCommit{TP: fsm.TP{Topic: 1, Partition: 2}, Offset: 1})
-	c.pass(time.Second)
+	c.pass(time.Second / 2)
 	return c
 }
 
@@ -83,7 +84,10 @@ func (c *cluster) addInventory(m *clustertest.Member) {
 func (c *cluster) pass(d time.Duration) { watch.Pause(c.T.Context(), d) }
 
 func (c *cluster) produce(p int32) {
-	c.Produce(c.LeaderOf(clustertest.TopicGroup(c.orders, p)), c.orders, p, clustertest.Batch(-1, 0, "x"))
+	result := c.Produce(c.LeaderOf(clustertest.TopicGroup(c.orders, p)), c.orders, p, clustertest.Batch(-1, 0, "x"))
+	if result.Code != 0 {
+		c.T.Fatalf("produce to partition %d: %+v", p, result)
+	}
 }
 
 func (c *cluster) shows(id int32, parts ...string) *Snapshot {
