@@ -49,7 +49,7 @@ func adminClient(cmd *cobra.Command) (*admin.Client, error) {
 	return c, nil
 }
 
-// adminToken returns the token of a command that changes something.
+// adminToken returns the token of a command that changes something, or reads what ACLs may hide.
 func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
 	if file := textFlag(cmd, "token-file"); file != "" {
 		return admin.ReadToken(file)
@@ -60,7 +60,7 @@ func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
 	}
 	token, err := admin.ReadToken(file)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		return "", nil // a read needs no token; for a change, the node reports that it is missing
+		return "", nil // the node says so if it needs one
 	}
 	return token, err
 }

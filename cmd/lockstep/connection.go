@@ -35,8 +35,8 @@ func credentialFlags(cmd *cobra.Command) {
 	cmd.Flags().String("admin-ca", "", "PEM file with the CA of the nodes' admin certificates; enables https; default: "+adminCAVariable)
 	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+adminCertVariable)
 	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+adminKeyVariable)
-	cmd.Flags().String("token-file", "", "file with the nodes' admin token, for changes; default: the token in "+adminTokenVariable+", or admin.token_file of this machine's node")
+	cmd.Flags().String("token-file", "", "file with the nodes' admin token; default: the token in "+adminTokenVariable+", or admin.token_file of this machine's node")
 }
 
-// needsToken marks a command that changes something.
+// needsToken marks a command that changes something, or reads what ACLs may hide.
 func needsToken(cmd *cobra.Command) { cmd.Annotations = map[string]string{changesCluster: "true"} }
