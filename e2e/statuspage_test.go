@@ -95,7 +95,7 @@ func (w *statusPage) healthy(c *harness.Cluster) {
 func (w *statusPage) nodeDown(c *harness.Cluster) {
 	w.kill(c.Node(2))
 
-	w.waitMatch("#nodes", `node 2 rack b ✕ down for \d+ s`)
+	w.waitMatch("#nodes", `node 2 rack b ✕ down for (\d\d+ s|\d+ min)`)
 	w.waitText("#hour", "no figures from node 2")
 	w.waitText("#verdict", "Needs attention 2 of 3 nodes are up", "Cause node 2 is down")
 	w.waitText("#tiles", "Under-replicated 9 of 9 partitions", "Not ready 0 of 9 partitions")

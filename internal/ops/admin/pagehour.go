@@ -43,7 +43,7 @@ func (p *page) shownRange() hourRange {
 
 	if len(p.Hour.Samples) > 0 {
 		if length := p.Hour.Now - p.Hour.Samples[0].From; length < time.Hour-time.Minute {
-			return hourRange{title: "Since " + p.Now.Add(-length).UTC().Format("15:04"), length: max(length, 30*time.Second)}
+			return hourRange{title: "Traffic since " + p.Now.Add(-length).UTC().Format("15:04"), length: max(length, 30*time.Second)}
 		}
 	}
 	return hourRanges[len(hourRanges)-1]
@@ -63,9 +63,10 @@ func (p *page) hourCard() g.Node {
 	w := newHourWindow(p.Hour, p.Now, shown.length)
 	return c.html(
 		h.Div(h.Class("charts"), w.charts()),
-		h.P(span("key change", plural(len(w.Changes), "leader change")), span("key partial", withoutNodes(w.missing()))),
-		w.changeList(),
-		h.Details(h.ID("measured"), h.Summary(g.Text("What is measured")), bullets(hourExplained)))
+		h.Div(h.Class("notes"),
+			h.P(span("key change", plural(len(w.Changes), "leader change")), span("key partial", withoutNodes(w.missing()))),
+			w.changeList(),
+			h.Details(h.ID("measured"), h.Summary(g.Text("What is measured")), bullets(hourExplained))))
 }
 
 // hourWindow is the part of the hour that is shown.

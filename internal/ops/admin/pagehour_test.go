@@ -49,5 +49,5 @@ func TestPageDrawsTheLastHour(t *testing.T) {
 	wantText(t, renderedView(t, p, "last=5m"), "Last 5 minutes", "1 leader change Why")
 
 	p.Hour.Samples = p.Hour.Samples[360:]
-	wantText(t, renderedView(t, p, ""), "Since 11:30")
+	wantText(t, renderedView(t, p, ""), "Traffic since 11:30")
 }

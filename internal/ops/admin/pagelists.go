@@ -97,11 +97,11 @@ func (l pageLists) notice() g.Node {
 	origin := l.Topics().Origin
 	warnings, _ := atMost(origin.Warnings, maxPageProblems)
 
-	lines := g.Map(warnings, func(s string) g.Node { return h.P(g.Text(s)) })
+	lines := g.Map(warnings, func(s string) g.Node { return h.Li(g.Text(s)) })
 	if age := time.Since(origin.Taken); age > listsOld {
-		lines = append(lines, h.P(g.Text("topics and groups were read "+ago(age))))
+		lines = append(lines, h.Li(g.Text("topics and groups were read "+ago(age))))
 	}
-	return g.If(len(lines) > 0, h.Div(h.ID("notice"), h.Class("notice"), lines))
+	return g.If(len(lines) > 0, h.Ul(h.ID("notice"), h.Class("notice"), lines))
 }
 
 // highlights has the first columns of the busiest topics, and of the groups that lag most.

@@ -169,13 +169,7 @@ func (p *page) addCopies(n *status.Node) {
 		return
 	}
 	c := n.Recovery.Copy
-	left := "time left unknown"
-	if c.Seconds >= 0 {
-		left = "about " + shortSpan(time.Duration(c.Seconds*float64(time.Second))) + " left"
-	}
-	if c.Throttled {
-		left += ", slowed for the clients"
-	}
+
 	var offsets, bytes int64
 	for i := range c.UnderWay {
 		w := &c.UnderWay[i]
@@ -183,7 +177,7 @@ func (p *page) addCopies(n *status.Node) {
 		bytes += w.Bytes
 	}
 	whole := pageCopy{Node: n.ID, Whole: true, Percent: fmt.Sprintf("%.1f", c.Percent), Partition: "all: " + plural(c.Partitions, "partition") + " to go",
-		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, progress.Bytes(int64(c.BytesPerSecond)), left), Left: count(offsets), Bytes: progress.Bytes(bytes)}
+		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, progress.Bytes(int64(c.BytesPerSecond)), c.TimeLeft()), Left: count(offsets), Bytes: progress.Bytes(bytes)}
 	if len(c.UnderWay) < c.Partitions {
 		whole.Left = "more than " + whole.Left
 	}

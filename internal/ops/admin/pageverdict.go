@@ -18,6 +18,9 @@ func (p *page) judge() {
 	up := fmt.Sprintf("%d of %d nodes are up", t.Up, len(st.Nodes))
 	leaderless := slices.ContainsFunc(st.Groups, func(group status.Group) bool { return group.Leader == 0 })
 
+	// Under load a broker that is refilled also lags. That is a further problem, but no further cause.
+	oneMildCause := len(p.Summary.Causes) == 1 && p.Summary.Causes[0].Level == status.LevelWarn
+
 	p.Tolerance = fmt.Sprintf("%s; the cluster survives the loss of %d more", up, t.Spare)
 	if t.Spare <= 0 {
 		p.Tolerance = up + "; one more failure can stop writes"
@@ -38,7 +41,7 @@ func (p *page) judge() {
 		p.Verdict = bad("Records at risk")
 	case len(st.OneCopy) > 0:
 		p.Verdict = warn("One copy")
-	case len(p.Copies) > 0 && st.OnlyIncomplete():
+	case len(p.Copies) > 0 && (st.OnlyIncomplete() || oneMildCause):
 		p.Verdict = warn("Catching up")
 	default:
 		p.Verdict = warn("Needs attention")

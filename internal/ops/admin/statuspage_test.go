@@ -90,7 +90,7 @@ func TestStatusPageShowsEachState(t *testing.T) {
 		"rack east", "kafka-1:9092 v1 ✕ 2.0 GiB", " 01234567 ", "✕ down connection refused", // addresses, brokers
 		"3.0 GiB 5.0 MiB of 4.0 GiB retained",                                                                                               // disk
 		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
-		"42.5 % · 3.0 MiB/s · about 1 min left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
+		"42.5 % · 3.0 MiB/s · 1m15s left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
 		"pay/2 node 1 ✕ quarantined 1 h ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
 		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
 		"1 h ago group 0 node 3 first leader seen",
