@@ -20,6 +20,7 @@ import (
 	"lockstep/internal/ops/fillers"
 	"lockstep/internal/segment"
 	"lockstep/internal/segment/staging"
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -66,8 +67,8 @@ func newScene(k *kafka) *scene {
 	s.transactions = replica{"transactions", 1, nil, far, []kafkawire.Batch{
 		inTransaction(k.record(far, 1, 0, 0)),
 		inTransaction(k.record(far+1, 2, 0, 1)),
-		at(far+2, segment.Marker(1, 1, 7, false, epoch+2)),
-		at(far+3, segment.Marker(2, 0, 8, true, epoch+3)),
+		at(far+2, wiretest.Marker(1, 1, 7, false, epoch+2)),
+		at(far+3, wiretest.Marker(2, 0, 8, true, epoch+3)),
 		inTransaction(k.record(far+4, 2, 1, 4)),
 	}}
 	return s

@@ -13,12 +13,9 @@ import (
 
 // Positions in a batch's header, which kafkawire describes.
 const (
-	lengthAt        = 8
-	lengthEnd       = 12
-	crcAt           = 17
-	attributesAt    = 21
-	baseTimestampAt = 27
-	maxTimestampAt  = 35
+	lengthAt     = 8
+	lengthEnd    = 12
+	attributesAt = 21
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -35,18 +32,6 @@ func Place(header kafkawire.Batch, base int64) {
 // LastOffset returns the last offset that a batch covers.
 func LastOffset(header kafkawire.Batch) int64 {
 	return header.BaseOffset() + int64(header.LastOffsetDelta())
-}
-
-// Marker returns a transaction marker as a broker writes it for WriteTxnMarkers, with base offset 0.
-func Marker(producerID int64, producerEpoch int16, coordinatorEpoch int32, commit bool, timestampMs int64) kafkawire.Batch {
-	const coordinatorEpochAt = kafkawire.MarkerLen - 5 // only the number of headers follows
-
-	b := kafkawire.AppendMarker(nil, producerID, producerEpoch, commit)
-	binary.BigEndian.PutUint32(b[coordinatorEpochAt:], uint32(coordinatorEpoch))
-	binary.BigEndian.PutUint64(b[baseTimestampAt:], uint64(timestampMs))
-	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(timestampMs))
-	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
-	return b
 }
 
 func readMarker(header kafkawire.Batch, body []byte) (commit bool, coordinatorEpoch int32, err error) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 )
 
@@ -43,7 +44,7 @@ func sample(t testing.TB) (*Builder, []byte) {
 	log := slices.Concat(
 		transactional(batch(0x100, 1, 0, 0x50)),
 		transactional(batch(0x102, 2, math.MaxInt32, 0x70)),
-		at(0x110, Marker(1, 3, 9, false, 0x60)),
+		at(0x110, wiretest.Marker(1, 3, 9, false, 0x60)),
 		batch(0x120, -1, -1, 0x80))
 
 	b := NewBuilder(0x100, wide)

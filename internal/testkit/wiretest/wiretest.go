@@ -4,6 +4,7 @@ package wiretest
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"io"
 
 	"lockstep/kafkawire"
@@ -47,4 +48,22 @@ func WithProducer(b kafkawire.Batch, producerID int64, epoch int16, baseSequence
 	crc := kafkawire.CRCWithProducer(b, producerID, epoch, baseSequence)
 	head := kafkawire.HeaderWithProducer(b, producerID, epoch, baseSequence, crc)
 	return append(head[:], b[kafkawire.BatchHeaderLen:]...)
+}
+
+// Marker returns a transaction marker as a broker writes it for WriteTxnMarkers, with base offset 0.
+func Marker(producerID int64, producerEpoch int16, coordinatorEpoch int32, commit bool, timestampMs int64) kafkawire.Batch {
+	const (
+		crcAt              = 17
+		attributesAt       = 21
+		baseTimestampAt    = 27
+		maxTimestampAt     = 35
+		coordinatorEpochAt = kafkawire.MarkerLen - 5 // only the number of headers follows
+	)
+
+	b := kafkawire.AppendMarker(nil, producerID, producerEpoch, commit)
+	binary.BigEndian.PutUint32(b[coordinatorEpochAt:], uint32(coordinatorEpoch))
+	binary.BigEndian.PutUint64(b[baseTimestampAt:], uint64(timestampMs))
+	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(timestampMs))
+	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], crc32.MakeTable(crc32.Castagnoli)))
+	return b
 }
