@@ -76,11 +76,7 @@ type background struct {
 	passing     sync.WaitGroup
 }
 
-// New creates the parts of a node.
-func New(cfg configs.Config, version string, log hclog.Logger, output LogOutput) (*Node, error) {
-	return newNode(nil, cfg, version, log, output)
-}
-
+// newNode creates the parts of a node.
 func newNode(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (*Node, error) {
 	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
