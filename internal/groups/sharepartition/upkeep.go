@@ -53,7 +53,7 @@ func (m *Manager) noteDropped(k sharestate.Key, n int64) {
 
 // upkeep drops the share-partitions that the catalog no longer has, and reports on the others.
 func (m *Manager) upkeep() {
-	for watch.Pause(m.ctx, upkeepEvery); m.ctx.Err() == nil; watch.Pause(m.ctx, upkeepEvery) {
+	for watch.Pause(m.ctx, upkeepEvery) {
 		entries, at := m.catalogEntries(nil)
 		lag := make(map[string]int64)
 		for _, g := range m.node.Groups() {

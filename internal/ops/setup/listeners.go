@@ -176,7 +176,8 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 		taken[l.Bound.Port] = ""
 	}
 	next := func(port int) int {
-		for port += offset; ; port++ {
+		port += offset
+		for ; ; port++ {
 			if port > 65535 || port < 1024 {
 				port = 1024 + (port+65536)%(65536-1024)
 			}
