@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// emptyFillers is lockstep leave --log-dir: it removes the records of fillers (padding batches) from a stopped broker's files.
+// emptyFillers is lockstep leave --log-dir: it removes the records of fillers from a stopped broker's files.
 func emptyFillers(cmd *cobra.Command, dirs []string, output string) error {
 	if err := checkOutput(output); err != nil {
 		return err

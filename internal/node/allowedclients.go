@@ -10,7 +10,7 @@ import (
 	"lockstep/proxy/server"
 )
 
-// limitClients applies allowed_clients (the address allowlist) to each listener, and broker.forward_clients.
+// limitClients applies allowed_clients to each listener, and broker.forward_clients.
 func (n *Node) limitClients(cfg *server.Config) {
 	n.allowed = allowlist.New(allowlist.Config{Hosts: n.memberHosts, Logger: cfg.Logger})
 	for i, l := range cfg.Listeners {

@@ -116,7 +116,7 @@ func (n *Node) topicDefaults() map[string]string {
 	return e.Defaults()
 }
 
-// Now takes a backup point (a restore point) on the uploader, the one node that writes the backup.
+// Now takes a backup point on the uploader, the one node that writes the backup.
 func (s *safeguards) Now(ctx context.Context, full bool) (backup.Taken, error) {
 	switch id := monitor.Uploader(s.n.parts.Monitor.BackupReports()); id {
 	case 0:

@@ -13,22 +13,22 @@ var errAwaitingBroker = errors.New("waiting for the broker, which shows whether 
 
 // Objection implements raftnode.LocalBroker. It returns why this node must not bootstrap a new cluster, or "". Only the broker's
 // topics distinguish a first start from a lost data_dir, after which a new cluster would lack the old offsets and ACLs.
-func (w brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, error) {
-	file, allowed := w.cfg.NewClusterFile()
+func (c brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, error) {
+	file, allowed := c.cfg.NewClusterFile()
 	if allowed {
 		return "", nil
 	}
-	if !w.health.State().Up {
+	if !c.health.State().Up {
 		return "", errAwaitingBroker
 	}
-	topic, empty, err := foreigntopics.New(w.cfg.Node.ID, nil, scannedBroker{w.localBroker}).Claimed(ctx)
+	topic, empty, err := foreigntopics.New(c.cfg.Node.ID, nil, scannedBroker{c.localBroker}).Claimed(ctx)
 	var sign string
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("%w: %w", errAwaitingBroker, err)
 	case topic != "":
 		sign = fmt.Sprintf("topic %q on its broker belongs to a Lockstep cluster", topic)
-	case empty && silentPeers && w.cfg.FoundsAlone() && w.cfg.Topics.Adopt == configs.AdoptAll:
+	case empty && silentPeers && c.cfg.FoundsAlone() && c.cfg.Topics.Adopt == configs.AdoptAll:
 		// A node that bootstraps alone is its own majority, so it would start a second cluster after losing its whole machine.
 		sign = "its broker has no topic to take over"
 	default:
@@ -37,5 +37,5 @@ func (w brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, e
 	return fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and no second cluster is founded. "+
 		"If data_dir is wrong or not mounted, correct that. "+
 		"If other nodes have its cluster, list them in raft.peers, start them, and run `lockstep members replace %d` there. "+
-		"If no node has state, create the empty file %s on this node", sign, w.cfg.Node.ID, file), nil
+		"If no node has state, create the empty file %s on this node", sign, c.cfg.Node.ID, file), nil
 }

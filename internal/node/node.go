@@ -248,12 +248,12 @@ type brokerCheck struct {
 }
 
 // Ahead implements raftnode.LocalBroker. It detects stale Raft state: the broker has data that the state does not know.
-func (w brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
-	ahead, err := stale.Ahead(ctx, w.localBroker, groups)
+func (c brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
+	ahead, err := stale.Ahead(ctx, c.localBroker, groups)
 	if ahead != "" || err != nil || !copied {
 		return ahead, err
 	}
-	return stale.Newer(ctx, w.localBroker, groups)
+	return stale.Newer(ctx, c.localBroker, groups)
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.

@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// scanReaders is how many logs are read concurrently to adopt (start replicating) a broker's existing topics.
+// scanReaders is how many logs are read concurrently to adopt a broker's existing topics.
 const scanReaders = 4
 
 // scannedBroker reads whole logs over separate connections, so that scans do not delay appends.

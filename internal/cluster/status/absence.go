@@ -29,15 +29,15 @@ type Absence struct {
 }
 
 // absence returns nil for a node that is heard.
-func (c *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) *Absence {
+func (r *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) *Absence {
 	if announced[id] != nil {
 		return nil
 	}
 
-	failure := c.node.DialFailure(id)
+	failure := r.node.DialFailure(id)
 	a := &Absence{Fault: failure.Fault, Reason: failure.Reason}
 
-	since := c.monitor.Heard(id)
+	since := r.monitor.Heard(id)
 	if since.IsZero() {
 		since = failure.Since
 		a.AtLeast = true
@@ -46,7 +46,7 @@ func (c *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) 
 		a.Seconds = time.Since(since).Round(time.Millisecond).Seconds()
 	}
 
-	last := c.monitor.LastAnnouncements()[id]
+	last := r.monitor.LastAnnouncements()[id]
 	if last != nil && last.Disk != nil {
 		a.DiskWasLow = last.Disk.Low
 	}
@@ -55,7 +55,7 @@ func (c *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) 
 	}
 
 	for other, report := range announced {
-		if other != c.self && a.Seconds > hearsayAfter.Seconds() && slices.Contains(report.Hears, id) {
+		if other != r.self && a.Seconds > hearsayAfter.Seconds() && slices.Contains(report.Hears, id) {
 			a.HeardBy = max(a.HeardBy, other)
 		}
 	}

@@ -38,18 +38,18 @@ func (m *Member) ShouldRun() bool {
 }
 
 // Members reports on every node in the catalog or the configuration. Any goroutine.
-func (c *Reporter) Members() []Member {
-	_, nodes := c.node.CatalogNodes()
-	announced := c.monitor.Announcements()
+func (r *Reporter) Members() []Member {
+	_, nodes := r.node.CatalogNodes()
+	announced := r.monitor.Announcements()
 	for id, n := range nodes {
 		if a := announced[id]; a != nil && a.Incarnation != n.Incarnation {
 			delete(announced, id) // from a replaced node: the id of its data_dir differs
 		}
 	}
-	rejectedPeers := c.rejectedPeers(announced)
+	rejectedPeers := r.rejectedPeers(announced)
 	var out []Member
-	for _, id := range c.node.KnownNodes(nodes) {
-		m := Member{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: rejectedPeers[id]}
+	for _, id := range r.node.KnownNodes(nodes) {
+		m := Member{ID: id, State: "member", Raft: r.node.Address(id), Witness: r.node.IsWitness(id), Problem: rejectedPeers[id]}
 		if n := nodes[id]; n != nil {
 			m.Raft, m.Incarnation, m.Witness, m.Excused, m.Drained = n.Raft, n.Incarnation, n.Witness, n.Excused, n.Drained
 			if n.State != fsm.NodeMember {
@@ -65,11 +65,11 @@ func (c *Reporter) Members() []Member {
 			m.Problem = ""
 		}
 		if m.ShouldRun() {
-			m.Absence = c.absence(id, announced)
+			m.Absence = r.absence(id, announced)
 		}
 		out = append(out, m)
 	}
-	for _, g := range c.node.Groups() {
+	for _, g := range r.node.Groups() {
 		addGroup(out, g.ID, announced)
 	}
 	return out

@@ -35,13 +35,13 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 }
 
 // addState adds the fields that this node derives, rather than the peer reports.
-func (c *Reporter) addState(n *Node, report *monitor.Announcement, coordinator int32) {
-	now, heard := time.Now(), c.monitor.Heard(n.ID)
+func (r *Reporter) addState(n *Node, report *monitor.Announcement, coordinator int32) {
+	now, heard := time.Now(), r.monitor.Heard(n.ID)
 	n.Silent = -1
 	if !heard.IsZero() {
 		n.Silent = now.Sub(heard).Round(time.Millisecond)
 	}
-	n.State = nodeState(n.Alive, report != nil && report.Stopping, heard, c.node.DiedAt(n.ID), now)
+	n.State = nodeState(n.Alive, report != nil && report.Stopping, heard, r.node.DiedAt(n.ID), now)
 	if n.ID == coordinator {
 		n.Coordinators = fsm.CoordinatorSlots
 	}

@@ -77,16 +77,16 @@ func (s *Cluster) addGroupProblems(g *Group) {
 }
 
 // lagProblem describes a member whose broker is slow or far behind; empty if it is neither.
-func (m *Replica) lagProblem(group uint32) string {
+func (r *Replica) lagProblem(group uint32) string {
 	switch {
-	case m.Witness && m.overdue:
-		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", m.Node, group)
-	case m.Slow:
-		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
-	case m.overdue && m.copying != "":
-		return fmt.Sprintf("the broker of node %d lags in Raft group %d: %s", m.Node, group, m.copying)
-	case m.overdue:
-		return fmt.Sprintf("the broker of node %d lags in Raft group %d%s", m.Node, group, m.TimeLeft())
+	case r.Witness && r.overdue:
+		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", r.Node, group)
+	case r.Slow:
+		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", r.Node, group, r.recentLag.Seconds())
+	case r.overdue && r.copying != "":
+		return fmt.Sprintf("the broker of node %d lags in Raft group %d: %s", r.Node, group, r.copying)
+	case r.overdue:
+		return fmt.Sprintf("the broker of node %d lags in Raft group %d%s", r.Node, group, r.TimeLeft())
 	}
 	return ""
 }

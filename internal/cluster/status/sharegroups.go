@@ -20,18 +20,18 @@ type ShareGroup struct {
 	Members int `json:"members"`
 }
 
-func (c *Reporter) shareGroups() ShareGroups {
+func (r *Reporter) shareGroups() ShareGroups {
 	members := make(map[string]int)
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	r.node.Catalog().Read(func(g *fsm.Group) {
 		for name := range g.Catalog.Consumers.ShareGroups() {
 			members[monitor.ShownGroup(name)] += g.Catalog.Consumers.Groups[name].Members.Size()
 		}
 	})
-	s, announced := ShareGroups{Total: len(members)}, c.monitor.Announcements()
+	s, announced := ShareGroups{Total: len(members)}, r.monitor.Announcements()
 	for _, name := range slices.Sorted(maps.Keys(members))[:min(len(members), monitor.MaxShareGroups)] {
 		g := ShareGroup{monitor.ShareGroupReport{Name: name}, members[name]}
 		for _, a := range announced {
-			if i := slices.IndexFunc(a.ShareGroups, func(r monitor.ShareGroupReport) bool { return r.Name == name }); i >= 0 {
+			if i := slices.IndexFunc(a.ShareGroups, func(report monitor.ShareGroupReport) bool { return report.Name == name }); i >= 0 {
 				g.Lag, g.Locks = g.Lag+a.ShareGroups[i].Lag, g.Locks+a.ShareGroups[i].Locks
 			}
 		}

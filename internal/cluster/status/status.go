@@ -159,23 +159,23 @@ type Replica struct {
 }
 
 // Status reports on the cluster as this node sees it. Any goroutine.
-func (c *Reporter) Status() Cluster {
-	s, _ := c.monitor.Published()
-	out := Cluster{ClusterID: c.clusterID, NodeID: c.self, Topics: len(s.View.Topics), FeatureLevel: c.node.FeatureLevel()}
-	announced := c.monitor.Announcements()
-	_, registered := c.node.CatalogNodes()
-	rejectedPeers := c.rejectedPeers(announced)
-	listed, places := c.node.ListedNodes(registered), c.node.Placements()
+func (r *Reporter) Status() Cluster {
+	s, _ := r.monitor.Published()
+	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: len(s.View.Topics), FeatureLevel: r.node.FeatureLevel()}
+	announced := r.monitor.Announcements()
+	_, registered := r.node.CatalogNodes()
+	rejectedPeers := r.rejectedPeers(announced)
+	listed, places := r.node.ListedNodes(registered), r.node.Placements()
 	for _, id := range listed {
-		n := c.nodeStatus(id, announced[id], registered[id])
+		n := r.nodeStatus(id, announced[id], registered[id])
 		n.Problem = cmp.Or(n.Problem, rejectedPeers[id])
-		c.addRole(&n, registered[id])
-		c.addState(&n, announced[id], s.View.Coordinator)
-		n.Absence = c.absence(id, announced)
+		r.addRole(&n, registered[id])
+		r.addState(&n, announced[id], s.View.Coordinator)
+		n.Absence = r.absence(id, announced)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
-		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // else see addLogWait
+		if p := fullLogProblem(announced[id], announced); p != "" && r.node.Witness() == 0 { // else see addLogWait
 			out.Problems = append(out.Problems, p)
 		}
 		out.addSpool(announced[id], announced)
@@ -183,16 +183,16 @@ func (c *Reporter) Status() Cluster {
 		out.addScrub(id, n.Recovery)
 		out.addSegments(&n)
 	}
-	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.self))
+	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, r.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
-	out.addAuthorizers(c.node.Authorizer(), monitor.CompareAuthorizers(c.node, announced))
-	if c.node.Witness() != 0 {
+	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))
+	if r.node.Witness() != 0 {
 		out.addLogWait(announced)
 	}
 	if s.View.CatalogReady { // a stale catalog may have an old feature level
-		out.addLevelProblem(c.node, registered, announced)
+		out.addLevelProblem(r.node, registered, announced)
 	}
-	for _, g := range c.node.Groups() {
+	for _, g := range r.node.Groups() {
 		gs := groupStatus(g.ID, s.Leaders[g.ID], announced)
 		if p := places[g.ID]; p != nil {
 			_, report := monitor.AnnouncedLeader(g.ID, announced)
@@ -201,34 +201,34 @@ func (c *Reporter) Status() Cluster {
 		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
 	}
-	out.addSafety(safety.Observe(c.node, announced, s.View.CatalogReady), c.monitor.LastAnnouncements())
-	c.addUnserved(&out, s)
-	out.ShareGroups = c.shareGroups()
-	c.addTransactions(&out)
+	out.addSafety(safety.Observe(r.node, announced, s.View.CatalogReady), r.monitor.LastAnnouncements())
+	r.addUnserved(&out, s)
+	out.ShareGroups = r.shareGroups()
+	r.addTransactions(&out)
 	out.addDisks(announced)
-	now, _ := c.monitor.ClusterTime()
-	out.addBackup(announced, monitor.Uploader(c.monitor.BackupReports()), now)
-	out.LeaderChanges = c.node.LeaderChanges()
-	out.Rebuilds = c.rebuilds()
-	for _, r := range out.Rebuilds {
-		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.self)+": rebuild: "+StageWords(r)+" "+r.Detail())
+	now, _ := r.monitor.ClusterTime()
+	out.addBackup(announced, monitor.Uploader(r.monitor.BackupReports()), now)
+	out.LeaderChanges = r.node.LeaderChanges()
+	out.Rebuilds = r.rebuilds()
+	for _, rebuild := range out.Rebuilds {
+		out.Problems = append(out.Problems, "topic "+rebuild.Topic+" is incomplete on node "+itoa(r.self)+": rebuild: "+StageWords(rebuild)+" "+rebuild.Detail())
 	}
 	out.Healthy = len(out.Problems) == 0
 	return out
 }
 
 // rejectedPeers returns the nodes that any live node rejects, with the reason.
-func (c *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]string {
+func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]string {
 	out := make(map[int32]string)
 	for _, a := range announced {
 		maps.Copy(out, a.RejectedPeers)
 	}
-	maps.Copy(out, c.node.RejectedPeers())
+	maps.Copy(out, r.node.RejectedPeers())
 	return out
 }
 
-func (c *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.CatalogNode) Node {
-	n := Node{ID: id, Raft: c.node.Address(id), Broker: Broker{State: "unknown"}}
+func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.CatalogNode) Node {
+	n := Node{ID: id, Raft: r.node.Address(id), Broker: Broker{State: "unknown"}}
 	if reg != nil {
 		n.Kafka, n.Admin, n.Incarnation, n.Rack, n.Membership = reg.Listeners, reg.Admin, reg.Incarnation, reg.Rack, string(reg.State)
 		n.Drained = reg.Drained

@@ -13,9 +13,9 @@ type Transactions struct {
 }
 
 // addTransactions also warns of transactions whose outcome is inconsistent after a cluster recovery.
-func (c *Reporter) addTransactions(s *Cluster) {
+func (r *Reporter) addTransactions(s *Cluster) {
 	t := &s.Transactions
-	c.node.Catalog().Read(func(g *fsm.Group) {
+	r.node.Catalog().Read(func(g *fsm.Group) {
 		ts := g.Catalog.Transactions
 		t.On, t.Reason = ts.On, ts.WhyOff
 		t.IDs, t.Open = ts.Count()
@@ -24,6 +24,6 @@ func (c *Reporter) addTransactions(s *Cluster) {
 		}
 	})
 	if !t.On && t.Reason == "" {
-		_, _, t.Reason = c.monitor.TransactionSupport()
+		_, _, t.Reason = r.monitor.TransactionSupport()
 	}
 }

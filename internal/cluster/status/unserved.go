@@ -12,9 +12,9 @@ import (
 )
 
 // addUnserved counts the topics and partitions that clients cannot use, or not in full.
-func (c *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
-	c.node.Catalog().Read(func(g *fsm.Group) { s.Unadopted = len(g.Catalog.Adoption.Waiting) })
-	s.UnderMinInSync = c.underMinInSync(published.View)
+func (r *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
+	r.node.Catalog().Read(func(g *fsm.Group) { s.Unadopted = len(g.Catalog.Adoption.Waiting) })
+	s.UnderMinInSync = r.underMinInSync(published.View)
 
 	s.NotReady = published.Unserved()
 	if s.NotReady > published.BeingCreated() {
@@ -23,10 +23,10 @@ func (c *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
 }
 
 // underMinInSync counts the partitions that refuse records with acks=all.
-func (c *Reporter) underMinInSync(v *proxy.View) (n int) {
+func (r *Reporter) underMinInSync(v *proxy.View) (n int) {
 	var defaults map[string]string
-	if c.topicDefaults != nil {
-		defaults = c.topicDefaults()
+	if r.topicDefaults != nil {
+		defaults = r.topicDefaults()
 	}
 
 	for _, t := range v.Topics {

@@ -26,9 +26,9 @@ type LogWait struct {
 
 // addRole marks a node as the witness, or as excused. This works for a node that is
 // down or has not joined yet. reg may be nil.
-func (c *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
+func (r *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
 	n.Excused = reg != nil && reg.Excused
-	n.Witness = c.node.IsWitness(n.ID) || reg != nil && reg.Witness
+	n.Witness = r.node.IsWitness(n.ID) || reg != nil && reg.Witness
 	if n.Witness {
 		n.Broker = Broker{State: BrokerWitness}
 	}

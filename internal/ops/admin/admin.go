@@ -1,5 +1,5 @@
-// Package admin is a node's own HTTP port: liveness, readiness, status, metrics, admin requests, and the digests
-// (offsets and hashes) by which the brokers' logs are compared. It also has the client.
+// Package admin is a node's own HTTP port: liveness, readiness, status, metrics, admin requests, and the digests by which the
+// brokers' logs are compared. It also has the client.
 package admin
 
 import (
@@ -67,7 +67,7 @@ type Config struct {
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
-	// Backups and Exchange (broker replacement) are nil on a witness, a node without a broker.
+	// Backups and Exchange are nil on a witness, a node without a broker.
 	Backups  Backups
 	Exchange *exchange.Exchange
 

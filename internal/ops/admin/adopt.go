@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/adopt"
 )
 
-// foreign lists the topics that exist on brokers but not in the catalog (the cluster's replicated metadata).
+// foreign lists the topics that exist on brokers but not in the catalog.
 func (s *Server) foreign(w http.ResponseWriter, r *http.Request) {
 	report, err := s.cluster.Foreign(r.Context())
 	if err != nil {

@@ -47,7 +47,7 @@ func (s *Server) handleBackups(mux *http.ServeMux) {
 	route("GET /restore", serveJSON(func() restore.Progress { return b.Progress() }))
 }
 
-// BackupNow takes a backup, and returns when the complete point (a restore point) is stored.
+// BackupNow takes a backup, and returns when the complete point is stored.
 func (c *Client) BackupNow(ctx context.Context, addr string, full bool) (*backup.Taken, error) {
 	return askLong[backup.Taken](ctx, c, addr, "/backup/now", url.Values{"full": {strconv.FormatBool(full)}})
 }

@@ -235,8 +235,7 @@ type Digest struct {
 }
 
 // Digest opens the digest of a partition. The caller closes it. With records, each batch also lists its records, except for
-// transaction markers and fillers (placeholder batches for offset gaps). Compacted topics need this: brokers compact
-// independently, so their batches differ.
+// transaction markers and fillers. Compacted topics need this: brokers compact independently, so their batches differ.
 func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
 	return c.DigestBelow(ctx, addr, topic, partition, math.MaxInt64, records)
 }

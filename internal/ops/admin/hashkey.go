@@ -12,8 +12,8 @@ import (
 )
 
 // Reading digests needs no authentication, and a plain hash or CRC would let anyone test guesses at a record's content. So each
-// hash is an HMAC with a secret from the catalog (the replicated metadata). It includes the position, to hide which records are
-// equal. While a node may run an older build without the key, hashes stay plain so that they remain comparable.
+// hash is an HMAC with a secret from the catalog. It includes the position, to hide which records are equal. While a node may
+// run an older build without the key, hashes stay plain so that they remain comparable.
 
 // UnknownKey is the key id of a node that cannot tell yet whether its cluster has a key.
 const UnknownKey = "unknown"

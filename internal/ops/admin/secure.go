@@ -121,11 +121,11 @@ type errorLog struct {
 const handshakeFailed = "http: TLS handshake error from "
 
 // Write implements io.Writer, for a log.Logger.
-func (c *errorLog) Write(b []byte) (int, error) {
+func (l *errorLog) Write(b []byte) (int, error) {
 	line := strings.TrimSpace(string(b))
 	rest, ok := strings.CutPrefix(line, handshakeFailed)
 	if !ok {
-		c.log.Error("admin port", "error", line)
+		l.log.Error("admin port", "error", line)
 		return len(b), nil
 	}
 	remote, reason, _ := strings.Cut(rest, ": ")
@@ -137,8 +137,8 @@ func (c *errorLog) Write(b []byte) (int, error) {
 		host = remote
 	}
 	// Deduplicate by host and advice: the reason varies, because it may contain a port or text from the client.
-	if next := remedy(reason); c.first(host + " " + next) {
-		c.log.Warn("refused a connection to the admin port", "remote", remote, "error", reason, "next", next)
+	if next := remedy(reason); l.first(host + " " + next) {
+		l.log.Warn("refused a connection to the admin port", "remote", remote, "error", reason, "next", next)
 	}
 	return len(b), nil
 }
@@ -150,16 +150,16 @@ func remedy(reason string) string {
 	return "check the CA that the client trusts and, with admin.tls.ca_file, the client's certificate"
 }
 
-func (c *errorLog) first(key string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (l *errorLog) first(key string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	now := time.Now()
-	if at, ok := c.seen[key]; ok && now.Sub(at) < repeatErrorEvery {
+	if at, ok := l.seen[key]; ok && now.Sub(at) < repeatErrorEvery {
 		return false
 	}
-	if c.seen == nil || len(c.seen) >= maxLoggedErrors {
-		c.seen = make(map[string]time.Time)
+	if l.seen == nil || len(l.seen) >= maxLoggedErrors {
+		l.seen = make(map[string]time.Time)
 	}
-	c.seen[key] = now
+	l.seen[key] = now
 	return true
 }

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-// needsBroker rejects the request on a witness (a node that votes but has no broker).
+// needsBroker rejects the request on a witness.
 func (s *Server) needsBroker(handle http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.node.IsWitness(s.cfg.Self) {

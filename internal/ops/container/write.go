@@ -47,7 +47,7 @@ type Node struct {
 	Alias     string
 	Listeners []Listener
 	OwnPorts  []int
-	// Broker is the machine's new broker, nil on a witness (a node without one). The first machine uses it in exchange.sh.
+	// Broker is the machine's new broker, nil on a witness. The first machine uses it in exchange.sh.
 	Broker *Fresh
 }
 

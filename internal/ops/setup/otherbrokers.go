@@ -109,7 +109,7 @@ var kinds = map[string]kind{
 // BrokerKinds returns the values of Source.Kind.
 func BrokerKinds() []string { return append([]string{kindKafka}, slices.Sorted(maps.Keys(kinds))...) }
 
-// kindNotes returns the limitations that apply until the broker is exchanged (replaced with Apache Kafka).
+// kindNotes returns the limitations that apply until the broker is exchanged.
 func (p *Plan) kindNotes() []string {
 	notes := kinds[p.Kind].notes
 	if p.Kind == "" || p.Shared[keyRetention] != lenient[keyRetention] {

@@ -39,7 +39,7 @@ type identity struct {
 	// recovery discarded.
 	Recovery int16 `json:"recovery,omitempty"`
 
-	// Known holds the other members' incarnations, for use before the catalog (cluster metadata) is loaded.
+	// Known holds the other members' incarnations, for use before the catalog is loaded.
 	Known map[int32]string `json:"known"`
 
 	// Catalog is the version of the catalog that Known and Peers are from. After a restart the

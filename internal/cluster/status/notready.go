@@ -23,11 +23,11 @@ type NotReadyReasons struct {
 
 // NotReadyReasons checks only this node. If a peer's fault made it unready, one failure would take every pod out of service. Any
 // goroutine.
-func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
-	announced := c.monitor.Announcements()
-	own := announced[c.self]
+func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
+	announced := r.monitor.Announcements()
+	own := announced[r.self]
 	if own == nil {
-		err := fmt.Errorf("node %d has not announced itself yet", c.self)
+		err := fmt.Errorf("node %d has not announced itself yet", r.self)
 		return NotReadyReasons{err, err, err, err}
 	}
 	note := func(first *error, err error) {
@@ -35,21 +35,21 @@ func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 			*first = err
 		}
 	}
-	s.Votes, s.Peers = c.membershipReason(own), c.peersReason(announced)
-	published, _ := c.monitor.Published()
-	if why := safety.Count(safety.Observe(c.node, announced, published.View.CatalogReady)).Lacks(c.self); why != "" {
-		s.Replicas = fmt.Errorf("node %d %s", c.self, why)
+	s.Votes, s.Peers = r.membershipReason(own), r.peersReason(announced)
+	published, _ := r.monitor.Published()
+	if why := safety.Count(safety.Observe(r.node, announced, published.View.CatalogReady)).Lacks(r.self); why != "" {
+		s.Replicas = fmt.Errorf("node %d %s", r.self, why)
 	}
-	places := c.node.Placements()
-	for _, g := range c.node.Groups() {
-		if p := places[g.ID]; p != nil && !p.Includes(c.self) {
+	places := r.node.Placements()
+	for _, g := range r.node.Groups() {
+		if p := places[g.ID]; p != nil && !p.Includes(r.self) {
 			continue
 		}
 		leader, lead := monitor.AnnouncedLeader(g.ID, announced)
 		switch {
 		case lead == nil || g.Leader.Get() != leader:
 			note(&s.Votes, fmt.Errorf("it follows no leader in Raft group %d", g.ID))
-		case !lead.Servers[c.self]:
+		case !lead.Servers[r.self]:
 			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
 		default:
 			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
@@ -58,26 +58,26 @@ func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	return s
 }
 
-func (c *Reporter) membershipReason(own *monitor.Announcement) error {
-	_, nodes := c.node.CatalogNodes()
-	switch n := nodes[c.self]; {
+func (r *Reporter) membershipReason(own *monitor.Announcement) error {
+	_, nodes := r.node.CatalogNodes()
+	switch n := nodes[r.self]; {
 	case own.Stopping:
-		return fmt.Errorf("node %d is stopping", c.self)
+		return fmt.Errorf("node %d is stopping", r.self)
 	case own.Problem != "":
-		return fmt.Errorf("node %d: %s", c.self, own.Problem)
+		return fmt.Errorf("node %d: %s", r.self, own.Problem)
 	case n == nil || n.Incarnation != own.Incarnation:
-		return fmt.Errorf("node %d is not in the catalog yet", c.self)
+		return fmt.Errorf("node %d is not in the catalog yet", r.self)
 	case n.State != fsm.NodeMember:
-		return fmt.Errorf("node %d is %s", c.self, n.State)
+		return fmt.Errorf("node %d is %s", r.self, n.State)
 	case n.Excused:
-		return fmt.Errorf("node %d is excused: the Raft logs do not wait for its broker", c.self)
+		return fmt.Errorf("node %d is excused: the Raft logs do not wait for its broker", r.self)
 	}
 	return nil
 }
 
 // peersReason names a node whose announcements reach the others but not this node. After a restart at a new address, a peer may
 // dial the old one until its DNS cache expires.
-func (c *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
+func (r *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for _, heard := range announced[id].Hears {
 			if announced[heard] == nil {
