@@ -15,6 +15,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/configs"
+	"lockstep/internal/node"
+	"lockstep/internal/ops/doctor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/testcert"
 )
@@ -177,5 +180,16 @@ func TestConfigRefusesWhatServeRefuses(t *testing.T) {
 		if err == nil || !strings.Contains(string(said), report.Problems[0]) {
 			t.Errorf("%s: config says %q, and serve %q", set, report.Problems, said)
 		}
+	}
+}
+
+func TestFindingsShowNoMisplacedSecret(t *testing.T) {
+	cfg := configs.Config{SCRAM: configs.SCRAM{KeyFile: "hunter2"}}
+	_, unread := node.SCRAMKeys(cfg)
+
+	var out strings.Builder
+	err := showFindings(&out, outputJSON, cfg, []doctor.Finding{{Severity: doctor.Error, What: fmt.Sprint(unread)}})
+	if !errors.Is(err, errFindings) || !strings.Contains(out.String(), "scram.key_file: open (hidden)") {
+		t.Errorf("%s%v", out.String(), err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/configs"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"
@@ -66,10 +67,10 @@ func doctorCommand() *cobra.Command {
 			ctx, cancel := interruptible()
 			defer cancel()
 			if found := doctor.WithoutPermissions(ctx, cfg); found != nil {
-				return failed(showFindings(cmd.OutOrStdout(), output, found))
+				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
 			if cfg.Node.Witness {
-				return failed(showFindings(cmd.OutOrStdout(), output, doctor.ExamineWitness(ctx, cfg)))
+				return failed(showFindings(cmd.OutOrStdout(), output, cfg, doctor.ExamineWitness(ctx, cfg)))
 			}
 			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
 				if running.Addr, running.Name, err = setup.FindContainer(ctx, container.Docker, cfg, running.CommandConfig); err != nil {
@@ -85,10 +86,10 @@ func doctorCommand() *cobra.Command {
 				if err != nil {
 					return failed(err)
 				}
-				return failed(showFindings(cmd.OutOrStdout(), output, found))
+				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
 			found, err := doctor.ExamineBeforeMove(ctx, cfg, *bc, cmd.ErrOrStderr())
-			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, found)))
+			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, cfg, found)))
 		},
 	}
 	configFlag(cmd, ownFileUsage)
@@ -101,7 +102,15 @@ func doctorCommand() *cobra.Command {
 }
 
 // showFindings returns errFindings if one of them is an error.
-func showFindings(w io.Writer, output string, found []doctor.Finding) error {
+func showFindings(w io.Writer, output string, cfg configs.Config, found []doctor.Finding) error {
+	secrets := cfg.Redactor()
+	for i := range found {
+		f := &found[i]
+		for _, text := range []*string{&f.Check, &f.What, &f.Why, &f.Next} {
+			*text = secrets.Replace(*text)
+		}
+	}
+
 	if err := printResult(w, output, found, printFindings); err != nil {
 		return err
 	}
