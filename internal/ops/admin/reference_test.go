@@ -1,0 +1,125 @@
+package admin
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/internal/cluster/status"
+)
+
+const referenceDir = "../../../docs/reference/"
+
+func fileText(t *testing.T, path string) string {
+	t.Helper()
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(raw)
+}
+
+// captured returns the first group of each match.
+func captured(pattern, text string) (all []string) {
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		all = append(all, m[1])
+	}
+	return all
+}
+
+func compareWithReference(t *testing.T, page string, documented, existing []string) {
+	t.Helper()
+	if len(existing) == 0 {
+		t.Fatal("nothing was found in the code")
+	}
+
+	for _, name := range existing {
+		if !slices.Contains(documented, name) {
+			t.Errorf("%s lacks %s", page, name)
+		}
+	}
+	for _, name := range documented {
+		if !slices.Contains(existing, name) {
+			t.Errorf("%s has %s, which does not exist; what was released must stay", page, name)
+		}
+	}
+}
+
+// A ServeMux does not list its patterns, so the test reads them from the source.
+func TestEveryRouteIsDocumented(t *testing.T) {
+	t.Parallel()
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var routes []string
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+
+		source := strings.ReplaceAll(fileText(t, file), "{$}", "")
+		routes = append(routes, captured(`"([A-Z]+ /[^" ]*)"`, source)...)
+		routes = append(routes, captured(`\.Handle(?:Func)?\("(/[^"]*)"`, source)...)
+	}
+
+	const page = "admin-port.md"
+	compareWithReference(t, page, captured("(?m)^\\| `([^`]+)`", fileText(t, referenceDir+page)), routes)
+}
+
+// A heading names objects, and the first cell of each row below it names their fields.
+func TestEveryStatusFieldIsDocumented(t *testing.T) {
+	t.Parallel()
+	const page = "status-json.md"
+	const code = "`([^`]+)`"
+
+	var documented []string
+	objects := []string{""}
+	for line := range strings.Lines(fileText(t, referenceDir+page)) {
+		switch {
+		case strings.HasPrefix(line, "##"):
+			objects = captured(code, line)
+		case strings.HasPrefix(line, "| `"):
+			for _, field := range captured(code, strings.Split(line, "|")[1]) {
+				for _, object := range objects {
+					documented = append(documented, fieldPath(object, field))
+				}
+			}
+		}
+	}
+
+	compareWithReference(t, page, documented, jsonFields("", reflect.TypeFor[status.Cluster]()))
+}
+
+func fieldPath(object, field string) string { return strings.TrimPrefix(object+"."+field, ".") }
+
+// jsonFields returns the paths of the plain values in a type's JSON, such as nodes[].broker.state.
+func jsonFields(path string, typ reflect.Type) (all []string) {
+	switch kind := typ.Kind(); {
+	case kind == reflect.Pointer:
+		return jsonFields(path, typ.Elem())
+	case kind == reflect.Slice || kind == reflect.Map:
+		return jsonFields(path+"[]", typ.Elem())
+	case kind != reflect.Struct || typ == reflect.TypeFor[time.Time]():
+		return []string{strings.TrimRight(path, "[]")}
+	}
+
+	for i := range typ.NumField() {
+		field := typ.Field(i)
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		switch {
+		case field.Anonymous && name == "":
+			all = append(all, jsonFields(path, field.Type)...)
+		case field.IsExported() && name != "-":
+			all = append(all, jsonFields(fieldPath(path, cmp.Or(name, field.Name)), field.Type)...)
+		}
+	}
+	return all
+}
