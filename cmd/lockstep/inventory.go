@@ -45,6 +45,7 @@ func showInventory[T inventoryResult](cmd *cobra.Command, f *adminFlags,
 
 		err = errors.Join(table(w, result), w.Flush())
 		printWarnings(cmd, result.From().Warnings)
+		printWarnings(cmd, unknownCellNotes(result))
 		return err
 	})
 }

@@ -115,3 +115,16 @@ func TestTopicsAndGroupsBehindACLs(t *testing.T) {
 	}
 	c.awaitOutput(3, groupsCommand, []string{"none", "--token-file", token}, exitFailed, `group "none" does not exist`)
 }
+
+func TestTopicsExplainsItsCells(t *testing.T) {
+	list := inventory.TopicList{Topics: []inventory.Topic{{Name: "t", DisksFull: true, SizeBytes: new(int64)}}}
+	printsRows(t, serveResult(t, list), "topics", "disks full: producers are refused")
+	if unknownCellNotes(list) == nil {
+		t.Error("the unknown rate is not explained")
+	}
+
+	list.Topics[0].RecordsPerSecond = new(float64)
+	if notes := unknownCellNotes(list); notes != nil {
+		t.Errorf("everything is known: %q", notes)
+	}
+}

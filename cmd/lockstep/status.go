@@ -337,15 +337,23 @@ func headline(st *status.Cluster) string {
 func tolerance(st *status.Cluster) string {
 	t := st.Tolerance()
 	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))
+
+	doubt := ""
+	if silent := st.SilentPeers(); silent != nil {
+		doubt = " by old reports of " + status.NodeList(silent)
+	}
+
 	switch {
+	case t.Spare < 0 && st.AskedIsOutside():
+		return "this node takes no part: ask another"
 	case t.Spare < 0 && t.AnyMajority:
 		return of + ", no majority in some Raft groups"
 	case t.Spare < 0:
 		return of + ", no majority: nothing can be written"
 	case t.Spare == 1:
-		return of + ", tolerates 1 failure"
+		return of + ", tolerates 1 failure" + doubt
 	}
-	return fmt.Sprintf("%s, tolerates %d failures", of, t.Spare)
+	return fmt.Sprintf("%s, tolerates %d failures%s", of, t.Spare, doubt)
 }
 
 func listeners(n *status.Node) string { return strings.Join(admin.KafkaAddresses(n), ",") }

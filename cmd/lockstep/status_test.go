@@ -126,7 +126,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &back); err != nil || code != exitFailed || back.Problems[0] != st.Problems[0] {
 		t.Errorf("-o json: exit %d, %v\n%s", code, err, out)
 	}
-	st.Nodes[1].Problem = "kept out"
+	st.Nodes[0].Problem = "kept out"
 	if got := tolerance(&st); !strings.Contains(got, "1/3 nodes, no majority") {
 		t.Errorf("one node of three: %s", got)
 	}

@@ -40,7 +40,7 @@ func printNodeLines(w io.Writer, st *status.Cluster) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
-		cells := []string{n.StateText()}
+		cells := []string{st.StateOf(n)}
 		if n.Alive {
 			cells = append(cells, nodeFacts(st, n)...)
 		}

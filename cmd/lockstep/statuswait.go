@@ -15,6 +15,8 @@ import (
 const (
 	maxStatusWait  = 7 * 24 * time.Hour
 	statusAskEvery = 500 * time.Millisecond
+
+	currentReportsWait = 3 * time.Second
 )
 
 func checkStatusWait(wait time.Duration) error {
@@ -74,10 +76,33 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 	})
 	bar.Done()
 
+	if left == "" && f.output != outputJSON && seen.SilentPeers() != nil {
+		seen = f.withCurrentReports(ctx, client, seen)
+	}
+
 	if err := seen.print(w, f.output); err != nil || left == "" {
 		return err
 	}
 	return fmt.Errorf("%w after --wait %s: %s", errNotHealthy, f.wait, left)
+}
+
+// withCurrentReports gives busy nodes a moment to report, so that a wait seldom ends with unknown answers. The exit code is
+// decided already, so only another healthy status takes the place of healthy.
+func (f *statusFlags) withCurrentReports(ctx context.Context, client *admin.Client, healthy seenStatus) seenStatus {
+	ctx, cancel := context.WithTimeout(ctx, currentReportsWait)
+	defer cancel()
+
+	newer, left := awaitStatus(ctx, client, f.addrs, currentReportsWait, func(s *seenStatus) string {
+		if s.err != nil || s.SilentPeers() != nil {
+			return "a node is silent"
+		}
+		_, what := f.unfinished(&s.Cluster)
+		return what
+	})
+	if left != "" {
+		return healthy
+	}
+	return newer
 }
 
 // unfinished returns what the command waits for, "" if the cluster is healthy and complete.

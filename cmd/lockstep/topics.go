@@ -60,6 +60,8 @@ func topicProblem(t inventory.Topic) string {
 	switch {
 	case t.Leaderless > 0:
 		return fmt.Sprintf("%d without a leader", t.Leaderless)
+	case t.DisksFull:
+		return "disks full: producers are refused"
 	case t.UnderReplicated > 0:
 		return fmt.Sprintf("%d under-replicated", t.UnderReplicated)
 	}
@@ -100,4 +102,22 @@ func rateCell(rate *float64) string {
 		return fmt.Sprintf("%.1f", *rate)
 	}
 	return fmt.Sprintf("%.0f", *rate)
+}
+
+// unknownCellNotes explains the unknown cells of topics that are merely not measured yet.
+func unknownCellNotes(result inventoryResult) []string {
+	var topics []inventory.Topic
+	switch r := result.(type) {
+	case inventory.TopicList:
+		topics = r.Topics
+	case inventory.TopicDetail:
+		topics = []inventory.Topic{r.Topic}
+	}
+
+	for _, t := range topics {
+		if len(result.From().Warnings) == 0 && (t.RecordsPerSecond == nil || t.SizeBytes == nil) {
+			return []string{`"?" is not measured yet: a new topic or leader needs about 10 seconds, and a size needs a complete replica`}
+		}
+	}
+	return nil
 }

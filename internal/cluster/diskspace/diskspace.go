@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
 )
 
 const (
@@ -239,7 +240,7 @@ func (g *Guard) addLargest(ctx context.Context, r Report) {
 	sizes, _ := g.cfg.TopicSizes(ctx) // best effort: the warning is useful without sizes
 	g.sizedAt, r.Largest = time.Now(), []TopicSize{}
 	for _, name := range slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) }) {
-		if len(r.Largest) < largestTopics && sizes[name] > 0 {
+		if len(r.Largest) < largestTopics && sizes[name] > 0 && name != kafkawire.ScratchTopic {
 			r.Largest = append(r.Largest, TopicSize{name, sizes[name]})
 		}
 	}

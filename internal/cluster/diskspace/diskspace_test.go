@@ -31,7 +31,7 @@ func newMachine() *machine {
 	m.Guard = New(Config{Reserve: reserve, DataDirReserve: reserve, DataDir: "data", LogDirs: []string{"logs"}, Logger: hclog.NewNullLogger(),
 		BrokerDisks: func(context.Context) ([]Disk, error) { return slices.Clone(m.broker), m.failure },
 		TopicSizes: func(context.Context) (map[string]int64, error) {
-			return map[string]int64{"a": 1, "b": 4, "c": 3, "d": 2, "e": 0}, nil
+			return map[string]int64{"a": 1, "b": 4, "c": 3, "d": 2, "e": 0, "lockstep-scratch": 9}, nil
 		},
 		Lacked: func() int64 { return m.lacked },
 		stat: func(dir string) (Disk, error) {

@@ -107,7 +107,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		}
 		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
 	}
-	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Incomplete
+	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, oneLine(newest.Problem), newest.IntervalMs == 0, newest.Incomplete
 	b.CopySeconds = newest.CopySeconds
 	if verified := age(newest.VerifiedMs); verified >= 0 {
 		b.Verified = &verified
@@ -117,7 +117,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}
 	for _, warning := range slices.Concat(b.warnings(newest), nodeBackupWarnings(reports, b.Problem == "")) {
-		s.Warnings = append(s.Warnings, OfBackup+warning)
+		s.Warnings = append(s.Warnings, OfBackup+oneLine(warning))
 	}
 }
 
@@ -185,4 +185,15 @@ func (s *Cluster) addRestore(id int32, r *monitor.RestoreReport) {
 		text += "; it stands still, and lockstep restore --cancel removes it: " + r.Problem
 	}
 	s.Warnings = append(s.Warnings, text)
+}
+
+// oneLine puts joined errors on one line, and leaves out those that repeat an earlier one.
+func oneLine(text string) string {
+	var kept []string
+	for line := range strings.SplitSeq(text, "\n") {
+		if !slices.ContainsFunc(kept, func(earlier string) bool { return strings.HasSuffix(earlier, line) }) {
+			kept = append(kept, line)
+		}
+	}
+	return strings.Join(kept, "; ")
 }

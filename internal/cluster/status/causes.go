@@ -28,7 +28,7 @@ const (
 )
 
 func (s *Cluster) causes() []Cause {
-	all := slices.Concat(s.majorityCauses(), s.diskCauses())
+	all := slices.Concat(s.MajorityCauses(), s.diskCauses())
 	for i := range s.Nodes {
 		all = append(all, s.nodeCauses(&s.Nodes[i])...)
 	}
@@ -58,8 +58,12 @@ func causeFromText(problem, page string) Cause {
 		found = true
 	}
 
+	if link, isCut := strings.CutSuffix(problem, ": check the network between them"); isCut {
+		return Cause{LevelBad, link, "check the routes and firewalls of both machines: each must reach the other's Raft port; see " + page}
+	}
+
 	if !found {
-		return Cause{LevelBad, what, "if it lasts, run lockstep doctor on that machine, and see " + page}
+		return Cause{LevelBad, what, "if it lasts, run lockstep doctor on each machine that is affected, and see " + page}
 	}
 	return Cause{LevelBad, what, advice + "; see " + page}
 }
@@ -92,11 +96,12 @@ func (s *Cluster) otherProblems() (others []string) {
 	return others
 }
 
-func (s *Cluster) majorityCauses() []Cause {
+// MajorityCauses says why a majority is missing, if one is.
+func (s *Cluster) MajorityCauses() []Cause {
 	missing := s.nodesWhere(func(n *Node) bool {
 		return n.Membership != string(fsm.NodeAwaited) && (!n.Alive || n.isOutside())
 	})
-	if s.Counted().Tolerates >= 0 || missing == nil || s.askedIsOutside() {
+	if s.Counted().Tolerates >= 0 || missing == nil || s.AskedIsOutside() {
 		return nil
 	}
 
@@ -185,7 +190,7 @@ func (s *Cluster) chores() (all []Cause) {
 		}
 	}
 
-	if brokers := s.nodesWhere(func(n *Node) bool { return !n.Witness }); len(brokers) == 1 && !s.askedIsOutside() {
+	if brokers := s.nodesWhere(func(n *Node) bool { return !n.Witness }); len(brokers) == 1 && !s.AskedIsOutside() {
 		all = append(all, Cause{LevelWarn, "the cluster has a single broker", "add nodes: docs/operating/add-node.md"})
 	}
 	return all

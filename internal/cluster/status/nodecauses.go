@@ -15,6 +15,9 @@ import (
 
 const lostMachine = "docs/operating/lost-machine.md"
 
+// LostBrokerDisk is the runbook for a broker that has lost its files.
+const LostBrokerDisk = lostMachine + "#if-only-the-brokers-disk-is-lost"
+
 // nodeCauses returns the first thing that is wrong with a node, if any. The rest usually follows from it.
 func (s *Cluster) nodeCauses(n *Node) []Cause {
 	name := "node " + itoa(n.ID)
@@ -24,12 +27,14 @@ func (s *Cluster) nodeCauses(n *Node) []Cause {
 			"start it with raft.join: true; see docs/operating/add-node.md or " + lostMachine}}
 	case n.isOutside():
 		return []Cause{outsideCause(n)}
-	case !n.Alive && s.askedIsOutside() && n.absence().Fault == "":
-		return nil // members send no announcements to an outsider
+	case s.isHidden(n):
+		return nil
 	case !n.Alive:
 		return []Cause{s.absenceCause(n)}
 	case n.State == NodeStopping:
 		return []Cause{{LevelWarn, name + " was told to stop", "start it again when it has stopped"}}
+	case s.isSilent(n):
+		return []Cause{{LevelWarn, name + " has been " + s.StateOf(n) + ": it is busy, or has just failed", "run lockstep status again in a few seconds"}}
 	case n.Witness:
 		return nil
 	case n.Broker.State != "up":
@@ -46,7 +51,7 @@ func outsideCause(n *Node) Cause {
 	c := causeFromText(n.Problem, troubleshooting)
 	c.What = fmt.Sprintf("node %d runs, but does not vote: %s", n.ID, c.What)
 
-	if strings.Contains(n.Problem, "members replace") {
+	if n.MustBeReplaced() {
 		c.Next = "check that its data_dir is the right one, and mounted; if that is lost, keep the broker's data: " + lostMachine
 	}
 	return c
@@ -97,7 +102,8 @@ func brokerCause(n *Node) Cause {
 	if strings.Contains(n.Broker.Error, "connection refused") {
 		return Cause{LevelBad,
 			fmt.Sprintf("node %d runs, but its broker does not: nothing listens at its broker.bootstrap_server", n.ID),
-			"start Kafka there with its files, and the node fills in what it lacks; if Kafka runs, correct that setting"}
+			"start Kafka there with its files, and the node fills in what it lacks; if Kafka runs, correct that setting; " +
+				"if it does not start, run lockstep doctor there; if its files are lost: " + LostBrokerDisk}
 	}
 
 	return Cause{LevelBad,

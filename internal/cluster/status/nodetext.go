@@ -54,6 +54,12 @@ func (n *Node) DiskFree() string {
 	if n.Disk == nil {
 		return ""
 	}
+
+	// The figure may be the last that the broker gave, of a disk that is gone.
+	ofBroker := !n.Disk.BrokerUnknown && !n.Disk.InDataDir
+	if n.Broker.State == "down" && ofBroker && !n.diskIsFull() {
+		return ""
+	}
 	return progress.Bytes(max(n.Disk.Room, 0))
 }
 

@@ -35,7 +35,9 @@ func (s *Cluster) addFindings(a *monitor.Announcement) {
 	if a == nil {
 		return
 	}
-	if len(a.FormerTopics) > 0 {
+
+	// A node that has lost its data_dir takes the topics of its own cluster for those of an earlier one.
+	if len(a.FormerTopics) > 0 && !asksForReplacement(a.Problem) {
 		s.Problems = append(s.Problems, formerTopicsProblem(a.Node, a.FormerTopics))
 	}
 	for _, p := range a.Findings.Problems {

@@ -44,7 +44,7 @@ type Summary struct {
 
 // Summary reads only what the JSON has, so the command line and the page agree. It also reads the status of an older node.
 func (s *Cluster) Summary() Summary {
-	return Summary{Records: s.records(), Clients: s.clients(), Causes: s.causes()}
+	return Summary{Records: s.unlessSilent(s.records()), Clients: s.unlessSilent(s.clients()), Causes: s.causes()}
 }
 
 // Partitions counts the partitions of all topics. An older node reports only those that are not ready.
@@ -83,6 +83,10 @@ func (s *Cluster) replicatedRecords() Answer {
 
 	r := s.Safety
 	count := fmt.Sprintf("%d of %d partitions are under-replicated", r.UnderReplicated, r.Total)
+	if cutOff := s.nodesWhere(func(n *Node) bool { return n.absence().HeardBy != 0 }); cutOff != nil {
+		count += fmt.Sprintf(" as node %d sees it, which cannot count the replicas of %s", s.NodeID, NodeList(cutOff))
+	}
+
 	switch {
 	case r.Total == 0:
 		return Answer{LevelGood, "none", "the cluster has no partitions"}
@@ -90,10 +94,12 @@ func (s *Cluster) replicatedRecords() Answer {
 		return Answer{LevelBad, atRisk, count + "; some have no complete replica on a running broker"}
 	case s.hasProblem(sameBroker):
 		return Answer{LevelBad, atRisk, "nodes share a broker, so there are fewer replicas than it seems"}
+	case r.Fewest == 1 && r.UnderReplicated == 0:
+		return Answer{LevelWarn, atRisk, "partitions have only 1 replica, so one lost disk loses their records"}
 	case r.Fewest == 1:
 		return Answer{LevelWarn, atRisk, count + "; the worst has only 1 complete replica"}
 	case len(s.OneCopy) > 0:
-		return Answer{LevelWarn, atRisk, count + "; some records may be on one disk only"}
+		return Answer{LevelWarn, atRisk, "some records may be on one disk only; " + count}
 	}
 
 	safe := Answer{LevelGood, "safe", fmt.Sprintf("%s; each has %d or more complete replicas", count, r.Fewest)}
@@ -107,7 +113,7 @@ func (s *Cluster) replicatedRecords() Answer {
 func (s *Cluster) whyUncounted() string {
 	asked := "node " + itoa(s.NodeID)
 	switch {
-	case s.askedIsOutside():
+	case s.AskedIsOutside():
 		return asked + " takes no part in the cluster; ask another node"
 	case s.Counted().Tolerates < 0:
 		return "the newest may be only on the nodes that are missing, so keep their disks"
@@ -120,7 +126,7 @@ func (s *Cluster) whyUncounted() string {
 }
 
 func (s *Cluster) clients() Answer {
-	if s.askedIsOutside() {
+	if s.AskedIsOutside() {
 		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves none; ask another node"}
 	}
 	if !s.Counted().AnyMajority {
@@ -199,7 +205,8 @@ func (s *Cluster) catalogIsStale() bool { return !s.Healthy && s.Safety != nil &
 
 func (s *Cluster) hasCoordinator() bool { return len(s.Groups) > 0 && s.Groups[0].Leader > 0 }
 
-func (s *Cluster) askedIsOutside() bool {
+// AskedIsOutside reports whether the asked node takes no part in the cluster, and so knows little of it.
+func (s *Cluster) AskedIsOutside() bool {
 	return slices.Contains(s.nodesWhere((*Node).isOutside), s.NodeID)
 }
 

@@ -85,7 +85,7 @@ func TestSummaryOfACutLink(t *testing.T) {
 		watch.Pause(t.Context(), 15*time.Second)
 
 		summarizes(t, r.Members[1].Cluster.Status(), "node 2 is cut off .*node 3 hears it", "!lost-machine.md")
-		summarizes(t, r.Members[3].Cluster.Status(), "node 1 does not hear node 2")
+		summarizes(t, r.Members[3].Cluster.Status(), "node 1 does not hear node 2.* => .*firewalls of both machines")
 	})
 }
 
@@ -146,6 +146,25 @@ func TestSummaryNamesTheCause(t *testing.T) {
 	}{
 		"lost machine": {func(s *status.Cluster) { s.Nodes[1] = absentNode(2, transport.FaultNoResponse) },
 			[]string{"node 2 is down for 58 s.*machine is off.*lost-machine.md"}},
+		"machines have just vanished": {func(s *status.Cluster) {
+			s.Nodes[1].Silent = time.Second
+			s.Nodes[2].Silent = time.Second
+			s.Safety.Partitions = []safety.UnderReplicated{{Complete: []int32{1, 2}, Incomplete: []int32{3}}}
+		}, []string{"records: unknown.*nodes 2 and 3", "clients: unknown", "node 3 has been silent for 1 s", "!caught up"}},
+		"one late report": {func(s *status.Cluster) { s.Nodes[1].Silent = 500 * time.Millisecond },
+			[]string{"records: safe", "clients: served", "0 causes"}},
+		"silence hides no risk": {func(s *status.Cluster) {
+			s.Nodes[1].Silent = time.Second
+			s.Safety.Fewest = 1
+		}, []string{"records: AT RISK"}},
+		"report of a former data_dir": {func(s *status.Cluster) { s.Nodes[1].Problem = "its data_dir is new; run `lockstep members replace 2`" },
+			[]string{"records: unknown.*node 2", "lost-machine.md"}},
+		"single replica": {func(s *status.Cluster) { s.Safety.Fewest = 1 },
+			[]string{"AT RISK: partitions have only 1 replica", "!under-replicated"}},
+		"cut link": {func(s *status.Cluster) { s.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{HeardBy: 3}} },
+			[]string{"as node 1 sees it, which cannot count the replicas of node 2"}},
+		"stopped broker": {func(s *status.Cluster) { s.Nodes[1].Broker = status.Broker{State: "down", Error: "connection refused"} },
+			[]string{"if its files are lost: .*lost-machine.md#"}},
 		"another's certificate": {func(s *status.Cluster) { s.Nodes[1] = absentNode(2, transport.FaultCertificate) },
 			[]string{"certificate is not accepted: REASON", "!lost-machine.md"}},
 		"own setting": {func(s *status.Cluster) {

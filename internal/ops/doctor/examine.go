@@ -48,7 +48,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	}
 	checks = append(checks, applicationCheck(cfg, commandConfig, func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }))
 
-	found := runChecks(ctx, checks)
+	found := explainStoppedBroker(runChecks(ctx, checks), cfg)
 	err = l.own.close()
 	for _, b := range l.others {
 		err = errors.Join(err, b.close())
@@ -145,16 +145,25 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Running{Problems: st.Problems, Warnings: st.Warnings, Nodes: st.Nodes, Versions: make(map[int32]string)}
-	for _, n := range st.Nodes {
-		if n.Alive {
-			out.Versions[n.ID] = n.Version
-		}
-	}
+
+	out := runningOf(&st)
 	if out.Peers, err = client.Reach(ctx, cfg.Listen); err != nil {
 		out.ReachError = err.Error()
 	}
 	return out, nil
+}
+
+func runningOf(st *status.Cluster) *Running {
+	out := &Running{Problems: st.Problems, Warnings: st.Warnings, Nodes: st.Nodes, Versions: make(map[int32]string), NoMajority: st.MajorityCauses()}
+	for _, n := range st.Nodes {
+		if n.Alive {
+			out.Versions[n.ID] = n.Version
+		}
+		if n.ID == st.NodeID && n.MustBeReplaced() {
+			out.Rejected = n.Problem
+		}
+	}
+	return out
 }
 
 // noticeCheck reports settings that are probably mistakes.

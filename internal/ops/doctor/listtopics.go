@@ -72,6 +72,11 @@ func (l *topicLister) list(ctx context.Context) (*Topics, error) {
 		return nil, err
 	}
 	defer client.Close()
+
+	if self := runningNode(ctx, l.admin); self.MustBeReplaced() {
+		return &Topics{Rejected: true}, nil
+	}
+
 	report, err := client.Foreign(ctx, l.admin.Listen)
 	switch {
 	case err == nil:

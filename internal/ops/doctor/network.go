@@ -18,6 +18,8 @@ import (
 const (
 	dialLimit = 3 * time.Second
 	clockWarn = time.Second
+
+	lostDataDir = "docs/operating/lost-machine.md#if-only-data_dir-is-lost"
 )
 
 // Peer is another node.
@@ -98,6 +100,8 @@ type Running struct {
 	Versions   map[int32]string            // of the nodes that are alive
 	Peers      map[int32]monitor.PeerReach // how other nodes see this one
 	ReachError string                      // why the node did not ask its peers
+	Rejected   string                      // why the cluster does not accept its data_dir
+	NoMajority []status.Cause
 }
 
 // runningCheck asks the node. If the node does not run, its ports must be free.
@@ -109,8 +113,15 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			return portsFree(ctx, ports)
 		case err != nil:
 			return unknown("check the node's log", "the admin port does not respond: %v", err)
+		case st.Rejected != "": // its other problems follow from this one, and are not the cluster's
+			return []Finding{{Severity: Error, What: st.Rejected, Why: "this node takes no part in the cluster: lockstep status on another node shows the rest",
+				Next: "check that data_dir is the right one, and mounted; if it is lost, keep the broker's data: " + lostDataDir}}
 		}
+
 		var out []Finding
+		for _, c := range st.NoMajority {
+			out = append(out, Finding{Severity: Error, What: c.What, Why: "nothing is acknowledged without a majority", Next: c.Next})
+		}
 		for _, p := range st.Problems {
 			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operating/troubleshooting.md, and lockstep status"})
 		}

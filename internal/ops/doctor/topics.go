@@ -12,11 +12,12 @@ import (
 
 // Topics are the topics that the brokers hold.
 type Topics struct {
-	Foreign []Holding         // not Lockstep's
-	Own     []string          // Lockstep's, on the local broker
-	Unsure  int               // count of local topics that cannot be classified while the node is down
-	Silent  map[string]string // brokers that could not be asked, and why
-	Alone   bool              // no other broker was asked
+	Foreign  []Holding         // not Lockstep's
+	Own      []string          // Lockstep's, on the local broker
+	Unsure   int               // count of local topics that cannot be classified while the node is down
+	Silent   map[string]string // brokers that could not be asked, and why
+	Alone    bool              // no other broker was asked
+	Rejected bool              // the cluster does not accept the node's data_dir, so the node has no catalog
 }
 
 // Holding is a topic that a broker had before Lockstep, and that is not replicated yet.
@@ -36,9 +37,13 @@ func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 		if err != nil {
 			return unknown("start the broker, then run doctor again", "the brokers' topics cannot be listed: %v", err)
 		}
+		if t.Rejected {
+			return unknown("keep the broker's data, and see "+lostDataDir, "without its data_dir this node cannot tell which topics are the cluster's")
+		}
+
 		out := slices.Concat(t.holdings(), t.conflicts(), t.deleted())
 		for _, who := range slices.Sorted(maps.Keys(t.Silent)) {
-			out = append(out, unknown("start what is missing, then run doctor again", "the broker of %s cannot be queried for its topics: %s", who, t.Silent[who])...)
+			out = append(out, unknown("if that node and its broker run, check the network and firewalls to them; otherwise start them", "the broker of %s cannot be queried for its topics: %s", who, t.Silent[who])...)
 		}
 		if t.Alone && len(out) > 0 {
 			out = append(out, unknown("name them with --brokers, or run doctor again once the nodes run",
@@ -68,8 +73,9 @@ func (t *Topics) holdings() (out []Finding) {
 	for _, who := range slices.Sorted(maps.Keys(names)) {
 		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds %s from before lockstep, %d records: %s",
 			who, topics(len(names[who])), records[who], firstNames(names[who])),
-			Why:  "until they are adopted, their clients wait, and no topic with such a name can be created",
-			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/operating/adopt.md)"})
+			Why: "until they are adopted, their clients wait, and no topic with such a name can be created",
+			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/operating/adopt.md); " +
+				"but if this node was a member and has lost its data_dir, see docs/operating/lost-machine.md instead"})
 	}
 	return out
 }

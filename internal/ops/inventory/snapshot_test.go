@@ -188,3 +188,12 @@ func BenchmarkSnapshot(b *testing.B) {
 		})
 	}
 }
+
+func TestTopicOnFullDisks(t *testing.T) {
+	f := healthy(2, 1)
+	f.view.Topics["t2"].Partitions[0].Full = true
+
+	if all := newSnapshot(f).Topics().Topics; all[0].DisksFull || !all[1].DisksFull {
+		t.Errorf("%+v", all)
+	}
+}

@@ -32,6 +32,7 @@ func (s *Snapshot) partitionsOf(t *fsm.CatalogTopic) []Partition {
 		leader := s.leaders[p.RaftGroup]
 		if leader > 0 && shown != nil && shown.ID == t.ID && int(number) < len(shown.Partitions) {
 			p.Leader = nodeID(shown.Partitions[number].Leader)
+			p.disksFull = shown.Partitions[number].Full
 		}
 		if rate, known := s.reports[leader].Rates[t.ID][number]; known {
 			p.RecordsPerSecond = &rate
@@ -62,6 +63,7 @@ func sumUpTopic(name string, partitions []Partition) Topic {
 		t.SizeBytes = add(t.SizeBytes, p.SizeBytes)
 		t.RecordsPerSecond = add(t.RecordsPerSecond, p.RecordsPerSecond)
 		t.RaftGroups = insertOnce(t.RaftGroups, p.RaftGroup)
+		t.DisksFull = t.DisksFull || p.disksFull
 
 		if p.Leader == nil {
 			t.Leaderless++

@@ -38,6 +38,8 @@ type Topic struct {
 	CompleteCount   int `json:"complete_count"`
 	UnderReplicated int `json:"under_replicated_partitions"`
 	Leaderless      int `json:"leaderless_partitions"`
+	// DisksFull is set while a partition refuses producers for lack of space.
+	DisksFull bool `json:"disks_full,omitempty"`
 }
 
 // TopicDetail is a topic with its partitions.
@@ -61,6 +63,8 @@ type Partition struct {
 	SizeBytes *int64 `json:"size_bytes"`
 	// RecordsPerSecond is how fast EndOffset grows, so transaction markers count too.
 	RecordsPerSecond *float64 `json:"records_per_second"`
+
+	disksFull bool
 }
 
 // GroupList has all groups, by name.

@@ -4,6 +4,7 @@ package setup
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -59,4 +60,21 @@ func TestNewDiskOfABrokerNeedsNoExchange(t *testing.T) {
 	}
 
 	wantPlainStart(t, must(Install(s.withKafka(1))))
+}
+
+func TestNewDiskOfAMemberNeedsARestart(t *testing.T) {
+	s := newSite(t, plainBroker).create()
+	must(Install(s.withKafka(2)))
+
+	dataDir := s.config(2).DataDir
+	if err := os.MkdirAll(filepath.Join(dataDir, "raft"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(s.onMachine(2, newLogDir)); err != nil {
+		t.Fatal(err)
+	}
+
+	if steps := must(Install(s.withKafka(2))); !strings.Contains(steps, "systemctl restart lockstep-kafka lockstep") {
+		t.Errorf("the steps are:\n%s", steps)
+	}
 }

@@ -255,6 +255,9 @@ func (in *installer) steps() string {
 	case in.brokerFile != "" && !in.newDisk && (in.inService() || in.hasRun()):
 		w.head("Nothing is stopped or started yet. Next, with the name of the old broker's unit:")
 		w.swapBroker(program, "kafka", in.NewBroker.Unit)
+	case in.newDisk && in.hasRun():
+		w.head("Nothing is restarted yet. Next, so that the node refills its broker:")
+		w.command("systemctl restart %s lockstep", in.NewBroker.Unit)
 	case in.brokerFile != "":
 		w.head("Nothing is started yet. Next:")
 		w.command("systemctl enable --now %s lockstep", in.NewBroker.Unit)

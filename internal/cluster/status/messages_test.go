@@ -1,0 +1,42 @@
+package status
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/cluster/monitor"
+)
+
+func TestJoinedErrorsOfTheBackupStayOnOneLine(t *testing.T) {
+	var s Cluster
+	report := &monitor.BackupReport{IntervalMs: 1000, Problem: "read: no leader\nno leader\nno store"}
+	s.addBackup(map[int32]*monitor.Announcement{1: {Backup: report}}, 1, time.Now())
+
+	if !slices.Contains(s.Warnings, "the backup has no new complete point: read: no leader; no store") {
+		t.Errorf("%q", s.Warnings)
+	}
+}
+
+func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
+	n := Node{Broker: Broker{State: "down"}, Disk: &diskspace.Report{Room: 1 << 30}}
+	if free := n.DiskFree(); free != "" {
+		t.Errorf("%s are free", free)
+	}
+
+	n.Disk.Low = true
+	if n.DiskFree() == "" {
+		t.Error("the full disk that may have stopped the broker is not shown")
+	}
+}
+
+func TestRejectedNodeIsNotToldToAdopt(t *testing.T) {
+	for problem, want := range map[string]int{"": 1, "run `lockstep members replace 2`": 0} {
+		var s Cluster
+		s.addFindings(&monitor.Announcement{Node: 2, Problem: problem, FormerTopics: []string{"orders"}})
+		if len(s.Problems) != want {
+			t.Errorf("with %q: %q", problem, s.Problems)
+		}
+	}
+}
