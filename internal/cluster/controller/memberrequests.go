@@ -93,9 +93,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 		return nil, err
 	}
 	refused := c.refusedPartitions(id)
-	if again {
-		warnings = c.ownTopicsWarnings(id)
-	}
+	warnings = c.ownTopicsWarnings(id)
 	warnings = append(warnings, unreplicatedWarnings(c.view.LastKnown(id))...)
 	if err := c.proposeRequest(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
 		return nil, err

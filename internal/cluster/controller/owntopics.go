@@ -10,7 +10,7 @@ import (
 )
 
 // ownTopicsWarnings warns of topics in which a node's broker may have unreplicated records: topics not yet adopted by the
-// cluster, or written to directly. They do not block a replacement, because the machine may be gone.
+// cluster, or written to directly. They do not block a removal, because the machine may be gone.
 func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	if len(c.node.WithBroker([]int32{id})) == 0 {
 		return nil

@@ -13,8 +13,13 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-// A dead node can be replaced, and the response names what only its broker may have.
-func TestReplacementNamesTheBrokersOwnTopics(t *testing.T) {
+// A dead node can be replaced or removed, and the response names what only its broker may have.
+func TestRemovalNamesTheBrokersOwnTopics(t *testing.T) {
+	t.Run("replace", func(t *testing.T) { removeNodeWithOwnTopics(t, true) })
+	t.Run("remove", func(t *testing.T) { removeNodeWithOwnTopics(t, false) })
+}
+
+func removeNodeWithOwnTopics(t *testing.T, replace bool) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
@@ -30,7 +35,7 @@ func TestReplacementNamesTheBrokersOwnTopics(t *testing.T) {
 		r.Stop(3)
 		watch.Pause(t.Context(), 30*time.Second) // its announcement expires
 		r.Submit(one.Node, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: []string{"legacy"}})
-		warnings, err := one.Cluster.RemoveNode(r.Ctx(), 3, true)
+		warnings, err := one.Cluster.RemoveNode(r.Ctx(), 3, replace)
 		if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0], ": legacy; move its data aside") || !strings.Contains(warnings[1], ": mine; ") {
 			t.Errorf("the operator is told %q, %v", warnings, err)
 		}
