@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -85,6 +86,9 @@ func CheckCredentialsFile(cfg configs.Backup) error {
 // readCredentials parses an AWS credentials file or an env file. Of several profiles it takes the default.
 func readCredentials(file string) (aws.Credentials, error) {
 	text, err := os.ReadFile(file)
+	if unread, ok := errors.AsType[*os.PathError](err); ok {
+		err = unread.Err // status shows this error to anyone, and the name may be a misplaced secret
+	}
 	if err != nil {
 		return aws.Credentials{}, fmt.Errorf("backup.s3.credentials_file: %w", err)
 	}

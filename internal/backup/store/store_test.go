@@ -127,3 +127,10 @@ func TestListingMayBeGivenUpAtAnyMoment(t *testing.T) {
 		cancel()
 	}
 }
+
+func TestSecretInPlaceOfTheCredentialsFileIsNotShown(t *testing.T) {
+	_, err := readCredentials("key:hidden")
+	if !errors.Is(err, os.ErrNotExist) || strings.Contains(err.Error(), "hidden") {
+		t.Errorf("the error is %v", err)
+	}
+}
