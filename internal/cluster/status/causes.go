@@ -144,7 +144,7 @@ func (s *Cluster) diskCauses() []Cause {
 		c.Level = LevelBad
 	}
 	if !first.Disk.InDataDir {
-		c.Next += ", or lower a retention"
+		c.Next += ", or lower a retention, which deletes old records on every broker"
 	}
 
 	c.What += fmt.Sprintf(": node %d has %s free, and disk.reserve is %s%s", first.ID, first.DiskFree(), progress.Bytes(first.Disk.Reserve), largest(first.Disk))

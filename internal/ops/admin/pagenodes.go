@@ -19,7 +19,7 @@ func (p *page) nodesCard() g.Node {
 
 	return table(c, p.Status.Nodes, []column[status.Node]{
 		{"Node", "", p.nodeCell},
-		{"State", "", stateCell},
+		{"State", "", p.stateCell},
 		{"Broker", "", brokerCell},
 		{"Kafka address", "", func(n status.Node) g.Node {
 			return g.Map(KafkaAddresses(&n), func(addr string) g.Node { return g.Group{span("mono", addr), h.Br()} })
@@ -57,8 +57,8 @@ func (p *page) nodeCell(n status.Node) g.Node {
 	return g.Group{name, g.If(n.Rack != "", span("soft small", " rack "+n.Rack))}
 }
 
-func stateCell(n status.Node) g.Node {
-	state := warn(n.StateText())
+func (p *page) stateCell(n status.Node) g.Node {
+	state := warn(p.Status.StateOf(&n))
 	switch {
 	case n.State == status.NodeDown:
 		state = bad(state.Text)

@@ -25,10 +25,16 @@ func (p *page) judge() {
 	if t.Spare <= 0 {
 		p.Tolerance = up + "; one more failure can stop writes"
 	}
+	if silent := st.SilentPeers(); silent != nil {
+		p.Tolerance += ", by old reports of " + status.NodeList(silent)
+	}
 
 	switch {
 	case st.Healthy && len(p.Copies) == 0:
 		p.Verdict = good("Healthy")
+	case t.Spare < 0 && st.AskedIsOutside():
+		p.Verdict = bad("This node takes no part")
+		p.Tolerance = "open the page of another node"
 	case t.Spare < 0 && t.AnyMajority:
 		p.Verdict = bad("Not everything can be used")
 		p.Tolerance = fmt.Sprintf("%s as node %d sees it: no majority in some Raft groups", up, st.NodeID)

@@ -102,6 +102,15 @@ func TestStatusPageShowsEachState(t *testing.T) {
 	}
 }
 
+func TestStatusPageSaysWhatItsNodeCannotKnow(t *testing.T) {
+	st := offlineStatus()
+	st.Nodes[1].State = status.NodeUp
+	wantText(t, rendered(t, st), "▲ silent for 1 s")
+
+	st.Nodes[0].Problem = "its data_dir is new"
+	wantText(t, rendered(t, st), "This node takes no part", "not known to node 1")
+}
+
 func TestStatusPageSaysThatThereIsNoBackup(t *testing.T) {
 	st := offlineStatus()
 	st.Backup = nil
