@@ -30,6 +30,7 @@ var releaseSteps = []releaseStep{
 	{"kubernetes/install", []string{"Helm chart"}},
 	{"one-to-three/short", nil},
 	{"exchange/zookeeper", nil},
+	{"runbooks", nil},
 	{"e2e/TestUpgradeOfTheFirstRelease", []string{"0.1.0"}},
 	{"e2e/TestRollingUpgrade", []string{"0.2.0"}},
 	{"e2e/TestRollingUpgradeKeepsEverything", []string{"0.3.0"}},
