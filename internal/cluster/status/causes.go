@@ -143,9 +143,6 @@ func (s *Cluster) diskCauses() []Cause {
 	if s.hasProblem(producersRefused) {
 		c.Level = LevelBad
 	}
-	if !first.Disk.InDataDir {
-		c.Next += ", or lower a retention, which deletes old records on every broker"
-	}
 
 	c.What += fmt.Sprintf(": node %d has %s free, and disk.reserve is %s%s", first.ID, first.DiskFree(), progress.Bytes(first.Disk.Reserve), largest(first.Disk))
 	c.Next += "; remove no file of Kafka or Lockstep by hand: docs/operating/full-disk.md"
