@@ -78,6 +78,22 @@ func TestPageListsGuessNothingWithoutAMajority(t *testing.T) {
 	wantText(t, renderedView(t, pageOfLists(l), "topic=t"), "Under-replicated – Without a leader –", "– 2 – –")
 }
 
+func TestPageMarksTopicsThatRefuseProducers(t *testing.T) {
+	for _, c := range []struct{ full, stale, marked bool }{{full: true, marked: true}, {full: true, stale: true}, {}} {
+		l := new(fixedLists)
+		l.topic.Topic = inventory.Topic{Name: "t", Leaders: []int32{1}, DisksFull: c.full}
+		l.topics.Topics = []inventory.Topic{l.topic.Topic}
+		l.topic.Stale = c.stale
+		l.topics.Stale = c.stale
+
+		for _, query := range []string{"view=topics", "topic=t"} {
+			if strings.Contains(renderedView(t, pageOfLists(l), query), "disks full") != c.marked {
+				t.Errorf("?%s does not agree with %+v", query, c)
+			}
+		}
+	}
+}
+
 func TestPageListsKeepNamesAsText(t *testing.T) {
 	const name = "\"><img src=x>\u202e\xff"
 	l := new(fixedLists)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
 
 	"lockstep/internal/ops/inventory"
 	"lockstep/internal/sys/progress"
@@ -72,6 +73,7 @@ func (p *page) topicsView() g.Node {
 
 	return g.Group{
 		subject("Topic", name),
+		g.If(t.DisksFull && !t.Stale, h.P(h.ID("disks-full"), bad("disks full: producers are refused").html())),
 		tiles(
 			tile{"Partitions", g.Text(count(t.PartitionCount)), "", ""},
 			tile{"Size", known(t.SizeBytes, progress.Bytes), "", ""},
@@ -86,7 +88,12 @@ func leadersCell(t inventory.Topic) g.Node {
 	if len(t.Leaders) == 0 {
 		return bad("none").html()
 	}
-	return g.Group{g.Text(idList(t.Leaders) + " "), g.If(t.Leaderless > 0, bad("none for "+count(t.Leaderless)).html())}
+
+	return g.Group{
+		g.Text(idList(t.Leaders) + " "),
+		g.If(t.Leaderless > 0, bad("none for "+count(t.Leaderless)).html()),
+		g.If(t.DisksFull, bad("disks full").html()),
+	}
 }
 
 func leaderCell(p inventory.Partition) g.Node {
