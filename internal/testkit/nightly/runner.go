@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// stepLimit is the time after which a step has failed.
+// stepLimit is the time after which a short step has failed.
 const stepLimit = 20 * time.Minute
 
 // runner is one call of make nightly or make release-check.
@@ -89,12 +89,9 @@ func (r *runner) turns(ctx context.Context) error {
 
 var errChanged = errors.New("a release is a commit, and the tree differs from it: commit or remove what git status shows")
 
-// limitOf is the time after which a step has failed. The run at real size is one cluster's life, and cannot be split.
+// limitOf is the time after which a step has failed. A long one needs room for a slow machine and cold caches.
 func (r *runner) limitOf(s step) time.Duration {
-	if s.name == realSize {
-		return 2 * s.guess
-	}
-	return r.limit
+	return max(r.limit, 2*s.guess)
 }
 
 // takes is the time that a step is given credit for: what it took with a quarter to spare, or

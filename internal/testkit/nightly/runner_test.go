@@ -178,6 +178,15 @@ func TestBudgetStopsAStepAndLimitFailsIt(t *testing.T) {
 	g.shows("slow +never .*did not end in 50ms")
 }
 
+func TestALongStepMayTakeTwiceItsUsualTime(t *testing.T) {
+	r := &runner{limit: stepLimit}
+	for guess, want := range map[time.Duration]time.Duration{minute: stepLimit, 18 * minute: 36 * minute} {
+		if got := r.limitOf(step{guess: guess}); got != want {
+			t.Errorf("a step of %s fails after %s, want %s", guess, got, want)
+		}
+	}
+}
+
 func TestAllThatAStepStartedIsEnded(t *testing.T) {
 	g := newRig(t)
 	// As a broker of the tests, it has a process group of its own. And it ignores SIGTERM.

@@ -31,7 +31,7 @@ const (
 	clients = kafka + " kcat python3 node npm"
 )
 
-// realSize names the one step that may take longer than stepLimit.
+// realSize names the one step that usually takes longer than stepLimit. It is one cluster's life, and cannot be split.
 const realSize = "real-size"
 
 // table returns all steps. Those that never ran run in this order, so what is shipped comes first.
