@@ -60,7 +60,7 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	case !ok:
 		return fmt.Errorf("node %d is %w", id, errNotRegistered)
 	}
-	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want)
+	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if its former data_dir is lost, not just unmounted, and no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want)
 }
 
 // inConfiguration reports whether an incarnation is in the newest configuration of the catalog's Raft group. This node may not
