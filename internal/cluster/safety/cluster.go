@@ -26,6 +26,8 @@ type Node struct {
 	Witness     bool // it votes, and has no broker
 	Excused     bool // the Raft logs do not wait for its broker
 	KeptOut     bool // a peer rejects it, for example because it has lost its disk
+
+	Unheard []int32 // the running nodes from which it gets nothing
 }
 
 // Group is a Raft group.
@@ -57,6 +59,9 @@ func Observe(n *raftnode.Node, announced map[int32]*monitor.Announcement, curren
 		}
 		for _, a := range announced {
 			node.KeptOut = node.KeptOut || a.RejectedPeers[id] != ""
+			if own := announced[id]; own != nil && own.FailsToHear(a) {
+				node.Unheard = append(node.Unheard, a.Node)
+			}
 		}
 		c.Nodes = append(c.Nodes, node)
 	}

@@ -57,8 +57,10 @@ func (g *countedGroup) count(is func(*replica) bool) (n int) {
 
 // spareVotes returns how many more voters are up than a majority needs.
 func (g *countedGroup) spareVotes() int {
-	return g.count((*replica).votes) - (len(g.voters)/2 + 1)
+	return g.count((*replica).votes) - g.majority()
 }
+
+func (g *countedGroup) majority() int { return len(g.voters)/2 + 1 }
 
 // tolerates counts the brokers that have the whole group, because one leader serves all of its partitions. Two brokers that
 // each lack another partition cannot stand in for the third.
@@ -66,7 +68,7 @@ func (g *countedGroup) tolerates() int {
 	if mutant.On(mutant.CountNoReplicas) {
 		return g.spareVotes()
 	}
-	return min(g.spareVotes(), max(g.count((*replica).canLead)-1, 0))
+	return min(g.spareVotes(), g.spareLinks(), max(g.count((*replica).canLead)-1, 0))
 }
 
 // needs says what the group would lose if a voter stopped, "" if nothing. A group of two never has a vote to spare, so there only
@@ -78,6 +80,8 @@ func (g *countedGroup) needs(v *replica) string {
 		return fmt.Sprintf("no other node has complete replicas of all partitions of Raft group %d, and can serve them", g.id)
 	case g.spareVotes() == 0 && v.votes() && len(g.voters) > 2:
 		return fmt.Sprintf("Raft group %d has no majority without it", g.id)
+	case g.spareVotes() > 0 && !g.connectedWithout(v):
+		return fmt.Sprintf("the other voters of Raft group %d do not reach each other", g.id)
 	}
 	return ""
 }

@@ -64,6 +64,8 @@ func placed(ids ...int32) fault { return func(c *Cluster) { c.Groups[1].Placed =
 
 func state(id int32, s fsm.NodeState) fault { return func(c *Cluster) { c.Nodes[id-1].State = s } }
 
+func deaf(id int32, to ...int32) fault { return func(c *Cluster) { c.Nodes[id-1].Unheard = to } }
+
 func witness(id int32) fault {
 	return func(c *Cluster) {
 		c.Nodes[id-1].Witness = true
@@ -95,6 +97,10 @@ func TestCount(t *testing.T) {
 		"another data_dir":     {3, []fault{func(c *Cluster) { c.Announced[3].Incarnation = "new" }}, 0, partitions, []int32{1, 2}},
 		"one is stopping":      {3, []fault{func(c *Cluster) { c.Announced[3].Stopping = true }}, 0, partitions, []int32{1, 2}},
 		"a learner copies":     {4, []fault{state(4, fsm.NodeJoining), copies(4, 0, 9)}, 1, 0, nil},
+		"a cut link":           {3, []fault{deaf(2, 3), deaf(3, 2)}, 0, 0, []int32{1}},
+		"cut one way":          {3, []fault{deaf(2, 3)}, 0, 0, []int32{1}},
+		"a cut among five":     {5, []fault{deaf(4, 5)}, 1, 0, nil},
+		"one connects four":    {5, []fault{deaf(2, 3, 4, 5), deaf(3, 4, 5), deaf(4, 5)}, 0, 0, []int32{1}},
 		"a witness":            {3, []fault{witness(3)}, 1, 0, nil},
 		"it is behind":         {3, []fault{witness(3), behind(3)}, 0, 0, []int32{1, 2}},
 		"a witness, one copy":  {3, []fault{witness(3), copies(2, 0, 1)}, 0, 1, []int32{1}},

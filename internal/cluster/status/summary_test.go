@@ -86,6 +86,12 @@ func TestSummaryOfACutLink(t *testing.T) {
 
 		summarizes(t, r.Members[1].Cluster.Status(), "node 2 is cut off .*node 3 hears it", "!lost-machine.md")
 		summarizes(t, r.Members[3].Cluster.Status(), "node 1 does not hear node 2.* => .*firewalls of both machines")
+
+		for id, m := range r.Members {
+			if counted := m.Cluster.Status().Safety; counted.Tolerates != 0 || counted.Needed[3] == "" {
+				t.Errorf("only node 3 connects the others, but node %d tolerates %d failures and needs %v", id, counted.Tolerates, counted.Needed)
+			}
+		}
 	})
 }
 
