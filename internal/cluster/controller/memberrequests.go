@@ -160,6 +160,11 @@ func (c *Controller) checkLeave(id int32) error {
 	if bad := unfit(brokers); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
 		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; %s", id, len(brokers), errors.Join(bad...), lossHint)
 	}
+
+	if c.countReplicas(announced).Connects(id) {
+		return fmt.Errorf("without node %d the others would have no majority, because they do not reach each other: "+
+			"repair the link that lockstep status names, and repeat", id)
+	}
 	return nil
 }
 

@@ -14,17 +14,11 @@ func (l *links) countReplicas(announced map[int32]*monitor.Announcement) *safety
 }
 
 // unfit returns an error for each node of ids that cannot stand in for a node that stops or is removed: it is unhealthy,
-// excused, cut off from another of them, or its replicas are not complete. A witness only has to be able to vote.
+// excused, or its replicas are not complete. A witness only has to be able to vote.
 func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	counted := c.countReplicas(announced)
 	for _, id := range ids {
-		unheard := slices.IndexFunc(ids, func(other int32) bool {
-			return announced[id] != nil && announced[other] != nil && announced[id].FailsToHear(announced[other])
-		})
-
 		switch why, lacks := monitor.UnhealthyReason(announced[id]), counted.LacksRecoverable(id); {
-		case unheard >= 0:
-			bad = append(bad, fmt.Errorf("node %d does not hear node %d: check the network between them", id, ids[unheard]))
 		case c.node.IsWitness(id) && monitor.CanVote(announced[id]):
 		case why != "":
 			bad = append(bad, fmt.Errorf("node %d %s", id, why))

@@ -19,7 +19,7 @@ func TestNodeThatConnectsTheOthersIsNotRemoved(t *testing.T) {
 		asked := r.Members[3].Cluster
 
 		_, err := asked.RemoveNode(r.Ctx(), 3, false)
-		if err == nil || !strings.Contains(err.Error(), "node 1 does not hear node 2") {
+		if err == nil || !strings.Contains(err.Error(), "do not reach each other") {
 			t.Fatalf("removing node 3: %v", err)
 		}
 

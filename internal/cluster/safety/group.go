@@ -80,7 +80,7 @@ func (g *countedGroup) needs(v *replica) string {
 		return fmt.Sprintf("no other node has complete replicas of all partitions of Raft group %d, and can serve them", g.id)
 	case g.spareVotes() == 0 && v.votes() && len(g.voters) > 2:
 		return fmt.Sprintf("Raft group %d has no majority without it", g.id)
-	case g.spareVotes() > 0 && !g.connectedWithout(v):
+	case g.splitWithout(v, g.majority()):
 		return fmt.Sprintf("the other voters of Raft group %d do not reach each other", g.id)
 	}
 	return ""

@@ -19,10 +19,23 @@ func (g *countedGroup) spareLinks() int {
 	return max(fewest-g.majority(), 0)
 }
 
-// connectedWithout reports whether another voter would reach a majority if one stopped.
-func (g *countedGroup) connectedWithout(stopped *replica) bool {
-	return slices.ContainsFunc(g.voters, func(v *replica) bool {
-		reached := g.count(func(o *replica) bool { return o != stopped && v.reaches(o) })
-		return v != stopped && reached >= g.majority()
+// splitWithout reports whether enough voters would be up without one, but cuts keep every node with a broker from reaching that many.
+func (g *countedGroup) splitWithout(gone *replica, enough int) bool {
+	stays := func(v *replica) bool { return v != gone && v.votes() }
+	mayLead := func(v *replica) bool { return stays(v) && v.hasBroker() }
+	if !gone.votes() || g.count(stays) < enough || g.count(mayLead) == 0 {
+		return false
+	}
+
+	return !slices.ContainsFunc(g.voters, func(v *replica) bool {
+		return mayLead(v) && g.count(func(o *replica) bool { return stays(o) && v.reaches(o) }) >= enough
+	})
+}
+
+// Connects reports whether a cut link would cost a Raft group its majority if a node were removed.
+func (r *Report) Connects(id int32) bool {
+	return slices.ContainsFunc(r.groups, func(g countedGroup) bool {
+		remaining := len(g.voters) - 1
+		return slices.Contains(g.voters, g.replicas[id]) && g.splitWithout(g.replicas[id], remaining/2+1)
 	})
 }

@@ -101,6 +101,7 @@ func TestCount(t *testing.T) {
 		"cut one way":          {3, []fault{deaf(2, 3)}, 0, 0, []int32{1}},
 		"a cut among five":     {5, []fault{deaf(4, 5)}, 1, 0, nil},
 		"one connects four":    {5, []fault{deaf(2, 3, 4, 5), deaf(3, 4, 5), deaf(4, 5)}, 0, 0, []int32{1}},
+		"a witness in between": {4, []fault{witness(4), deaf(1, 2)}, 0, 0, []int32{3}},
 		"a witness":            {3, []fault{witness(3)}, 1, 0, nil},
 		"it is behind":         {3, []fault{witness(3), behind(3)}, 0, 0, []int32{1, 2}},
 		"a witness, one copy":  {3, []fault{witness(3), copies(2, 0, 1)}, 0, 1, []int32{1}},
@@ -111,6 +112,28 @@ func TestCount(t *testing.T) {
 		r := Count(with(tt.nodes, tt.faults))
 		if r.Tolerates != tt.tolerates || r.UnderReplicated != tt.under || !slices.Equal(slices.Sorted(maps.Keys(r.Needed)), tt.needed) {
 			t.Errorf("%s: tolerates %d, %d under-replicated, needed %v", name, r.Tolerates, r.UnderReplicated, r.Needed)
+		}
+	}
+}
+
+func TestCutBlocksOnlyTheRemovalThatCostsTheMajority(t *testing.T) {
+	for name, tt := range map[string]struct {
+		nodes   int32
+		faults  []fault
+		blocked int32
+	}{
+		"no cut":          {3, []fault{down(3)}, 0},
+		"three":           {3, []fault{deaf(1, 2)}, 3},
+		"four, one dead":  {4, []fault{deaf(1, 2), down(4)}, 3},
+		"four, a witness": {4, []fault{deaf(1, 2), witness(4)}, 0},
+		"five, one dead":  {5, []fault{deaf(1, 2), down(5)}, 0},
+		"placed":          {5, []fault{deaf(1, 2), placed(1, 2, 4)}, 4},
+	} {
+		r := Count(with(tt.nodes, tt.faults))
+		for id := int32(1); id <= tt.nodes; id++ {
+			if r.Connects(id) != (id == tt.blocked) {
+				t.Errorf("%s: node %d connects the others: %t", name, id, r.Connects(id))
+			}
 		}
 	}
 }
