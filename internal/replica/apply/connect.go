@@ -36,10 +36,10 @@ type connection struct {
 	endCheckAt     time.Time // when to read the log end offset, as a marker's response has none; zero: never
 }
 
-// connect connects to the broker, which has the topic, and reads the end of its log. A lane connects when the node
+// connect reads the end of the log from the broker, which has the topic. A lane connects when the node
 // starts, and after every lost connection: the broker may have restarted and lost batches. compareStart then decides
 // where the lane resumes.
-func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection, error) {
+func connect(ctx context.Context, p *pipe, sess Session, revoked <-chan struct{}) (*connection, error) {
 	l := p.l
 	if l.copying.load != nil { // only this goroutine changes it
 		p.startOver()
@@ -50,21 +50,24 @@ func connect(ctx context.Context, p *pipe, revoked <-chan struct{}) (*connection
 	if l.shown.state == StateOpening { // only this goroutine changes it
 		l.setState(StateConnecting, "")
 	}
-	sess, err := l.a.cfg.Broker.Session(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("connect to the broker: %w", err)
-	}
 	if (!sess.Fences() || p.sentOld) && !p.noLateAppends {
 		if !watch.Pause(ctx, lateAppends) {
 			return nil, context.Cause(ctx)
 		}
 	}
-	p.noLateAppends, p.markers.inFlight = true, false
+	p.markers.inFlight = false
 	failpoint.Hit(failpoint.ConnectBefore)
 	conn := &connection{p: p, sess: sess, revoked: revoked}
-	if err := conn.readBroker(ctx); err != nil {
+
+	err := conn.readBroker(ctx)
+	if watch.Closed(sess.Done()) {
+		return nil, errConnectionLost // what was read may be from other files than the bound topic's
+	}
+	p.noLateAppends = true
+	if err != nil {
 		return nil, err
 	}
+
 	if err := conn.checkReturn(); err != nil {
 		return nil, err
 	}
@@ -82,6 +85,9 @@ func (conn *connection) readBroker(ctx context.Context) error {
 	start, end, err := b.LogEnd(ctx, l.name, l.tp.Partition)
 	if err != nil {
 		return fmt.Errorf("read the log end offset: %w", err)
+	}
+	if watch.Closed(conn.sess.Done()) {
+		return errConnectionLost // restoreLogStart must not delete from a topic whose id was not checked
 	}
 	if err := l.checkAdoptedCopy(ctx, start, end); err != nil {
 		return err

@@ -56,12 +56,20 @@ func (p *pipe) serve(ctx context.Context) error {
 	if err := p.l.a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
+
+	// The session comes first, so that its loss shows any restart of the broker after Ensure has checked the topic's id.
+	sess, err := p.l.a.cfg.Broker.Session(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to the broker: %w", err)
+	}
+
 	permit, err := p.l.a.topics.Ensure(ctx, p.l.tp)
 	if err != nil {
 		return err
 	}
 	defer permit.Release()
-	conn, err := connect(ctx, p, permit.Revoked)
+
+	conn, err := connect(ctx, p, sess, permit.Revoked)
 	if err != nil {
 		return err
 	}

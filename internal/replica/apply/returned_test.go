@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -270,6 +271,46 @@ func TestReturnedReplicaKeepsItsQuarantine(t *testing.T) {
 		r.wantQuarantine(tpA, "outdated: missed a tombstone")
 		r.staysQuarantined()
 	}
+}
+
+// slowDial holds back the first connection for appends.
+type slowDial struct {
+	Broker
+	first func()
+}
+
+func (s slowDial) Session(ctx context.Context) (Session, error) {
+	s.first()
+	return s.Broker.Session(ctx)
+}
+
+func TestReplicaThatReturnsWhileTheLaneConnects(t *testing.T) {
+	r := newReturnWorld(t)
+	volume := r.written(map[string]string{"cleanup.policy": "compact"})
+	r.applier.lane(tpA).startQuarantine(repair.CauseOutdated.Reasonf("missed a tombstone"))
+	r.quarantined(tpA)
+	r.unmount()
+
+	dialing, mounted := make(chan struct{}), make(chan struct{})
+	edit := r.edit
+	r.edit = func(a *Applier) {
+		edit(a)
+		a.cfg.Broker = slowDial{a.cfg.Broker, sync.OnceFunc(func() {
+			close(dialing)
+			<-mounted
+		})}
+	}
+	r.restart()
+
+	<-dialing
+	r.mount(volume)
+	r.await("the broker", func() bool {
+		_, _, err := r.local.LogEnd(t.Context(), "a", 0)
+		return err == nil
+	})
+	close(mounted)
+
+	r.wantQuarantine(tpA, "outdated: missed a tombstone")
 }
 
 func TestReturnedReplicaWithoutAnIDIsFoundWrongAgain(t *testing.T) {
