@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -181,7 +182,7 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}
-	ctx, cancel := withGrace(ctx)
+	ctx, cancel := watch.WithGrace(ctx, checkGrace)
 	defer cancel()
 	info, err := a.awaitWritable(ctx, name, first)
 	if err == nil && first < partitions {

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -52,16 +51,8 @@ func (k *keptOffsets) add(name string) {
 	k.until[name] = time.Now().Add(keptOffsetsPause)
 }
 
-// withGrace returns a context that ends a second after ctx. A cancelled creation must still be checked: a leftover topic with
-// kept offsets would block its name.
-func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() {
-		watch.Pause(longer, time.Second)
-		cancel(context.Cause(ctx))
-	})
-	return longer, func() { stop(); cancel(nil) }
-}
+// checkGrace is how long a cancelled creation is still checked: a leftover topic with kept offsets would block its name.
+const checkGrace = time.Second
 
 // checkBeginsAtZero deletes a topic that was just created, and fails, if it has kept offsets.
 func (a *Admin) checkBeginsAtZero(ctx context.Context, info TopicInfo) error {

@@ -75,7 +75,10 @@ func TestTopicDeletedAndCreatedAgain(t *testing.T) {
 			_, err := w.local.Topic(t.Context(), "a")
 			return errors.Is(err, broker.ErrNoTopic)
 		}
-		w.await("the topic is gone", gone)
+		w.await("the deletion is stored", func() bool { // until then a replay may create the topic, and delete it again
+			b, _ := w.applier.topics.Binding(1)
+			return b.Gone
+		})
 		w.restart() // reads its opening and close again
 		w.open(1, 2, "b", 0)
 		w.send(newA, 1)

@@ -218,6 +218,10 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 
 // createAgain creates a topic that the broker lacks.
 func (k *Keeper) createAgain(ctx context.Context, id uint64, bound bool, want *fsm.Open) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
 	if bound {
 		k.log.Warn("the broker lost a topic: creating it again", "topic", want.Name)
 	}
@@ -237,6 +241,10 @@ func (k *Keeper) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Op
 	return nil
 }
 
+// createGrace is how long a creation continues after its caller has given up. Deleting a topic cancels the lane that creates it,
+// and the broker creates it all the same. Without its id in a binding, nothing would delete it.
+const createGrace = 10 * time.Second
+
 // create creates the topic on the broker, then binds it. A crash in between leaves an empty
 // topic, which takeOver replaces.
 func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
@@ -247,7 +255,13 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 			return err
 		}
 	}
-	info, err := k.createOnBroker(ctx, want, config)
+
+	creating, stop := watch.WithGrace(ctx, createGrace)
+	defer stop()
+	unregister := context.AfterFunc(k.ctx, stop) // a node that stops does not wait
+	defer unregister()
+
+	info, err := k.createOnBroker(creating, want, config)
 	if err != nil {
 		return fmt.Errorf("create the topic: %w", err)
 	}

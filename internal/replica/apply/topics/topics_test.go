@@ -40,7 +40,7 @@ func (b *memoryBroker) Topic(_ context.Context, name string) (broker.TopicInfo, 
 	return info, nil
 }
 
-func (b *memoryBroker) CreateTopic(_ context.Context, name string, partitions int32, _ map[string]string) (broker.TopicInfo, error) {
+func (b *memoryBroker) CreateTopic(ctx context.Context, name string, partitions int32, _ map[string]string) (broker.TopicInfo, error) {
 	if b.create != nil {
 		close(b.creating)
 		<-b.create
@@ -49,7 +49,7 @@ func (b *memoryBroker) CreateTopic(_ context.Context, name string, partitions in
 	defer b.mu.Unlock()
 	b.made++
 	b.topics[name] = broker.TopicInfo{Name: name, UUID: [16]byte{b.made}, Partitions: partitions}
-	return b.topics[name], nil
+	return b.topics[name], ctx.Err() // a broker does not notice that its client has given up
 }
 
 func (b *memoryBroker) DeleteTopic(_ context.Context, name string) error {
@@ -137,6 +137,33 @@ func TestSettingsThatChangeWhileTheTopicIsCreated(t *testing.T) {
 		synctest.Wait()
 		if len(b.configured) != 1 || (<-b.configured)["segment.ms"] != "1000" {
 			t.Error("the broker did not get the newer settings")
+		}
+	})
+}
+
+func TestTopicThatIsDeletedWhileItIsCreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, b, _ := newKeeper(t)
+		b.creating, b.create = make(chan struct{}), make(chan struct{})
+		k.NoteOpened(&fsm.Open{Topic: 1, Name: "a", Total: 1})
+
+		lane, closeLane := context.WithCancel(t.Context())
+		go func() {
+			if permit, err := k.Ensure(lane, fsm.TP{Topic: 1}); err == nil {
+				permit.Release()
+			}
+		}()
+		<-b.creating
+
+		removed := make(chan struct{})
+		closeLane()
+		k.Remove(&fsm.Close{Topic: 1, Name: "a"}, func() { close(removed) })
+		synctest.Wait()
+		close(b.create)
+		<-removed
+
+		if info, err := b.Topic(t.Context(), "a"); err == nil {
+			t.Errorf("the broker keeps %+v", info)
 		}
 	})
 }

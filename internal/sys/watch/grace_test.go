@@ -1,4 +1,4 @@
-package broker
+package watch
 
 import (
 	"context"
@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// A creation that its caller gives up has one more second for its check, and no more.
-func TestGraceOfACreation(t *testing.T) {
+func TestGraceEndsWithTheCallersCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gaveUp := errors.New("the caller gave up")
 		caller, giveUp := context.WithCancelCause(t.Context())
-		ctx, cancel := withGrace(caller)
+		ctx, cancel := WithGrace(caller, time.Second)
 		defer cancel()
 		giveUp(gaveUp)
 		begin := time.Now()
