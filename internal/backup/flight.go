@@ -29,6 +29,12 @@ func (f *flight) send(ctx context.Context, name format.Name, object []byte) erro
 	if err := f.await(beside); err != nil {
 		return err
 	}
+	if name.Number == 1 {
+		if err := f.u.checkMounted(ctx, f.u.session); err != nil {
+			return err
+		}
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	up := &upload{object: object, done: make(chan struct{}), cancel: cancel}
 	go func() {

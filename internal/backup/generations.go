@@ -89,8 +89,14 @@ func (u *Uploader) has(ctx context.Context, names ...string) error {
 }
 
 // lacks reports whether an undamaged generation has lost its first object, which a lifecycle rule would delete first. With last
-// it checks the last object too.
+// it checks the last object too. It also reports a directory that may have been unmounted.
 func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, error) {
+	if err := u.checkMounted(ctx, s); isEmptied(err) {
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
+
 	notes, _ := u.book.read()
 	for _, g := range s.writing {
 		if g.last.Number == 0 || notes.damaged(g.last.Generation.ID) {

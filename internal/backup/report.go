@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -38,7 +37,7 @@ func (u *Uploader) announce(o *outcome) {
 	if u.session != nil {
 		others = u.session.others
 	}
-	_, emptied := errors.AsType[*emptiedError](o.failed)
+	emptied := isEmptied(o.failed)
 	u.update(func(r *Report) {
 		if problem != "" && r.Problem == "" {
 			u.log.Warn("the backup has no new complete point", "error", problem)

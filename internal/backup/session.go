@@ -3,8 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -24,14 +22,8 @@ type session struct {
 	// writing are the generations that get new points, newest last. The previous one stays until the newest has a complete point.
 	writing []*generation
 	others  []string // generations from across a lockstep recover, which older builds wrote to the same folder
-}
-
-// emptiedError is returned for a directory that has lost the whole backup. That is how a network share looks when it is
-// not mounted, so a new copy would fill the machine's own disk, and be lost with it.
-type emptiedError struct{ folder string }
-
-func (e *emptiedError) Error() string {
-	return fmt.Sprintf("the directory backup.to no longer has the points of %s: mount it again, or run lockstep backup now --full if it was emptied", e.folder)
+	// lastListed is the newest object in the listing of a directory. It is empty for a bucket, and if there was none.
+	lastListed string
 }
 
 // storeScan builds a session from one listing of the folder.
@@ -62,8 +54,8 @@ func (s *storeScan) resume(ctx context.Context, full bool) error {
 	if s.c.Notes.Number == 0 && s.c.State.Cluster.Recovery > 0 && s.noted.Fork.Suffix == "" && len(s.own) == len(s.unreadable) {
 		return &forkError{"recovered", "the cluster was recovered"}
 	}
-	if s.u.cfg.Directory && !full && (s.emptied() || s.goneSinceListed(ctx)) {
-		return &emptiedError{s.folder}
+	if err := s.checkDirectory(ctx, full); err != nil {
+		return err
 	}
 	s.findGaps()
 	if err := s.continueNewest(ctx); err != nil {
@@ -106,26 +98,6 @@ func (s *storeScan) ends() (names []format.Name) {
 		}
 	}
 	return names
-}
-
-// emptied reports whether the backup has vanished, except for what one round wrote before it noticed.
-func (s *storeScan) emptied() bool {
-	for _, g := range s.own {
-		last := g.Points[len(g.Points)-1]
-		if slices.ContainsFunc(g.Points, func(p archive.Point) bool { return !p.Missing && (p.Number == 1 || p.TimeMs != last.TimeMs) }) {
-			return false
-		}
-	}
-	return len(s.ends()) > 0
-}
-
-// goneSinceListed reports whether a network share was unmounted while its objects were opened.
-func (s *storeScan) goneSinceListed(ctx context.Context) bool {
-	if len(s.unreadable) == 0 {
-		return false
-	}
-	points := s.own[len(s.own)-1].Points
-	return errors.Is(s.u.has(ctx, points[len(points)-1].String()), store.ErrNotFound)
 }
 
 // findGaps records missing and unreadable objects as damage, unless they have expired.

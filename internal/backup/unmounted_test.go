@@ -1,0 +1,115 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+// share is a directory that is unmounted just before one of its reads. Later writes go to the empty mount point.
+type share struct {
+	*memory
+	readsLeft atomic.Int64
+	remote    map[string][]byte // what it had then; nil while it is mounted
+}
+
+func (s *share) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if s.readsLeft.Add(-1) == 0 {
+		s.unmount()
+	}
+	return s.memory.Get(ctx, name, offset, length)
+}
+
+func (s *share) unmount() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.remote = maps.Clone(s.objects)
+	clear(s.objects)
+}
+
+// onShare returns an uploader with a complete generation that has not been read back yet.
+func onShare(w *world) (*share, *Uploader) {
+	m, _ := newMemory()
+	s := &share{memory: m}
+	u := newUploader(&archive.Archive{Store: s, Keys: testKeys}, w)
+	u.cfg.Directory = true
+	for range 3 {
+		w.write(plain, nil)
+		w.catchUp(u)
+	}
+	return s, u
+}
+
+// waitsForShare checks that the backup stops until the share is mounted again, and then goes on.
+func (w *world) waitsForShare(s *share, u *Uploader) {
+	w.t.Helper()
+	for range 3 {
+		w.write(plain, nil)
+		if o := u.round(w.t.Context()); o.complete {
+			w.t.Fatalf("%s is complete without the share", o.point)
+		}
+	}
+	if r := u.Report(); !strings.Contains(r.Problem, "mount it again") || !r.Incomplete {
+		w.t.Fatalf("without the share: %+v", r)
+	}
+	for object := range s.objects {
+		if name, _ := format.ParseName(object); name.Number == 1 {
+			w.t.Fatalf("a full copy began on the machine's own disk: %s", object)
+		}
+	}
+
+	s.objects = s.remote
+	w.catchUp(u)
+	if err := w.check(u.archive, w.lastPoint(u.archive)); err != nil {
+		w.t.Fatalf("with the share again: %v", err)
+	}
+}
+
+// The reads are those of a listing, a point and a verification. Each would take a missing object for damage.
+func TestShareThatGoesAtAnyRead(t *testing.T) {
+	for read := int64(1); ; read++ {
+		w := newWorld(t, 1)
+		s, u := onShare(w)
+		s.readsLeft.Store(read)
+		w.write(plain, nil)
+		w.tend(u)
+		if s.remote == nil {
+			if read == 1 {
+				t.Fatal("nothing was read")
+			}
+			return
+		}
+
+		t.Logf("unmounted before read %d", read)
+		w.waitsForShare(s, u)
+	}
+}
+
+func TestShareThatGoesWhileAFullCopyBegins(t *testing.T) {
+	w := newWorld(t, 1)
+	s, u := onShare(w)
+	w.nowMs += 2 * testKeep.Milliseconds()
+	w.meanwhile = func() {
+		w.meanwhile = nil
+		s.unmount()
+	}
+	w.waitsForShare(s, u)
+}
+
+func TestDirectoryThatLosesOneObjectGetsAFullCopy(t *testing.T) {
+	w := newWorld(t, 1)
+	s, u := onShare(w)
+	last := w.tend(u).point
+	w.tend(u)
+	delete(s.objects, last.String())
+
+	w.write(plain, nil)
+	if p := w.catchUp(u).point; p.Generation.Number != 2 {
+		t.Errorf("the backup goes on with %s", p)
+	}
+}
