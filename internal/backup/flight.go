@@ -29,17 +29,17 @@ func (f *flight) send(ctx context.Context, name format.Name, object []byte) erro
 	if err := f.await(beside); err != nil {
 		return err
 	}
+
+	put := f.u.archive.Store.Put
 	if name.Number == 1 {
-		if err := f.u.checkMounted(ctx, f.u.session); err != nil {
-			return err
-		}
+		put = f.u.putFirst
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	up := &upload{object: object, done: make(chan struct{}), cancel: cancel}
 	go func() {
 		defer close(up.done)
-		up.err = f.u.archive.Store.Put(ctx, name.String(), object)
+		up.err = put(ctx, name.String(), object)
 	}()
 	f.pending = append(f.pending, up)
 	return nil

@@ -23,7 +23,8 @@ func isEmptied(err error) bool {
 	return is
 }
 
-// checkDirectory returns an emptiedError if the backup vanished before or during the scan. With full, the operator accepts that.
+// checkDirectory returns an emptiedError if the backup vanished before or during the scan. With full, the operator accepts a
+// directory that was empty before.
 func (s *storeScan) checkDirectory(ctx context.Context, full bool) error {
 	if !s.u.cfg.Directory {
 		return nil
@@ -37,12 +38,7 @@ func (s *storeScan) checkDirectory(ctx context.Context, full bool) error {
 
 	points := s.own[len(s.own)-1].Points
 	s.lastListed = points[len(points)-1].String()
-	err := s.u.checkMounted(ctx, &s.session)
-	if full && isEmptied(err) {
-		s.lastListed = ""
-		return nil
-	}
-	return err
+	return s.u.checkMounted(ctx, &s.session)
 }
 
 // emptied reports whether the backup has vanished, except for what one round wrote before it noticed.
@@ -59,8 +55,7 @@ func (s *storeScan) emptied() bool {
 // checkMounted returns an emptiedError if a directory has lost the newest object of its listing. The next listing tells whether
 // all the others are gone too.
 //
-// A share can go at any moment, and whoever reads it then reports damage. So this check also holds for damaged generations, and
-// comes right before the first object of a full copy: with that object, the mount point would pass for the store.
+// A share can go at any moment, and whoever reads it then reports damage. So this check also holds for damaged generations.
 func (u *Uploader) checkMounted(ctx context.Context, s *session) error {
 	if s.lastListed == "" {
 		return nil
@@ -72,6 +67,22 @@ func (u *Uploader) checkMounted(ctx context.Context, s *session) error {
 		return &emptiedError{s.folder}
 	case errors.Is(err, store.ErrUnreadable): // damaged, but there
 		return nil
+	}
+	return err
+}
+
+// putFirst stores the first object of a full copy. It leaves none on an empty mount point, which would then pass for the store.
+func (u *Uploader) putFirst(ctx context.Context, name string, object []byte) error {
+	if err := u.checkMounted(ctx, u.session); err != nil {
+		return err
+	}
+	if err := u.archive.Store.Put(ctx, name, object); err != nil {
+		return err
+	}
+
+	err := u.checkMounted(ctx, u.session)
+	if isEmptied(err) {
+		return errors.Join(err, u.archive.Store.Delete(ctx, name))
 	}
 	return err
 }

@@ -14,8 +14,9 @@ import (
 // share is a directory that is unmounted just before one of its reads. Later writes go to the empty mount point.
 type share struct {
 	*memory
-	readsLeft atomic.Int64
-	remote    map[string][]byte // what it had then; nil while it is mounted
+	readsLeft  atomic.Int64
+	goesAtCopy bool              // it goes just before the first object of a full copy instead
+	remote     map[string][]byte // what it had then; nil while it is mounted
 }
 
 func (s *share) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
@@ -23,6 +24,14 @@ func (s *share) Get(ctx context.Context, name string, offset, length int64) ([]b
 		s.unmount()
 	}
 	return s.memory.Get(ctx, name, offset, length)
+}
+
+func (s *share) Put(ctx context.Context, object string, data []byte) error {
+	if name, _ := format.ParseName(object); name.Number == 1 && s.goesAtCopy {
+		s.goesAtCopy = false
+		s.unmount()
+	}
+	return s.memory.Put(ctx, object, data)
 }
 
 func (s *share) unmount() {
@@ -98,6 +107,24 @@ func TestShareThatGoesWhileAFullCopyBegins(t *testing.T) {
 		w.meanwhile = nil
 		s.unmount()
 	}
+	w.waitsForShare(s, u)
+}
+
+func TestShareThatGoesAsTheFirstObjectIsWritten(t *testing.T) {
+	w := newWorld(t, 1)
+	s, u := onShare(w)
+	w.nowMs += 2 * testKeep.Milliseconds()
+	s.goesAtCopy = true
+	w.waitsForShare(s, u)
+}
+
+// The operator asked while the share was there, and so has not accepted an empty directory.
+func TestShareThatGoesAfterAFullCopyWasRequested(t *testing.T) {
+	w := newWorld(t, 1)
+	s, u := onShare(w)
+	u.fullDue.Store(true)
+	u.listingDue.Store(true)
+	s.readsLeft.Store(1)
 	w.waitsForShare(s, u)
 }
 

@@ -53,7 +53,7 @@ type Uploader struct {
 	book    notebook
 	keeper  keeper
 
-	// These belong to the goroutine of run.
+	// These belong to the goroutine of run. The uploads that it waits for may read session.
 	session          *session
 	writer           *format.Writer
 	starts           map[fsm.TP]int64 // the log starts that were last read; without zeros
