@@ -75,21 +75,6 @@ func TestOneBadPartitionOnTheLastBroker(t *testing.T) {
 	t.Run("the logs have dropped it", func(t *testing.T) { oneBadPartition(t, true, "3 retried") })
 }
 
-// fillUntilTrimmed writes to a topic until the witness has dropped at least the first half, and returns
-// how many records that took.
-func (c *inCluster) fillUntilTrimmed(id int32, topic string) (written int64) {
-	c.t.Helper()
-	cl := c.client(c.kafka(id), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for ; ; written++ {
-		if witness := c.nodes[3].app.Status().Nodes[2].Recovery; written > 100 && witness != nil && witness.Log.Bytes < written*50<<10 {
-			return written
-		}
-		if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: topic, Value: make([]byte, 100<<10)}).FirstErr(); err != nil {
-			c.t.Fatal(err)
-		}
-	}
-}
-
 func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	c := startConfigured(t, 3, smallLogs)
 	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
@@ -107,7 +92,7 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	c.awaitOutput(1, membersCommand, []string{"replace", "2"}, 0)
 	c.produce(c.client(c.kafka(1)), "orders", "sound", 1, 1)
 	if trim {
-		c.fillUntilTrimmed(1, "orders")
+		c.fillUntilTrimmed("orders", 1, 3)
 	}
 	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `other offsets`)
 	c.awaitOutput(1, acceptLossCommand, []string{"orders/0:0-0"}, 1, `or it is complete`)
@@ -132,6 +117,8 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	}
 }
 
+// transact commits one record to the topic "ledger", and waits for its marker, which follows the response to EndTxn. value has at
+// most 8 characters, because offsetsOf shortens the records.
 func (c *inCluster) transact(id int32, value string) {
 	c.t.Helper()
 	cl := c.client(c.kafka(id), kgo.TransactionalID("ledger"))
@@ -142,6 +129,7 @@ func (c *inCluster) transact(id int32, value string) {
 	if err := cl.EndTransaction(c.ctx, kgo.TryCommit); err != nil {
 		c.t.Fatal(err)
 	}
+	c.offsetsOf(id, "ledger", value+"-0-0")
 }
 
 // excuseAndTrim leaves node 2 stopped, and what its broker lacks of two topics on broker 1 alone. It returns
@@ -158,7 +146,7 @@ func excuseAndTrim(t *testing.T) (c *inCluster, written int64) {
 	c.led(1, "plain", 2, 3)
 	c.awaitOutput(1, membersCommand, []string{"excuse", "2"}, 0)
 	c.transact(1, "lost")
-	return c, 2 + c.fillUntilTrimmed(1, "plain")
+	return c, 2 + c.fillUntilTrimmed("plain", 3)
 }
 
 // acceptLosses gives up what node 2 lists, and returns that.

@@ -5,40 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/sys/watch"
 )
-
-// replicaOf returns a node's own report on the last Raft group.
-func (c *inCluster) replicaOf(id int32) status.Replica {
-	groups := c.nodes[id].app.Status().Groups
-	for _, r := range groups[len(groups)-1].Members {
-		if r.Node == id {
-			return r
-		}
-	}
-	return status.Replica{}
-}
-
-func (c *inCluster) awaitReplica(id int32, what string, ok func(status.Replica) bool) {
-	c.t.Helper()
-	for !ok(c.replicaOf(id)) {
-		if !watch.Pause(c.ctx, 50*time.Millisecond) {
-			c.t.Fatalf("node %d never got %s: %+v", id, what, c.replicaOf(id))
-		}
-	}
-}
-
-// awaitCheckpoint waits until a node would no longer read from its Raft log what node 1 has applied so far.
-func (c *inCluster) awaitCheckpoint(id int32) {
-	c.t.Helper()
-	applied := c.replicaOf(1).Applied
-	c.awaitReplica(id, "a checkpoint", func(r status.Replica) bool { return r.Trusted >= applied })
-}
 
 // Both brokers start without their volumes, and then with them. A transaction is open all the while.
 func TestVolumesAreMountedAgain(t *testing.T) {
@@ -110,16 +81,12 @@ func TestLossSparesWhatAnotherNodeHas(t *testing.T) {
 	c.led(1, "plain", 2, 3)
 	write("logged")
 	c.produce(cl, "whole", "logged", 1, 1)
-	for n := int64(0); n < 100 || c.nodes[1].app.Status().Nodes[0].Recovery.Log.Bytes > n*50<<10; n++ {
-		if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: "ballast", Value: make([]byte, 100<<10)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.fillUntilTrimmed("ballast", 1)
 
 	// Node 3 gets the snapshot of node 1, but none of its broker's records.
 	c.nodes[3].stopBroker()
 	c.start(3)
-	applied := c.replicaOf(1).Applied
+	applied := c.applied()
 	c.awaitReplica(3, "the snapshot", func(r status.Replica) bool { return r.Applied >= applied })
 	c.lose(1)
 	c.startBroker(3, c.brokerDir(3))

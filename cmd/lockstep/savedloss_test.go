@@ -31,23 +31,19 @@ func lossWithLongLog(t *testing.T, keeper int32) {
 	}
 
 	cl := c.client(c.kafka(1), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	// The second round brings a snapshot behind the checkpoints, which trims the logs.
-	fill := func(bytes int) {
-		for _, round := range []int{bytes, 1200 << 10} {
-			for range round / (100 << 10) {
-				if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: "ballast", Value: make([]byte, 100<<10)}).FirstErr(); err != nil {
-					t.Fatal(err)
-				}
-			}
-			c.awaitCheckpoint(1)
-			c.awaitCheckpoint(2)
-		}
-	}
 	c.produce(cl, "plain", "lost", 1, 2)
-	fill(longLog)
+	c.fillUntilTrimmed("ballast", 1, 3)
 	c.produce(cl, "plain", "logged", 1, 2)
 	c.transact(1, "logged")
-	fill(longLog / 2)
+
+	// The second round brings a snapshot behind the checkpoints, which trims the short logs.
+	for _, bytes := range []int{longLog / 2, 1200 << 10} {
+		for range bytes / ballastBytes {
+			c.produceBallast(cl, "ballast")
+		}
+		c.awaitCheckpoint(1)
+		c.awaitCheckpoint(2)
+	}
 
 	c.lose(2)
 	c.swapBroker(1, t.TempDir())
