@@ -6,9 +6,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/backup/store"
 )
 
 // share is a directory that is unmounted just before one of its reads. Later writes go to the empty mount point.
@@ -97,6 +99,19 @@ func TestShareThatGoesAtAnyRead(t *testing.T) {
 		t.Logf("unmounted before read %d", read)
 		w.waitsForShare(s, u)
 	}
+}
+
+// The verification has reported damage, but has not asked for a listing yet. Points of two rounds would make
+// the mount point pass for the store.
+func TestShareThatGoesDuringAPointAndAVerification(t *testing.T) {
+	w := newWorld(t, 1)
+	s, u := onShare(w)
+	w.meanwhile = func() {
+		w.meanwhile = nil
+		s.unmount()
+		u.noteDamage(u.outcome.Get().point.Generation, time.UnixMilli(w.nowMs), store.ErrNotFound)
+	}
+	w.waitsForShare(s, u)
 }
 
 func TestShareThatGoesWhileAFullCopyBegins(t *testing.T) {
