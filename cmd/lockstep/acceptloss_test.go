@@ -152,6 +152,9 @@ func excuseAndTrim(t *testing.T) (c *inCluster, written int64) {
 // acceptLosses gives up what node 2 lists, and returns that.
 func (c *inCluster) acceptLosses() []string {
 	c.t.Helper()
+	// No command is offered while the last announcement of node 1 is still valid.
+	c.awaitOutput(2, acceptLossCommand, nil, 0, ` -- ledger/0:\S+ plain/0:`)
+
 	out, _, _ := runCommand(acceptLossCommand(), "--admin", c.nodes[2].cfg.Admin.Listen)
 	_, named, _ := strings.Cut(out, " -- ")
 	c.awaitOutput(2, acceptLossCommand, strings.Fields(named), 0, `accepted: ledger/0`, `accepted: plain/0`)
