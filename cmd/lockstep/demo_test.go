@@ -324,7 +324,13 @@ func (d *runningDemo) statusSays(healthy bool) {
 	args := []string{"status"}
 	if healthy { // a broker may still lag behind the last write
 		args = append(args, "--wait", "1m")
+	} else { // clients fail over sooner than a silent node counts as down
+		d.eventually("status reports a node as unreachable", func() bool {
+			out, _ := d.run(args...)
+			return strings.Contains(out, " is unreachable")
+		})
 	}
+
 	out, code := d.run(append(args, "-o", "json")...)
 	var st status.Cluster
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demo.Nodes {

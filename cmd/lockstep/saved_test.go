@@ -100,7 +100,7 @@ func TestManyWritesPastANodeWaitForTheOperator(t *testing.T) {
 			c, written := writePastNode(t, 0)
 			c.start(1)
 			c.awaitOutput(2, statusCommand, nil, 1, `node 1: its broker has 6 records that no other broker has \(orders\)`)
-			c.prints(1, statusCommand, nil, 1, `waiting for lockstep rebuild.*recovery.save_bytes`)
+			c.awaitOutput(1, statusCommand, nil, 1, `waiting for lockstep rebuild.*recovery.save_bytes`)
 
 			c.prints(1, rebuildCommand, []string{"orders", fmt.Sprint("--discard=", discard)}, 0)
 			if !discard {
