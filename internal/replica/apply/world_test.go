@@ -184,6 +184,9 @@ func (w *world) closeTopic(group uint32, topic uint64) {
 	w.t.Helper()
 	w.level++
 	w.commit(group, fsm.Control(fsm.KindClose, fsm.Close{CatalogIndex: w.level, Topic: topic, Name: w.names[topic]}))
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for tp, g := range w.groups {
 		if tp.Topic == topic && g == group {
 			delete(w.groups, tp)
