@@ -24,9 +24,9 @@ func savedCommand() *cobra.Command {
 		Long: `List the records that the node at --admin has saved.
 
 Before a node rebuilds a topic, it saves the records that no other broker has in its
-data_dir. Mostly applications wrote them directly to the broker. lockstep accept-loss saves
-what the Raft logs have of a loss. The records stay there, and lockstep status counts them,
-until you produce or discard them.`,
+data_dir, such as those that applications wrote directly to the broker. lockstep accept-loss
+saves what the Raft logs have of a loss. The records stay there, and lockstep status counts
+them, until you produce or discard them.`,
 		Example: `  lockstep saved --admin kafka-1.example:7501`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,14 +64,19 @@ func printSaved(w io.Writer, entries []saved.Entry) error {
 
 func savedProduceCommand() *cobra.Command {
 	var addr, to string
+	var overwrite bool
 	cmd := &cobra.Command{
 		Use:   "produce TOPIC",
 		Short: "Append a topic's saved records to the cluster",
 		Long: `Append a topic's saved records to their partitions, and then delete their files.
 
 They keep their order, keys, values, headers and timestamps, and get new offsets behind all
-other records. So in a compacted topic they replace newer values of their keys. Records of
-transactions are produced only if those were committed.
+other records. Records of transactions are produced only if those were committed.
+
+In a compacted topic they would replace newer values of their keys, and bring deleted keys
+back. So the command refuses a topic that is or was compacted. Produce them to a topic without
+compaction with --to, and copy what you want from there. If the saved values are the right
+ones, use --overwrite.
 
 If the command is interrupted, run it again: within a day it repeats no record.`,
 		Example: `  lockstep saved produce orders
@@ -79,7 +84,7 @@ If the command is interrupted, run it again: within a day it repeats no record.`
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return askOne(cmd, addr, func(ctx context.Context, client *admin.Client) error {
-				r, err := client.ProduceSaved(ctx, addr, args[0], to)
+				r, err := client.ProduceSaved(ctx, addr, args[0], to, overwrite)
 				if err != nil {
 					return err
 				}
@@ -95,6 +100,7 @@ If the command is interrupted, run it again: within a day it repeats no record.`
 	}
 	connectToOne(cmd, &addr, nodeWithSaved)
 	cmd.Flags().StringVar(&to, "to", "", "an existing topic that gets the records instead")
+	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "produce to a compacted topic too, where the records replace newer values and deletions of their keys")
 	needsToken(cmd)
 	return cmd
 }

@@ -8,9 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/watch"
@@ -75,7 +78,13 @@ func (s savedRecords) announce(a *monitor.Announcement) {
 func (n *Node) savedFindings() (problems, warnings []string) { return n.safe.saved.Findings() }
 
 // Produce implements admin.Saved.
-func (s savedRecords) Produce(ctx context.Context, topic, to string) (saved.Result, error) {
+func (s savedRecords) Produce(ctx context.Context, topic, to string, overwrite bool) (saved.Result, error) {
+	if !overwrite {
+		if err := s.refuseCompacted(ctx, to); err != nil {
+			return saved.Result{}, err
+		}
+	}
+
 	// The next attempt of the rebuild could save the same records again.
 	if slices.ContainsFunc(s.n.applier.Damaged(), func(d apply.Damage) bool { return d.Name == topic }) {
 		return saved.Result{}, fmt.Errorf("topic %s is still quarantined on this node: let its rebuild end first, which lockstep status shows", topic)
@@ -86,6 +95,23 @@ func (s savedRecords) Produce(ctx context.Context, topic, to string) (saved.Resu
 			"wait for that, or name another topic with --to", topic, err)
 	}
 	return s.Store.Produce(ctx, savedProducer{s.n}, topic, to)
+}
+
+// refuseCompacted returns nil only for a topic that is known to keep all records of a key.
+func (s savedRecords) refuseCompacted(ctx context.Context, name string) error {
+	t, err := savedProducer{s.n}.topic(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	settings := topicsettings.Effective{Brokers: brokerSettings{defaults: s.n.topics}}
+	switch {
+	case settings.Compacts(t), s.n.applier.Gaps(fsm.TP{Topic: t.ID}).Anywhere:
+		return saved.RefuseCompacted(name)
+	case !settings.DefaultsKnown() && t.Config[kafkaconfig.CleanupPolicy] == "":
+		return fmt.Errorf("it is not known whether topic %s is compacted: start this node's broker, or set the topic's cleanup.policy", name)
+	}
+	return nil
 }
 
 // savedProducer implements saved.Cluster.
@@ -110,18 +136,27 @@ func (p savedProducer) ProducerID(ctx context.Context) (int64, error) {
 	return p.n.parts.Requests.ProducerID(ctx)
 }
 
-func (p savedProducer) Partitions(ctx context.Context, topic string) (int32, error) {
+func (p savedProducer) Partitions(ctx context.Context, name string) (int32, error) {
+	t, err := p.topic(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	return int32(len(t.Partitions)), nil
+}
+
+// topic returns a topic that takes records, with all changes that were acknowledged before the call.
+func (p savedProducer) topic(ctx context.Context, name string) (*proxy.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, savedAttempt)
 	defer cancel()
 	if err := p.n.parts.Requests.UpToDate(ctx); err != nil {
-		return 0, err
+		return nil, err
 	}
 
-	t := p.n.parts.Monitor.View().Topics[topic]
-	if t == nil || len(t.Partitions) == 0 || topic == proxy.OffsetsTopic {
-		return 0, fmt.Errorf("the cluster has no topic %q: create it first", topic)
+	t := p.n.parts.Monitor.View().Topics[name]
+	if t == nil || len(t.Partitions) == 0 || name == proxy.OffsetsTopic {
+		return nil, fmt.Errorf("the cluster has no topic %q: create it first", name)
 	}
-	return int32(len(t.Partitions)), nil
+	return t, nil
 }
 
 // Produce retries as a Kafka client does.

@@ -177,8 +177,8 @@ func (s *Cluster) chores() (all []Cause) {
 		n := &s.Nodes[i]
 		if n.Recovery != nil && n.Recovery.Saved > 0 {
 			all = append(all, Cause{LevelWarn,
-				fmt.Sprintf("node %d has saved %d records that the cluster lacks; mostly an application wrote them directly to its broker", n.ID, n.Recovery.Saved),
-				"point every application at the nodes, then run lockstep saved on that machine: docs/operating/saved-records.md"})
+				fmt.Sprintf("node %d has saved %d records that the cluster lacks", n.ID, n.Recovery.Saved),
+				"run lockstep saved on that machine; where they come from, and how to bring them back: docs/operating/saved-records.md"})
 		}
 		if n.Drained && n.Alive {
 			all = append(all, Cause{LevelWarn,

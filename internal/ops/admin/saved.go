@@ -5,6 +5,8 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
 
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
@@ -14,7 +16,7 @@ import (
 // Saved are the records that this node has saved. The port never returns their content.
 type Saved interface {
 	List() []saved.Entry
-	Produce(ctx context.Context, topic, to string) (saved.Result, error)
+	Produce(ctx context.Context, topic, to string, overwrite bool) (saved.Result, error)
 	Discard(topic string) (int64, error)
 	SaveLosses(ctx context.Context, losses []monitor.LastReplica) (logrescue.Report, error)
 }
@@ -27,7 +29,7 @@ func (s *Server) handleSaved(mux *http.ServeMux) {
 }
 
 func (s *Server) produceSaved(ctx context.Context, q url.Values) (saved.Result, error) {
-	return s.cfg.Saved.Produce(ctx, q.Get("topic"), cmp.Or(q.Get("to"), q.Get("topic")))
+	return s.cfg.Saved.Produce(ctx, q.Get("topic"), cmp.Or(q.Get("to"), q.Get("topic")), q.Get("overwrite") == "true")
 }
 
 func (s *Server) discardSaved(_ context.Context, q url.Values) (saved.Result, error) {
@@ -41,9 +43,25 @@ func (c *Client) Saved(ctx context.Context, addr string) (all []saved.Entry, err
 	return all, err
 }
 
-// ProduceSaved has a node append its saved records of a topic to the topic named to.
-func (c *Client) ProduceSaved(ctx context.Context, addr, topic, to string) (*saved.Result, error) {
-	return askLong[saved.Result](ctx, c, addr, "/saved/produce", url.Values{"topic": {topic}, "to": {to}})
+// ProduceSaved has a node append its saved records of a topic to the topic named to. A compacted one needs overwrite.
+func (c *Client) ProduceSaved(ctx context.Context, addr, topic, to string, overwrite bool) (*saved.Result, error) {
+	if !overwrite {
+		if err := c.refuseCompacted(ctx, addr, cmp.Or(to, topic)); err != nil {
+			return nil, err
+		}
+	}
+
+	q := url.Values{"topic": {topic}, "to": {to}, "overwrite": {strconv.FormatBool(overwrite)}}
+	return askLong[saved.Result](ctx, c, addr, "/saved/produce", q)
+}
+
+// refuseCompacted is for nodes up to 1.1.0, which do not check that themselves.
+func (c *Client) refuseCompacted(ctx context.Context, addr, topic string) error {
+	all, err := c.Partitions(ctx, addr)
+	if slices.ContainsFunc(all, func(p PartitionInfo) bool { return p.Topic == topic && p.Compacted && !p.OnlyLost }) {
+		return saved.RefuseCompacted(topic)
+	}
+	return err
 }
 
 // DiscardSaved has a node delete its saved records of a topic.

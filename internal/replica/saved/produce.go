@@ -45,6 +45,14 @@ type Result struct {
 	Uncommitted int64 `json:"uncommitted,omitempty"`
 }
 
+// RefuseCompacted is the error for a topic in which a key's last record counts. Consumers that build a table from it still
+// do so when its compaction is turned off.
+func RefuseCompacted(topic string) error {
+	return fmt.Errorf("nothing is produced: topic %s is or was compacted, so the saved records would replace newer values of their keys, "+
+		"and bring deleted keys back; name a topic without compaction with --to, and copy what you want from there; "+
+		"if the saved values are the right ones, add --overwrite", topic)
+}
+
 // Produce appends the saved records of a topic to the topic named to, and deletes the files that are done.
 func (s *Store) Produce(ctx context.Context, c Cluster, topic, to string) (r Result, err error) {
 	r.Records, err = s.decide(topic, func(e Entry) (int64, error) {

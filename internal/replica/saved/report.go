@@ -95,7 +95,8 @@ func (s *Store) Findings() (problems, warnings []string) {
 	inFiles, onBroker := s.counts()
 	if len(inFiles) > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d records that no broker has are saved in its data_dir (%s): "+
-			"lockstep saved produce TOPIC at that node writes them to the cluster", sum(inFiles), names(inFiles)))
+			"lockstep saved produce TOPIC at that node appends them; for a compacted topic add --to OTHER, since they may be older than its values",
+			sum(inFiles), names(inFiles)))
 	}
 	if len(onBroker) > 0 {
 		warnings = append(warnings, fmt.Sprintf("its broker has %d records that no other broker has (%s): keep its data; "+
