@@ -26,6 +26,7 @@ services:
     pull_policy: never # node-1 builds it
     restart: unless-stopped
     stop_grace_period: 45s
+    environment: {LOCKSTEP_RAFT_BOOTSTRAP_QUORUM: all}
     # Whether it votes in every Raft group.
     healthcheck:
       test: [CMD, lockstep, status, --ready, --config, /etc/lockstep/lockstep.yaml]

@@ -18,6 +18,9 @@ func (c Config) FoundsAlone() bool {
 	return !c.Raft.Join && (len(founders) == 0 || len(founders) == 1 && founders[0] == c.Node.ID)
 }
 
+// TakesOver reports whether this node, at its first start, begins a cluster alone with its broker's topics.
+func (c Config) TakesOver() bool { return c.Topics.Adopt == AdoptAll && c.FoundsAlone() }
+
 func (c Config) validateAdopt(p *problems) {
 	p.oneOf("topics.adopt", c.Topics.Adopt)
 	if c.Topics.Adopt == AdoptAll && !c.Raft.Join && len(c.founders()) > 1 {

@@ -84,6 +84,7 @@ type Raft struct {
 	Peers                []Peer        `yaml:"peers"`
 	Founders             []int32       `yaml:"founders"`
 	Join                 bool          `yaml:"join"`
+	BootstrapQuorum      string        `yaml:"bootstrap_quorum"`
 	Groups               int           `yaml:"groups"`
 	LogStore             string        `yaml:"log_store"`
 	HeartbeatTimeout     time.Duration `yaml:"heartbeat_timeout"`
@@ -236,6 +237,7 @@ func Default() Config {
 			RequestTimeout: 30 * time.Second, UnreachableAfter: time.Second, ForwardClients: ForwardNone},
 		Raft: Raft{
 			Groups:             3,
+			BootstrapQuorum:    QuorumMajority,
 			LogStore:           LogStoreWAL,
 			HeartbeatTimeout:   500 * time.Millisecond,
 			ElectionTimeout:    500 * time.Millisecond,

@@ -15,7 +15,7 @@ const (
 	FromFile        Source = "file"
 	FromEnvironment Source = "environment"
 	FromFlag        Source = "flag"
-	// Derived is a value that Resolve computed from other settings.
+	// Derived is a value that follows from other settings, or from who wrote the file.
 	Derived Source = "derived"
 )
 

@@ -3,8 +3,28 @@ package configs
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 )
+
+// The values of raft.bootstrap_quorum.
+const (
+	QuorumMajority = "majority"
+	QuorumAll      = "all"
+)
+
+const quorumKey = "raft.bootstrap_quorum"
+
+// initHeader is the first line of a file that lockstep init wrote.
+var initHeader = regexp.MustCompile(`(?m)^# Node \d+ on \S+, written by lockstep init\.`)
+
+// defaultQuorum gives the files of lockstep init the quorum that it writes today. Those of 1.1.0 and earlier lack the key, and
+// only their header tells them from hand-written ones, which may rely on a majority.
+func (c *Config) defaultQuorum(text []byte, from origins) {
+	if _, set := from[quorumKey]; !set && initHeader.MatchString(decodeText(text)) {
+		c.Raft.BootstrapQuorum, from[quorumKey] = QuorumAll, Origin{Source: Derived}
+	}
+}
 
 // NewClusterFile returns the file by which an operator confirms that no older cluster is left, and whether it
 // exists. It is not a setting, because it must disappear with data_dir.
@@ -17,6 +37,8 @@ func (c Config) NewClusterFile() (path string, exists bool) {
 // validateFounders checks raft.founders, the nodes that bootstrap the cluster. A joining node need not have them in raft.peers:
 // they may have left long ago.
 func (c Config) validateFounders(p *problems) {
+	p.oneOf(quorumKey, c.Raft.BootstrapQuorum)
+
 	founders := c.Raft.Founders
 	for i, id := range founders {
 		switch listed := slices.ContainsFunc(c.Raft.Peers, func(peer Peer) bool { return peer.ID == id }); {

@@ -214,6 +214,12 @@ raft:
   # nodes that are added or replaced.
   join: false
 
+  # Who must respond without state before empty nodes start a cluster. majority: most of
+  # the founders, so two empty nodes of three start a second cluster while the third is
+  # away. all: every node of raft.peers. lockstep init, the Helm chart and
+  # docker-compose.yml use all, and it is the default in a file with the header of init.
+  bootstrap_quorum: majority
+
   # How many Raft groups share the partitions, 1 to 64. It cannot change after the
   # first start of the cluster. Each Raft group has its own fsync and heartbeats,
   # so more of them help only with large batches.

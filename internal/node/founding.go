@@ -11,6 +11,13 @@ import (
 
 var errAwaitingBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")
 
+// mayStartEarly reports whether a new cluster need not wait for every peer. A takeover cannot, because clients wait for it; it
+// has the check of Objection instead.
+func mayStartEarly(cfg configs.Config) bool {
+	_, allowed := cfg.NewClusterFile()
+	return allowed || cfg.TakesOver()
+}
+
 // Objection implements raftnode.LocalBroker. It returns why this node must not bootstrap a new cluster, or "". Only the broker's
 // topics distinguish a first start from a lost data_dir, after which a new cluster would lack the old offsets and ACLs.
 func (c brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, error) {
@@ -28,7 +35,7 @@ func (c brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, e
 		return "", fmt.Errorf("%w: %w", errAwaitingBroker, err)
 	case topic != "":
 		sign = fmt.Sprintf("topic %q on its broker belongs to a Lockstep cluster", topic)
-	case empty && silentPeers && c.cfg.FoundsAlone() && c.cfg.Topics.Adopt == configs.AdoptAll:
+	case empty && silentPeers && c.cfg.TakesOver():
 		// A node that bootstraps alone is its own majority, so it would start a second cluster after losing its whole machine.
 		sign = "its broker has no topic to take over"
 	default:

@@ -57,7 +57,7 @@ func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Co
 
 // movePending reports whether the node's first start will adopt the broker's existing topics and clients.
 func movePending(cfg configs.Config) bool {
-	return cfg.Topics.Adopt == configs.AdoptAll && cfg.FoundsAlone() && neverStarted(cfg.DataDir)
+	return cfg.TakesOver() && neverStarted(cfg.DataDir)
 }
 
 func refuses(ctx context.Context, addr string) bool {
@@ -110,7 +110,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 	}
 	first := Finding{Check: "broker", Severity: OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
 	var file *prescanfile.File
-	if cfg.Topics.Adopt == configs.AdoptAll && cfg.FoundsAlone() {
+	if cfg.TakesOver() {
 		file = new(prescanfile.Of(cfg))
 	}
 	var moved []Check

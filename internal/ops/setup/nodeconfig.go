@@ -189,6 +189,7 @@ func (p *Plan) setRaft(d *document, n Node) {
 	founders := list(p.Founders...)
 	founders.Style = yaml.FlowStyle
 	d.set("raft.founders", founders).HeadComment = "Every other node only joins."
+	d.set("raft.bootstrap_quorum", configs.QuorumAll).HeadComment = "Empty nodes start no second cluster while a peer is away."
 	d.set("raft.tls.cert_file", p.installed(n, nodeCert))
 	d.set("raft.tls.key_file", p.installed(n, nodeKey))
 	d.set("raft.tls.ca_file", p.installed(n, caFile))

@@ -29,6 +29,10 @@ type Config struct {
 
 	// Founders are the peers that bootstrap the cluster; empty means all. The others only join.
 	Founders []int32
+	// AllPeers makes a bootstrap wait for every peer, and not only for a majority of the founders. MayStartEarly, which may
+	// be nil, lifts that while it returns true.
+	AllPeers      bool
+	MayStartEarly func() bool
 
 	Groups   uint32
 	LogStore string // StoreWAL or StoreBoltDB

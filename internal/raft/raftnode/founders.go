@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 
+	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
 
@@ -31,16 +32,45 @@ func (n *Node) onlyJoins() string {
 	return ""
 }
 
-// brokerObjection asks the broker whether bootstrapping is safe, and caches the result for the peers. If all nodes have lost
-// their data_dir, only the brokers know that there was a cluster.
-func (n *Node) brokerObjection(ctx context.Context, silent int) (why string, err error) {
-	if n.cfg.Broker == nil {
-		return "", nil
+// objection is why this node forbids a new cluster. Its peers obey it, whatever their settings and their build.
+type objection struct {
+	broker  string // its broker shows that there was a cluster
+	silence string // a peer that may have state does not respond
+}
+
+// ownObjection checks the broker and the peers' responses, and keeps the result for the peers. If all nodes have lost their
+// data_dir, only the brokers know that there was a cluster. An error means that the broker cannot tell yet.
+func (n *Node) ownObjection(ctx context.Context, responses map[int32]joinResponse) (own objection, err error) {
+	silent := n.silentPeers(responses)
+	if n.cfg.Broker != nil {
+		if own.broker, err = n.cfg.Broker.Objection(ctx, len(silent) > 0); err != nil {
+			return objection{}, err
+		}
 	}
-	if why, err = n.cfg.Broker.Objection(ctx, silent > 0); err == nil {
-		n.founding.objection.Store(&why)
+
+	if len(silent) > 0 && n.needsAllPeers() {
+		own.silence = fmt.Sprintf("waiting for node %d, which may have the state of a cluster: a new cluster needs a response from "+
+			"every node of raft.peers and its broker (raft.bootstrap_quorum); start them. If one is lost for good, see %s", silent[0], whoMayStart)
 	}
-	return why, err
+	n.founding.objection.Store(&own)
+	return own, nil
+}
+
+const whoMayStart = "docs/operating/members.md#who-may-start-a-cluster"
+
+// silentPeers returns the peers that have not said that they have no state, by ascending id.
+func (n *Node) silentPeers(responses map[int32]joinResponse) []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.cfg.Peers)), func(id int32) bool {
+		a, responded := responses[id]
+		return id == n.cfg.NodeID || responded && (!a.Unsure || !n.cfg.AllPeers)
+	})
+}
+
+// needsAllPeers reports whether a silent peer keeps this node from founding a cluster. A node that only joins holds nobody
+// up: a takeover begins before all machines run.
+func (n *Node) needsAllPeers() bool {
+	early := n.cfg.MayStartEarly != nil && n.cfg.MayStartEarly()
+	return n.cfg.AllPeers && !early && n.onlyJoins() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
 }
 
 // outsider reports whether a node is in raft.peers, but is neither a founder nor added yet. The cluster ignores it.
@@ -65,6 +95,7 @@ func isRefusal(err error) bool {
 type obstacle struct {
 	why     string
 	passing bool // cleared when the peer stops responding
+	waits   bool // the peer only waits for another one
 }
 
 // noteOutcome records the outcome of a join request. A peer that rejected the handshake, objected or was a member blocks
@@ -81,7 +112,7 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	case err == nil && a.Member:
 		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d is a member of a cluster, and no longer responds: start it again; this node does not found another cluster", id)}
 	case err == nil && a.Objection != "":
-		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d says: %s", id, a.Objection)}
+		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d says: %s", id, a.Objection), waits: a.Waits}
 	case isRefusal(err):
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused
@@ -95,12 +126,15 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	}
 }
 
-// firstObstacle returns why a peer keeps this node from founding a cluster, empty if none does.
-func (f *founding) firstObstacle() string {
+// firstObstacle returns why a peer keeps this node from founding a cluster, empty if none does. waits selects the peers that only
+// wait themselves, which say the least about the cause.
+func (f *founding) firstObstacle(waits bool) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.obstacles) == 0 {
-		return ""
+	for _, id := range slices.Sorted(maps.Keys(f.obstacles)) {
+		if o := f.obstacles[id]; o.waits == waits {
+			return o.why
+		}
 	}
-	return f.obstacles[slices.Min(slices.Collect(maps.Keys(f.obstacles)))].why
+	return ""
 }

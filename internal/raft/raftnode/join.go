@@ -20,9 +20,9 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A node without state asks every peer. The founders bootstrap a cluster if a majority of them responds, no peer has state,
-// none rejects the handshake and no broker objects. If a peer is already a member, this node waits until the cluster knows its
-// incarnation: from the bootstrap, or from a committed registration.
+// A node without state asks every peer. The founders bootstrap a cluster if all peers respond (or, without Config.AllPeers, a
+// majority of the founders), no peer has state, none rejects the handshake and no broker objects. If a peer is already a
+// member, this node waits until the cluster knows its incarnation: from the bootstrap, or from a committed registration.
 //
 // A node that returns with a new incarnation has lost its disk. hashicorp/raft would let it vote with an empty log, which
 // could lose records that it acknowledged. So it gets no Raft stream and starts no group.
@@ -66,9 +66,10 @@ type joinResponse struct {
 	Server string `json:"server,omitempty"`
 	// HasMajority: the member has been in contact with a majority lately.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// Objection is why the broker of a node without state forbids a new cluster. Unsure: the broker has not
-	// been checked yet.
+	// Objection is why a node without state forbids a new cluster. Waits: only because a peer is silent. Unsure: the
+	// node has not checked its broker and its peers yet.
 	Objection string `json:"objection,omitempty"`
+	Waits     bool   `json:"waits,omitempty"`
 	Unsure    bool   `json:"unsure,omitempty"`
 }
 
@@ -81,7 +82,7 @@ type founding struct {
 
 	introduced map[int32]string // incarnations; see introduced.go
 
-	objection atomic.Pointer[string] // of this node's broker, nil until it has responded
+	objection atomic.Pointer[objection] // this node's own, nil until its broker has responded
 }
 
 // sighting is what was seen of a node before the cluster was founded.
@@ -129,9 +130,8 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 			return n.enterExisting(ctx, responses)
 		}
 	}
-	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(responses)
-	objection, unsure := n.brokerObjection(ctx, silent)
-	if why := cmp.Or(objection, n.founding.firstObstacle()); why != "" {
+	own, unsure := n.ownObjection(ctx, responses)
+	if why := cmp.Or(own.broker, n.founding.firstObstacle(false), own.silence, n.founding.firstObstacle(true)); why != "" {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(why)
 		return false, nil
@@ -145,7 +145,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		return false, nil
 	}
 	maps.DeleteFunc(responses, func(_ int32, a joinResponse) bool { return a.Unsure })
-	silent = len(n.cfg.Peers) - 1 - len(responses)
+	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(responses)
 	maps.DeleteFunc(responses, func(id int32, _ joinResponse) bool { return !slices.Contains(founders, id) })
 	reached := len(responses) + 1
 	if 2*reached <= len(founders) {

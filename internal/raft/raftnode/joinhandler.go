@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,9 +32,9 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		if err != nil {
 			return nil, err
 		}
-		objection := n.founding.objection.Load()
-		if response.Changed, response.Unsure = s.changed, objection == nil && n.cfg.Broker != nil; objection != nil {
-			response.Objection = *objection
+		own := n.founding.objection.Load()
+		if response.Changed, response.Unsure = s.changed, own == nil && (n.cfg.Broker != nil || n.cfg.AllPeers); own != nil {
+			response.Objection, response.Waits = cmp.Or(own.broker, own.silence), own.broker == "" && own.silence != ""
 		}
 		return json.Marshal(response)
 	}

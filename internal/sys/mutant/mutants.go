@@ -78,6 +78,8 @@ const (
 	CountNoReplicas Mutant = "count-no-replicas"
 	// RebuildWithoutSaving deletes a quarantined replica with the records that no other broker has.
 	RebuildWithoutSaving Mutant = "rebuild-without-saving"
+	// SilentPeerIsEmpty lets a majority of empty nodes start a cluster, whatever raft.bootstrap_quorum says.
+	SilentPeerIsEmpty Mutant = "silent-peer-is-empty"
 )
 
 // Bugs that restoring a backup must reveal (internal/backup, and the bank workload of e2e/backup).
@@ -105,7 +107,7 @@ func Simulated() []Mutant {
 }
 
 // OfSlips returns the mutants that the simulator of slips must find.
-func OfSlips() []Mutant { return []Mutant{CountNoReplicas, RebuildWithoutSaving} }
+func OfSlips() []Mutant { return []Mutant{CountNoReplicas, RebuildWithoutSaving, SilentPeerIsEmpty} }
 
 // List returns every other mutant.
 func List() []Mutant {
