@@ -107,6 +107,7 @@ func (r *round) play() {
 	for _, e := range r.plan.episodes {
 		r.playEpisode(e)
 	}
+	r.startEmptyMachines()
 	r.tryEveryFailure()
 	r.produceSaved()
 
