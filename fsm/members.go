@@ -270,6 +270,8 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 // incarnation may join.
 func (n *CatalogNode) Refusal(incarnation string) string {
 	switch {
+	case n.State == NodeGone && n.PreviousIncarnation != "" && n.PreviousIncarnation != incarnation:
+		return fmt.Sprintf("node %d was removed from the cluster, and has another data_dir now: stop it, or let it in with lockstep members add %[1]d --address HOST:PORT", n.ID)
 	case n.State == NodeGone:
 		return fmt.Sprintf("node %d was removed from the cluster; stop it, or let it in again: move its data_dir and its broker's data aside, then lockstep members add %d --address HOST:PORT", n.ID, n.ID)
 	case n.PreviousIncarnation != "" && n.PreviousIncarnation == incarnation:

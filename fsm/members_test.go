@@ -165,3 +165,15 @@ func TestRecoveryRemovesTheOtherNodes(t *testing.T) {
 		t.Error("nobody is told of the change")
 	}
 }
+
+// After a recovery the new machines run before they are added.
+func TestEmptySuccessorIsNotToldToMoveItsFiles(t *testing.T) {
+	gone := CatalogNode{ID: 3, State: NodeGone, PreviousIncarnation: incA}
+
+	for incarnation, moves := range map[string]bool{incA: true, incB: false} {
+		why := gone.Refusal(incarnation)
+		if strings.Contains(why, "aside") != moves || !strings.Contains(why, "members add 3") {
+			t.Errorf("%.1s: %s", incarnation, why)
+		}
+	}
+}
