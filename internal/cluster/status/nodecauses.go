@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/transport"
 )
@@ -123,8 +124,12 @@ func (s *Cluster) quarantineCauses(n *Node) []Cause {
 		}
 
 		partition, reason, _ := strings.Cut(m.Quarantined[0], ": ")
-		switch cause := repair.CauseOf(reason); cause {
-		case repair.CauseForeign, repair.CauseBaseOffset, repair.CauseTooLong:
+		switch cause := repair.CauseOf(reason); {
+		case cause == repair.CauseForeign && topics.IsAboutUnboundTopic(reason):
+			return []Cause{{LevelBad,
+				fmt.Sprintf("the broker of node %d has records in %s that its node did not write: they are from before this data_dir, or from another program", n.ID, partition),
+				"if a program wrote them, point it at the nodes; " + next}}
+		case cause == repair.CauseForeign, cause == repair.CauseBaseOffset, cause == repair.CauseTooLong:
 			return []Cause{{LevelBad,
 				fmt.Sprintf("the broker of node %d has records in %s that were written directly to it, past the cluster", n.ID, partition),
 				"point every application at the nodes; " + next}}

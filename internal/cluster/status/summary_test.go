@@ -119,13 +119,20 @@ func TestSummaryOfAWritePastTheCluster(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		topic := r.Create(r.Members[1], "t", 1)
 		applier := r.Members[2].Applier
-		applier.Edit(func() {
-			applier.Trouble[clustertest.TopicGroup(topic, 0)] = []apply.PartitionStatus{
-				{Topic: "t", TopicID: topic.ID, State: string(apply.StateQuarantined), Reason: "too-long: by 6 records", Since: time.Now()}}
-		})
-		r.Settle()
 
-		summarizes(t, r.Members[1].Cluster.Status(), "1 causes", "node 2 has records in t/0 that were written directly")
+		for _, c := range []struct{ reason, want string }{
+			{"too-long: by 6 records", "node 2 has records in t/0 that were written directly"},
+			// An old broker behind a new data_dir looks the same.
+			{`foreign-write: the broker already has a topic "t"`, "node 2 has records in t/0 that its node did not write: they are from before"},
+		} {
+			applier.Edit(func() {
+				applier.Trouble[clustertest.TopicGroup(topic, 0)] = []apply.PartitionStatus{
+					{Topic: "t", TopicID: topic.ID, State: string(apply.StateQuarantined), Reason: c.reason, Since: time.Now()}}
+			})
+			r.Settle()
+
+			summarizes(t, r.Members[1].Cluster.Status(), "1 causes", c.want)
+		}
 	})
 }
 
