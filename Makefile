@@ -136,9 +136,10 @@ $(NFPM):
 	GOBIN=$(CURDIR)/.cache/bin/build $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 	@mv .cache/bin/build/nfpm $@
 
-docs cli-docs: ## what is generated: docs/cli, the page of settings, and the chart's version
+docs cli-docs: ## what is generated: docs/cli, the page of settings, and the chart's version and alerts
 	$(GO) test ./configs -run '^TestSettingsPage$$' -write-page
 	sed -i -E 's/^(version|appVersion): .*/\1: $(subst ~,-,$(VERSION))/' deploy/helm/lockstep/Chart.yaml
+	cp deploy/prometheus/lockstep.rules.yml deploy/helm/lockstep/files
 	rm -rf docs/cli
 	$(GO) run ./cmd/lockstep man --format markdown --dir docs/cli
 

@@ -104,7 +104,7 @@ func TestEverything(t *testing.T) {
 	equal(t, "its Service", r["Service/kafka-2-external"].at("spec", "ports", 0, "nodePort"), "30092")
 	equal(t, "TLS", []any{two.Listeners[0].Encrypted(), two.Listeners[1].Encrypted(), two.SSL.CertFile}, "[false true /etc/lockstep/listeners.crt]")
 	equal(t, "config", []any{two.Recovery.Replace, two.Topics.MaxMessageBytes, two.Broker.WaitAtStart, two.Transactions.Enabled, two.Log.Level}, "[auto 2MiB 0s false debug]")
-	broker := environment(r["StatefulSet/kafka"].at("spec", "template", "spec", "initContainers", 1), 1)
+	broker := environment(r["StatefulSet/kafka"].at("spec", "template", "spec", "initContainers", 2), 1)
 	for _, want := range []string{"KAFKA_LOG_RETENTION_MS=604800000", "KAFKA_LISTENER_NAME_A__B_SCRAM___SHA___512_X=y: z", "KAFKA_AUTO_CREATE_TOPICS_ENABLE=false"} {
 		if !slices.Contains(broker, want) {
 			t.Errorf("the broker lacks %s: %q", want, broker)
@@ -123,7 +123,7 @@ func TestEverything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "rules", r["PrometheusRule/kafka"].at("spec"), rules.String())
+	equal(t, "the rules, which make docs copies", r["PrometheusRule/kafka"].at("spec"), rules.String())
 }
 
 func TestBackup(t *testing.T) {

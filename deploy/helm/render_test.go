@@ -98,7 +98,7 @@ func after(t *testing.T, installed release) (dir string) {
 		objects[name] = o.value
 	}
 	const existing = `{{- define "lockstep.existing" }}{{ get ((index . 0).Files.Get "installed.json" | fromJson) (print (index . 1) "/" (index . 2)) | default dict | toJson }}{{ end }}`
-	if err := errors.Join(os.CopyFS(dir, os.DirFS(chart)), os.RemoveAll(filepath.Join(dir, "files")),
+	if err := errors.Join(os.CopyFS(dir, os.DirFS(chart)),
 		os.WriteFile(filepath.Join(dir, "installed.json"), []byte(object{objects}.String()), 0o600),
 		os.WriteFile(filepath.Join(dir, "templates", "_existing.tpl"), []byte(existing), 0o600)); err != nil {
 		t.Fatal(err)
@@ -183,9 +183,8 @@ func environment(container object, ordinal int) (env []string) {
 
 // steps names the containers of a hook, in their order.
 func (r release) steps(hook string) string {
-	pod := r["Job/kafka-"+hook].at("spec", "template", "spec")
 	var names []string
-	for _, c := range append(pod.at("initContainers").items(), pod.at("containers").items()...) {
+	for _, c := range containersOf(r["Job/kafka-"+hook].at("spec", "template")) {
 		names = append(names, c.at("name").String())
 	}
 	return strings.Join(names, " ")

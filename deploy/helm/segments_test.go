@@ -9,6 +9,7 @@ import (
 
 const (
 	withSegments    = "[true [/var/lib/kafka/data] log-dir false]"
+	withLoadedFiles = "[false [/var/lib/kafka/data] loaded-files true]"
 	withoutSegments = "[false [/var/lib/kafka/data] broker true]"
 )
 
@@ -30,9 +31,13 @@ func TestOnlyANewReleaseWritesSegmentsUnasked(t *testing.T) {
 		t.Error("the image of 1.0.0 would refuse the file")
 	}
 
+	turnedOff := render(t, after(t, fresh), withSecret+off)
+	equal(t, "turned off", turnedOff.segments(t, 1), withLoadedFiles)
+	equal(t, "its upgrade", render(t, after(t, turnedOff), withSecret).segments(t, 1), withLoadedFiles)
+
 	// Its ConfigMap has the annotations of 1.0.0.
-	old := render(t, after(t, fresh), withSecret+off)
-	equal(t, "turned off", old.segments(t, 1), withoutSegments)
+	old := render(t, chart, withSecret+off)
+	equal(t, "never on", old.segments(t, 1), withoutSegments)
 	equal(t, "its upgrade", render(t, after(t, old), withSecret).segments(t, 1), withoutSegments)
 	equal(t, "turned on", render(t, after(t, old), withSecret+on+"witness: {enabled: true}").segments(t, 1), withSegments)
 

@@ -22,7 +22,8 @@ witness:
   affinity: {}
 
 # No pod starts a new cluster, and upgrades add and remove members. Helm turns this on by itself
-# when the members change. With a tool that only renders the chart, set it once the cluster runs.
+# when the members change. With a tool that only renders the chart, set it before you change them,
+# and remove it to start an empty cluster, as after a lost site.
 join: false
 
 # The cluster id that clients see. It never changes. Default: the name of the release.
@@ -35,6 +36,7 @@ clusterDomain: cluster.local
 config: {}
 
 node:
+  # An upgrade alone cannot change a storage: docs/operating/full-disk.md has the steps.
   storage: {size: 8Gi, className: ""}
   resources:
     requests: {cpu: 500m, memory: 1280Mi}
@@ -45,6 +47,8 @@ broker:
   # Any image that takes its settings as this one does.
   image: apache/kafka:4.3.1
   runAsUser: 1000
+  # As securityContext below, for the containers that run as the broker's user.
+  securityContext: {}
   heap: 1G
   # Lines of server.properties: {num.partitions: 6}.
   config:
@@ -178,6 +182,23 @@ tolerations: []
 # Takes the place of spread.
 affinity: {}
 priorityClassName: ""
+extraVolumes: []
+
+# Of all pods: nodes, witness and Jobs.
 podLabels: {}
 podAnnotations: {}
-extraVolumes: []
+# Each key takes the place of the chart's, which are user, group and fsGroup 65532, and what the
+# Pod Security Standard "restricted" asks for. Choose users and groups before you install.
+podSecurityContext: {}
+# The same for the containers that run as the node's user.
+securityContext: {}
+# The chart names no user and no group, because the platform assigns them, as OpenShift does.
+platformAssignsUser: false
+
+# The Jobs of upgrades, rollbacks and a takeover.
+jobs:
+  # Of each container. Default: small ones, with the limits of node.resources on cpu and ephemeral-storage.
+  resources: {}
+  # They win over podLabels and podAnnotations: a Job does not end while a mesh's sidecar runs in it.
+  podLabels: {}
+  podAnnotations: {}

@@ -17,6 +17,8 @@
 {{- fail "this upgrade adds and removes members, and would remove first: add with one upgrade, wait until all pods are ready, then remove with another" }}
 {{- end }}
 {{- include "lockstep.checkTakeover" . }}
+{{- include "lockstep.checkStorage" . }}
+{{- if not (or $members.installed $members.join) }}{{ include "lockstep.checkKeptVolumes" . }}{{ end }}
 {{- if and $members.installedClusterId (ne $members.installedClusterId $members.clusterId) }}
 {{- fail (printf "clusterId cannot change, because the nodes would refuse their volumes: set it to %s" $members.installedClusterId) }}
 {{- end }}
@@ -44,7 +46,7 @@
 {{- fail "podMonitor.enabled: the NetworkPolicy would keep Prometheus out; name its pods in networkPolicy.adminFrom" }}
 {{- end }}
 {{- $own := include "lockstep.paths" (list "" (include "lockstep.ownSettings" . | fromYaml)) | splitList " " | compact }}
-{{- $own = concat $own (list "node.id" "node.witness" "raft.peers" "raft.founders" "raft.join" "raft.advertise" "raft.insecure" "admin.insecure" "raft.reap_after") }}
+{{- $own = concat $own (list "node.id" "node.witness" "raft.peers" "raft.founders" "raft.join" "raft.bootstrap_quorum" "raft.advertise" "raft.insecure" "admin.insecure" "raft.reap_after") }}
 {{- range include "lockstep.paths" (list "" $v.config) | splitList " " }}
 {{- if has . $own }}{{ fail (printf "config.%s: the chart decides this setting by its other values; remove it" .) }}{{ end }}
 {{- end }}

@@ -1,8 +1,8 @@
 {{/*
 The members that the values ask for, beside those of the installed release.
 
-The pods of the first installation found the cluster. From the first change on every pod only joins:
-two new pods would otherwise be a majority of three, and start a second cluster while node 1 is down.
+From the first change of the members on, every pod only joins. A takeover needs that, and so does an image of
+1.1.0 or earlier: there two new pods are a majority of three, and start a second cluster while node 1 is down.
 */}}
 {{- define "lockstep.members" -}}
 {{- $ids := list }}{{ $peers := list }}{{ $admins := list }}
@@ -20,15 +20,37 @@ two new pods would otherwise be a majority of three, and start a second cluster 
 {{- $peers = append $peers (printf "%s=%s-witness-0.%s:7400" $id .Release.Name $domain) }}
 {{- end }}
 {{- $noted := include "lockstep.existing" (list . "ConfigMap" .Release.Name) | fromJson | dig "metadata" "annotations" dict }}
-{{- $before := get $noted "lockstep/members" | splitList "," | compact }}
-{{- $adds := false }}{{ $removes := false }}
-{{- if $before }}
+{{- $installed := hasKey $noted "lockstep/cluster-id" }}
+{{- $before := list }}{{ $adds := false }}{{ $removes := false }}
+{{- if $installed }}
+{{- $before = include "lockstep.presentMembers" . | splitList " " | compact }}
 {{- range $ids }}{{ $adds = or $adds (not (has . $before)) }}{{ end }}
 {{- range $before }}{{ $removes = or $removes (not (has . $ids)) }}{{ end }}
 {{- end }}
 {{- $staying := dict }}
 {{- range $i, $id := $ids }}{{ if has $id $before }}{{ $_ := set $staying $id (index $everyAdmin $i) }}{{ end }}{{ end }}
 {{- $join := or .Values.join $adds $removes (eq (get $noted "lockstep/join") "true") }}
-{{- dict "ids" $ids "peers" $peers "admins" $admins "staying" $staying "installed" (not (empty $before)) "adds" $adds "removes" $removes "join" $join
+{{- dict "ids" $ids "peers" $peers "admins" $admins "staying" $staying "installed" $installed "adds" $adds "removes" $removes "join" $join
   "installedTakeover" (get $noted "lockstep/takeover") "clusterId" (.Values.clusterId | default .Release.Name) "installedClusterId" (get $noted "lockstep/cluster-id") | toJson }}
+{{- end }}
+
+{{/*
+The ids of the members that have a pod, each followed by a space. The StatefulSets say so, because Kubernetes may
+have refused them in the last upgrade. One that was deleted to change its claims has left its pods. If there are
+none, the cluster is stopped, and no change can be seen.
+*/}}
+{{- define "lockstep.presentMembers" -}}
+{{- $name := .Release.Name }}
+{{- $nodes := include "lockstep.existing" (list . "StatefulSet" $name) | fromJson | dig "spec" "replicas" 0 }}
+{{- if not $nodes }}
+{{- range untilStep 1 16 1 }}
+{{- if include "lockstep.existing" (list $ "Pod" (printf "%s-%d" $name .)) | fromJson }}{{ $nodes = . }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range untilStep 1 ($nodes | default .Values.replicas | add1 | int) 1 }}{{ . }} {{ end }}
+{{- $witness := include "lockstep.existing" (list . "StatefulSet" (print $name "-witness")) | fromJson }}
+{{- if and .Values.witness.enabled (not $witness) }}
+{{- $witness = include "lockstep.existing" (list . "Pod" (print $name "-witness-0")) | fromJson }}
+{{- end }}
+{{- if $witness }}{{ include "lockstep.witnessID" . }} {{ end }}
 {{- end }}

@@ -3,13 +3,7 @@
 automountServiceAccountToken: false
 {{- /* A Service called lockstep or kafka would set variables that look like settings. */}}
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+securityContext: {{ include "lockstep.podSecurity" . }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
@@ -22,10 +16,7 @@ priorityClassName: {{ quote . }}
 image: {{ include "lockstep.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-securityContext:
-  readOnlyRootFilesystem: true
-  allowPrivilegeEscalation: false
-  capabilities: {drop: [ALL]}
+securityContext: {{ include "lockstep.nodeSecurity" . }}
 {{- end }}
 
 {{/* The template of a member's pod up to its containers, from (list $ COMPONENT PLACEMENT). */}}
@@ -128,22 +119,11 @@ readinessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 env:
+  {{- /* A silent pod may have the cluster. A variable, because an older image refuses a key that it does not know. */}}
+  - {name: LOCKSTEP_RAFT_BOOTSTRAP_QUORUM, value: all}
   {{- if not (contains "node.rack " (include "lockstep.paths" (list "" .Values.config))) }}
   - name: LOCKSTEP_NODE_RACK
     valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
   {{- end }}
   {{- with .Values.node.extraEnv }}{{ toYaml . | nindent 2 }}{{ end }}
-{{- end }}
-
-{{/* From (list NAME STORAGE). */}}
-{{- define "lockstep.claim" -}}
-metadata:
-  name: {{ index . 0 }}
-spec:
-  accessModes: [ReadWriteOnce]
-  {{- with (index . 1).className }}
-  storageClassName: {{ quote . }}
-  {{- end }}
-  resources:
-    requests: {storage: {{ quote (index . 1).size }}}
 {{- end }}

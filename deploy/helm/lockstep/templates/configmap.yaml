@@ -11,10 +11,12 @@ metadata:
   labels: {{- include "lockstep.labels" . | nindent 4 }}
   annotations:
     lockstep/cluster-id: {{ quote $members.clusterId }}
-    lockstep/members: {{ join "," $members.ids | quote }}
     lockstep/join: {{ quote $members.join }}
     {{- with include "lockstep.writesSegments" . }}
     lockstep/write-segments: {{ quote . }}
+    {{- end }}
+    {{- with include "lockstep.hasLoadedFiles" . }}
+    lockstep/loaded-files: {{ quote . }}
     {{- end }}
     {{- with include "lockstep.takeover" . }}
     lockstep/takeover: {{ . }}

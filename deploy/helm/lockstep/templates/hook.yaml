@@ -33,7 +33,7 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- $after = list (dict "name" "exchange" "args" (concat (list "exchange" "finish") $first (list .Values.takeover.timeout))) }}
 {{- end }}
 {{- $rollback := list $remove $add }}
-{{- /* A rollback brings this revision's raft.join back. Without it, new pods could start a second cluster. */}}
+{{- /* A rollback brings this revision's raft.join back. Without it, new pods of an older image could start a second cluster. */}}
 {{- if not $members.join }}{{ $rollback = list (dict "name" "remove" "args" (append $remove.args "--no-new")) }}{{ end }}
 {{- /* After the exchange, this revision would give node 1 a broker that lacks records, and might remove the others. */}}
 {{- if include "lockstep.hasOldBroker" . }}
@@ -48,7 +48,7 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- /* The upgrade may be the one that raises a limit. */}}
 {{- if eq .name "healthy" }}{{ $_ = set $container "env" (append $container.env (dict "name" "LOCKSTEP_IGNORE_LIMITS" "value" "true")) }}{{ end }}
 {{- $_ = set $container "volumeMounts" (list (dict "name" "access" "mountPath" "/etc/lockstep" "readOnly" true)) }}
-{{- $_ = set $container "resources" (dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" (dict "memory" "256Mi")) }}
+{{- $_ = set $container "resources" (include "lockstep.jobResources" (list $ "64Mi" "256Mi") | fromJson) }}
 {{- $containers = append $containers $container }}
 {{- end }}
 ---
@@ -64,10 +64,7 @@ metadata:
 spec:
   backoffLimit: 0
   template:
-    metadata:
-      labels:
-        {{- include "lockstep.selector" $ | nindent 8 }}
-        app.kubernetes.io/component: hook
+    metadata: {{- include "lockstep.jobMetadata" (list $ "hook" dict) | nindent 6 }}
     spec:
       {{- include "lockstep.podBasics" $ | nindent 6 }}
       restartPolicy: Never

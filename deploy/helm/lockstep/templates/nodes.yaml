@@ -23,9 +23,13 @@ spec:
         {{- if $segments }}
         - {{ include "lockstep.logDirContainer" . | indent 10 | trim }}
         {{- end }}
+        {{- if include "lockstep.hasLoadedFiles" . }}
+        - {{ include "lockstep.loadedFilesContainer" . | indent 10 | trim }}
+        {{- end }}
         - name: broker
           restartPolicy: Always
           {{- include "lockstep.brokerBasics" . | nindent 10 }}
+          securityContext: {{ include "lockstep.brokerSecurity" . }}
           env:
             {{- /* First, so that settings can refer to them as $(NAME). */}}
             {{- with .Values.broker.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}

@@ -41,6 +41,8 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "lockstep.labels" . | nindent 4 }}
   annotations:
+    {{- /* Clients trust this CA for as long as the volumes live. */}}
+    helm.sh/resource-policy: keep
     lockstep/issued-for: {{ quote $issuedFor }}
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}

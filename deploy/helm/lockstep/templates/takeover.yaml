@@ -69,15 +69,10 @@ metadata: {{ toJson $job }}
 spec:
   backoffLimit: {{ $check | ternary 0 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "lockstep.selector" $ | nindent 8 }}
-        app.kubernetes.io/component: takeover
-      annotations:
-        {{- /* A hook runs before the ConfigMap exists. */}}
-        lockstep/node-1: {{ include "lockstep.firstSettings" (list $ $settings) | quote }}
-        lockstep/nodes: {{ toYaml $settings | quote }}
-        lockstep/brokers: {{ include "lockstep.allBrokerSettings" $ | quote }}
+    {{- /* A hook runs before the ConfigMap exists. */}}
+    {{- $files := dict "lockstep/node-1" (include "lockstep.firstSettings" (list $ $settings)) "lockstep/nodes" (toYaml $settings)
+      "lockstep/brokers" (include "lockstep.allBrokerSettings" $) }}
+    metadata: {{- include "lockstep.jobMetadata" (list $ "takeover" $files) | nindent 6 }}
     spec:
       {{- omit (include "lockstep.podBasics" $ | fromYaml) "automountServiceAccountToken" | toYaml | nindent 6 }}
       serviceAccountName: {{ $name }}
@@ -109,12 +104,13 @@ spec:
             {{- end }}
             {{- end }}
           env:
+            - {name: LOCKSTEP_RAFT_BOOTSTRAP_QUORUM, value: all}
             {{- range $.Values.node.extraEnv }}
             {{- if and (regexMatch "^LOCKSTEP_(TOPICS|GROUPS|LIMITS|RAFT_MAX)_" .name) (hasKey . "value") }}
             - {{ toJson . }}
             {{- end }}
             {{- end }}
-          resources: {requests: {cpu: 10m, memory: 128Mi}, limits: {memory: 1Gi}}
+          resources: {{ include "lockstep.jobResources" (list $ "128Mi" "1Gi") }}
           volumeMounts: [{name: config, mountPath: /etc/lockstep, readOnly: true}]
       volumes:
         - name: config

@@ -1,0 +1,27 @@
+{{/*
+A security context, from (list $ DEFAULTS CHOSEN). The defaults are not in values.yaml, which an upgrade
+with --reuse-values does not read.
+*/}}
+{{- define "lockstep.securityContext" -}}
+{{- $context := index . 1 }}
+{{- if (index . 0).Values.platformAssignsUser }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}
+{{- range $key, $value := index . 2 }}{{ $_ := set $context $key $value }}{{ end }}
+{{- toJson $context }}
+{{- end }}
+
+{{- define "lockstep.podSecurity" -}}
+{{- $defaults := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch"
+  "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- include "lockstep.securityContext" (list . $defaults .Values.podSecurityContext) }}
+{{- end }}
+
+{{/* Of the containers that run as the node's user. */}}
+{{- define "lockstep.nodeSecurity" -}}
+{{- $defaults := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+{{- include "lockstep.securityContext" (list . $defaults .Values.securityContext) }}
+{{- end }}
+
+{{- define "lockstep.brokerSecurity" -}}
+{{- $defaults := dict "runAsUser" (int .Values.broker.runAsUser) "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+{{- include "lockstep.securityContext" (list . $defaults .Values.broker.securityContext) }}
+{{- end }}
