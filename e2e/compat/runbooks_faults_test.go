@@ -54,7 +54,7 @@ func (s *site) deleteOrders() {
 
 // fillDisks writes the topic clicks, and then leaves each broker less than the reserve, which is a tenth of its disk.
 func (s *site) fillDisks() {
-	createAlone(s.t, firstBroker, "clicks", 3, nil)
+	s.createClicks()
 	records := make([]*kgo.Record, 512)
 	for i := range records {
 		records[i] = &kgo.Record{Topic: "clicks", Partition: int32(i % 3), Value: make([]byte, 64<<10)}
@@ -78,3 +78,5 @@ func (s *site) awaitAlarm() {
 		return s.try(1, "lockstep status | grep 'NOT HEALTHY'")
 	})
 }
+
+func (s *site) createClicks() { createAlone(s.t, firstBroker, "clicks", 3, nil) }

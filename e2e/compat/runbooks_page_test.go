@@ -21,6 +21,7 @@ type shownCommand struct {
 }
 
 var (
+	anyHeading   = regexp.MustCompile("\n###? ")
 	consoleBlock = regexp.MustCompile("(?ms)^```console\n(.*?)\n```$")
 	// varying finds times, durations and sizes, which differ from run to run.
 	varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|\b\d+(\.\d+)? (s|min|h|B|[KMGT]iB)\b`)
@@ -31,7 +32,7 @@ func readRunbook(t *testing.T, page string) (commands []*shownCommand) {
 	text, err := os.ReadFile("../docs/operating/" + page + ".md")
 	check(t, err)
 
-	for section := range strings.SplitSeq(string(text), "\n## ") {
+	for _, section := range anyHeading.Split(string(text), -1) {
 		heading, _, _ := strings.Cut(section, "\n")
 		if shellBlock.MatchString(section) && heading != "With Compose" && heading != "In Kubernetes" {
 			t.Fatalf("%s, %q: nothing would run its sh block: write a console block", page, heading)

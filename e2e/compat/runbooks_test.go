@@ -22,6 +22,7 @@ var runbookCases = []struct {
 }{
 	{"deleted-topic", (*site).deleteOrders, "deleted-topic", []string{"2.", "3.", "4."}},
 	{"full-disk", (*site).fillDisks, "full-disk", []string{"1.", "3.", "4."}},
+	{"one-retention", (*site).createClicks, "full-disk", []string{"Or keep its newer records"}},
 	{"lost-machine", (*site).loseMachine, "lost-machine", []string{"1.", "2.", "3.", "4.", "5."}},
 	{"lost-data-dir", (*site).loseDataDir, "lost-machine", []string{"If only `data_dir`", "4.", "5."}},
 	{"lost-broker-disk", (*site).loseBrokersDisk, "lost-machine", []string{"If only the broker's", "5."}},

@@ -168,7 +168,7 @@ func (p *Plan) sudo() string {
 // startContainers shows the commands on the machine of a new node.
 func (w *page) startContainers(p *Plan, n Node) {
 	w.head("On %s:", n.Name)
-	w.command("sudo ./lockstep init install %s", n.Folder())
+	w.command("sudo install lockstep /usr/local/bin && sudo lockstep init install %s", n.Folder())
 	w.command("sudo docker compose --file %s up --detach", shellWord(p.installed(n, container.WholeFile)))
 }
 
