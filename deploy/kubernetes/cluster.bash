@@ -172,10 +172,17 @@ start_proxy() {
   await 60 "a Service's address works" timeout 2 bash -c ": </dev/tcp/${services%.*}.1/443"
 }
 
-# volumes prints enough empty ones for all scenarios. None is used twice.
+# volumes prints enough empty ones for all scenarios. None is used twice. Claims may grow to their size.
 volumes() {
   local n
-  for n in {1..48}; do
+  cat <<END
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: standard, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: kubernetes.io/no-provisioner
+allowVolumeExpansion: true
+END
+  for n in {1..96}; do
     mkdir "$work/volumes/$n"
     cat <<END
 ---
@@ -183,7 +190,9 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: {name: volume-$n}
 spec:
-  capacity: {storage: 50Gi}
+  capacity: {storage: 200Gi}
+  storageClassName: standard
+  persistentVolumeReclaimPolicy: Delete # as in a cloud; here nothing deletes them
   accessModes: [ReadWriteOnce]
   local: {path: $work/volumes/$n}
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]}}

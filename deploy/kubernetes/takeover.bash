@@ -81,11 +81,7 @@ ignore_policies() {
 
 old_address() { kubectl get pod kafka-controller-0 -o 'jsonpath={.status.podIP}'; }
 
-old_logs() {
-  local volume
-  volume=$(kubectl get pvc data-kafka-controller-0 -o 'jsonpath={.spec.volumeName}')
-  cat "$work/volumes/${volume#volume-}"/data/numbers-*/*.log | cksum
-}
+old_logs() { cat "$(volume_dir data-kafka-controller-0)"/data/numbers-*/*.log | cksum; }
 
 group_has_more_than() { (($(sort -u "$work/consumed" | wc -l) > $1)); }
 
@@ -95,7 +91,7 @@ goes_on() { await 240 "the clients go on" group_has_more_than $(($(read_all | wc
 # broker_signal POD SIGNAL
 broker_signal() {
   local id
-  id=$(kubectl get pod "$release-$1" -o 'jsonpath={.status.initContainerStatuses[0].containerID}')
+  id=$(kubectl get pod "$release-$1" -o 'jsonpath={.status.initContainerStatuses[?(@.name=="broker")].containerID}')
   ctr --namespace k8s.io task kill --signal "$2" "${id#*//}"
 }
 

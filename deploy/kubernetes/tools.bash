@@ -90,14 +90,14 @@ END
 kafka_files() {
   local root=$1 java
   java=$(dirname "$(dirname "$(realpath "$(command -v java)")")")
-  mkdir -p "$root"/{bin,tmp,opt/java/bin,opt/kafka/config,etc/kafka/docker,mnt/shared/config}
+  mkdir -p "$root"/{bin,tmp,opt/java/bin,opt/kafka/{bin,config},etc/kafka/docker,mnt/shared/config}
   chmod 1777 "$root/tmp"
   chown 1000 "$root/opt/kafka/config"
   cp /bin/dash "$root/bin/sh"
-  cp /bin/{chmod,mkdir,sed} "$root/bin"
+  cp /bin/{chmod,env,mkdir,sed} "$root/bin"
   cp "$java/bin/java" "$root/opt/java/bin"
   tar -C "$java" --dereference --exclude src.zip --exclude ct.sym -cf - conf lib | tar -C "$root/opt/java" -xf -
-  ldd /bin/{chmod,dash,mkdir,sed} "$java"/{bin/java,lib/server/libjvm.so,lib/lib{zip,nio,net}.so} |
+  ldd /bin/{chmod,dash,env,mkdir,sed} "$java"/{bin/java,lib/server/libjvm.so,lib/lib{zip,nio,net}.so} |
     grep -oP '\s\K/\S+' | grep -v "^$java" | sort -u | xargs cp --dereference --parents -t "$root"
   # The libraries for zstd, lz4 and snappy still ask for these parts of libc.
   cp --dereference --parents -t "$root" "/lib/$(gcc -print-multiarch)"/lib{pthread.so.0,dl.so.2,rt.so.1}
@@ -109,5 +109,15 @@ said=$(java kafka.docker.KafkaDockerWrapper setup --default-configs-dir /etc/kaf
   case $said in *"already formatted"*) ;; *) echo "$said" && exit 1 ;; esac
 java kafka.Kafka /opt/kafka/config/server.properties
 END
+  kafka_tool "$root/opt/kafka/bin/kafka-configs.sh" kafka.admin.ConfigCommand
+  kafka_tool "$root/opt/kafka/bin/kafka-topics.sh" org.apache.kafka.tools.TopicCommand
   chmod -R a+rX "$root"
+}
+
+# kafka_tool FILE CLASS
+kafka_tool() {
+  install /dev/stdin "$1" <<END
+#!/bin/sh
+exec /opt/java/bin/java \$KAFKA_HEAP_OPTS -XX:TieredStopAtLevel=1 -cp '/opt/kafka/libs/*' $2 "\$@"
+END
 }

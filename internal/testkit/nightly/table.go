@@ -113,7 +113,7 @@ func (t *tree) shippedSteps() []step {
 		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
-	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
+	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba jq kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
 }
 
 // newestKafkaSteps repeat, on the release of harness.NewestKafka, the tests that depend most on the broker.
