@@ -14,6 +14,16 @@ import (
 // with base offset 0 as from a producer. Offset deltas count from 0; timestamps, their type,
 // the framing and payloads stay. It is for consecutive records that compaction left.
 func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epoch int16, baseSequence int32) ([]byte, error) {
+	return appendRecords(dst, codec, records, producerID, epoch, baseSequence, func(i int) int32 { return int32(i) })
+}
+
+// AppendWithGaps is AppendBatch for records of one stored batch, which keep the distances between their offsets. If there is a
+// gap, a broker takes the batch only in a segment file.
+func AppendWithGaps(dst []byte, codec int8, records []Record, producerID int64, epoch int16, baseSequence int32) ([]byte, error) {
+	return appendRecords(dst, codec, records, producerID, epoch, baseSequence, func(i int) int32 { return records[i].OffsetDelta - records[0].OffsetDelta })
+}
+
+func appendRecords(dst []byte, codec int8, records []Record, producerID int64, epoch int16, baseSequence int32, delta func(i int) int32) ([]byte, error) {
 	if len(records) == 0 {
 		return dst, fmt.Errorf("make a record batch: %w: no records", ErrMalformed)
 	}
@@ -23,7 +33,7 @@ func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epo
 		newest, stamped = max(newest, r.TimestampMs), stamped && r.LogAppendTime
 		record = append(record[:0], 0)
 		record = binary.AppendVarint(record, r.TimestampMs-base)
-		record = binary.AppendVarint(record, int64(i))
+		record = binary.AppendVarint(record, int64(delta(i)))
 		record = append(record, r.Payload...)
 		body = binary.AppendVarint(body, int64(len(record)))
 		body = append(body, record...)
@@ -39,7 +49,7 @@ func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epo
 	return appendNewBatch(dst, kmsg.RecordBatch{
 		Attributes: attributes, FirstTimestamp: base, MaxTimestamp: newest,
 		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: baseSequence,
-		NumRecords: int32(len(records)), Records: body,
+		NumRecords: int32(len(records)), LastOffsetDelta: delta(len(records) - 1), Records: body,
 	}), nil
 }
 
@@ -48,7 +58,7 @@ func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epo
 func appendNewBatch(dst []byte, b kmsg.RecordBatch) []byte {
 	start, size := len(dst), BatchHeaderLen+len(b.Records)
 	b.Magic, b.PartitionLeaderEpoch = 2, -1
-	b.Length, b.LastOffsetDelta = int32(size-batchPrefixLen), b.NumRecords-1
+	b.Length, b.LastOffsetDelta = int32(size-batchPrefixLen), max(b.LastOffsetDelta, b.NumRecords-1)
 	dst = b.AppendTo(slices.Grow(dst, size))
 	binary.BigEndian.PutUint32(dst[start+offCRC:], crc32.Checksum(dst[start+offAttributes:], castagnoli))
 	return dst

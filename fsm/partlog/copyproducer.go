@@ -43,9 +43,9 @@ func (p Position) producerFields(topic uint64) (producer int64, s EpochSequence)
 	return ProducerID(topic), p.Next
 }
 
-// Flattened rewrites a batch as the copy producer's, outside any transaction. ok is false if a broker would not accept it.
-func (it Item) Flattened(topic uint64) (_ Item, ok bool) {
-	if b := it.Batch; !IsComplete(b) || b.TimesMoved() || b.TimestampTypeAppend() {
+// Flattened rewrites a batch as the copy producer's, outside any transaction. ok is false if the destination would not accept it.
+func (it Item) Flattened(topic uint64, d Destination) (_ Item, ok bool) {
+	if b := it.Batch; !IsComplete(b) && (!d.Gaps || b.Count() == 0) || b.TimesMoved() || b.TimestampTypeAppend() {
 		return Item{}, false
 	}
 	b := slices.Clone(it.Batch)

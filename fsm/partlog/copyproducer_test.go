@@ -25,7 +25,7 @@ func transactional(t *testing.T, producer int64) kafkawire.Batch {
 
 func TestFlattenedItemIsTheCopiers(t *testing.T) {
 	was := Of(transactional(t, NewWriter(1).Producer))
-	flat, ok := was.Flattened(7)
+	flat, ok := was.Flattened(7, Destination{})
 	read, err := Read(7, flat.Batch)
 	if !ok || err != nil || read.Kind != Records || !read.ByCopyProducer() || read.Sequence != 40 || read.Writer() != (Writer{}) || read.Header.Item().Kind != Records {
 		t.Fatalf("%+v, %v", read.Header, err)

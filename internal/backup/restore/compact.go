@@ -74,18 +74,24 @@ func (l *lastRecords) keepsAll(it partlog.Item) bool {
 	return all && err == nil
 }
 
-// runs yields each sequence of consecutive records that stay, with its first offset.
-func (l *lastRecords) runs(base int64, records []kafkawire.Record) iter.Seq2[int64, []kafkawire.Record] {
+// runs yields the records that stay, with the first one's offset: all at once with gaps, otherwise each sequence of consecutive ones.
+func (l *lastRecords) runs(base int64, records []kafkawire.Record, gaps bool) iter.Seq2[int64, []kafkawire.Record] {
+	offsetOf := func(r kafkawire.Record) int64 { return base + int64(r.OffsetDelta-records[0].OffsetDelta) }
+
 	return func(yield func(int64, []kafkawire.Record) bool) {
-		first := 0
-		for i := range len(records) + 1 {
-			if i < len(records) && l.keeps(base+int64(i), records[i]) {
-				continue
+		var run []kafkawire.Record
+		for i, r := range records {
+			stays := l.keeps(offsetOf(r), r)
+			if stays {
+				run = append(run, r)
 			}
-			if i > first && !yield(base+int64(first), records[first:i]) {
-				return
+
+			if len(run) > 0 && (i == len(records)-1 || !stays && !gaps) {
+				if !yield(offsetOf(run[0]), run) {
+					return
+				}
+				run = nil
 			}
-			first = i + 1
 		}
 	}
 }

@@ -109,6 +109,7 @@ func (l *Log) take(section format.Section, s *format.State) error {
 	if section.Run != part.Run {
 		return nil
 	}
+	d := partlog.Destination{LogAppendTime: l.LogAppendTime, Gaps: l.Gaps}
 	for _, b := range section.Batches {
 		it, from := partlog.Of(b), max(l.At, part.Start)
 		w := it.Writer()
@@ -116,14 +117,14 @@ func (l *Log) take(section format.Section, s *format.State) error {
 			continue
 		}
 		if l.note == nil && it.Base >= from && it.End() <= part.End && l.last.keepsAll(it) {
-			if flat, whole := it.Flattened(noTopic); whole {
+			if flat, whole := it.Flattened(noTopic, d); whole {
 				if err := l.put(flat); err != nil {
 					return err
 				}
 				continue
 			}
 		}
-		err := it.Runs(from, part.End, l.LogAppendTime, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
+		err := it.Runs(from, part.End, d, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
 		if err != nil {
 			return fmt.Errorf("restore the records at offset %d: %w", it.Base, err)
 		}
@@ -136,8 +137,8 @@ func (l *Log) putRecords(base int64, codec int8, records []kafkawire.Record) err
 		l.At = base + int64(len(records))
 		return l.note(base, records)
 	}
-	for offset, run := range l.last.runs(base, records) {
-		made, err := partlog.Position{Offset: offset, Flat: true}.NewRecords(noTopic, codec, run)
+	for offset, run := range l.last.runs(base, records, l.Gaps) {
+		made, err := partlog.Position{Offset: offset, Flat: true}.NewRun(noTopic, codec, run)
 		if err != nil {
 			return err
 		}

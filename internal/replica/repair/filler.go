@@ -75,8 +75,8 @@ func (pc *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 	return nil
 }
 
-// takeSurvivors buffers the records that compaction left of a batch. Runs of records become batches of their own, with fillers
-// between them. A batch that ends above the copy's end is cut off there. If a broker set the records' timestamps, each record
+// takeSurvivors buffers the records that compaction left of a batch. For Produce, runs of records become batches of their own,
+// with fillers between them. A batch that ends above the copy's end is cut off there. If a broker set the records' timestamps, each record
 // keeps its own: otherwise the other records' timestamps would change when the cleaner removes one.
 func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, pc.r.want.NextOffset
@@ -105,13 +105,13 @@ func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 // takeRecords re-batches those records of it that the copy lacks.
 func (pc *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 	var failed error // from advanceTo; returned unwrapped
-	err := it.Runs(pc.at.Offset, pc.r.want.NextOffset, pc.r.p.UsesLogAppendTime(), func(base int64, records []kafkawire.Record) error {
+	err := it.Runs(pc.at.Offset, pc.r.want.NextOffset, pc.destination(), func(base int64, records []kafkawire.Record) error {
 		here := it.At(base)
 		here.Flat = pc.at.Flat
 		if failed = pc.advanceTo(ctx, here); failed != nil {
 			return failed
 		}
-		made, err := here.NewRecords(pc.r.p.TP().Topic, it.Batch.Codec(), records)
+		made, err := here.NewRun(pc.r.p.TP().Topic, it.Batch.Codec(), records)
 		if err == nil {
 			pc.hold(made)
 		}

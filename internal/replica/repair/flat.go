@@ -105,7 +105,15 @@ func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus brok
 	case it.Batch.IsFiller():
 		return nil
 	}
-	flat, whole := it.Flattened(pc.r.p.TP().Topic)
+
+	d := pc.destination()
+	if d.Gaps && !partlog.IsComplete(it.Batch) { // no filler will stand for what the cleaner took
+		if err := pc.noteGap(); err != nil {
+			return err
+		}
+	}
+
+	flat, whole := it.Flattened(pc.r.p.TP().Topic, d)
 	if !whole || it.Base < pc.at.Offset || it.End() > pc.r.want.NextOffset {
 		return pc.takeRecords(ctx, it)
 	}

@@ -133,6 +133,11 @@ func (pc *peerCopy) skip(run partlog.Run) partlog.Run {
 	return run
 }
 
+// destination says what the copy's batches may look like.
+func (pc *peerCopy) destination() partlog.Destination {
+	return partlog.Destination{LogAppendTime: pc.r.p.UsesLogAppendTime(), Gaps: pc.r.files != nil && pc.r.p.Gaps().Anywhere}
+}
+
 // takesCleaned reports whether the destination takes a batch from which the cleaner has removed records. Produce does not.
 func (pc *peerCopy) takesCleaned(it partlog.Item) bool {
 	return pc.r.files != nil && it.Batch.Count() > 0

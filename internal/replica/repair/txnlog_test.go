@@ -53,7 +53,7 @@ func (x *logTransactions) take(b kafkawire.Batch) error {
 	case b.IsTransactional() && pr.open < 0:
 		pr.open = b.BaseOffset()
 	}
-	pr.epoch, pr.next = b.ProducerEpoch(), b.BaseSequence()+b.Count()
+	pr.epoch, pr.next = b.ProducerEpoch(), b.BaseSequence()+b.LastOffsetDelta()+1
 	x.producers[b.ProducerID()] = pr
 	return nil
 }
