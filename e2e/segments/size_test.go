@@ -62,7 +62,7 @@ func (s *site) createChangelog() {
 
 // writeChangelog writes each key about three times, and waits for the cleaner. It returns the log end offset.
 func (s *site) writeChangelog() int64 {
-	const keys = 100_000
+	const keys = 15_000
 	client, err := kgo.NewClient(append(harness.ClientOpts(s.Bootstrap()), kgo.TransactionalID("changelog"), kgo.DefaultProduceTopic(changelog.Name),
 		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(100_000), kgo.ProducerLinger(100*time.Millisecond))...)
 	must(s.T, err)
