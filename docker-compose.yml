@@ -48,6 +48,8 @@ x-node: &node
   # docs/operating/segment-files.md. As a variable, because an older image ignores that.
   environment:
     LOCKSTEP_RECOVERY_WRITE_SEGMENTS: ${LOCKSTEP_RECOVERY_WRITE_SEGMENTS:-true}
+    # The node keeps those files writable for the broker, which cannot name them while it does not start.
+    LOCKSTEP_BROKER_LOG_DIRS: /var/lib/kafka/data
     # Two empty nodes start no second cluster while the third is away.
     LOCKSTEP_RAFT_BOOTSTRAP_QUORUM: all
   # Kafka's image lets this group write the log directory. In the node's it may write nothing.

@@ -6,6 +6,7 @@
 #   write_lines            writes standard input to one partition, a record for each line
 #   restart_broker         restarts its broker
 #   empty_broker           the same, without the broker's files
+#   as_root_in_log_dir SCRIPT   stops the broker, runs a script in its log directory, and starts it again
 #
 # A node that restarts has the checkpoint of its last snapshot. So a check that restarts it sets raft.snapshot_bytes to 2MiB.
 
@@ -54,4 +55,20 @@ check_segments() {
   seq 100 | write_lines
   eventually "the brokers have the same" is_identical
   echo "verify says identical"
+}
+
+# check_access follows check_segments. Both changes take from the broker the right that an ACL gave it.
+check_access() {
+  local script
+  # shellcheck disable=SC2016 # for the other shell
+  local is_loaded='[ "$(stat -c %u ballast-0)" != "$(stat -c %u ballast-0/partition.metadata)" ]'
+  for script in \
+    'mkdir copy && tar -cf - ballast-0 | tar -xpf - -C copy && rm -r ballast-0 && mv copy/ballast-0 . && rmdir copy' \
+    'chmod -R go-w .'; do
+    step "the broker starts, and appends, after: $script"
+    as_root_in_log_dir "$is_loaded && $script"
+    seq 100 | write_lines
+    eventually "the cluster is healthy" on_node status --wait 20s
+    eventually "the brokers have the same" is_identical
+  done
 }

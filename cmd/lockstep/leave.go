@@ -41,21 +41,22 @@ Any node accepts the command and forwards it to the others. You may repeat it. T
 continues to work.
 
 A copied log may have fillers, which only a node hides from consumers. So stop the node and
-the broker that clients are to use, and run the command there once more with --log-dir. It
-then asks no node, and empties the fillers in the broker's files.`,
+the broker that clients are to use, and run the command there once more with --log-dir,
+as root. It then asks no node, empties the fillers in the broker's files, and gives the broker's
+user the files that the node has made.`,
 		Example: `  lockstep leave --end-transactions
   lockstep leave --log-dir /var/lib/kafka`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(dirs) > 0 {
-				return emptyFillers(cmd, dirs, f.output)
+				return leaveLogDirs(cmd, dirs, f.output)
 			}
 			return handBack(cmd, &f, o)
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&o.EndTransactions, "end-transactions", false, "abort the open transactions, and wait until every broker has all markers")
-	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, in which fillers are emptied")
+	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, in which fillers are emptied, and the node's files are given to the broker")
 	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
 	needsToken(cmd)
 	return cmd
@@ -137,6 +138,9 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) e
 		}
 		if r.WithFillers > 0 {
 			fmt.Fprintf(w, "node %d: %d topics may have fillers: when its broker is stopped, run lockstep leave --log-dir DIR there\n", id, r.WithFillers)
+		}
+		if r.Loaded > 0 {
+			fmt.Fprintf(w, "node %d: %d folders of its broker belong to the node's user: when the broker is stopped, run lockstep leave --log-dir DIR there as root\n", id, r.Loaded)
 		}
 		if len(r.Transactions) > 0 && !backup {
 			fmt.Fprintf(w, "! open transactions, stop their producers and use --end-transactions before you stop the nodes for good: %q\n", r.Transactions)

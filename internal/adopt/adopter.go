@@ -35,9 +35,9 @@ type Config struct {
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
 	HandBackRetention func(ctx context.Context) error
 	// HandBackSettings writes all topic configs to the local broker, and returns the topics that are still being written to.
-	// WithFillers counts the topics that may have fillers. Both may be nil.
+	// NeedsLogDir counts what is left for lockstep leave --log-dir. Both may be nil.
 	HandBackSettings func(ctx context.Context) (busy []string, err error)
-	WithFillers      func() int
+	NeedsLogDir      func() (withFillers, loadedFolders int)
 
 	// AwaitMarkers waits until the local broker has every committed transaction marker. RestoreVerification turns the broker's
 	// transaction verification back on. Both may be nil.

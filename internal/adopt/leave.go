@@ -52,8 +52,10 @@ type LeaveReport struct {
 	// Busy are topics that keep Lockstep's settings on the broker, because they are being written to.
 	Busy []string `json:"busy_topics,omitempty"`
 	// WithFillers counts the topics in which the broker may have fillers: empty batches that pad offset gaps.
-	WithFillers int    `json:"topics_with_fillers,omitempty"`
-	Error       string `json:"error,omitempty"`
+	WithFillers int `json:"topics_with_fillers,omitempty"`
+	// Loaded counts the partitions' folders that the node has made, and the broker does not own.
+	Loaded int    `json:"loaded_folders,omitempty"`
+	Error  string `json:"error,omitempty"`
 }
 
 // Leave commits the offsets of all consumer groups to the brokers of all nodes, as the catalog
@@ -127,7 +129,8 @@ func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	}
 	if a.cfg.HandBackSettings != nil && !o.Backup {
 		busy, failed := a.cfg.HandBackSettings(ctx)
-		r.Busy, r.WithFillers, err = busy, a.cfg.WithFillers(), errors.Join(err, failed)
+		r.Busy, err = busy, errors.Join(err, failed)
+		r.WithFillers, r.Loaded = a.cfg.NeedsLogDir()
 	}
 	if err != nil {
 		r.Error = err.Error()

@@ -36,6 +36,29 @@ func Folder(logDir, topic string, partition int32) string {
 	return filepath.Join(logDir, fmt.Sprintf("%s-%d", topic, partition))
 }
 
+// LogDirsAt returns the paths, and the log directories just below them: broker.log_dirs may name the volume above one.
+func LogDirsAt(paths []string) (dirs []string) {
+	isLogDir := func(path string) bool {
+		_, err := os.Lstat(filepath.Join(path, MetaProperties))
+		return err == nil
+	}
+
+	for _, path := range paths {
+		dirs = append(dirs, path)
+		if isLogDir(path) {
+			continue
+		}
+
+		entries, _ := os.ReadDir(path) // the caller reads it too
+		for _, e := range entries {
+			if below := filepath.Join(path, e.Name()); isLogDir(below) {
+				dirs = append(dirs, below)
+			}
+		}
+	}
+	return dirs
+}
+
 // CanChooseLogDir reports whether a broker accepts AlterReplicaLogDirs for a partition. It wants room in the folder's name for
 // the suffix of a log that is moved.
 func CanChooseLogDir(topic string, partition int32) bool {

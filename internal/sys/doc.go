@@ -1,4 +1,4 @@
-// Package sys holds small helpers: watch (waiting for changes), stall (timeouts), durable and boltfile (files),
+// Package sys holds small helpers: watch (waiting for changes), stall (timeouts), durable, boltfile and acl (files),
 // logqueue and progress (output), advice (risky operator instructions) and maxprocs (GOMAXPROCS). failpoint, mutant and poison
 // are test hooks that do nothing without their build tag.
 //

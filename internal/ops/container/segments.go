@@ -16,6 +16,7 @@ func (b *Broker) sharesLogDir(f *Fresh) bool {
 // comes and goes with the mount.
 func (s *service) mountLogDir(name string) {
 	s.Environment["LOCKSTEP_RECOVERY_WRITE_SEGMENTS"] = new("true")
+	s.Environment["LOCKSTEP_BROKER_LOG_DIRS"] = new(usualData) // a broker that does not start cannot name it
 	s.GroupAdd = append(s.GroupAdd, logDirGroup)
 	s.Volumes = append(s.Volumes, Mount{Type: volume, Source: name, Target: usualData})
 }

@@ -40,7 +40,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	if l.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
 		return nil, err
 	}
-	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own))
+	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own), loadedFilesCheck(cfg, l.own.Admin))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
 	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin))
 	for _, id := range slices.Sorted(maps.Keys(l.others)) {

@@ -133,6 +133,7 @@ func (in *installer) planNewBroker() error {
 		return fmt.Errorf("%s is not empty, so nothing is changed: a new broker gets a directory of its own; name one with --log-dir", used)
 	}
 	in.storage, in.brokerFile = s.dirs, file
+	in.placeHandOver()
 	return in.placeUnit(file)
 }
 
@@ -157,14 +158,13 @@ func (in *installer) unitFile() string {
 	return filepath.Join(in.root(), "etc/systemd/system", in.NewBroker.Unit+".service")
 }
 
+func (b NewBroker) unitUser() string { return cmp.Or(b.User, strconv.Itoa(os.Geteuid())) }
+
 // placeUnit plans the broker's systemd unit, unless it exists.
 func (in *installer) placeUnit(file string) error {
-	b, name := in.NewBroker, in.NewBroker.User
-	if name == "" {
-		name = strconv.Itoa(os.Geteuid())
-	}
+	b := in.NewBroker
 	path := in.unitFile()
-	text := fmt.Appendf(nil, unitText, b.Unit, name, b.Kafka, file, b.LogDir)
+	text := fmt.Appendf(nil, unitText, b.Unit, b.unitUser(), b.Kafka, file, b.LogDir)
 	for _, dir := range []string{"etc", "usr/lib", "lib"} {
 		at := filepath.Join(in.root(), dir, "systemd/system", b.Unit+".service")
 		if old, err := os.ReadFile(at); err == nil && !bytes.Contains(old, []byte(file)) {

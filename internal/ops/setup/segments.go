@@ -24,6 +24,15 @@ const dropInText = `# Written by lockstep init install, for recovery.write_segme
 ReadWritePaths=-%s
 `
 
+// handOverText needs no lockstep, which may be gone after lockstep leave. Only the broker writes partition.metadata, so that
+// shows its user even if the unit was edited. A folder without it is still the node's to finish or remove.
+const handOverText = `# Written by lockstep init install. Gives the broker the folders that it has loaded from its node,
+# so that no chmod or copy keeps it from starting: docs/operating/loaded-files.md.
+[Service]
+ExecStartPre=-+/usr/bin/find %s/ -mindepth 1 -maxdepth 1 -type d ! -user %s \
+  -exec test -f {}/partition.metadata \; -exec chown -hR --reference={}/partition.metadata {} \;
+`
+
 // segmentsChoice reports whether a configuration sets segmentsKey, and to what. The node's own reader decides that, because it
 // takes several spellings.
 func segmentsChoice(config []byte) (chosen, on bool, err error) {
@@ -96,8 +105,23 @@ func (in *installer) dropIn() change {
 	return change{path: path, data: fmt.Appendf(nil, dropInText, b.LogDir), mode: 0o644, uid: -1, gid: -1}
 }
 
-func (in *installer) hasDropIn() bool {
-	want := in.dropIn()
+// placeHandOver plans an addition to the broker's unit. As a drop-in it also reaches a unit that an earlier release wrote.
+func (in *installer) placeHandOver() {
+	b := in.NewBroker
+	c := change{path: filepath.Join(in.unitFile()+".d", "loaded-files.conf"), data: fmt.Appendf(nil, handOverText, b.LogDir, b.unitUser()), mode: 0o644, uid: -1, gid: -1}
+	if isInPlace(c) {
+		return
+	}
+
+	in.changes = append(in.changes, c)
+	if exists(in.unitFile()) {
+		in.notes = append(in.notes, "Run systemctl daemon-reload, so that the broker's next start uses "+c.path+".")
+	}
+}
+
+func (in *installer) hasDropIn() bool { return isInPlace(in.dropIn()) }
+
+func isInPlace(want change) bool {
 	text, err := os.ReadFile(want.path)
 	return err == nil && bytes.Equal(text, want.data)
 }

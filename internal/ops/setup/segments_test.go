@@ -12,6 +12,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lockstep/configs"
+	"lockstep/internal/sys/acl"
+	"lockstep/internal/testkit/loadedtest"
 )
 
 const (
@@ -51,9 +53,9 @@ func TestNewBrokerGetsSegments(t *testing.T) {
 		group := s.create().installKafka(2)
 
 		s.wantSegments(2, want)
-		acl := must(readACL(s.onMachine(2, newLogDir), 0))
-		if slices.Contains(acl, aclEntry{aclGroup, 0o7, uint32(group)}) != want {
-			t.Errorf("%s: the node has the group %d, and the directory the ACL %v", set, group, acl)
+		list := must(acl.Read(s.onMachine(2, newLogDir), 0))
+		if slices.Contains(list, acl.Entry{Tag: acl.Group, Rights: 0o7, ID: uint32(group)}) != want {
+			t.Errorf("%s: the node has the group %d, and the directory the ACL %v", set, group, list)
 		}
 		if got := must(configs.Load(s.installed(2, configFile), nil, nil)).Recovery.Rebuild; got != s.config(2).Recovery.Rebuild {
 			t.Errorf("%s: recovery.rebuild has become %v", set, got)
@@ -132,10 +134,23 @@ func TestOnlyNewContainersGetSegments(t *testing.T) {
 	}
 }
 
-func TestAdmittingAGroupGivesNobodyElseMore(t *testing.T) {
-	old := []aclEntry{{aclOwner, 0o7, 0}, {aclUser, 0o7, 5}, {aclOwnGroup, 0o7, 0}, {aclGroup, 0o4, 9}, {aclMask, 0o5, 0}, {aclOthers, 0, 0}}
-	want := []aclEntry{{aclOwner, 0o7, 0}, {aclUser, 0o5, 5}, {aclOwnGroup, 0o5, 0}, {aclGroup, 0o7, 9}, {aclMask, 0o7, 0}, {aclOthers, 0, 0}}
-	if got := withGroup(old, 9); !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
+// The command runs here as systemd would split it. deploy/systemd/check runs it under systemd.
+func TestBrokersUnitGivesItTheLoadedFolders(t *testing.T) {
+	s := newSite(t, plainBroker).create()
+	must(Install(s.withKafka(2)))
+	dropIn := s.onMachine(2, "etc/systemd/system/lockstep-kafka.service.d/loaded-files.conf")
+
+	// As after an upgrade from a release without it.
+	if err := os.Remove(dropIn); err != nil {
+		t.Fatal(err)
+	}
+	must(Install(s.withKafka(2)))
+
+	d := loadedtest.At(t, s.onMachine(2, newLogDir), loadedtest.OtherNode)
+	d.Run(loadedtest.Chmod)
+	_, command, _ := strings.Cut(string(must(os.ReadFile(dropIn))), "ExecStartPre=-+")
+	d.Run(command)
+	if !d.BrokerMayWrite() || d.Owner("waiting-0") != loadedtest.OtherNode {
+		t.Errorf("the broker has not got just the loaded folder from %s", command)
 	}
 }

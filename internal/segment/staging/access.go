@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"lockstep/internal/sys/acl"
 )
 
 // access is the owner and the mode of a folder that the broker has made. So UID is the broker's user. GID need not be one of
@@ -67,7 +69,8 @@ func (ac access) grant(f *os.File) error {
 	if gid == ac.GID {
 		mode |= mode & 0o700 >> 3
 	}
-	if err := setACL(f, ac.UID, mode); err != nil {
+	broker := acl.Entry{Tag: acl.User, Rights: uint16(mode >> 6), ID: uint32(ac.UID)}
+	if err := acl.Of(mode).With(broker).Write(f); err != nil {
 		return fmt.Errorf("%w for user %d: %w", errNoACL, ac.UID, err)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/segment/loaded"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -58,7 +59,7 @@ type Health interface {
 
 // Config configures an Area.
 type Config struct {
-	Enabled bool     // recovery.write_segments; without it the Area only removes what is left
+	Enabled bool     // recovery.write_segments; without it the Area only removes what is left, and guards what was loaded
 	DataDir string   // for the notes
 	LogDirs []string // broker.log_dirs; without them, the paths that the broker reports
 	Broker  Broker
@@ -73,6 +74,7 @@ type Area struct {
 	ctx    context.Context // ends at Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	guard  *loaded.Guard
 
 	verdict      watch.Value[verdict] // set under mu
 	loads, bytes atomic.Int64
@@ -96,11 +98,13 @@ func Open(ctx context.Context, cfg Config) (*Area, error) {
 	}
 
 	a.ctx, a.cancel = context.WithCancel(ctx)
+	a.guard = loaded.NewGuard(cfg.DataDir, cfg.LogDirs, cfg.Logger)
+	a.wg.Go(func() { a.guard.Run(a.ctx) })
 	a.wg.Go(a.watchBroker)
 	return a, nil
 }
 
-// Close returns when the Area's goroutine has ended. Staged files stay. Each Log is closed by its user.
+// Close returns when the Area's goroutines have ended. Staged files stay. Each Log is closed by its user.
 func (a *Area) Close() error {
 	if a != nil {
 		a.cancel()

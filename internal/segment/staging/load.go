@@ -255,6 +255,7 @@ func (t *Topic) noteLoaded(info broker.TopicInfo) error {
 	}
 	t.area.loads.Add(1)
 	t.area.bytes.Add(bytes)
+	t.area.guard.NoteLoad()
 	t.area.cfg.Logger.Info("loaded segment files", "topic", t.key.Name, "partitions", info.Partitions, "bytes", bytes)
 	t.hit(failpoint.SegmentsLoaded)
 	return nil

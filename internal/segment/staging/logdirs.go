@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -112,25 +111,12 @@ func refusedByBroker(err error) error {
 
 // candidates returns the paths at which this node may see the broker's log directories.
 func (a *Area) candidates(reported []broker.LogDir) (paths []string) {
-	if len(a.cfg.LogDirs) == 0 {
-		for _, r := range reported {
-			paths = append(paths, r.Path)
-		}
+	if len(a.cfg.LogDirs) > 0 {
+		return segment.LogDirsAt(a.cfg.LogDirs)
 	}
 
-	for _, dir := range a.cfg.LogDirs {
-		paths = append(paths, dir)
-		if exists(filepath.Join(dir, segment.MetaProperties)) {
-			continue
-		}
-
-		// broker.log_dirs may name the volume above a log directory.
-		entries, _ := os.ReadDir(dir) // findLogDir reports a directory that cannot be read
-		for _, e := range entries {
-			if exists(filepath.Join(dir, e.Name(), segment.MetaProperties)) {
-				paths = append(paths, filepath.Join(dir, e.Name()))
-			}
-		}
+	for _, r := range reported {
+		paths = append(paths, r.Path)
 	}
 	return paths
 }

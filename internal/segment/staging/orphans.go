@@ -30,6 +30,7 @@ func (a *Area) findOrphans(ctx context.Context) error {
 		if err != nil && !errors.Is(refusedByBroker(err), ErrUnusable) {
 			return err
 		}
+		a.guard.Watch(a.candidates(reported))
 	}
 
 	orphans := make(map[string]note)

@@ -4,11 +4,8 @@ package staging
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 )
-
-func setACL(*os.File, int, fs.FileMode) error { return errors.ErrUnsupported }
 
 func mayBeUnmapped(int) bool { return false }
 

@@ -63,6 +63,12 @@ func (a *Area) Status() Status {
 		Topics: a.loads.Load(), Bytes: a.bytes.Load()}
 }
 
+// Findings name the loaded folders that the broker may not write. It never blocks.
+func (a *Area) Findings() (problems, warnings []string) { return a.guard.Findings() }
+
+// LoadedFolders counts the partitions' folders that still belong to the node's user.
+func (a *Area) LoadedFolders() int { return a.guard.Folders() }
+
 // Usable is Status().Usable, but waits for the end of an examination.
 func (a *Area) Usable(ctx context.Context) bool {
 	return a.Status().Enabled && a.awaitExamination(ctx) == nil && a.Status().Usable

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/fillers"
+	"lockstep/internal/segment/loaded"
+	"lockstep/internal/sys/progress"
+)
+
+// leftDir is what lockstep leave has done in one log directory.
+type leftDir struct {
+	fillers.Result
+	HandedOver int `json:"handed_over"` // folders that the node had made
+}
+
+// leaveLogDirs is lockstep leave --log-dir: it removes the records of fillers from a stopped broker's files, and gives the
+// broker those that its node has made.
+func leaveLogDirs(cmd *cobra.Command, dirs []string, output string) error {
+	if err := checkOutput(output); err != nil {
+		return err
+	}
+	ctx, cancel := interruptible()
+	defer cancel()
+
+	var results []leftDir
+	for _, dir := range dirs {
+		bar := progress.Start(cmd.ErrOrStderr(), "leave")
+		r, err := fillers.Empty(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })
+		bar.Done()
+		if err != nil {
+			return failed(err)
+		}
+
+		folders, err := handOver(cmd, dir)
+		if err != nil {
+			return failed(err)
+		}
+		results = append(results, leftDir{r, folders})
+	}
+	return printResult(cmd.OutOrStdout(), output, results, printLeftDirs)
+}
+
+// handOver needs root. Without it, a broker that can still write the folders may start.
+func handOver(cmd *cobra.Command, dir string) (int, error) {
+	folders, err := loaded.HandOver(dir)
+	if !errors.Is(err, fs.ErrPermission) {
+		return folders, err
+	}
+
+	r := loaded.Examine(dir)
+	switch {
+	case len(r.Denied) > 0:
+		return folders, fmt.Errorf("the broker may not write %s, and would not start: as root, run %s", r.Names(), r.Command())
+	case r.Folders == 0:
+		return folders, err
+	}
+
+	printWarnings(cmd, []string{fmt.Sprintf("%d folders still belong to the node's user, so a chmod or a plain copy would stop the broker: as root, run %s", r.Folders, r.Command())})
+	return folders, nil
+}
+
+func printLeftDirs(w io.Writer, results []leftDir) error {
+	for _, r := range results {
+		if r.HandedOver > 0 {
+			fmt.Fprintf(w, "%s: gave the broker's user %d folders that the node had made\n", r.Dir, r.HandedOver)
+		}
+		fmt.Fprintf(w, "%s: emptied %d fillers in %d segments; the broker may be started\n", r.Dir, r.Fillers, r.Segments)
+	}
+	return nil
+}

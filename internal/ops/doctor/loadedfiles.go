@@ -1,0 +1,61 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+	"lockstep/internal/segment"
+	"lockstep/internal/segment/loaded"
+)
+
+// loadedFilesCheck needs no running broker: one that may not write a folder does not start.
+func loadedFilesCheck(cfg configs.Config, own *broker.Admin) Check {
+	return Check{"loaded files", func(ctx context.Context) []Finding {
+		stored := loaded.StoredDirs(cfg.DataDir)
+		dirs := cfg.Broker.LogDirs
+		if len(dirs) == 0 {
+			dirs = reportedLogDirs(ctx, own)
+		}
+		if len(dirs) == 0 {
+			dirs = slices.Concat(stored, knownLogDirs(cfg))
+		}
+
+		expected := len(stored) > 0 || cfg.Recovery.WriteSegments && !neverStarted(cfg.DataDir)
+		return loadedFindings(slices.Compact(slices.Sorted(slices.Values(dirs))), expected)
+	}}
+}
+
+// reportedLogDirs returns nothing if the broker is down.
+func reportedLogDirs(ctx context.Context, own *broker.Admin) (dirs []string) {
+	ctx, cancel := context.WithTimeout(ctx, limit/4)
+	defer cancel()
+
+	reported, _ := own.LogDirs(ctx, broker.ScratchTopic, 0) // another check reports the broker
+	for _, dir := range reported {
+		dirs = append(dirs, dir.Path)
+	}
+	return dirs
+}
+
+// loadedFindings says that it could not look only if loaded folders are expected.
+func loadedFindings(dirs []string, expected bool) (found []Finding) {
+	if len(dirs) == 0 && expected {
+		return unknown("run doctor again with --set broker.log_dirs=DIR", "the broker's log directories are not known, so it is not known whether it may write them")
+	}
+
+	for _, dir := range segment.LogDirsAt(dirs) {
+		switch r := loaded.Examine(dir); {
+		case len(r.Denied) > 0:
+			found = append(found, Finding{Severity: Error, What: "the broker may not write " + r.Names(),
+				Why:  "the node made them, and a chmod or a copy has taken the broker's right; Kafka exits at its next segment, and does not start with such a folder",
+				Next: "as root, run " + r.Command()})
+		case r.Err != nil && expected:
+			found = append(found, unknown("run doctor as root", "it is not known whether the broker may write all in %s: %v", dir, r.Err)...)
+		case r.Folders > 0:
+			found = append(found, ok("the broker may write the %d folders that the node made in %s", r.Folders, dir)...)
+		}
+	}
+	return found
+}

@@ -1,0 +1,144 @@
+package loaded
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/sys/acl"
+	"lockstep/internal/testkit/loadedtest"
+)
+
+const thisNode = 0
+
+var harms = map[string]string{"chmod": loadedtest.Chmod, "tar": loadedtest.PlainTar, "chmod of files": "chmod 644 orders-0/0.log"}
+
+// guard returns after the first look.
+func guard(t *testing.T, dataDir string, dirs ...string) (_ *Guard, stop func()) {
+	ctx, stop := context.WithCancel(t.Context())
+	g := NewGuard(dataDir, dirs, hclog.NewNullLogger())
+	go g.Run(ctx)
+	synctest.Wait()
+	return g, stop
+}
+
+func harm(t *testing.T, d loadedtest.Dir, script string) {
+	t.Helper()
+	before := d.BrokerMayWrite()
+	if d.Run(script); !before || d.BrokerMayWrite() {
+		t.Fatalf("%s has not taken a right that the broker had (%t)", script, before)
+	}
+}
+
+func awaitLook() {
+	time.Sleep(shortestPause)
+	synctest.Wait()
+}
+
+func TestGuardRestoresTheBrokersRight(t *testing.T) {
+	for name, script := range harms {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := loadedtest.New(t, thisNode)
+				g, _ := guard(t, t.TempDir(), d.Path)
+				harm(t, d, script)
+
+				awaitLook()
+				if problems, warnings := g.Findings(); !d.BrokerMayWrite() || problems != nil || warnings != nil {
+					t.Errorf("the broker may write: %t; %q, %q", d.BrokerMayWrite(), problems, warnings)
+				}
+			})
+		})
+	}
+}
+
+func TestGuardKeepsWhatChmodWasFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := loadedtest.New(t, thisNode)
+		d.Run(loadedtest.PlainTar + " && chmod -R g+w,o+w . && " + loadedtest.Chmod)
+		guard(t, t.TempDir(), d.Path)
+
+		list, err := acl.Read(filepath.Join(d.Path, "orders-0"), 0)
+		group, _ := list.Rights(acl.OwnGroup, 0)
+		others, _ := list.Rights(acl.Others, 0)
+		if err != nil || !d.BrokerMayWrite() || group != 0o5 || others != 0o5 {
+			t.Errorf("the folder has %v: %v", list, err)
+		}
+	})
+}
+
+func TestGuardNeedsNoRunningBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, dataDir := loadedtest.New(t, thisNode), t.TempDir()
+		g, stop := guard(t, dataDir)
+		g.Watch([]string{d.Path})
+		awaitLook()
+		stop()
+
+		harm(t, d, loadedtest.Chmod)
+		if guard(t, dataDir); !d.BrokerMayWrite() {
+			t.Error("after its restart, the node does not find the log directory")
+		}
+	})
+}
+
+func TestGuardNamesWhatItCannotMend(t *testing.T) {
+	for name, script := range harms {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := loadedtest.New(t, loadedtest.OtherNode)
+				g, _ := guard(t, t.TempDir(), d.Path)
+				if problems, warnings := g.Findings(); problems != nil || warnings != nil {
+					t.Fatalf("before: %q, %q", problems, warnings)
+				}
+
+				harm(t, d, script)
+				awaitLook()
+				problems, _ := g.Findings()
+				what, command, _ := strings.Cut(strings.Join(problems, "\n"), "run ")
+				if !strings.Contains(what, "write orders-0 in "+d.Path) {
+					t.Fatalf("%q", problems)
+				}
+
+				d.Run(command)
+				awaitLook()
+				if problems, _ := g.Findings(); problems != nil || !d.BrokerMayWrite() {
+					t.Errorf("after %s: %q", command, problems)
+				}
+			})
+		})
+	}
+}
+
+func TestTheBrokersGroupIsAWayIn(t *testing.T) {
+	d := loadedtest.New(t, loadedtest.OtherNode)
+	d.Run(fmt.Sprint(loadedtest.PlainTar, " && chgrp -R ", loadedtest.Broker, " ."))
+	if r := Examine(d.Path); r.Folders != 1 || r.Denied != nil || !d.BrokerMayWrite() {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestHandOverEndsTheNeedForAnACL(t *testing.T) {
+	d := loadedtest.New(t, loadedtest.OtherNode)
+	d.Run(fmt.Sprintf("touch elsewhere && ln -s ../elsewhere orders-0/link && chown -h %d orders-0/link", loadedtest.OtherNode))
+	if n, err := HandOver(d.Path); n != 1 || err != nil {
+		t.Fatalf("%d folders: %v", n, err)
+	}
+
+	d.Run(loadedtest.Chmod + " && " + loadedtest.PlainTar)
+	if !d.BrokerMayWrite() || d.Owner("waiting-0") != loadedtest.OtherNode || d.Owner("elsewhere") != 0 {
+		t.Error("the broker has not got just the loaded folder")
+	}
+}
+
+func TestCommandTakesAnyPathAsText(t *testing.T) {
+	if got := (Report{Dir: "/a b/it's", Broker: 7}).Command(); got != `chown -R 7 '/a b/it'\''s'` {
+		t.Error(got)
+	}
+}

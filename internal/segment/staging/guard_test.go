@@ -1,0 +1,29 @@
+package staging
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/testkit/loadedtest"
+)
+
+func TestLoadedFoldersAreGuardedFromTheLoadOn(t *testing.T) {
+	run(t, func(r *rig) {
+		r.key.Name = "payments"
+		time.Sleep(5 * time.Second)
+
+		// This test's broker is the node's user, so it needs a folder of another.
+		d := loadedtest.At(r.T, r.broker.Dirs[0], 0)
+		d.Run(loadedtest.Chmod + " && rm -r own-0 waiting-0")
+		r.fill()
+		r.seal()
+		r.create()
+		time.Sleep(time.Second)
+		synctest.Wait()
+
+		if !d.BrokerMayWrite() || r.area.LoadedFolders() != 1 {
+			r.Errorf("of %d loaded folders, the broker may write: %t", r.area.LoadedFolders(), d.BrokerMayWrite())
+		}
+	})
+}
