@@ -24,6 +24,9 @@ that, a majority of the other nodes must have read and verified their own replic
 replicas that are outdated or empty are not counted, and need only one other. With
 recovery.rebuild: auto the node starts the rebuild by itself.
 
+If status says that the brokers differ in the last values of keys, and that the nodes cannot
+tell which is right, this command decides against the broker of the node at --admin.
+
 Records that only this broker has are first saved in the node's data_dir, however many they
 are: see lockstep saved. With --discard they are lost.
 

@@ -135,7 +135,8 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(), Sizes: n.applier.LogSizes, RebuildPeers: n.rebuildPeers,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, GapsKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
-		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
+		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Others: n.parts.Monitor.OtherReplicas,
+		Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
 		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,
 		KeepsLost: func() bool { return n.raft.FeatureLevel() >= fsm.LostRangesLevel }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker.scrubReaders, DataDir: cfg.DataDir, Interval: cfg.Recovery.ScrubInterval,

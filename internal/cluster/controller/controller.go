@@ -71,6 +71,8 @@ type Applier interface {
 	Verify(ctx context.Context, req repair.VerifyRequest) repair.VerifyResponse
 	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
 	Dispensable(ctx context.Context, topic uint64) []int32
+	OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
+	YieldConflicts(topic string) (id uint64, yielded bool)
 	Rebuild(ctx context.Context, topic uint64, o apply.RebuildOptions) error
 	ReleaseEmpty(ctx context.Context, topic uint64) error
 	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)

@@ -99,8 +99,29 @@ func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 		if err != nil {
 			return err
 		}
-		return c.compareStarts(ctx, t, starts, logEnd)
+		if err := c.compareStarts(ctx, t, starts, logEnd); err != nil {
+			return err
+		}
+		return c.compareLastValues(ctx, local)
 	})
+}
+
+// compareLastValues looks for what verification cannot find: a hole in a peer's compacted log.
+func (c *Controller) compareLastValues(ctx context.Context, local []localPartition) error {
+	for _, p := range local {
+		if !c.applier.Ready(p.tp(), 0) { // a quarantine has a refusal of its own
+			continue
+		}
+
+		only, err := c.applier.OnlyHere(ctx, p.tp())
+		if err != nil {
+			return fmt.Errorf("partition %d: compare the last values of its keys: %w", p.number, err)
+		}
+		if offset, found := only.First(); found {
+			return fmt.Errorf("partition %d: another broker lacks a key's last record, at offset %d: see lockstep status", p.number, offset)
+		}
+	}
+	return nil
 }
 
 // peerStart is where a log starts on a node's broker.

@@ -113,21 +113,26 @@ func (r *rebuilder) Rebuilds() []monitor.RebuildStatus {
 }
 
 // Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild
-// says. It returns at once; Rebuilds shows the progress. With force one complete copy on another node is
-// enough, and a topic with records that Lockstep did not write may be deleted. Any goroutine.
+// says. Replicas whose keys conflict with a peer's are quarantined first. It returns at once; Rebuilds shows the progress.
+// With force one complete copy on another node is enough, and a topic with records that Lockstep did not write may be
+// deleted. Any goroutine.
 func (r *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
-	o.Requested = true
+	id, damaged := r.applier.YieldConflicts(topic)
 	for _, d := range r.applier.Damaged() {
-		if d.Name != topic {
-			continue
+		if d.Name == topic && !damaged {
+			id, damaged = d.Topic, true
 		}
-		r.rebuilds.mu.Lock()
-		r.rebuilds.requested[d.Topic] = o
-		r.rebuilds.mu.Unlock()
-		watch.Signal(r.rebuilds.wake)
-		return nil
 	}
-	return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
+	if !damaged {
+		return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
+	}
+
+	o.Requested = true
+	r.rebuilds.mu.Lock()
+	r.rebuilds.requested[id] = o
+	r.rebuilds.mu.Unlock()
+	watch.Signal(r.rebuilds.wake)
+	return nil
 }
 
 // refillLoop lifts the quarantine of empty or missing replicas, so that they are copied again. That deletes nothing, so it

@@ -31,6 +31,18 @@ func (m *Monitor) Complete(tp fsm.TP) []int32 {
 	return append(followers, leaders...)
 }
 
+// OtherReplicas returns the other voters of a partition's Raft group that have a broker. They are known only if this node is a
+// voter too. Any goroutine.
+func (m *Monitor) OtherReplicas(tp fsm.TP) (nodes []int32, known bool) {
+	g := m.GroupOf(tp.Topic, tp.Partition)
+	if g == nil {
+		return nil, false
+	}
+
+	voters := m.node.WithBroker(g.Voters())
+	return raftnode.Without(voters, m.cfg.Self), slices.Contains(voters, m.cfg.Self)
+}
+
 // BeingCopied reports whether a healthy node may be copying a partition from a peer. Any goroutine.
 func (m *Monitor) BeingCopied(tp fsm.TP) bool {
 	g := m.GroupOf(tp.Topic, tp.Partition)

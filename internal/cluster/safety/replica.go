@@ -21,6 +21,8 @@ type replica struct {
 
 	missesAll bool
 	missing   map[fsm.TP]bool
+	// lacksKeys are served, but another broker has a last value that they lack. It may be a deleted one, so the node stays ready.
+	lacksKeys map[fsm.TP]bool
 }
 
 func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *replica {
@@ -45,6 +47,15 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		}
 	}
 
+	v.lacksKeys = make(map[fsm.TP]bool)
+	if a.Recovery != nil && len(a.Recovery.Scrub.KeyConflicts) > 0 {
+		for _, p := range v.group.Partitions {
+			if a.Recovery.Scrub.LacksKeys(p.TP) {
+				v.lacksKeys[p.TP] = true
+			}
+		}
+	}
+
 	// The report is from before an adoption or a restore, and it is not known which one.
 	if v.report.Missing != nil && !n.Witness && v.report.Adopted < len(v.group.Adopted) {
 		for _, tp := range v.group.Adopted {
@@ -65,8 +76,8 @@ func (r *replica) misses() bool    { return r.missesAll || len(r.missing) > 0 }
 
 // counts is false for an excused node: its broker may lose records that the Raft logs no longer have.
 func (r *replica) counts() bool       { return r.hasBroker() && !r.Excused && !r.missesAll }
-func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] }
-func (r *replica) hasAll() bool       { return r.counts() && len(r.missing) == 0 }
+func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] && !r.lacksKeys[tp] }
+func (r *replica) hasAll() bool       { return r.counts() && len(r.missing)+len(r.lacksKeys) == 0 }
 
 // canLead reports whether the node could serve the whole group.
 func (r *replica) canLead() bool { return r.votes() && r.hasAll() && monitor.Serves(r.announced) }

@@ -28,7 +28,7 @@ const (
 )
 
 func (s *Cluster) causes() []Cause {
-	all := slices.Concat(s.MajorityCauses(), s.diskCauses())
+	all := slices.Concat(s.MajorityCauses(), s.diskCauses(), s.keyConflicts())
 	for i := range s.Nodes {
 		all = append(all, s.nodeCauses(&s.Nodes[i])...)
 	}
@@ -77,6 +77,7 @@ var symptom = regexp.MustCompile(`^(` + strings.Join([]string{
 	`copies onto the broker`,
 	`\d+ ` + unserved,
 	producersRefused,
+	keysDiffer,
 	OneCopy,
 }, "|") + `)`)
 

@@ -183,6 +183,7 @@ func (r *Reporter) Status() Cluster {
 		out.addScrub(id, n.Recovery)
 		out.addSegments(&n)
 	}
+	out.addKeyConflicts()
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, r.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
 	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))

@@ -68,6 +68,9 @@ func connect(ctx context.Context, p *pipe, sess Session, revoked <-chan struct{}
 		return nil, err
 	}
 
+	if err := l.copying.standing.Connected(conn.end == 0); err != nil {
+		return nil, err
+	}
 	if err := conn.checkReturn(); err != nil {
 		return nil, err
 	}

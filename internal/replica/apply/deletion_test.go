@@ -155,12 +155,14 @@ func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 		w := newTrustingWorld(t, 1, nil)
 		c := &judgingFetcher{&peerBroker{w: w}, make(chan struct{}, 1), make(chan error)}
 		w.edit = func(a *Applier) { quickly(a); a.fetcher = c }
+		w.restart()
 		w.openWith(map[string]string{"cleanup.policy": "compact"})
 		w.send(tpA, 4)
 		w.settled()
 		if err := (repairLane{w.applier.lane(tpA)}).NoteGap(); err != nil {
 			t.Fatal(err)
 		}
+		<-c.asked
 		w.restart()
 		<-c.asked
 		if troubled := w.applier.Status(1).Offline; w.applier.Ready(tpA, 0) || len(troubled) != 1 || !strings.Contains(troubled[0].Reason, "keys") {

@@ -26,11 +26,23 @@ func (l *lane) noteGap() error {
 	l.mu.Lock()
 	l.copying.keys.due = true
 	l.copying.keys.gaps++
+	watch.Signal(l.requests.wake)
 	l.mu.Unlock()
 	if l.a.notes.unproved.Has(l.tp) {
 		return nil
 	}
 	return l.a.notes.unproved.Put(l.tp, struct{}{})
+}
+
+// forgetGaps cancels the comparison, because the broker has other files now.
+func (l *lane) forgetGaps() error {
+	l.a.notes.proving.Lock()
+	defer l.a.notes.proving.Unlock()
+
+	l.mu.Lock()
+	l.copying.keys.due = false
+	l.mu.Unlock()
+	return l.a.notes.unproved.Delete(l.tp)
 }
 
 // startKeyProof compares the keys in the background, if that is due and the copy is complete. Appends continue

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
 
@@ -94,6 +95,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: backlog.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
+	l.copying.standing = repair.NewStanding(tp, f.a.notes.independent)
 	q, _ := f.a.notes.quarantines.Get(tp)
 	l.quarantine.pending = q.Reason
 	l.history.truncations, _ = f.a.notes.truncations.Get(tp)

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/loading"
+	"lockstep/internal/replica/repair"
 )
 
 // laneProgress is the broker's position in a partition's committed log. The mu of the lane guards it.
@@ -43,7 +44,7 @@ func (p *laneProgress) blocks(index uint64) bool {
 	return !p.compared || p.oldest > 0 && p.oldest <= index
 }
 
-// laneCopy is a lane's copy from a peer's broker. The lane's mu guards all but flatEnd.
+// laneCopy is a lane's copy from a peer's broker. The lane's mu guards all but flatEnd and standing.
 type laneCopy struct {
 	target        int64         // the lane does not serve before everything below it is copied; 0: nothing to copy
 	err           string        // why the copy is stalled, empty if it is not
@@ -52,6 +53,7 @@ type laneCopy struct {
 	flatEnd       atomic.Int64  // end of the part copied without its transactions; see flatcopy.go
 	load          *loading.Load // that the lane waits for; nil: none
 	keys          keyProof
+	standing      *repair.Standing
 	comparison    *comparison // of a replica that has returned; nil: none is due
 }
 

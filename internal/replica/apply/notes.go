@@ -30,6 +30,8 @@ type notes struct {
 	attempts *store.Table[fsm.TP, storedAttempt]
 	// returned are the partitions whose replica was away; see returned.go.
 	returned *store.Table[fsm.TP, storedReturn]
+	// independent says which compacted replicas are no mere copies; see repair.Standing.
+	independent *store.Table[fsm.TP, bool]
 	// unproved are the partitions whose keys must be compared with a peer's; see keyproof.go.
 	unproved *store.Table[fsm.TP, struct{}]
 	proving  sync.Mutex // held while a lane's keyProof and unproved change together
@@ -61,6 +63,9 @@ func (n *notes) open(path string) (err error) {
 	if n.returned, err = store.OpenTable[fsm.TP](n.file, "returned", store.JSON[storedReturn]()); err != nil {
 		return err
 	}
+	if n.independent, err = store.OpenTable[fsm.TP](n.file, "independent", store.JSON[bool]()); err != nil {
+		return err
+	}
 	n.quarantines, err = store.OpenQuarantines(n.file)
 	return err
 }
@@ -68,5 +73,5 @@ func (n *notes) open(path string) (err error) {
 // forgetClosed deletes the rows of deleted partitions, in one write for each table.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
 	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
-		n.attempts.Delete(tps...), n.flat.Delete(tps...), n.returned.Delete(tps...))
+		n.attempts.Delete(tps...), n.flat.Delete(tps...), n.returned.Delete(tps...), n.independent.Delete(tps...))
 }

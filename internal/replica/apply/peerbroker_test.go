@@ -24,6 +24,10 @@ type peerBroker struct {
 
 func (p *peerBroker) BeginReplay(repair.CopyTarget, int64, *fsm.Partition) *repair.Replay { return nil }
 
+func (p *peerBroker) OnlyHere(context.Context, repair.KeySource, bool) (*repair.Offsets, error) {
+	return new(repair.Offsets), nil
+}
+
 func (p *peerBroker) ForgetLogStart(fsm.TP) {}
 
 func (p *peerBroker) StartsAboveZero(fsm.TP) bool { return false }

@@ -241,6 +241,11 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 		if err := p.noteFlatEnd(it); err != nil {
 			return nil, err
 		}
+		if it.Copied {
+			if err := l.copying.standing.Mixed(); err != nil {
+				return nil, err
+			}
+		}
 		if it.Kind == partlog.Marker {
 			return nil, p.sendMarker(conn, it)
 		}

@@ -28,6 +28,7 @@ type fetcher interface {
 	Salvage(tp fsm.TP) *repair.Salvage
 	CompareLog(ctx context.Context, scrub *repair.Scrubber, p repair.ScrubTarget) error
 	ProveKeys(ctx context.Context, p repair.CopyTarget) error
+	OnlyHere(ctx context.Context, p repair.KeySource, stale bool) (*repair.Offsets, error)
 	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
 }
 

@@ -106,10 +106,12 @@ func (p *pipe) followBinding() error {
 	if err := l.setFlatEnd(int64(notes.FlatEnd)); err != nil {
 		return err
 	}
+	noteKeys := l.forgetGaps // they were those of the copy that stood in its place
 	if notes.Unproved {
-		if err := l.noteGap(); err != nil {
-			return err
-		}
+		noteKeys = l.noteGap
+	}
+	if err := noteKeys(); err != nil {
+		return err
 	}
 
 	return l.editReturn(func(s *storedReturn) {
@@ -145,10 +147,17 @@ func (conn *connection) checkReturn() error {
 		return &repair.QuarantineError{Reason: stored.Fault}
 	}
 
+	returned := (stored.Uncompared || stored.Suspect) && conn.end > 0
+	if returned { // the standing is that of the files which stood in their place
+		if err := l.copying.standing.Mixed(); err != nil {
+			return err
+		}
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.copying.comparison = nil
-	if (stored.Uncompared || stored.Suspect) && conn.end > 0 && l.a.scrubber != nil && l.a.fetcher != nil {
+	if returned && l.a.scrubber != nil && l.a.fetcher != nil {
 		l.copying.comparison = new(comparison)
 	}
 	return nil

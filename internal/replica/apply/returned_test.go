@@ -386,3 +386,16 @@ func TestReturnedReplicaGetsItsOwnNotes(t *testing.T) {
 		t.Errorf("the notes are %+v, want %+v", got, want)
 	}
 }
+
+// No peer is there to compare keys with, and the files that come back need none.
+func TestReturnedReplicaDoesNotInheritTheGapsOfACopy(t *testing.T) {
+	r := newReturnWorld(t)
+	volume := r.written(map[string]string{"cleanup.policy": "compact"})
+	r.unmount()
+	if err := r.applier.lane(tpA).noteGap(); err != nil {
+		t.Fatal(err)
+	}
+
+	r.mount(volume)
+	r.back(tpA)
+}

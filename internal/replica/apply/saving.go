@@ -26,8 +26,9 @@ func (a *Applier) TopicToSearch(id uint64) (saved.Topic, bool) {
 		return saved.Topic{}, false
 	}
 
-	return saved.Topic{ID: id, Name: open.Name, Broker: a.saving.broker, ReadPeer: a.fetcher.ReadComplete, IsReplica: a.topics.IsBound,
-		IsCopy: func(info broker.TopicInfo) bool { return a.topics.IsCopy(id, info.UUID) },
+	return saved.Topic{ID: id, Name: open.Name, Broker: a.saving.broker, ReadPeer: a.fetcher.ReadComplete, OnlyHere: a.OnlyHere,
+		IsReplica: a.topics.IsBound,
+		IsCopy:    func(info broker.TopicInfo) bool { return a.topics.IsCopy(id, info.UUID) },
 		Partition: func(n int32) (saved.Partition, bool) {
 			return a.partitionToSearch(fsm.TP{Topic: id, Partition: n})
 		},

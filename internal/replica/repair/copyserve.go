@@ -18,6 +18,9 @@ func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) C
 	if len(payload) > 0 && payload[0] == sizesVersion && f.cfg.Sizes != nil {
 		return f.serveSizes(ctx, payload)
 	}
+	if len(payload) > 0 && payload[0] == standingVersion {
+		return serveStanding(payload, find)
+	}
 
 	req, err := decodeCopyRequest(payload)
 	if err != nil {

@@ -59,6 +59,8 @@ type CopyConfig struct {
 	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
+	// Others returns the other nodes that should have a replica of a partition. nil: that is never known. Any goroutine may call it.
+	Others func(fsm.TP) (nodes []int32, known bool)
 	// Loss returns the data loss that an operator accepted for a partition. nil: none is ever accepted. Any goroutine may call
 	// it.
 	Loss func(fsm.TP) (fsm.Loss, bool)
@@ -207,7 +209,7 @@ const noCompletePeer = "no other node says that it holds all of the partition"
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = noCompletePeer
 	asked, against, gaps := 0, 0, 0
-	for _, node := range r.fetcher.sources(r.p.TP()) {
+	for _, node := range r.p.Standing().preferredFirst(r.fetcher.sources(r.p.TP())) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
 		}
@@ -272,6 +274,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 
 	r.fetcher.forgetSalvage(r.p.TP())
 	r.showPeer(node, "")
+	r.p.Standing().noteSource(node)
 	if err := r.compareLast(ctx, node); err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func (s *Scrubber) scrubGap(ctx context.Context, c *Fetcher, p ScrubTarget, peer
 		if now, _, still := p.View(); !still || now != view || p.Gaps().Growing {
 			return false
 		}
-		s.report(p, newFinding(CauseOutdated, *got.gap, "this broker has no record there, and that of node %d has one and never compacted the topic", node))
+		s.report(p, newFinding(CauseOutdated, *got.gap, "this broker has no record there, and that of node %d has one and never compacted the topic", node).reason())
 		break
 	}
 	return true

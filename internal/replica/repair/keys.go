@@ -1,15 +1,14 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -24,6 +23,7 @@ type KeySource interface {
 	ServedEnd() (end int64, serves bool)
 	// HadTransactions reports whether the log has had a transaction's batch.
 	HadTransactions() bool
+	Standing() *Standing
 }
 
 // localKeys is the local broker's log.
@@ -74,7 +74,8 @@ func (f *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, m
 // CompareKeys returns how the last values of a served partition's keys differ from those on a node's broker, nil if they do not.
 // An operator waits for it, so it bypasses the rate limit of copies. Any goroutine may call it.
 func (f *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
-	return f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, newRateLimiter(0), false}, node)
+	found, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, newRateLimiter(0), false}, node)
+	return found.first(), err
 }
 
 // keyTurns bounds the memory of comparisons: several run at a time, but only one that remembers more than fewKeys.
@@ -84,36 +85,38 @@ func newKeyTurns() keyTurns {
 	return keyTurns{small: make(chan struct{}, comparedAtOnce), large: make(chan struct{}, 1)}
 }
 
-// compareInTurn compares within the bounds of keyTurns. Only the scrub bypasses them.
-func (f *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
-	there := peerKeys{f, here.p.TP(), node, here.limiter}
-
+// run calls compare within the bounds. If that has too many keys for a small comparison, it is called again.
+func (t keyTurns) run(ctx context.Context, here, there keyLog, compare func(*keyComparison) error) error {
 	small := newKeyComparison(here, there, fewKeys)
 	small.mustFit = true
-	d, err := small.runInTurn(ctx, f.comparing.small)
-	if !errors.Is(err, errManyKeys) {
-		return d, err
+	if err := inTurn(ctx, t.small, small, compare); !errors.Is(err, errManyKeys) {
+		return err
 	}
 
-	return newKeyComparison(here, there, maxKeys).runInTurn(ctx, f.comparing.large)
+	return inTurn(ctx, t.large, newKeyComparison(here, there, maxKeys), compare)
 }
 
-func (c *keyComparison) runInTurn(ctx context.Context, turns chan struct{}) (*KeyDifference, error) {
+func inTurn(ctx context.Context, turns chan struct{}, c *keyComparison, compare func(*keyComparison) error) error {
 	select {
 	case turns <- struct{}{}:
 		defer func() { <-turns }()
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
-	return c.run(ctx)
+	return compare(c)
 }
 
-func (f *Fetcher) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
-	return compareKeys(ctx, here, peerKeys{f, here.p.TP(), node, here.limiter}, maxKeys)
+// compareInTurn compares within the bounds of keyTurns. Only the scrub bypasses them.
+func (f *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (found keyDifferences, err error) {
+	err = f.comparing.run(ctx, here, peerKeys{f, here.p.TP(), node, here.limiter}, func(c *keyComparison) (err error) {
+		found, err = c.differences(ctx)
+		return err
+	})
+	return found, err
 }
 
-// ProveKeys returns nil when a comparison with a peer shows that a copy with offset gaps missed no tombstone, and a
-// QuarantineError if it missed one. It retries until ctx ends.
+// ProveKeys returns nil when a comparison with the peers shows that a copy with offset gaps may be served, and a
+// QuarantineError if it may have missed a tombstone, or lacks a value. It retries until ctx ends.
 func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	defer f.forgetSalvage(p.TP())
 	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
@@ -124,25 +127,18 @@ func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 				"topic", p.Topic(), "partition", p.TP().Partition, "effect", "a key that was deleted meanwhile may have its old value")
 			return nil
 		}
-		problem := noCompletePeer
 		if end, _ := p.ServedEnd(); len(peers) == 0 {
 			f.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end})
 		} else {
 			f.forgetSalvage(p.TP())
 		}
-		for _, node := range peers {
-			d, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, f.limiter, true}, node)
-			if err != nil {
-				problem = err.Error()
-				continue
-			}
-			if d != nil && d.outdated() {
-				return CauseOutdated.Errorf("offset %d: %s: this broker missed a tombstone, which compaction has removed since",
-					d.Offset(), d.Describe("this broker", fmt.Sprint("that of node ", node)))
-			}
+
+		vote, problem := f.compareCopy(ctx, p, peers)
+		if len(vote.peers) > 0 {
 			p.ShowCopyError("")
-			return nil
+			return judgeCopy(p, vote)
 		}
+
 		p.ShowCopyError(problem)
 		if !watch.Pause(ctx, backoff) {
 			return context.Cause(ctx)
@@ -150,58 +146,52 @@ func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	}
 }
 
-// keysEvery is after how many intervals the scrub compares keys again. Unlike the rest of the scrub,
-// that sends a peer's log over the network.
-const keysEvery = 24
+// compareCopy begins with the peers that the copy was not made from. A source shows only whether the copy missed a tombstone.
+// problem says why a peer is not in the vote.
+func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) (vote keyVote, problem string) {
+	problem = noCompletePeer
+	for _, node := range matchingFirst(peers, func(node int32) bool { return !p.Standing().isSource(node) }) {
+		before := f.askStanding(ctx, node, p.TP(), false)
+		found, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, f.limiter, true}, node)
+		if err != nil {
+			problem = err.Error()
+			continue
+		}
 
-// RunKeys compares the keys of compacted partitions with the peers', after the start and then
-// regularly, until the context ends.
-func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
-	if s.cfg.Interval <= 0 || mutant.On(mutant.ContinueCopy) {
-		return
-	}
-	compared := make(map[ScrubTarget]time.Time)
-	for watch.Pause(ctx, s.pace()) {
-		before := compared
-		compared = make(map[ScrubTarget]time.Time)
-		for _, p := range s.host.Partitions() {
-			if !p.Gaps().Anywhere {
-				continue
-			}
-			if compared[p] = before[p]; time.Since(before[p])/keysEvery >= s.cfg.Interval && s.scrubKeys(ctx, c, p) {
-				compared[p] = time.Now()
-			}
+		vote.peers = append(vote.peers, f.comparedWith(ctx, p, peerStanding{node, before}, found))
+		if len(vote.differing()) == 0 {
+			break
 		}
 	}
+	return vote, problem
 }
 
-// scrubKeys quarantines a partition whose keys differ from those of all peers, if there are at least two. It reports false if
-// that could not be found out now.
-func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget) bool {
-	view, _, serves := p.View()
-	peers := c.cfg.Peers.Complete(p.TP())
-	if !serves || len(peers) < 2 {
-		return false
+// comparedWith returns a peer's part in a vote. A peer whose period has ended during the comparison has no weight in it.
+func (f *Fetcher) comparedWith(ctx context.Context, p Partition, before peerStanding, found keyDifferences) comparedPeer {
+	if now := f.askStanding(ctx, before.node, p.TP(), false); now.period != before.period {
+		before.weight = weightNone
 	}
-	var found *finding
-	cause := CauseOutdated // as long as the only difference is values that the peers deleted
-	for _, node := range peers {
-		d, err := c.compare(ctx, localKeys{c.cfg.Broker, p, s.limiter, false}, node)
-		if err != nil {
-			s.log.Trace("cannot compare the keys of a partition now", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
-			return false
-		}
-		if d == nil {
-			return true
-		}
-		if d.There >= 0 {
-			cause = CauseDivergent
-		}
-		found = newFinding(cause, d.Offset(), "%s, and no other broker agrees with this one", d.Describe("this broker", fmt.Sprint("that of node ", node)))
+	return comparedPeer{peerStanding: before, found: found}
+}
+
+// judgeCopy is stricter than the scrub: a copy with a value that no peer agrees on is not served, because its key may be deleted.
+// The rebuild saves that value, unless a peer is known to be right (onlyhere.go).
+func judgeCopy(p CopyTarget, vote keyVote) error {
+	if against, why := vote.against(); against != nil {
+		p.Standing().giveUpFor(against)
+		return CauseOutdated.Errorf("%s", why)
 	}
-	if now, _, still := p.View(); !still || now != view {
-		return false
+
+	differing := vote.differing()
+	if len(differing) < len(vote.peers) {
+		return nil
 	}
-	s.report(p, found)
-	return true
+
+	for _, peer := range differing {
+		if d := cmp.Or(peer.found.wrong[local], peer.found.more[local]); d != nil {
+			p.Standing().giveUpFor(nil)
+			return CauseOutdated.Errorf("offset %d: %s: this broker may have missed a tombstone, which compaction has removed since", d.Offset(), d.against(peer.node))
+		}
+	}
+	return nil
 }

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
 	"lockstep/kafkawire"
@@ -118,22 +115,6 @@ func TestCopyPrefersTheLongestLog(t *testing.T) {
 		t.Fatalf("starts above zero %t: %v", w.c.StartsAboveZero(copyTP), err)
 	}
 	w.same(whole)
-}
-
-func TestScrubComparesKeysWithAMajority(t *testing.T) {
-	for _, thirdAgrees := range []bool{false, true} {
-		w := missTombstone(t)
-		if third := w.peer(3); thirdAgrees {
-			third.become(w.local, w.local.end)
-		}
-		s := NewScrubber(nil, ScrubConfig{Broker: w.local, Interval: time.Hour}, hclog.NewNullLogger())
-		if done := s.scrubKeys(t.Context(), w.c, w.p); !done || (len(w.p.findings) == 0) != thirdAgrees {
-			t.Fatalf("node 3 agrees %t: done %t, findings %q", thirdAgrees, done, w.p.findings)
-		}
-		if !thirdAgrees && CauseOf(w.p.findings[0]) != CauseOutdated {
-			t.Errorf("a value that both others have deleted: %q", w.p.findings)
-		}
-	}
 }
 
 // livingLog grows and is cleaned between reads. It returns one batch at a time.

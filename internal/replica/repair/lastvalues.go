@@ -1,11 +1,13 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
+	"slices"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/sys/watch"
@@ -31,7 +33,7 @@ import (
 // A difference that is found is real. One is missed only if a read passes a value, and takes longer
 // than delete.retention.ms to reach its tombstone.
 
-// maxKeys bounds the remembered keys, to about 30 MiB. If more differ, the logs are read once for each slice of the key hash
+// maxKeys bounds the remembered keys, to about 40 MiB. If more differ, the logs are read once for each slice of the key hash
 // space.
 const maxKeys = 1 << 19
 
@@ -47,35 +49,6 @@ type keyLog interface {
 	read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error)
 }
 
-// KeyDifference names a key whose last value differs between two brokers. Keys are users' data, so
-// it has only offsets: those of the last values, −1 where the key has none.
-type KeyDifference struct {
-	Here  int64 `json:"here"`
-	There int64 `json:"there"`
-}
-
-// outdated reports whether this side has a value that was deleted or overwritten on the other.
-func (d *KeyDifference) outdated() bool { return d.Here >= 0 && (d.There < 0 || d.There > d.Here) }
-
-// Offset returns the lower offset at which a side has a value.
-func (d *KeyDifference) Offset() int64 {
-	if d.outdated() {
-		return d.Here
-	}
-	return d.There
-}
-
-// Describe says what both sides have. here and there name them.
-func (d *KeyDifference) Describe(here, there string) string {
-	value := func(offset int64) string {
-		if offset < 0 {
-			return "no value"
-		}
-		return fmt.Sprintf("the value at offset %d", offset)
-	}
-	return fmt.Sprintf("a key has %s on %s, and %s on %s", value(d.Here), here, value(d.There), there)
-}
-
 // keyed is a record with a key.
 type keyed struct {
 	offset    int64
@@ -85,67 +58,67 @@ type keyed struct {
 
 // keyComparison compares the keys whose hash ends in the bits of part.
 type keyComparison struct {
-	logs       [2]keyLog // here and there
+	logs       [2]keyLog // local and remote
 	seed       maphash.Seed
-	limit      int                 // of keys
-	mustFit    bool                // more keys end the comparison with errManyKeys
-	mask, part uint64              // hash & mask == part
-	rest       [][2]uint64         // masks and parts that are still to compare
-	keys       map[uint64][2]int64 // offsets of the last values, −1 for none
-}
-
-// compareKeys returns a difference, nil if there is none. It prefers one that shows the log here to be outdated.
-func compareKeys(ctx context.Context, here, there keyLog, limit int) (*KeyDifference, error) {
-	return newKeyComparison(here, there, limit).run(ctx)
+	limit      int         // of keys
+	mustFit    bool        // more keys end the comparison with errManyKeys
+	mask, part uint64      // hash & mask == part
+	rest       [][2]uint64 // masks and parts that are still to compare
+	keys       map[uint64]lastRecords
+	lastGap    int64 // the highest offset that was read, and at which neither log has a record
 }
 
 func newKeyComparison(here, there keyLog, limit int) *keyComparison {
-	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}}
+	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}, lastGap: -1}
 }
 
-func (c *keyComparison) run(ctx context.Context) (found *KeyDifference, err error) {
-	for len(c.rest) > 0 && (found == nil || !found.outdated()) {
-		c.mask, c.part, c.rest = c.rest[0][0], c.rest[0][1], c.rest[1:]
-		d, err := c.comparePart(ctx)
+// differences takes all four steps.
+func (c *keyComparison) differences(ctx context.Context) (found keyDifferences, err error) {
+	err = c.eachPart(ctx, func(end int64) error {
+		_, _, later, err := c.bounds(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if d != nil {
-			found = d
+		if err := c.merge(ctx, end, later, func(r keyed, _ [2]bool) { delete(c.keys, r.key) }); err != nil {
+			return err
+		}
+		return c.confirm(ctx, &found)
+	})
+	return found, err
+}
+
+// eachPart narrows each part of the keys down to those whose last values differ below end, and that neither log has from there
+// on. It calls differing if there are any.
+func (c *keyComparison) eachPart(ctx context.Context, differing func(end int64) error) error {
+	for len(c.rest) > 0 {
+		c.mask, c.part, c.rest = c.rest[0][0], c.rest[0][1], c.rest[1:]
+
+		end, err := c.narrow(ctx)
+		if err == nil && len(c.keys) > 0 {
+			err = differing(end)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return found, nil
+	return nil
 }
 
-func (c *keyComparison) comparePart(ctx context.Context) (*KeyDifference, error) {
-	c.keys = make(map[uint64][2]int64)
+func (c *keyComparison) narrow(ctx context.Context) (end int64, err error) {
+	c.keys = make(map[uint64]lastRecords)
 	start, end, _, err := c.bounds(ctx)
 	if err == nil {
 		err = c.merge(ctx, start, end, c.remember)
 	}
 	if err != nil || len(c.keys) == 0 {
-		return nil, err
+		return 0, err
 	}
-	if err := c.merge(ctx, start, end, c.noteValue); err != nil {
-		return nil, err
-	}
-
-	maps.DeleteFunc(c.keys, func(_ uint64, values [2]int64) bool { return values[0] == values[1] })
-	if err := c.forgetOverwritten(ctx, end); err != nil || len(c.keys) == 0 {
-		return nil, err
+	if err := c.merge(ctx, start, end, c.noteRecord); err != nil {
+		return 0, err
 	}
 
-	_, _, later, err := c.bounds(ctx)
-	if err == nil {
-		err = c.merge(ctx, end, later, func(r keyed, _ [2]bool) { delete(c.keys, r.key) })
-	}
-	if err == nil {
-		start, _, _, err = c.bounds(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c.confirm(ctx, start)
+	maps.DeleteFunc(c.keys, func(_ uint64, last lastRecords) bool { return !last.differ() })
+	return end, c.forgetOverwritten(ctx, end)
 }
 
 // forgetOverwritten forgets the keys that either log has from an offset on. Unlike merge it waits for neither log.
@@ -189,52 +162,69 @@ func (c *keyComparison) remember(r keyed, in [2]bool) {
 		delete(c.keys, r.key)
 		return
 	}
-	c.keys[r.key] = [2]int64{-1, -1}
+	c.keys[r.key] = noRecords
 	for len(c.keys) > c.limit { // leave half of the keys for later
 		bit := c.mask + 1
 		c.mask |= bit
 		c.rest = append(c.rest, [2]uint64{c.mask, c.part | bit})
-		maps.DeleteFunc(c.keys, func(key uint64, _ [2]int64) bool { return key&bit != 0 })
+		maps.DeleteFunc(c.keys, func(key uint64, _ lastRecords) bool { return key&bit != 0 })
 	}
 }
 
-func (c *keyComparison) noteValue(r keyed, in [2]bool) {
-	values, remembered := c.keys[r.key]
+func (c *keyComparison) noteRecord(r keyed, in [2]bool) {
+	last, remembered := c.keys[r.key]
 	if !remembered {
 		return
 	}
-	for side := range values {
-		if in[side] && r.tombstone {
-			values[side] = -1
-		} else if in[side] {
-			values[side] = r.offset
+
+	for side, has := range in {
+		if has {
+			last.offset[side], last.tombstone[side] = r.offset, r.tombstone
 		}
 	}
-	c.keys[r.key] = values
+	c.keys[r.key] = last
 }
 
-// confirm returns a difference whose values are at or above start, and still there.
-func (c *keyComparison) confirm(ctx context.Context, start int64) (*KeyDifference, error) {
-	for _, outdated := range []bool{true, false} {
-		for _, values := range c.keys {
-			d := &KeyDifference{values[0], values[1]}
-			if d.Here == d.There || max(d.Here, d.There) < start || d.outdated() != outdated {
-				continue
-			}
-			if still, err := c.stillThere(ctx, values, start); still || err != nil {
-				return d, err
-			}
+// confirm adds the differences whose values are still there. It keeps the lowest of each kind, so that two peers which agree
+// with each other show the same ones.
+func (c *keyComparison) confirm(ctx context.Context, found *keyDifferences) error {
+	start, _, _, err := c.bounds(ctx)
+	if err != nil {
+		return err
+	}
+
+	var differing []lastRecords
+	for _, last := range c.keys {
+		if last = last.from(start); last.differ() {
+			differing = append(differing, last)
 		}
 	}
-	return nil, nil
-}
+	slices.SortFunc(differing, func(a, b lastRecords) int { return cmp.Compare(a.difference().Offset(), b.difference().Offset()) })
 
-func (c *keyComparison) stillThere(ctx context.Context, values [2]int64, start int64) (bool, error) {
-	for side, offset := range values {
-		if offset < start {
+	for _, last := range differing {
+		d, slot := last.difference(), found.slotFor(last, c.lastGap)
+		if *slot != nil && (*slot).Offset() < d.Offset() {
 			continue
 		}
-		one := keyCursor{c: c, log: c.logs[side], from: offset, to: offset + 1, maxBytes: 1}
+
+		still, err := c.stillThere(ctx, last)
+		if err != nil {
+			return err
+		}
+		if still {
+			*slot = d
+		}
+	}
+	return nil
+}
+
+func (c *keyComparison) stillThere(ctx context.Context, last lastRecords) (bool, error) {
+	for side, l := range c.logs {
+		offset := last.value(side)
+		if offset < 0 {
+			continue
+		}
+		one := keyCursor{c: c, log: l, from: offset, to: offset + 1, maxBytes: 1}
 		if there, err := one.fill(ctx); !there || err != nil {
 			return false, err
 		}
@@ -257,9 +247,14 @@ func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(r 
 				next = cursors[side].records[0]
 			}
 		}
+		if next.offset > from {
+			c.lastGap = max(c.lastGap, next.offset-1)
+		}
 		if next.offset == to {
 			return nil
 		}
+		from = next.offset + 1
+
 		var in [2]bool
 		for side := range cursors {
 			if k := &cursors[side]; len(k.records) > 0 && k.records[0].offset == next.offset {

@@ -206,18 +206,18 @@ func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
 	s.mu.Lock()
 	sl.proof = proof{suspectedAt: sl.proof.suspectedAt}
 	s.mu.Unlock()
-	s.report(sl.p, f)
+	s.report(sl.p, f.reason())
 	return errNotServed
 }
 
 // report quarantines a partition because of a finding.
-func (s *Scrubber) report(p ScrubTarget, f *finding) {
+func (s *Scrubber) report(p ScrubTarget, reason string) {
 	s.mu.Lock()
 	s.stats.Findings++
-	s.stats.LastFinding = fmt.Sprintf("%s/%d: %s", p.Topic(), p.TP().Partition, f.reason())
+	s.stats.LastFinding = fmt.Sprintf("%s/%d: %s", p.Topic(), p.TP().Partition, reason)
 	s.stats.LastFindingAt = time.Now()
 	s.mu.Unlock()
-	p.Quarantine(f.reason())
+	p.Quarantine(reason)
 }
 
 // readOn continues the read, up to offset to.

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -42,7 +43,8 @@ type comparison struct {
 	shift  int64
 	recent []partlog.Header // of the node's newest batches, without their offsets
 
-	peer peerWindow
+	peer       peerWindow
+	lastValues *repair.Offsets // see findLastValues; nil: not looked for yet
 }
 
 // peerWindow is the newest response of a peer.
@@ -57,34 +59,43 @@ type peerWindow struct {
 
 func (c *comparison) forgetPeer() { c.peer = peerWindow{} }
 
-// isUnique reports whether a batch has a record that the cluster lacks, and has not deleted on purpose.
-func (c *comparison) isUnique(ctx context.Context, stored kafkawire.Batch) (bool, error) {
+// unique returns what is to be saved of a batch, nil if the cluster has all of its records or has deleted them on purpose.
+func (c *comparison) unique(ctx context.Context, stored kafkawire.Batch) (kafkawire.Batch, error) {
 	hasRecords := stored.Count() > 0 && !stored.IsControl() && !stored.IsFiller()
 	if writer, ours := partlog.TopicOf(stored); ours && c.isReplica && stored.BaseOffset() >= c.committed.AdoptedEnd && c.topic.Deleted(writer) {
-		return false, nil
+		return nil, nil
 	}
 
 	b := stored
 	if !c.isCopy {
 		b = partlog.AsCommitted(c.tp.Topic, c.committed.AdoptedEnd, stored)
 	}
-	if !c.inCluster || partlog.Foreign(c.tp.Topic, b) != "" {
+	foreign := !c.inCluster || partlog.Foreign(c.tp.Topic, b) != ""
+	if foreign {
 		c.shift += int64(b.LastOffsetDelta()) + 1
-		return hasRecords, nil
 	}
-	if !hasRecords || c.isRepeat(b) {
-		return false, nil
+	switch {
+	case !hasRecords:
+		return nil, nil
+	case foreign:
+		return stored, nil
+	case c.isRepeat(b):
+		return nil, nil
 	}
 
 	// A broker's own topic of the same name never had a part in the cluster's retention or compaction.
 	mayBeDeleted := c.isReplica || partlog.Foreign(c.tp.Topic, stored) == ""
-	lacks, err := c.peerLacks(ctx, b, max(0, b.BaseOffset()-c.shift), mayBeDeleted)
+	lacks, inGap, err := c.peerLacks(ctx, b, max(0, b.BaseOffset()-c.shift), mayBeDeleted)
 	if lacks && c.shift > 0 { // the foreign batches may have taken the place of committed ones
-		if lacks, err = c.peerLacks(ctx, b, b.BaseOffset(), mayBeDeleted); !lacks {
+		if lacks, inGap, err = c.peerLacks(ctx, b, b.BaseOffset(), mayBeDeleted); !lacks {
 			c.shift = 0
 		}
 	}
-	return lacks, err
+
+	if lacks || err != nil {
+		return stored, err
+	}
+	return c.lastValuesOf(ctx, stored, inGap)
 }
 
 // isRepeat reports whether the broker has stored one of the node's appends twice.
@@ -101,14 +112,14 @@ func (c *comparison) isRepeat(b kafkawire.Batch) bool {
 }
 
 // peerLacks compares a batch with the peer's log from base on. Copies and compaction make other batches of the same
-// records, so batches that differ are compared record by record.
-func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int64, mayBeDeleted bool) (lacks bool, err error) {
+// records, so batches that differ are compared record by record. inGap are the records that compaction may have removed there.
+func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int64, mayBeDeleted bool) (lacks bool, inGap []kafkawire.Record, err error) {
 	theirs, err := c.peerBatch(ctx, base)
 	if err != nil {
-		return false, err
+		return false, nil, err
 	}
 	if theirs != nil && theirs.BaseOffset() == base && bytes.Equal(theirs[kafkawire.BatchHeaderLen:], b[kafkawire.BatchHeaderLen:]) {
-		return false, nil
+		return false, nil, nil
 	}
 
 	malformed := kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
@@ -125,10 +136,11 @@ func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int6
 			lacks = !mayBeDeleted
 		default:
 			lacks = !mayBeDeleted || offset >= c.peer.end || c.committed.Lost.Cover(offset, offset+1)
+			inGap = append(inGap, r)
 		}
 		return !lacks
 	})
-	return lacks || malformed != nil, err
+	return lacks || malformed != nil, inGap, err
 }
 
 // peerRecord returns the key, value and headers that the peer has at an offset, nil if it has no record there.

@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/repair"
 	"lockstep/kafkawire"
 )
 
@@ -60,7 +59,12 @@ func (p *partitionSearch) findEnd(ctx context.Context) error {
 	}
 
 	p.committed, p.inCluster = p.topic.Partition(p.tp.Partition)
-	if from := max(start, min(p.committed.Served, end)); from > p.next {
+	from, err := p.unverifiedFrom(ctx)
+	if err != nil {
+		return fmt.Errorf("partition %d: %w", p.tp.Partition, err)
+	}
+
+	if from = max(start, min(from, end)); from > p.next {
 		p.next, p.last = from, nil
 	}
 	p.end = end
@@ -128,12 +132,12 @@ func (p *partitionSearch) nextBatches(ctx context.Context, end int64) (batches [
 // batchesAt returns no batch if the log is damaged at that offset, or has no more.
 func (p *partitionSearch) batchesAt(ctx context.Context, offset, end int64) (batches []kafkawire.Batch, err error) {
 	raw, _, err := p.topic.Broker.Range(ctx, p.topic.Name, p.tp.Partition, offset, end, readBytes)
-	if isDamage(err) { // it may lie in a later batch of the response
+	if repair.IsDamage(err) { // it may lie in a later batch of the response
 		raw, _, err = p.topic.Broker.Range(ctx, p.topic.Name, p.tp.Partition, offset, offset+1, 1)
 	}
 
 	switch {
-	case isDamage(err):
+	case repair.IsDamage(err):
 		p.unreadable = true
 		return nil, nil
 	case errors.Is(err, broker.ErrNoBatch): // retention has passed the offset
@@ -153,13 +157,6 @@ func (p *partitionSearch) batchesAt(ctx context.Context, offset, end int64) (bat
 	return batches, nil
 }
 
-func isDamage(err error) bool {
-	if code, ok := errors.AsType[*broker.CodeError](err); ok {
-		return code.Code == kerr.CorruptMessage.Code || code.Code == kerr.UnknownServerError.Code
-	}
-	return errors.Is(err, broker.ErrMalformed)
-}
-
 // examineNext reads some batches. It returns those that no other broker has, and the markers that end their transactions.
 func (p *partitionSearch) examineNext(ctx context.Context) (found []byte, _ error) {
 	batches, err := p.nextBatches(ctx, p.end)
@@ -174,13 +171,14 @@ func (p *partitionSearch) examineNext(ctx context.Context) (found []byte, _ erro
 		}
 
 		p.last = new(partlog.Of(b).Header)
-		unique, err := p.isUnique(ctx, b)
+		unique, err := p.unique(ctx, b)
 		if err != nil {
 			return nil, fmt.Errorf("compare offset %d of partition %d with another broker: %w", b.BaseOffset(), p.tp.Partition, err)
 		}
 
 		switch producer := b.ProducerID(); {
-		case unique:
+		case unique != nil:
+			b = unique
 			p.records += int64(b.Count())
 			if b.IsTransactional() {
 				p.open[producer] += int64(b.Count())

@@ -69,6 +69,14 @@ func withoutNeedOfPeers(t Topic) Topic {
 		}
 		return repair.Stretch{End: math.MaxInt64}, nil
 	}
+
+	onlyHere := t.OnlyHere
+	t.OnlyHere = func(ctx context.Context, tp fsm.TP) (*repair.Offsets, error) {
+		if found, err := onlyHere(ctx, tp); err == nil {
+			return found, nil
+		}
+		return new(repair.Offsets), nil
+	}
 	return t
 }
 

@@ -29,6 +29,8 @@ type Topic struct {
 	Partition func(n int32) (Partition, bool)
 	// ReadPeer reads a complete replica on another node.
 	ReadPeer func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error)
+	// OnlyHere returns the offsets of the last records of keys that another node lacks. They are empty without compaction.
+	OnlyHere func(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
 	// IsReplica reports whether the broker's topic is, or was, one of the cluster's.
 	IsReplica func(broker.TopicInfo) bool
 	// IsCopy reports whether a replica of an adopted topic was written by a node, also below Partition.AdoptedEnd.

@@ -109,6 +109,7 @@ type scene struct {
 	t           *testing.T
 	local, peer *memoryLog // peer is nil while it is down
 	committed   Partition
+	onlyHere    repair.Offsets
 	notReplica  bool
 	isCopy      bool
 	brokerDown  atomic.Bool
@@ -155,6 +156,12 @@ func (s *scene) topic() Topic {
 		IsReplica: func(broker.TopicInfo) bool { return !s.notReplica },
 		IsCopy:    func(broker.TopicInfo) bool { return s.isCopy },
 		Deleted:   func(id uint64) bool { return id == deletedID },
+		OnlyHere: func(context.Context, fsm.TP) (*repair.Offsets, error) {
+			if s.peer == nil {
+				return nil, errDown
+			}
+			return &s.onlyHere, nil
+		},
 		ReadPeer: func(_ context.Context, _ fsm.TP, from int64) (repair.Stretch, error) {
 			if s.peer == nil {
 				return repair.Stretch{}, errDown

@@ -78,6 +78,10 @@ const (
 	CountNoReplicas Mutant = "count-no-replicas"
 	// RebuildWithoutSaving deletes a quarantined replica with the records that no other broker has.
 	RebuildWithoutSaving Mutant = "rebuild-without-saving"
+	// GapIsDeletion deletes a compacted replica with the last values that a peer lacks.
+	GapIsDeletion Mutant = "gap-is-deletion"
+	// TrustRestartedBroker does not compare keys after a broker's restart.
+	TrustRestartedBroker Mutant = "trust-restarted-broker"
 	// SilentPeerIsEmpty lets a majority of empty nodes start a cluster, whatever raft.bootstrap_quorum says.
 	SilentPeerIsEmpty Mutant = "silent-peer-is-empty"
 )
@@ -107,7 +111,9 @@ func Simulated() []Mutant {
 }
 
 // OfSlips returns the mutants that the simulator of slips must find.
-func OfSlips() []Mutant { return []Mutant{CountNoReplicas, RebuildWithoutSaving, SilentPeerIsEmpty} }
+func OfSlips() []Mutant {
+	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, TrustRestartedBroker, SilentPeerIsEmpty}
+}
 
 // List returns every other mutant.
 func List() []Mutant {

@@ -43,6 +43,7 @@ type FakeApplier struct {
 // FakeReplica is what a FakeApplier's broker has of a topic.
 type FakeReplica struct {
 	Dispensable []int32
+	OnlyHere    repair.Offsets
 	Asked       int  // calls of Verified
 	GivenUp     bool // it has records in every lost range
 	Gone        bool // ReleaseEmpty repairs the damage
@@ -172,6 +173,14 @@ func (a *FakeApplier) Dispensable(context.Context, uint64) []int32 {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	return slices.Clone(a.Replica.Dispensable)
+}
+
+func (a *FakeApplier) YieldConflicts(string) (uint64, bool) { return 0, false }
+
+func (a *FakeApplier) OnlyHere(context.Context, fsm.TP) (*repair.Offsets, error) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	return new(a.Replica.OnlyHere), nil
 }
 
 func (a *FakeApplier) GivenUp(_ context.Context, ranges fsm.LostRanges) (bool, error) {

@@ -1,0 +1,113 @@
+package repair
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// KeyDifference names a key whose last value differs between two brokers. Keys are users' data, so
+// it has only offsets: those of the last values, −1 where the key has none.
+type KeyDifference struct {
+	Here  int64 `json:"here"`
+	There int64 `json:"there"`
+}
+
+// Offset returns the lower offset at which a side has a value.
+func (d *KeyDifference) Offset() int64 {
+	if d.Here < 0 || d.There < 0 {
+		return max(d.Here, d.There)
+	}
+	return min(d.Here, d.There)
+}
+
+// Describe says what both sides have. here and there name them.
+func (d *KeyDifference) Describe(here, there string) string {
+	value := func(offset int64) string {
+		if offset < 0 {
+			return "no value"
+		}
+		return fmt.Sprintf("the value at offset %d", offset)
+	}
+	return fmt.Sprintf("a key has %s on %s, and %s on %s", value(d.Here), here, value(d.There), there)
+}
+
+// against describes the difference between the local broker and a node's.
+func (d *KeyDifference) against(node int32) string {
+	return d.Describe("this broker", fmt.Sprint("that of node ", node))
+}
+
+// The sides of a comparison.
+const (
+	local = iota
+	remote
+)
+
+// keyDifferences has, of each kind of difference between two logs, the one with the lowest offset. nil: there is none.
+type keyDifferences struct {
+	// wrong is by side: it lacks a record that no cleaner can have removed.
+	wrong [2]*KeyDifference
+	// more is by side: it has a value of which the other has no trace. Either log may be the wrong one.
+	more [2]*KeyDifference
+}
+
+// first returns the difference to show, nil if the logs agree. It prefers one that speaks against the local log.
+func (ds keyDifferences) first() *KeyDifference {
+	return cmp.Or(ds.wrong[local], ds.more[local], ds.wrong[remote], ds.more[remote])
+}
+
+// lacking returns a difference in which the local log lacks a record, nil if there is none.
+func (ds keyDifferences) lacking() *KeyDifference { return cmp.Or(ds.wrong[local], ds.more[remote]) }
+
+// lastRecords are the newest records of a key in both logs, by side.
+type lastRecords struct {
+	offset    [2]int64 // −1: the log has none
+	tombstone [2]bool
+}
+
+var noRecords = lastRecords{offset: [2]int64{-1, -1}}
+
+// from forgets the records below a log start.
+func (l lastRecords) from(start int64) lastRecords {
+	for side, offset := range l.offset {
+		if offset < start {
+			l.offset[side] = -1
+		}
+	}
+	return l
+}
+
+// value returns the offset of a side's last value, −1 if it has none.
+func (l lastRecords) value(side int) int64 {
+	if l.tombstone[side] {
+		return -1
+	}
+	return l.offset[side]
+}
+
+func (l lastRecords) differ() bool { return l.value(local) != l.value(remote) }
+
+func (l lastRecords) difference() *KeyDifference {
+	return &KeyDifference{l.value(local), l.value(remote)}
+}
+
+// newer returns the side that has the later record.
+func (l lastRecords) newer() int {
+	if l.offset[local] > l.offset[remote] {
+		return local
+	}
+	return remote
+}
+
+// slotFor returns where a key belongs whose last values differ. Above lastGap, one log or the other has a record at every offset.
+//
+// A cleaner removes a value before the record that follows it, so a log that still has an older value has lost that record. A
+// value may vanish without a trace only behind a tombstone, and that would have left a gap in both logs.
+func (ds *keyDifferences) slotFor(l lastRecords, lastGap int64) **KeyDifference {
+	newer := l.newer()
+	older := local + remote - newer
+
+	if l.value(older) >= 0 || l.offset[newer] > lastGap {
+		return &ds.wrong[older]
+	}
+	return &ds.more[newer]
+}

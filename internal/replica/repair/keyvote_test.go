@@ -1,0 +1,455 @@
+package repair
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// memReplicas stands in for the table in bindings.db.
+type memReplicas map[fsm.TP]bool
+
+func (m memReplicas) Get(tp fsm.TP) (independent, found bool) {
+	independent, found = m[tp]
+	return independent, found
+}
+
+func (m memReplicas) PutTogether(tp fsm.TP, independent bool) error {
+	m[tp] = independent
+	return nil
+}
+
+func compareKeys(ctx context.Context, here, there keyLog, limit int) (*KeyDifference, error) {
+	found, err := newKeyComparison(here, there, limit).differences(ctx)
+	return found.first(), err
+}
+
+// respondStanding plays serveStanding. A node without a standing is of an older release.
+func (p *memPeers) respondStanding(node int32, payload []byte) ([]byte, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	r, known := p.standings[node]
+	if !known {
+		return nil, errCopyMessage
+	}
+	if payload[standingRequestLen-1] == 1 {
+		r.disputed = true
+		p.standings[node] = r
+	}
+	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), flagByte(r.disputed)}, r.period), nil
+}
+
+// replicaOf is a replica in a test: the offsets that it has lost, and its weight.
+type replicaOf struct {
+	lost   []int64
+	weight int
+}
+
+// The committed log of the tests below. Every broker has cleaned it, so the gap at 6 could have been any key's tombstone.
+//
+//	offset  0  1  2     3     4      5  6  7
+//	key     a  b  gone  kept  -gone  b  c  c
+const (
+	onlyValue  = 3 // of the key kept
+	tombstone  = 4
+	newerValue = 5
+)
+
+// newVoters returns a world in which the local broker has the first replica, and the nodes from 2 on have the others. A replica
+// that has lost a record still has what that record replaced.
+func newVoters(t *testing.T, replicas ...replicaOf) *keyedWorld {
+	w := &keyedWorld{copyWorld: newCopyWorld(t, true)}
+	for _, key := range []string{"a", "b", "gone", "kept", "-gone", "b", "c", "c"} {
+		w.put(key)
+	}
+
+	var others []int32
+	for i, r := range replicas {
+		log := w.local
+		if i == 0 {
+			log.become(w.full, w.full.end)
+			w.setWeight(r.weight)
+		} else {
+			node := int32(i + 1)
+			log, others = w.peer(node), append(others, node)
+			w.peers.standings[node] = standingReport{weight: r.weight, period: 1}
+		}
+
+		cleaned := map[int64]bool{1: !slices.Contains(r.lost, newerValue), 2: !slices.Contains(r.lost, tombstone), tombstone: true, 6: true}
+		log.compact(t, w.rng, func(offset int64) bool { return !cleaned[offset] && !slices.Contains(r.lost, offset) })
+	}
+
+	w.c.cfg.Others = func(fsm.TP) ([]int32, bool) { return others, true }
+	return w
+}
+
+// setWeight takes the local replica through what gives it a weight.
+func (w *keyedWorld) setWeight(weight int) {
+	s := w.p.Standing()
+	err := s.Mixed()
+	if weight >= weightIndependent {
+		err = errors.Join(err, s.confirm(s.report().period))
+	}
+	if weight == weightIndependent {
+		err = errors.Join(err, s.Connected(false))
+	}
+
+	if err != nil || s.report().weight != weight {
+		w.t.Fatalf("weight %d, want %d: %v", s.report().weight, weight, err)
+	}
+}
+
+// scrubKeys runs the scrub of keys until the test ends.
+func (w *keyedWorld) scrubKeys() *Scrubber {
+	s := NewScrubber(onePartition{p: w.p}, ScrubConfig{Broker: w.local, Interval: time.Hour}, hclog.NewNullLogger())
+	go s.RunKeys(w.t.Context(), w.c)
+	oneRound(s)
+	return s
+}
+
+func oneRound(s *Scrubber) {
+	<-time.After(s.pace() + s.pace()/2)
+	synctest.Wait()
+}
+
+// outcome is the cause of a quarantine, "lacks" or "has more" for a conflict, and otherwise the replica's weight.
+func (w *keyedWorld) outcome(s *Scrubber) string {
+	switch conflicts := s.Status().KeyConflicts; {
+	case len(w.p.findings) > 0:
+		return string(CauseOf(w.p.findings[0]))
+	case len(conflicts) > 0 && conflicts[0].Lacks:
+		return "lacks"
+	case len(conflicts) > 0:
+		return "has more"
+	}
+	return fmt.Sprint("weight ", w.p.Standing().report().weight)
+}
+
+func TestWhoIsRightAboutAKey(t *testing.T) {
+	const none, independent, confirmed = weightNone, weightIndependent, weightConfirmed
+	value, deletion, update := []int64{onlyValue}, []int64{tombstone}, []int64{newerValue}
+
+	for name, c := range map[string]struct {
+		replicas []replicaOf
+		want     string
+	}{
+		"a hole and its copy do not outvote":    {[]replicaOf{{nil, independent}, {value, independent}, {value, none}}, "has more"},
+		"nor do replicas of unknown origin":     {[]replicaOf{{nil, none}, {value, none}, {value, none}}, "has more"},
+		"nor two that differ from each other":   {[]replicaOf{{nil, independent}, {value, independent}, {[]int64{0}, independent}}, "has more"},
+		"nor two that are known to be wrong":    {[]replicaOf{{nil, independent}, {update, confirmed}, {update, confirmed}}, "has more"},
+		"two independent replicas outvote":      {[]replicaOf{{value, independent}, {nil, independent}, {nil, independent}}, "divergent"},
+		"also one that has a deleted key":       {[]replicaOf{{deletion, independent}, {nil, independent}, {nil, independent}}, "divergent"},
+		"a broker that kept running outvotes":   {[]replicaOf{{value, independent}, {nil, confirmed}}, "divergent"},
+		"and is not outvoted":                   {[]replicaOf{{nil, confirmed}, {deletion, independent}}, "lacks"},
+		"a copy that is outvoted is outdated":   {[]replicaOf{{value, none}, {value, independent}, {nil, confirmed}}, "outdated"},
+		"two restarted brokers cannot tell":     {[]replicaOf{{value, independent}, {nil, independent}}, "lacks"},
+		"an older value needs no vote":          {[]replicaOf{{update, confirmed}, {nil, none}}, "divergent"},
+		"all agree":                             {[]replicaOf{{nil, none}, {nil, none}, {nil, none}}, "weight 2"},
+		"two independent replicas agree":        {[]replicaOf{{nil, independent}, {nil, independent}, {value, none}}, "weight 2"},
+		"a copy is not confirmed by its source": {[]replicaOf{{value, none}, {value, confirmed}, {nil, independent}}, "lacks"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newVoters(t, c.replicas...)
+				if got := w.outcome(w.scrubKeys()); got != c.want {
+					t.Errorf("%s, want %s; %q", got, c.want, w.p.findings)
+				}
+			})
+		})
+	}
+}
+
+// Without a gap above the value there was no tombstone, whatever the weights are.
+func TestHoleInALogThatWasNeverCleaned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newVoters(t, replicaOf{nil, weightConfirmed}, replicaOf{nil, weightNone})
+		w.peers.logs[2].become(w.full, w.full.end)
+		w.local.become(w.full, w.full.end)
+		w.local.compact(t, w.rng, func(offset int64) bool { return offset != onlyValue })
+
+		if got := w.outcome(w.scrubKeys()); got != "divergent" {
+			t.Error(got)
+		}
+	})
+}
+
+func TestReplicasThatAreAllWrongStayServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newVoters(t, replicaOf{[]int64{newerValue}, weightIndependent}, replicaOf{[]int64{7}, weightConfirmed})
+		w.put("other")
+		w.local.become(w.full, w.full.end)
+		w.local.compact(t, w.rng, func(offset int64) bool { return offset != newerValue })
+		w.peers.logs[2].become(w.full, w.full.end)
+		w.peers.logs[2].compact(t, w.rng, func(offset int64) bool { return offset != 7 })
+
+		if got := w.outcome(w.scrubKeys()); got != "lacks" {
+			t.Error(got)
+		}
+	})
+}
+
+func TestCopyIsNoWitnessWhileAReplicaIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newVoters(t, replicaOf{nil, weightNone}, replicaOf{nil, weightConfirmed}, replicaOf{nil, weightIndependent})
+		w.peers.order = []int32{2}
+		s := w.scrubKeys()
+		if got := w.outcome(s); got != "weight 0" {
+			t.Fatalf("beside one peer: %s", got)
+		}
+
+		calls := w.peers.calls[2]
+		oneRound(s)
+		if w.peers.calls[2] != calls {
+			t.Error("the peer's log is read again")
+		}
+
+		w.peers.order = []int32{2, 3}
+		oneRound(s)
+		if w.outcome(s) != "weight 2" || w.peers.calls[2] != calls {
+			t.Errorf("beside both: %s, after %d more reads of the first", w.outcome(s), w.peers.calls[2]-calls)
+		}
+	})
+}
+
+func TestKeysAreComparedAgainWhenThereIsAReason(t *testing.T) {
+	reasons := map[string]func(*Standing) error{
+		"":                         func(*Standing) error { return nil },
+		"the broker has restarted": func(s *Standing) error { return s.Connected(false) },
+		"something was copied":     (*Standing).Mixed,
+		"a peer has found a difference": func(s *Standing) error {
+			s.doubt()
+			return nil
+		},
+	}
+
+	for name, reason := range reasons {
+		synctest.Test(t, func(t *testing.T) {
+			w := newVoters(t, replicaOf{nil, weightIndependent}, replicaOf{nil, weightConfirmed}, replicaOf{nil, weightConfirmed})
+			s := w.scrubKeys()
+
+			w.local.compact(t, w.rng, func(offset int64) bool { return offset != onlyValue })
+			if err := reason(w.p.Standing()); err != nil {
+				t.Fatal(err)
+			}
+			oneRound(s)
+			if (len(w.p.findings) > 0) != (name != "") {
+				t.Errorf("%q: %q", name, w.p.findings)
+			}
+		})
+	}
+}
+
+func TestConflictIsToldAndEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newVoters(t, replicaOf{nil, weightIndependent}, replicaOf{[]int64{onlyValue}, weightIndependent})
+		s := w.scrubKeys()
+		want := KeyConflict{Topic: "copied", TopicID: copyTP.Topic, Partition: copyTP.Partition, Node: 2, KeyDifference: KeyDifference{onlyValue, -1}}
+		if got := s.Status(); got.KeyConflictCount != 1 || got.KeyConflicts[0] != want || !w.peers.standings[2].disputed {
+			t.Fatalf("%+v, and the peer has %+v", got, w.peers.standings[2])
+		}
+
+		calls := w.peers.calls[2]
+		oneRound(s)
+		if w.peers.calls[2] != calls || w.outcome(s) != "has more" {
+			t.Errorf("%s, after %d more reads", w.outcome(s), w.peers.calls[2]-calls)
+		}
+
+		w.peers.logs[2].become(w.local, w.local.end)
+		w.peers.standings[2] = standingReport{period: 2, disputed: true}
+		oneRound(s)
+		if w.outcome(s) != "weight 2" || !w.p.Standing().report().trusted() {
+			t.Errorf("after the peer's rebuild: %s", w.outcome(s))
+		}
+	})
+}
+
+func TestOperatorDecidesAConflict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hole := []int64{onlyValue}
+		w := newVoters(t, replicaOf{hole, weightIndependent}, replicaOf{hole, weightNone}, replicaOf{nil, weightIndependent})
+		s := w.scrubKeys()
+
+		w.peers.order = []int32{2}
+		if _, yielded := s.YieldConflicts(w.c, "copied"); yielded {
+			t.Fatal("the replica is given up, although the one that differs is not served")
+		}
+
+		w.peers.order = []int32{2, 3}
+		if id, yielded := s.YieldConflicts(w.c, "copied"); !yielded || id != copyTP.Topic || len(w.p.findings) != 1 {
+			t.Fatalf("topic %d, %t: %q", id, yielded, w.p.findings)
+		}
+
+		w.local.empty()
+		if err := w.fill(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.same(w.peers.logs[3])
+	})
+}
+
+func TestCopyIsComparedWithMoreThanItsSource(t *testing.T) {
+	w := newVoters(t, replicaOf{}, replicaOf{[]int64{onlyValue}, weightIndependent}, replicaOf{nil, weightConfirmed})
+	copyAndProve := func() error {
+		w.local.empty()
+		return errors.Join(w.fill(t.Context()), w.c.ProveKeys(t.Context(), w.p))
+	}
+
+	if err := copyAndProve(); err == nil || !strings.Contains(err.Error(), "outdated: offset 3: a key has no value on this broker") {
+		t.Fatalf("a copy of a hole: %v", err)
+	}
+	if err := copyAndProve(); err != nil {
+		t.Fatalf("the next copy: %v", err)
+	}
+	w.same(w.peers.logs[3])
+}
+
+// quarantined is a replica that is not served.
+type quarantined struct{ *memPartition }
+
+func (quarantined) ServedEnd() (int64, bool) { return 0, false }
+
+func (w *keyedWorld) onlyHere(p KeySource, stale bool) (offsets []int64) {
+	w.t.Helper()
+	found, err := w.c.OnlyHere(w.t.Context(), p, stale)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+
+	for offset := range w.local.end {
+		if found.Has(offset) {
+			offsets = append(offsets, offset)
+		}
+	}
+	return offsets
+}
+
+func TestGapOfAPeerCountsAsADeletionOnlyForTwoReasons(t *testing.T) {
+	for _, c := range []struct {
+		own, peer             int
+		served, stale, doubts bool
+		believed              bool
+	}{
+		{own: weightNone, peer: weightConfirmed, stale: true, believed: true},
+		{own: weightConfirmed, peer: weightConfirmed, served: true, believed: true},
+		{own: weightNone, peer: weightIndependent, stale: true},
+		{own: weightNone, peer: weightConfirmed, stale: true, doubts: true},
+		{own: weightConfirmed, peer: weightConfirmed},
+		{own: weightIndependent, peer: weightConfirmed, served: true},
+		{own: weightConfirmed, peer: weightIndependent, served: true},
+	} {
+		w := newVoters(t, replicaOf{nil, c.own}, replicaOf{[]int64{onlyValue}, c.peer})
+		w.peers.standings[2] = standingReport{weight: c.peer, disputed: c.doubts}
+
+		var p KeySource = quarantined{w.p}
+		if c.served {
+			p = w.p
+		}
+		if got := w.onlyHere(p, c.stale); c.believed != (got == nil) || !c.believed && !slices.Equal(got, []int64{onlyValue}) {
+			t.Errorf("%+v: offsets %v", c, got)
+		}
+	}
+}
+
+func TestOnlyHereHasLastRecordsAlone(t *testing.T) {
+	// The local broker has not cleaned anything.
+	w := newVoters(t, replicaOf{}, replicaOf{[]int64{onlyValue, tombstone, newerValue}, weightNone})
+	w.local.become(w.full, w.full.end)
+	if got := w.onlyHere(quarantined{w.p}, false); !slices.Equal(got, []int64{onlyValue, tombstone, newerValue}) {
+		t.Errorf("beside a hole: offsets %v", got)
+	}
+
+	w = newVoters(t, replicaOf{}, replicaOf{})
+	w.local.become(w.full, w.full.end)
+	if got := w.onlyHere(quarantined{w.p}, false); got != nil {
+		t.Errorf("beside a log that is only cleaned: offsets %v", got)
+	}
+
+	// The peer has the newer record beyond the local log's end.
+	w.local.become(w.full, 2)
+	if got := w.onlyHere(quarantined{w.p}, false); got != nil {
+		t.Errorf("of a short log: offsets %v", got)
+	}
+}
+
+func TestOnlyHereReadsPastDamageAndOtherWriters(t *testing.T) {
+	w := newVoters(t, replicaOf{}, replicaOf{[]int64{onlyValue}, weightNone})
+	w.put("kept")
+	w.local.become(w.full, w.full.end)
+	w.peers.logs[2].end = w.full.end
+
+	damaged := slices.Clone(w.local.batches[1])
+	damaged[len(damaged)-2]++
+	foreign := slices.Clone(w.local.batches[8])
+	kafkawire.SetProducer(foreign, 5, 0, 0)
+	if partlog.Foreign(copyTP.Topic, foreign) == "" {
+		t.Fatal("the batch is not foreign")
+	}
+	w.local.batches[1], w.local.batches[8] = damaged, foreign
+
+	if got := w.onlyHere(quarantined{w.p}, false); !slices.Equal(got, []int64{1, onlyValue}) {
+		t.Errorf("offsets %v", got)
+	}
+}
+
+func TestTooManyOffsetsBecomeOneRange(t *testing.T) {
+	var o Offsets
+	for offset := range int64(maxOffsetRanges) {
+		o.Add(10+2*offset, 11+2*offset)
+	}
+
+	if first, _ := o.First(); len(o.ranges) != 1 || first != 10 || !o.Has(8+2*maxOffsetRanges) || o.Has(9+2*maxOffsetRanges) {
+		t.Errorf("%d ranges from offset %d", len(o.ranges), first)
+	}
+}
+
+func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
+	stored := make(memReplicas)
+	restarted := func() int { return NewStanding(copyTP, stored).report().weight }
+
+	s := NewStanding(copyTP, stored)
+	period := s.report().period
+	if err := errors.Join(s.Connected(false), s.confirm(period)); err != nil || s.report().weight != weightNone {
+		t.Errorf("a comparison from before the broker's restart counts: %v", err)
+	}
+	if err := s.confirm(s.report().period); err != nil || restarted() != weightIndependent {
+		t.Errorf("a confirmed replica restarts with weight %d: %v", restarted(), err)
+	}
+	if err := s.Mixed(); err != nil || restarted() != weightNone {
+		t.Errorf("a copy restarts with weight %d: %v", restarted(), err)
+	}
+
+	// Segment files are loaded into an empty log.
+	err := errors.Join(s.confirm(s.report().period), s.Connected(true))
+	if err != nil || s.report().weight != weightConfirmed || restarted() != weightNone {
+		t.Errorf("an empty log has weight %d, and restarts with %d: %v", s.report().weight, restarted(), err)
+	}
+}
+
+func FuzzStandingMessages(f *testing.F) {
+	f.Add(append([]byte{standingVersion}, make([]byte, standingRequestLen-1)...))
+	f.Add(make([]byte, standingResponseLen))
+
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if r, err := decodeStanding(b); err == nil && r.weight > weightConfirmed {
+			t.Errorf("%x has weight %d", b, r.weight)
+		}
+
+		response, err := serveStanding(b, func(fsm.TP) CopySource { return nil })
+		if r, malformed := decodeStanding(response); err == nil && (malformed != nil || r != standingReport{}) {
+			t.Errorf("an unknown partition has %+v: %v", r, malformed)
+		}
+	})
+}

@@ -1,0 +1,206 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sort"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// Before a compacted replica is given up, the node looks for the last records of keys that a peer lacks. A gap in the peer's log
+// may be the work of its cleaner, or a hole.
+
+// maxOffsetRanges bounds the memory of Offsets, to 16 MiB.
+const maxOffsetRanges = 1 << 20
+
+// Offsets is a set of offsets. The zero value is empty.
+type Offsets struct{ ranges []offsetRange }
+
+// offsetRange is [from, to).
+type offsetRange struct{ from, to int64 }
+
+// Add adds the offsets in [from, to). If the set gets too large, it takes in those between its ranges too.
+func (o *Offsets) Add(from, to int64) {
+	if from >= to {
+		return
+	}
+
+	o.ranges = append(o.ranges, offsetRange{from, to})
+	if len(o.ranges) < maxOffsetRanges {
+		return
+	}
+	o.sort()
+	if len(o.ranges) > maxOffsetRanges/2 {
+		o.ranges = []offsetRange{{o.ranges[0].from, o.ranges[len(o.ranges)-1].to}}
+	}
+}
+
+// sort also joins the ranges that touch.
+func (o *Offsets) sort() {
+	slices.SortFunc(o.ranges, func(a, b offsetRange) int { return cmp.Compare(a.from, b.from) })
+
+	joined := o.ranges[:0]
+	for _, r := range o.ranges {
+		if last := len(joined) - 1; last >= 0 && r.from <= joined[last].to {
+			joined[last].to = max(joined[last].to, r.to)
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	o.ranges = joined
+}
+
+// Has reports whether the set has an offset. Ranges must have been added in ascending order.
+func (o *Offsets) Has(offset int64) bool {
+	i := sort.Search(len(o.ranges), func(i int) bool { return o.ranges[i].to > offset })
+	return i < len(o.ranges) && o.ranges[i].from <= offset
+}
+
+// First returns the lowest offset, if there is one.
+func (o *Offsets) First() (offset int64, found bool) {
+	if len(o.ranges) == 0 {
+		return 0, false
+	}
+	return o.ranges[0].from, true
+}
+
+// OnlyHere returns the offsets at which the local broker has a key's last value that a peer lacks, or a tombstone of a value that
+// the peer still has. It adds the offsets that it could not compare. stale says that the replica has missed a part of the log, and so
+// maybe tombstones. Any goroutine may call it.
+func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offsets, error) {
+	if !p.Gaps().Anywhere {
+		return new(Offsets), nil
+	}
+
+	peers := f.standings(ctx, p.TP(), p.Standing().preferredFirst(f.cfg.Peers.Complete(p.TP())))
+	if len(peers) == 0 {
+		return nil, errors.New(noCompletePeer)
+	}
+
+	// The peer's word is not enough. This replica must have a reason to be wrong, or be known to be the same.
+	_, serves := p.ServedEnd()
+	if peers[0].trusted() && (stale || serves && p.Standing().report().trusted()) {
+		return new(Offsets), nil
+	}
+
+	found := new(Offsets)
+	var here keyLog = localKeys{f.cfg.Broker, p, f.limiter, false}
+	if !serves {
+		here = &unservedKeys{broker: f.cfg.Broker, p: p, limiter: f.limiter, unread: found}
+	}
+
+	err := f.comparing.run(ctx, here, peerKeys{f, p.TP(), peers[0].node, f.limiter}, func(c *keyComparison) error {
+		return c.eachPart(ctx, func(int64) error { return c.addOnlyHere(ctx, found) })
+	})
+	found.sort()
+	return found, err
+}
+
+// addOnlyHere adds the last records that only the local log has.
+func (c *keyComparison) addOnlyHere(ctx context.Context, to *Offsets) error {
+	start, _, _, err := c.bounds(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, last := range c.keys {
+		if last = last.from(start); last.differ() && last.newer() == local {
+			to.Add(last.offset[local], last.offset[local]+1)
+		}
+	}
+	return nil
+}
+
+// unservedKeys is a local log that may be damaged, or have another program's batches. It has the keys of the nodes' batches.
+type unservedKeys struct {
+	broker  CopyBroker
+	p       KeySource
+	limiter *rateLimiter
+	unread  *Offsets // gets the offsets of damage, and those of open transactions
+	step    int64    // over the last damage; 0: the last read has succeeded
+}
+
+func (u *unservedKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
+	_, logEnd, err := u.broker.LogEnd(ctx, u.p.Topic(), u.p.TP().Partition)
+	if err != nil {
+		return nil, 0, 0, err
+	}
+
+	a, err := readLocal(ctx, u.broker, u.p, from, logEnd, maxBytes)
+	if IsDamage(err) { // it may lie in a later batch of the response
+		a, err = readLocal(ctx, u.broker, u.p, from, min(from+1, logEnd), 1)
+		a.end = logEnd
+	}
+	switch {
+	case IsDamage(err), errors.Is(err, broker.ErrNoBatch) && a.start <= from:
+		return nil, u.skip(from, logEnd), logEnd, nil
+	case err != nil && !errors.Is(err, broker.ErrNoBatch):
+		return nil, 0, 0, err
+	}
+
+	raw, start, end := a.committed()
+	if err == nil {
+		u.unread.Add(end, logEnd)
+	}
+
+	batches = u.intact(raw, from, logEnd)
+	if len(batches) == 0 && len(raw) > 0 {
+		return nil, u.skipBatch(raw, from, logEnd), end, nil
+	}
+
+	u.step = 0
+	return batches, start, end, u.limiter.takeInBulk(ctx, int64(len(a.batches)))
+}
+
+// intact returns the batches before the first damaged one. Those of other programs have no records.
+func (u *unservedKeys) intact(raw []byte, from, end int64) (batches []byte) {
+	for len(raw) > 0 {
+		b, rest, err := kafkawire.ParseBatch(raw)
+		if err != nil || !b.ChecksumOK() || partlog.LastOffset(b) < from || partlog.LastOffset(b) >= end {
+			break
+		}
+
+		if partlog.Foreign(u.p.TP().Topic, b) == "" {
+			batches = append(batches, b...)
+		} else {
+			batches = kafkawire.AppendEmptied(batches, b)
+		}
+		from, raw = partlog.LastOffset(b)+1, rest
+	}
+	return batches
+}
+
+// skipBatch believes the header of a damaged batch if its offsets are possible.
+func (u *unservedKeys) skipBatch(raw []byte, from, end int64) int64 {
+	b, _, err := kafkawire.ParseBatch(raw)
+	if err != nil || partlog.LastOffset(b) < from || partlog.LastOffset(b) >= end {
+		return u.skip(from, end)
+	}
+
+	u.unread.Add(from, partlog.LastOffset(b)+1)
+	return partlog.LastOffset(b) + 1
+}
+
+// skip returns where to read on behind damage. The steps grow, because its length is unknown.
+func (u *unservedKeys) skip(from, end int64) int64 {
+	u.step = max(1, 2*u.step)
+	to := min(from+u.step, end)
+
+	u.unread.Add(from, to)
+	return to
+}
+
+// IsDamage reports whether a read has failed because of what the broker has stored.
+func IsDamage(err error) bool {
+	if code, ok := errors.AsType[*broker.CodeError](err); ok {
+		return code.Code == kerr.CorruptMessage.Code || code.Code == kerr.UnknownServerError.Code
+	}
+	return errors.Is(err, broker.ErrMalformed)
+}

@@ -1,0 +1,74 @@
+package saved
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"lockstep/internal/sys/mutant"
+	"lockstep/kafkawire"
+)
+
+// Where a peer's compacted log has a gap, the records were mostly overwritten or deleted. But the gap may be a hole. So a record
+// there is saved if it is the last of its key.
+
+// findLastValues compares the keys once. That reads all of both logs, so it waits until a gap makes it necessary.
+func (c *comparison) findLastValues(ctx context.Context) error {
+	if c.lastValues != nil {
+		return nil
+	}
+
+	found, err := c.topic.OnlyHere(ctx, c.tp)
+	if err != nil {
+		return fmt.Errorf("compare the last values of its keys: %w", err)
+	}
+	c.lastValues = found
+	return nil
+}
+
+// lastValuesOf returns a batch of those records in a peer's gap that are the last of their keys, nil if there are none. The
+// batch's other records would bring old values back.
+func (c *comparison) lastValuesOf(ctx context.Context, stored kafkawire.Batch, inGap []kafkawire.Record) (kafkawire.Batch, error) {
+	if len(inGap) == 0 || mutant.On(mutant.GapIsDeletion) {
+		return nil, nil
+	}
+	if err := c.findLastValues(ctx); err != nil {
+		return nil, err
+	}
+
+	offsetOf := func(r kafkawire.Record) int64 { return stored.BaseOffset() + int64(r.OffsetDelta) }
+	last := slices.DeleteFunc(inGap, func(r kafkawire.Record) bool { return !c.lastValues.Has(offsetOf(r)) })
+	switch len(last) {
+	case 0:
+		return nil, nil
+	case int(stored.Count()):
+		return stored, nil
+	}
+
+	b, err := kafkawire.AppendBatch(nil, stored.Codec(), last, stored.ProducerID(), stored.ProducerEpoch(), stored.BaseSequence())
+	if err != nil {
+		return nil, err
+	}
+	if stored.IsTransactional() {
+		kafkawire.MarkTransactional(b)
+	}
+	binary.BigEndian.PutUint64(b, uint64(offsetOf(last[0])))
+	return b, nil
+}
+
+// unverifiedFrom returns the offset from which a partition must be read. A replica that is served is the committed log, but the
+// peer's may have a hole.
+func (c *comparison) unverifiedFrom(ctx context.Context) (int64, error) {
+	if c.committed.Served == 0 {
+		return 0, nil
+	}
+	if err := c.findLastValues(ctx); err != nil {
+		return 0, err
+	}
+
+	if first, found := c.lastValues.First(); found {
+		return min(first, c.committed.Served), nil
+	}
+	return c.committed.Served, nil
+}
